@@ -82,8 +82,7 @@ await test(async (t) => {
   await mute.route(/\/events$/, (route) => route.abort());
   await mute.goto(`${base}/alerts`);
   for (const _ of [1, 2]) await mute.waitForResponse(/-\/healthy$/);
-  // On a busy machine a probe may have taken too long.
-  await mute.locator('#lost').waitFor({ state: 'detached' });
+  assert.equal(await mute.locator('#lost').count(), 0);
   await t.close(mute, /ERR_FAILED/);
 
   // A half-filled form is left alone, whatever happens.
