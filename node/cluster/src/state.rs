@@ -50,7 +50,6 @@ pub trait Table: Send + Sync + 'static {
     fn renewal(&self, _body: &[u8]) -> Option<Renewal> {
         None
     }
-
     /// Visits removed records that are still needed: they are stored, and passed to [`Table::kept_until`] at the next start.
     fn remains(&self, _visit: &mut dyn FnMut(Record)) {}
     /// Removes an expired record: `stamp`, `read` and `walk` no longer return it.

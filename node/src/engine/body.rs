@@ -75,14 +75,8 @@ where
 {
     pub(super) fn encode(self) -> Bytes {
         let mut out = Vec::with_capacity(512);
-        for (name, value) in self.labels {
-            put_text(&mut out, LABELS, name);
-            put_text(&mut out, LABELS, value);
-        }
-        for (name, value) in self.annotations {
-            put_text(&mut out, ANNOTATIONS, name);
-            put_text(&mut out, ANNOTATIONS, value);
-        }
+        put_pairs(&mut out, LABELS, self.labels);
+        put_pairs(&mut out, ANNOTATIONS, self.annotations);
         if !self.generator_url.is_empty() {
             put_text(&mut out, 3, self.generator_url);
         }
@@ -147,6 +141,14 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost:
     }
     encoding::decode_varint(&mut field)?;
     Ok((tag, Some(&field[..field.len() - rest.len()])))
+}
+
+/// Appends what [`pairs`] reads.
+fn put_pairs<'a>(out: &mut Vec<u8>, field: u8, pairs: impl Iterator<Item = (&'a str, &'a str)>) {
+    for (name, value) in pairs {
+        put_text(out, field, name);
+        put_text(out, field, value);
+    }
 }
 
 fn put_text(out: &mut Vec<u8>, tag: u8, text: &str) {
@@ -328,10 +330,7 @@ impl LifeBody {
         story: &[u8],
     ) -> Bytes {
         let mut out = Vec::with_capacity(512);
-        for (name, value) in labels {
-            put_text(&mut out, LABELS, name);
-            put_text(&mut out, LABELS, value);
-        }
+        put_pairs(&mut out, LABELS, labels);
         put_text(&mut out, 2, receiver);
         put_text(&mut out, 3, route);
         put_bytes(&mut out, 4, story);
@@ -493,21 +492,45 @@ pub(super) struct ReloadBody {
     pub(super) config_hash: u64,
 }
 
-/// The source of a heartbeat. Nodes that do not know the kind pass it on.
+/// The source of a heartbeat, without its [`LABELS`]. Nodes that do not know the kind pass it on.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct HeartbeatBody {
-    /// Names and values in turn.
-    #[prost(string, repeated, tag = "1")]
-    pub(super) labels: Vec<String>,
     #[prost(message, optional, tag = "2")]
     pub(super) forgotten_at: Option<Time>,
 }
 
+impl HeartbeatBody {
+    /// Its bytes with these labels.
+    pub(super) fn encode_with<'a>(
+        &self,
+        labels: impl Iterator<Item = (&'a str, &'a str)>,
+    ) -> Bytes {
+        let mut out = Vec::new();
+        put_pairs(&mut out, LABELS, labels);
+        out.extend(self.encode_to_vec());
+        out.into()
+    }
+}
+
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use tocsin_core::time::Offsets;
 
     use super::*;
+
+    #[derive(Message)]
+    struct TextsBody {
+        #[prost(string, repeated, tag = "1")]
+        labels: Vec<String>,
+        #[prost(string, repeated, tag = "2")]
+        annotations: Vec<String>,
+    }
+
+    /// Labels and annotations, each as name, value, name, value, …, encoded by prost.
+    pub(in crate::engine) fn texts(labels: &[&str], annotations: &[&str]) -> Vec<u8> {
+        let owned = |flat: &[&str]| flat.iter().map(|text| (*text).to_owned()).collect();
+        TextsBody { labels: owned(labels), annotations: owned(annotations) }.encode_to_vec()
+    }
 
     #[test]
     fn the_hand_written_encoding_is_that_of_the_message() {
@@ -531,6 +554,13 @@ mod tests {
         };
         let bytes = encode(times);
         let body: AlertBody = decode(&bytes).unwrap();
+        let AlertBody { ends_at, updated_at, .. } = body;
+        let by_prost = [
+            texts(&["alertname", "Down", "zone", labels[1].1], &["empty", ""]),
+            AlertBody { ends_at: None, updated_at: None, ..body.clone() }.encode_to_vec(),
+            AlertBody { ends_at, updated_at, ..AlertBody::default() }.encode_to_vec(),
+        ];
+        assert_eq!(bytes, by_prost.concat());
         assert_eq!(pairs(&bytes, LABELS).unwrap(), labels);
         assert_eq!(pairs(&bytes, ANNOTATIONS).unwrap(), annotations);
         let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });

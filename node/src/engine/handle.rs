@@ -353,10 +353,10 @@ impl Handle {
         self.shared.counts.notifications(receiver)
     }
 
-    /// How many alerts are stored, resolved ones included.
+    /// Whether new alerts are refused, because the limit of stored ones is reached.
     #[must_use]
-    pub fn stored_alerts(&self) -> usize {
-        self.shared.alerts.len()
+    pub fn is_full(&self) -> bool {
+        self.shared.is_full()
     }
 
     /// What there is now.

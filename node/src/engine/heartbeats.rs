@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use prost::Message as _;
 use tocsin_cluster::{Draft, Need, Table as _, Writer, kind};
 use tocsin_core::ends::{self, Evidence};
 use tocsin_core::heartbeat::{self, Doubt, HeartbeatSource, NAME_ANNOTATION, Pulse};
@@ -178,14 +177,13 @@ fn source(
 }
 
 fn draft(labels: &Labels, forgotten_at: Option<Timestamp>, now: Timestamp) -> Draft {
-    let flat = labels.iter().flat_map(|(name, value)| [name.to_owned(), value.to_owned()]);
-    let body = HeartbeatBody { labels: flat.collect(), forgotten_at: forgotten_at.map(Into::into) };
+    let body = HeartbeatBody { forgotten_at: forgotten_at.map(Into::into) };
     Draft {
         kind: kind::HEARTBEAT,
         key: key(labels.fingerprint()).to_vec().into(),
         rank: 0,
         expires_at_ms: time::add(now, SOURCE_KEEP).as_millisecond(),
-        body: body.encode_to_vec().into(),
+        body: body.encode_with(labels.iter()),
     }
 }
 

@@ -61,12 +61,10 @@ pub(super) async fn post(shared: &Shared, version: ApiVersion, inputs: Vec<Alert
         return posted;
     }
     let keep = tombstone(live.largest_group_interval, shared.options.data_retention);
-    let max = shared.options.alerts_max;
     let write = |writer: &mut Writer<'_>| {
         let mut refused = 0;
         for (fingerprint, alert) in accepted {
-            let is_watched = || shared.heartbeats.stamp(&heartbeats::key(fingerprint)).is_some();
-            if !shared.alerts.has_room_for(fingerprint, max) && !is_watched() {
+            if shared.is_full() && !is_known(shared, fingerprint) {
                 shared.counts.invalid(version);
                 refused += 1;
             } else if shared.admits(&alert.labels, fingerprint, now) {
@@ -80,6 +78,7 @@ pub(super) async fn post(shared: &Shared, version: ApiVersion, inputs: Vec<Alert
     };
     let (refused, outcome) = shared.cluster.write(Need::Alerts, write).await;
     if refused > 0 {
+        let max = shared.options.alerts_max;
         error!(
             component = "provider",
             refused, max, "new alerts refused: the limit of --alerts.max-alerts is reached"
@@ -91,6 +90,12 @@ pub(super) async fn post(shared: &Shared, version: ApiVersion, inputs: Vec<Alert
     }
     posted.degraded = outcome.degraded.is_some();
     posted
+}
+
+/// Whether the alert is stored, or is a watched heartbeat, whose source outlives its record.
+fn is_known(shared: &Shared, alert: Fingerprint) -> bool {
+    shared.alerts.with(alert, |_| ()).is_some()
+        || shared.heartbeats.stamp(&heartbeats::key(alert)).is_some()
 }
 
 /// Merges an alert with the stored one and writes it; its record outlives it by `keep`.

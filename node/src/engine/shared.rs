@@ -78,6 +78,12 @@ pub(super) struct Shared {
 }
 
 impl Shared {
+    /// Whether the limit of stored alerts is reached.
+    pub(super) fn is_full(&self) -> bool {
+        let max = self.options.alerts_max;
+        max != 0 && max <= self.alerts.len()
+    }
+
     /// Whether the limit of alerts with the same alertname lets this one in; refusals are counted.
     pub(super) fn admits(&self, labels: &Labels, alert: Fingerprint, now: Timestamp) -> bool {
         let name = labels.get("alertname");

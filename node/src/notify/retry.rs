@@ -127,7 +127,7 @@ pub async fn deliver(
         number += 1;
         let began = Instant::now();
         // In boxes, so that a delivery takes little memory while it waits for its turn.
-        let result = Box::pin(until(deadline, stop, Box::pin(attempts.send(batch)))).await;
+        let result = Box::pin(until(deadline, stop, attempts.send(batch))).await;
         let attempt = Attempt { number, began, took: began.elapsed(), result: result.as_ref() };
         Box::pin(attempts.done(&attempt)).await;
         match result {

@@ -79,8 +79,8 @@ fn of_nodes(app: &App, view: &View) -> Vec<Banner> {
             to: "status".to_owned(),
         });
     };
-    let max = app.engine.options().alerts_max;
-    if max != 0 && max <= app.engine.stored_alerts() {
+    if app.engine.is_full() {
+        let max = app.engine.options().alerts_max;
         let text = "Raise --alerts.max-alerts, or stop the rule that makes so many.";
         add("bad", format!("New alerts are refused: the limit of {max} is reached."), text);
     }

@@ -128,12 +128,6 @@ impl AlertTable {
         slots.limit = limit;
     }
 
-    /// Whether there are fewer than `max` records, or the alert is known; 0 is no limit.
-    pub(super) fn has_room_for(&self, alert: Fingerprint, max: usize) -> bool {
-        let slots = self.lock();
-        max == 0 || slots.len() < max || slots.get(alert).is_some()
-    }
-
     /// Whether the limit of its name lets a posted alert in.
     pub(super) fn admits(&self, alertname: &str, alert: Fingerprint, now: Timestamp) -> bool {
         self.lock().limit.admits(alertname, alert, now)

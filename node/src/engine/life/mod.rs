@@ -366,9 +366,7 @@ mod tests {
     fn record(alert: u64, labels: &[&str], events: Vec<LifeEventBody>) -> Record {
         let story =
             LifeStory { group: vec![0], events, dropped: 3, days: Vec::new() }.encode_to_vec();
-        // A heartbeat has its labels in the same field.
-        let labels = labels.iter().map(|text| (*text).to_owned()).collect();
-        let mut body = body::HeartbeatBody { labels, forgotten_at: None }.encode_to_vec();
+        let mut body = body::tests::texts(labels, &[]);
         let (receiver, route) = ("hook".to_owned(), "{}".to_owned());
         body.extend(LifeBody { receiver, route, story }.encode_to_vec());
         let body = body.into();
