@@ -8,8 +8,12 @@ use jiff::Timestamp;
 use prost::Message;
 use prost::encoding::{self, DecodeContext, WireType, encode_varint, message};
 use tocsin_cluster::{Malformed, Renewal};
-use tocsin_core::alert::Times;
-use tocsin_core::time::Offset;
+use tocsin_core::alert::{Alert, Times};
+use tocsin_core::label;
+use tocsin_core::time::{Offset, Offsets};
+
+/// A name with its value.
+pub(super) type Pair<'a> = (&'a str, &'a str);
 
 /// A moment, as `google.protobuf.Timestamp`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -29,56 +33,89 @@ impl From<Timestamp> for Time {
 /// The field of an alert, a life and a heartbeat that holds its labels: name, value, name, value, … sorted by name.
 pub(super) const LABELS: u8 = 1;
 /// The field of an alert that holds its annotations, as the labels.
-pub(super) const ANNOTATIONS: u8 = 2;
-/// The field of [`AlertBody::ends_at`].
+const ANNOTATIONS: u8 = 2;
+/// The field of an alert that holds the link to its source; absent if that is empty.
+const GENERATOR_URL: u8 = 3;
+/// The field of [`TimesBody::ends_at`].
 const ENDS_AT: u32 = 5;
 
-/// An alert without its [`LABELS`] and [`ANNOTATIONS`], which [`pairs`] reads.
+/// What follows the texts of an alert.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct AlertBody {
-    #[prost(string, tag = "3")]
-    pub(super) generator_url: String,
+struct TimesBody {
     #[prost(message, optional, tag = "4")]
-    pub(super) starts_at: Option<Time>,
+    starts_at: Option<Time>,
     #[prost(message, optional, tag = "5")]
-    pub(super) ends_at: Option<Time>,
+    ends_at: Option<Time>,
     #[prost(message, optional, tag = "6")]
-    pub(super) updated_at: Option<Time>,
+    updated_at: Option<Time>,
     #[prost(message, optional, tag = "7")]
-    pub(super) received_at: Option<Time>,
+    received_at: Option<Time>,
     /// The end was computed from the resolve timeout.
     #[prost(bool, tag = "8")]
-    pub(super) timeout: bool,
+    timeout: bool,
     /// The sender said that it is resolved.
     #[prost(bool, tag = "9")]
-    pub(super) explicit_end: bool,
+    explicit_end: bool,
     /// Minutes ahead of UTC in which the start is shown.
     #[prost(sint32, tag = "10")]
-    pub(super) starts_offset: i32,
+    starts_offset: i32,
     /// As that of the start.
     #[prost(sint32, tag = "11")]
-    pub(super) ends_offset: i32,
+    ends_offset: i32,
 }
 
-/// An alert to be encoded as [`AlertBody`], without copies of its texts: this happens at every post.
-pub(super) struct AlertParts<'a, L, A> {
-    pub(super) labels: L,
-    pub(super) annotations: A,
+/// An alert with borrowed texts: as it is encoded, decoded and stored, which happens at every post.
+pub(super) struct AlertParts<'a, P> {
+    /// Sorted by name, as the annotations.
+    pub(super) labels: P,
+    pub(super) annotations: P,
     pub(super) generator_url: &'a str,
     pub(super) times: Times,
 }
 
-impl<'a, L, A> AlertParts<'a, L, A>
-where
-    L: Iterator<Item = (&'a str, &'a str)>,
-    A: Iterator<Item = (&'a str, &'a str)>,
-{
+impl<'a> AlertParts<'a, label::Iter<'a>> {
+    pub(super) fn of(alert: &'a Alert) -> Self {
+        let (labels, annotations) = (alert.labels.iter(), alert.annotations.iter());
+        Self { labels, annotations, generator_url: &alert.generator_url, times: alert.times() }
+    }
+}
+
+impl<'a> AlertParts<'a, Vec<Pair<'a>>> {
+    /// # Errors
+    /// [`Malformed`] when the bytes are no alert.
+    pub(super) fn decode(mut body: &'a [u8]) -> Result<Self, Malformed> {
+        let labels = take_pairs(&mut body, LABELS)?;
+        let annotations = take_pairs(&mut body, ANNOTATIONS)?;
+        let generator_url = take_text(&mut body, GENERATOR_URL)?.unwrap_or_default();
+        let times: TimesBody = decode(body)?;
+        let [start, end] = [times.starts_offset, times.ends_offset].map(Offset::of_minutes);
+        let times = Times {
+            starts_at: moment(times.starts_at, "startsAt")?,
+            ends_at: moment(times.ends_at, "endsAt")?,
+            updated_at: moment(times.updated_at, "updatedAt")?,
+            received_at: moment(times.received_at, "receivedAt")?,
+            timeout: times.timeout,
+            explicit_end: times.explicit_end,
+            settled: false,
+            offsets: Offsets { start, end },
+        };
+        Ok(Self { labels, annotations, generator_url, times })
+    }
+
+    pub(super) fn iterated(&self) -> AlertParts<'a, impl Iterator<Item = Pair<'a>> + Clone> {
+        let [labels, annotations] =
+            [&self.labels, &self.annotations].map(|all| all.iter().copied());
+        AlertParts { labels, annotations, generator_url: self.generator_url, times: self.times }
+    }
+}
+
+impl<'a, P: Iterator<Item = Pair<'a>>> AlertParts<'a, P> {
     pub(super) fn encode(self) -> Bytes {
         let mut out = Vec::with_capacity(512);
         put_pairs(&mut out, LABELS, self.labels);
         put_pairs(&mut out, ANNOTATIONS, self.annotations);
         if !self.generator_url.is_empty() {
-            put_text(&mut out, 3, self.generator_url);
+            put_text(&mut out, GENERATOR_URL, self.generator_url);
         }
         let Times {
             starts_at,
@@ -143,8 +180,8 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost:
     Ok((tag, Some(&field[..field.len() - rest.len()])))
 }
 
-/// Appends what [`pairs`] reads.
-fn put_pairs<'a>(out: &mut Vec<u8>, field: u8, pairs: impl Iterator<Item = (&'a str, &'a str)>) {
+/// Appends what [`take_pairs`] reads.
+fn put_pairs<'a>(out: &mut Vec<u8>, field: u8, pairs: impl Iterator<Item = Pair<'a>>) {
     for (name, value) in pairs {
         put_text(out, field, name);
         put_text(out, field, value);
@@ -189,23 +226,26 @@ pub(super) fn moment(at: Option<Time>, field: &str) -> Result<Timestamp, Malform
     Timestamp::new(at.seconds, at.nanos).map_err(|error| Malformed(format!("{field}: {error}")))
 }
 
-/// The names and values in a field of a body, without copies.
+/// Takes the names and values of a field from the front of a body, without copies. Every version writes them there.
 /// # Errors
 /// [`Malformed`] when the bytes are no message, a value is missing, or one is no text.
-pub(super) fn pairs(mut body: &[u8], field: u8) -> Result<Vec<(&str, &str)>, Malformed> {
-    let (mut pairs, mut name) = (Vec::with_capacity(8), None);
-    while !body.is_empty() {
-        let (tag, bytes) = next_field(&mut body).map_err(|error| Malformed(error.to_string()))?;
-        if tag == u32::from(field) {
-            let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
-            let text = text.ok_or_else(|| Malformed("a name or value is no text".to_owned()))?;
-            match name.take() {
-                Some(name) => pairs.push((name, text)),
-                None => name = Some(text),
-            }
-        }
+pub(super) fn take_pairs<'a>(body: &mut &'a [u8], field: u8) -> Result<Vec<Pair<'a>>, Malformed> {
+    let mut pairs = Vec::with_capacity(8);
+    while let Some(name) = take_text(body, field)? {
+        let value = take_text(body, field)?;
+        pairs.push((name, value.ok_or_else(|| Malformed("a name without a value".to_owned()))?));
     }
-    name.map_or(Ok(pairs), |_| Err(Malformed("a name without a value".to_owned())))
+    Ok(pairs)
+}
+
+/// `None` if the body does not begin with that field.
+fn take_text<'a>(body: &mut &'a [u8], field: u8) -> Result<Option<&'a str>, Malformed> {
+    if body.first().is_none_or(|key| key >> 3 != field) {
+        return Ok(None);
+    }
+    let (_, bytes) = next_field(body).map_err(|error| Malformed(error.to_string()))?;
+    let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
+    text.map(Some).ok_or_else(|| Malformed("a name or value is no text".to_owned()))
 }
 
 /// An entry of the notification log. Fields 1 to 8 are upstream's `nflogpb.Entry`.
@@ -324,7 +364,7 @@ pub(super) struct LifeBody {
 impl LifeBody {
     /// The bytes of a [`LifeBody`] with its labels, without copies of its texts.
     pub(super) fn encode_parts<'a>(
-        labels: impl Iterator<Item = (&'a str, &'a str)>,
+        labels: impl Iterator<Item = Pair<'a>>,
         receiver: &str,
         route: &str,
         story: &[u8],
@@ -501,10 +541,7 @@ pub(super) struct HeartbeatBody {
 
 impl HeartbeatBody {
     /// Its bytes with these labels.
-    pub(super) fn encode_with<'a>(
-        &self,
-        labels: impl Iterator<Item = (&'a str, &'a str)>,
-    ) -> Bytes {
+    pub(super) fn encode_with<'a>(&self, labels: impl Iterator<Item = Pair<'a>>) -> Bytes {
         let mut out = Vec::new();
         put_pairs(&mut out, LABELS, labels);
         out.extend(self.encode_to_vec());
@@ -514,8 +551,6 @@ impl HeartbeatBody {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use tocsin_core::time::Offsets;
-
     use super::*;
 
     #[derive(Message)]
@@ -549,30 +584,35 @@ pub(super) mod tests {
         let labels = [("alertname", "Down"), ("zone", "é".repeat(200).leak())];
         let annotations = [("empty", "")];
         let encode = |times| {
-            let (labels, annotations) = (labels.into_iter(), annotations.into_iter());
+            let (labels, annotations) = (labels.iter().copied(), annotations.iter().copied());
             AlertParts { labels, annotations, generator_url: "http://p", times }.encode()
         };
         let bytes = encode(times);
-        let body: AlertBody = decode(&bytes).unwrap();
-        let AlertBody { ends_at, updated_at, .. } = body;
+        let time = |at: Timestamp| Some(Time::from(at));
+        let fixed = TimesBody {
+            starts_at: time(times.starts_at),
+            received_at: time(times.received_at),
+            timeout: true,
+            starts_offset: -150,
+            ..TimesBody::default()
+        };
+        let (ends_at, updated_at) = (time(times.ends_at), time(times.updated_at));
         let by_prost = [
             texts(&["alertname", "Down", "zone", labels[1].1], &["empty", ""]),
-            AlertBody { ends_at: None, updated_at: None, ..body.clone() }.encode_to_vec(),
-            AlertBody { ends_at, updated_at, ..AlertBody::default() }.encode_to_vec(),
+            b"\x1a\x08http://p".to_vec(),
+            fixed.encode_to_vec(),
+            TimesBody { ends_at, updated_at, ..TimesBody::default() }.encode_to_vec(),
         ];
         assert_eq!(bytes, by_prost.concat());
-        assert_eq!(pairs(&bytes, LABELS).unwrap(), labels);
-        assert_eq!(pairs(&bytes, ANNOTATIONS).unwrap(), annotations);
+        let read = AlertParts::decode(&bytes).unwrap();
+        assert_eq!((&read.labels[..], &read.annotations[..]), (&labels[..], &annotations[..]));
+        assert_eq!(
+            (read.generator_url, read.times),
+            ("http://p", Times { settled: false, ..times })
+        );
         let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
         let Renewal { fixed_len, ends_at_ms } = alert_renewal(&repeat).unwrap();
         assert_eq!((&repeat[..fixed_len], ends_at_ms), (&bytes[..fixed_len], 1_800_000_000_000));
-        assert_eq!(body.generator_url, "http://p");
-        assert_eq!(moment(body.starts_at, "startsAt").unwrap(), times.starts_at);
-        assert_eq!(moment(body.received_at, "receivedAt").unwrap(), times.received_at);
-        assert_eq!(moment(body.ends_at, "endsAt").unwrap(), times.ends_at);
-        assert_eq!(moment(body.updated_at, "updatedAt").unwrap(), times.updated_at);
-        assert_eq!((body.timeout, body.explicit_end), (true, false));
-        assert_eq!((body.starts_offset, body.ends_offset), (-150, 0));
     }
 
     #[test]
@@ -581,8 +621,11 @@ pub(super) mod tests {
         assert!(moment(Some(Time { seconds: i64::MAX, nanos: 0 }), "startsAt").is_err());
         for body in [&b"\x0a\x01a"[..], b"\x0a\x01a\x0a\x01\xff", b"\x0a\x02a", b"\x08\x01\x08\x01"]
         {
-            assert!(pairs(body, LABELS).is_err() && alert_renewal(body).is_none(), "{body:?}");
+            assert!(
+                take_pairs(&mut { body }, LABELS).is_err() && alert_renewal(body).is_none(),
+                "{body:?}"
+            );
         }
-        assert!(decode::<AlertBody>(&[0xff]).is_err());
+        assert!(AlertParts::decode(&[0xff]).is_err());
     }
 }

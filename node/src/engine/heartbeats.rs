@@ -154,8 +154,9 @@ fn source(
     now: Timestamp,
 ) -> Option<HeartbeatSource> {
     let bytes = shared.heartbeats.read(&key(id))?.body;
-    let stored: HeartbeatBody = body::decode(&bytes).ok()?;
-    let labels = Labels::new(body::pairs(&bytes, body::LABELS).ok()?);
+    let mut rest = &bytes[..];
+    let labels = Labels::new(body::take_pairs(&mut rest, body::LABELS).ok()?);
+    let stored: HeartbeatBody = body::decode(rest).ok()?;
     if !heartbeat::is_heartbeat(&shared.options.alerts_heartbeats, &labels) {
         return None;
     }

@@ -7,6 +7,7 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 use std::cell::OnceCell;
 use std::hash::BuildHasher;
 use std::sync::Arc;
+use tocsin_core::label::Lookup;
 use tocsin_go::json::{is_plain, push, push_bytes, push_string};
 
 /// How many pairs that came once are remembered. A power of two; 256 KiB.
@@ -272,6 +273,20 @@ impl<'a> Iterator for Iter<'a> {
         let item = PackedPair::next(&mut self.rest)?;
         let entry = &self.pairs.entries[item.symbol as usize];
         Some((entry.name(), item.value().unwrap_or_else(|| entry.value())))
+    }
+}
+
+impl Lookup for Iter<'_> {
+    fn get(&self, name: &str) -> &str {
+        self.pairs.get(self.rest, name).unwrap_or_default()
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.pairs.get(self.rest, name).is_some()
+    }
+
+    fn each(&self, visit: &mut dyn FnMut(&str, &str)) {
+        self.clone().for_each(|(name, value)| visit(name, value));
     }
 }
 

@@ -15,12 +15,12 @@ use jiff::Timestamp;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit};
 use tocsin_core::inhibit::{Inhibitor, Rule};
-use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
-use tocsin_core::time::{self, Offset, Offsets};
+use tocsin_core::label::{Fingerprint, Lookup as _, hash_xx};
+use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
-use super::body::{self, AlertBody, AlertParts};
+use super::body::{self, AlertParts, Pair};
 use super::notified::NotifiedTable;
 
 pub use slot::AlertRef;
@@ -143,7 +143,7 @@ impl AlertTable {
         keep: Duration,
     ) {
         let draft = draft(fingerprint, alert, keep);
-        writer.put_decoded(draft, |record| self.store(fingerprint, record, alert));
+        writer.put_decoded(draft, |record| self.store(fingerprint, record, AlertParts::of(alert)));
     }
 
     /// Gives a stored alert a later end. Any other write since wins, also one that has not arrived here.
@@ -153,7 +153,12 @@ impl AlertTable {
         writer.put_after(draft(fingerprint, alert, keep), known);
     }
 
-    fn store(&self, fingerprint: Fingerprint, record: &Record, alert: &Alert) {
+    fn store<'a>(
+        &self,
+        fingerprint: Fingerprint,
+        record: &Record,
+        alert: AlertParts<'a, impl Iterator<Item = Pair<'a>> + Clone>,
+    ) {
         if self.lock().store(fingerprint, record, alert) {
             self.changed.notify_one();
         }
@@ -223,8 +228,13 @@ impl Table for AlertTable {
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let fingerprint = fingerprint(&record.key)?;
-        let alert = decode(record, self.clock.now())?;
-        self.store(fingerprint, record, &alert);
+        let mut alert = AlertParts::decode(&record.body)?;
+        if Fingerprint::of(alert.labels.iter().copied()) != fingerprint {
+            return Err(Malformed("labels are those of another alert".to_owned()));
+        }
+        // Whatever the clock of another node says.
+        alert.times.received_at = alert.times.received_at.min(self.clock.now());
+        self.store(fingerprint, record, alert.iterated());
         Ok(())
     }
 
@@ -238,10 +248,10 @@ impl Table for AlertTable {
 
     /// An alert that receivers still believe to fire is kept until its end has been notified.
     fn kept_until(&self, record: &Record, now_ms: i64) -> Option<i64> {
-        let alert = decode(record, self.clock.now()).ok()?;
+        let alert = AlertParts::decode(&record.body).ok()?;
         let unresolved = self.unresolved.get_or_init(|| self.notified.unresolved());
         let keep = i64::try_from(TOMBSTONE_MIN.as_millis()).unwrap_or(i64::MAX);
-        unresolved.contains(&alert.labels.hash_xx()).then(|| now_ms.saturating_add(keep))
+        unresolved.contains(&hash_xx(alert.labels)).then(|| now_ms.saturating_add(keep))
     }
 
     fn renewal(&self, body: &[u8]) -> Option<Renewal> {
@@ -278,45 +288,16 @@ fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
         key: Bytes::copy_from_slice(&fingerprint.0.to_be_bytes()),
         rank: 0,
         expires_at_ms: expires_at.as_millisecond(),
-        body: encode(alert),
+        body: AlertParts::of(alert).encode(),
     }
-}
-
-fn encode(alert: &Alert) -> Bytes {
-    let (labels, annotations) = (alert.labels.iter(), alert.annotations.iter());
-    let generator_url = &alert.generator_url;
-    AlertParts { labels, annotations, generator_url, times: alert.times() }.encode()
-}
-
-/// Reads an alert from a peer or from the disk. It counts as received no later than now, whatever the clock of another
-/// node says.
-fn decode(record: &Record, now: Timestamp) -> Result<Alert, Malformed> {
-    let body: AlertBody = body::decode(&record.body)?;
-    let labels = Labels::new(body::pairs(&record.body, body::LABELS)?);
-    if labels.fingerprint().0.to_be_bytes() != *record.key {
-        return Err(Malformed("labels are those of another alert".to_owned()));
-    }
-    Ok(Alert {
-        labels,
-        annotations: Labels::new(body::pairs(&record.body, body::ANNOTATIONS)?),
-        starts_at: body::moment(body.starts_at, "startsAt")?,
-        ends_at: body::moment(body.ends_at, "endsAt")?,
-        updated_at: body::moment(body.updated_at, "updatedAt")?,
-        received_at: body::moment(body.received_at, "receivedAt")?.min(now),
-        generator_url: body.generator_url.into(),
-        timeout: body.timeout,
-        explicit_end: body.explicit_end,
-        offsets: Offsets {
-            start: Offset::of_minutes(body.starts_offset),
-            end: Offset::of_minutes(body.ends_offset),
-        },
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::engine::Tables;
+    use tocsin_core::label::Labels;
+    use tocsin_core::time::{Offset, Offsets};
     use tocsin_service::clock::SystemClock;
 
     const SECOND: i64 = 1;
@@ -355,7 +336,7 @@ mod tests {
         fn put(&mut self, alert: &Alert) -> Fingerprint {
             self.hlc += 1;
             let fingerprint = alert.labels.fingerprint();
-            let body = encode(alert);
+            let body = AlertParts::of(alert).encode();
             let record = Record {
                 kind: kind::ALERT,
                 key: fingerprint.0.to_be_bytes().to_vec().into(),
@@ -502,7 +483,7 @@ mod tests {
     #[test]
     fn a_record_of_other_labels_is_refused() {
         let table = Fixture::new();
-        let body = encode(&alert(&[("a", "b")], 300));
+        let body = AlertParts::of(&alert(&[("a", "b")], 300)).encode();
         let record = Record {
             kind: kind::ALERT,
             key: vec![0; 8].into(),

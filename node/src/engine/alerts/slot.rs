@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 use jiff::Timestamp;
 use tocsin_cluster::Stamp;
-use tocsin_core::alert::{Alert, Times};
+use tocsin_core::alert::Times;
 use tocsin_core::ends::Evidence;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
@@ -78,7 +78,7 @@ impl Slot {
     }
 
     /// Takes times and flags; the end is no longer settled. The texts are packed by the table.
-    pub(super) fn set(&mut self, alert: &Alert) {
+    pub(super) fn set(&mut self, alert: &Times) {
         self.starts_at = alert.starts_at.into();
         self.ends_at = alert.ends_at.into();
         self.updated_at = alert.updated_at.into();
@@ -94,7 +94,7 @@ impl Slot {
     }
 
     /// Whether a post with the same texts only prolongs the alert, and no group has to take it in.
-    pub(super) fn is_prolonged_by(&self, alert: &Alert) -> bool {
+    pub(super) fn is_prolonged_by(&self, alert: &Times) -> bool {
         self.is_live()
             && self.flags & GROUPED != 0
             && !alert.explicit_end

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use jiff::Timestamp;
 use tocsin_cluster::{Record, Stamp, kind};
-use tocsin_core::alert::{Alert, NameLimit};
+use tocsin_core::alert::NameLimit;
 use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::Fingerprint;
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
+use crate::engine::body::{AlertParts, Pair};
 use crate::engine::pairs::PairInterner;
 
 /// Slots of a chunk: as many are read under one lock.
@@ -130,12 +131,17 @@ impl AlertSlots {
     }
 
     /// Stores an alert; answers whether it is new on the list of changed ones.
-    pub(super) fn store(&mut self, alert: Fingerprint, record: &Record, content: &Alert) -> bool {
-        let place = match self.find(alert) {
-            Some(place) => place,
-            None => self.allocate(alert, content),
-        };
-        let rest = rest(content);
+    pub(super) fn store<'a>(
+        &mut self,
+        alert: Fingerprint,
+        record: &Record,
+        content: AlertParts<'a, impl Iterator<Item = Pair<'a>> + Clone>,
+    ) -> bool {
+        let AlertParts { labels, annotations, generator_url, times } = content;
+        let name = labels.clone().find(|(name, _)| *name == "alertname").unwrap_or_default().1;
+        let place = self.find(alert).unwrap_or_else(|| self.allocate(alert, labels));
+        let url = Some(("", generator_url)).filter(|_| !generator_url.is_empty());
+        let rest = url.into_iter().chain(annotations);
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
         let same_rest = self.pairs.equal(&slot.rest, rest.clone());
         if !same_rest {
@@ -143,19 +149,19 @@ impl AlertSlots {
             let old = std::mem::replace(&mut slot.rest, packed);
             self.pairs.release(&old);
         }
-        let only_prolonged = same_rest && slot.is_prolonged_by(content);
+        let only_prolonged = same_rest && slot.is_prolonged_by(&times);
         self.records += usize::from(!slot.is_live());
         slot.stamp = record.stamp;
         slot.expires_at_ms = record.expires_at_ms;
-        slot.set(content);
+        slot.set(&times);
         self.version += u64::from(!only_prolonged);
         let is_new = !only_prolonged && slot.flags & CHANGED == 0;
         if is_new {
             slot.flags |= CHANGED;
             self.changed.push(place);
         }
-        self.inhibitor.update(alert, &content.labels, &content.times());
-        self.limit.track(content.labels.get("alertname"), alert, content.ends_at);
+        self.inhibitor.update(alert, &self.pairs.iter(&slot.labels), &times);
+        self.limit.track(name, alert, times.ends_at);
         is_new
     }
 
@@ -310,9 +316,8 @@ impl AlertSlots {
         }
     }
 
-    fn allocate(&mut self, alert: Fingerprint, content: &Alert) -> u32 {
-        let labels = self.pairs.pack(content.labels.iter());
-        let slot = Slot::new(alert, labels);
+    fn allocate<'a>(&mut self, alert: Fingerprint, labels: impl Iterator<Item = Pair<'a>>) -> u32 {
+        let slot = Slot::new(alert, self.pairs.pack(labels));
         let place = match self.free.pop() {
             Some(place) => {
                 *self.slot_mut(place) = slot;
@@ -356,10 +361,4 @@ impl AlertSlots {
         self.pairs.release(&gone.rest);
         self.free.push(place);
     }
-}
-
-/// The generator URL as a pair without a name, if there is one, then the annotations.
-fn rest(alert: &Alert) -> impl Iterator<Item = (&str, &str)> + Clone {
-    let url: &str = &alert.generator_url;
-    Some(("", url)).filter(|_| !url.is_empty()).into_iter().chain(alert.annotations.iter())
 }

@@ -237,8 +237,9 @@ impl Table for LifeTable {
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let key = LifeKey::try_from(&record.key[..])
             .map_err(|_| Malformed("key has not 16 bytes".to_owned()))?;
-        let body: LifeBody = body::decode(&record.body)?;
-        let labels = body::pairs(&record.body, body::LABELS)?;
+        let mut rest = &record.body[..];
+        let labels = body::take_pairs(&mut rest, body::LABELS)?;
+        let body: LifeBody = body::decode(rest)?;
         let sum = read(body::decode(&body.story[..])?)?.sum();
         let Stamp { rank, hlc, node } = record.stamp;
         let mut rows = self.lock();
