@@ -1,9 +1,11 @@
 //! Frames on a connection: `u32 length | u8 type | payload`, big-endian. A type with its highest bit set has a packed payload: `u32 length before | zstd`.
 
+use std::cell::RefCell;
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
+use zstd::bulk::{Compressor, Decompressor};
 
 /// Size limit of a payload.
 pub(crate) const FRAME_MAX: usize = 4 * 1024 * 1024;
@@ -18,6 +20,11 @@ const PACKED_HEAD: usize = 4;
 const PACK_MIN: usize = 1024;
 /// zstd's fastest ordinary level: alerts of one source shrink to a fifth, and more effort gains little.
 const PACK_LEVEL: i32 = 1;
+
+thread_local! {
+    /// Making one costs more than unpacking a few alerts.
+    static UNPACKER: RefCell<Decompressor<'static>> = RefCell::default();
+}
 
 /// One frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,20 +79,20 @@ impl Frame {
         if max < length {
             return Err(invalid());
         }
-        let payload = zstd::bulk::decompress(packed, length)?;
+        let payload = UNPACKER.with_borrow_mut(|zstd| zstd.decompress(packed, length))?;
         Ok(Self { kind: self.kind & !PACKED, payload: payload.into() })
     }
 }
 
 /// Compresses long payloads.
 pub(crate) struct Packer {
-    zstd: Option<zstd::bulk::Compressor<'static>>,
+    zstd: Option<Compressor<'static>>,
 }
 
 impl Packer {
     pub(crate) fn new() -> Self {
         // Without a compressor payloads are sent unpacked.
-        Self { zstd: zstd::bulk::Compressor::new(PACK_LEVEL).ok() }
+        Self { zstd: Compressor::new(PACK_LEVEL).ok() }
     }
 
     /// Appends a frame to `out`, packed if that makes it shorter.
