@@ -51,7 +51,8 @@ macro_rules! routes {
         ) -> Result<http::Response<tocsin_service::web::Body>, $crate::api::ApiError> {
             match $request.path {
                 $($path => match *$request.method {
-                    $($(http::Method::$method)|+ => $answer,)+
+                    // In a box: otherwise every request would copy the room for the largest handler about.
+                    $($(http::Method::$method)|+ => Box::pin(async { $answer }).await,)+
                     _ => Err($crate::api::ApiError::not_found()),
                 },)+
                 _ => Err($crate::api::ApiError::not_found()),
