@@ -125,9 +125,8 @@ impl TextCounts {
 #[derive(Default)]
 pub(super) struct Survey {
     pub(super) groups: Vec<SurveyGroup>,
-    seen: HashSet<Fingerprint>,
-    /// Those in `total`. An alert may be muted in one group and not in the next.
-    counted: HashSet<Fingerprint>,
+    /// The alerts so far, and whether each is in `total`: it may be muted in one group and not in the next.
+    seen: HashMap<Fingerprint, bool>,
     /// Alerts that pass the filter.
     pub(super) total: usize,
     pub(super) active: usize,
@@ -250,7 +249,8 @@ impl Survey {
         if self.age == Age::Old && !is_old {
             return None;
         }
-        let first = self.seen.insert(alert);
+        let first = !self.seen.contains_key(&alert);
+        let is_counted = self.seen.entry(alert).or_default();
         let inhibited = view.inhibited_by.is_some();
         let known = &self.acknowledgements;
         let acknowledgements = view.silenced_by.iter().filter(|id| known.contains(*id)).count();
@@ -282,7 +282,7 @@ impl Survey {
         });
         let (rank, is_folded) =
             (severity.rank, is_old && severity.may_fold && self.age == Age::Recent);
-        if self.counted.insert(alert) {
+        if !std::mem::replace(is_counted, true) {
             self.total += 1;
             severity.count += 1;
             if is_folded {
