@@ -35,6 +35,12 @@ struct Outcome {
     servers: Vec<String>,
 }
 
+impl Outcome {
+    fn denied(cause: Cause) -> Self {
+        Self { code: "DENY", cause: Some(cause), servers: Vec::new() }
+    }
+}
+
 /// Carries out a form and answers with a redirect to the page, which shows the result.
 pub(super) fn post(
     lb: &Balancer,
@@ -60,7 +66,7 @@ pub(super) fn post(
     }
     let outcome = match credentials.may_post(lb, mode, form) {
         Ok(()) => apply(lb, mode, &credentials.who(), form),
-        Err(cause) => Outcome { code: "DENY", cause: Some(cause), servers: Vec::new() },
+        Err(cause) => Outcome::denied(cause),
     };
     redirect(result_address(view, form, outcome)).with("Cache-Control", "no-cache")
 }
@@ -95,7 +101,7 @@ fn sign_in(
     token: &str,
 ) -> StatsAnswer {
     let refused = |cause| {
-        let outcome = Outcome { code: "DENY", cause: Some(cause), servers: Vec::new() };
+        let outcome = Outcome::denied(cause);
         redirect(result_address(view, form, outcome))
     };
     let answer = if credentials.is_foreign() {
