@@ -6,6 +6,7 @@ mod complete;
 mod demo;
 mod logging;
 mod man;
+mod memory;
 mod migrate;
 mod node;
 mod secret;
@@ -15,11 +16,6 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use cli::{Mode, Refusal};
-
-/// Measured with `tocsin lb`: 18.7 µs of CPU a request against 22.1 with the system's. Without huge pages, of which an
-/// idle node would hold 15 MB.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use crate::cli::NodeFlags;
-use crate::{causes, fail, logging, say};
+use crate::{causes, fail, logging, memory, say};
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
@@ -82,6 +82,7 @@ fn serve(options: Options) -> Result<(), String> {
         .map_err(|error| format!("cannot start threads: {error}"))?;
     raise_descriptors();
     let listeners = listeners(&options)?;
+    runtime.spawn(memory::keep_returning());
     runtime.block_on(async {
         let stop = CancellationToken::new();
         watch_signals(stop.clone()).map_err(|error| format!("cannot watch signals: {error}"))?;

@@ -17,11 +17,13 @@ fn text(path: impl AsRef<Path>) -> String {
 }
 
 /// Where unsafe code is, how often, and why nothing else does.
-const UNSAFE: [(&str, usize); 2] = [
+const UNSAFE: [(&str, usize); 3] = [
     // A descriptor that another process has passed has no owner yet either.
     ("lb/src/sockets/inherit.rs", 1),
     // A descriptor that systemd passes has no owner yet, and only this makes it a socket.
     ("node/service/src/systemd.rs", 1),
+    // The allocator's crate has no function that gives memory back.
+    ("src/memory.rs", 1),
 ];
 
 #[test]
