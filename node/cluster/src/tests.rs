@@ -463,15 +463,24 @@ async fn after_a_failed_attempt_the_next_rank_may_try() {
     let nodes = by_rank(three().await);
     let rank = nodes[1].cluster.rank(b"group");
     assert!(!nodes[1].cluster.all_better_failed(b"sent", &rank));
-    let mut changed = nodes[1].cluster.claims_changed();
+    let mut turns = nodes[1].cluster.turns();
     let Claim::Granted(grant) = nodes[0].cluster.claim(request("sent")).await else {
         panic!("nobody else claims it");
     };
     grant.sending();
     grant.release(Release::Failed);
-    assert!(tokio::time::timeout(LIMIT, changed.changed()).await.is_ok());
-    assert!(nodes[1].cluster.all_better_failed(b"sent", &rank));
+    let has_failed = turns.wait_for(|()| nodes[1].cluster.all_better_failed(b"sent", &rank));
+    assert!(tokio::time::timeout(LIMIT, has_failed).await.is_ok());
     assert!(matches!(nodes[1].cluster.claim(request("sent")).await, Claim::Granted(_)));
+}
+
+#[tokio::test]
+async fn when_the_owner_leaves_the_next_rank_is_told() {
+    let nodes = by_rank(three().await);
+    let mut turns = nodes[1].cluster.turns();
+    nodes[0].cluster.set_leaving();
+    let is_owner = turns.wait_for(|()| nodes[1].cluster.rank(b"group").is_owner());
+    assert!(tokio::time::timeout(LIMIT, is_owner).await.is_ok());
 }
 
 #[tokio::test]

@@ -98,6 +98,11 @@ impl Dispatch {
         inner.groups.get(group).map(|group| group.members().collect()).unwrap_or_default()
     }
 
+    /// The members of the groups with a key.
+    pub(super) fn members_by_key(&self, key: &str) -> Vec<Fingerprint> {
+        self.lock().groups.with_key(key).flat_map(Group::members).collect()
+    }
+
     pub(super) fn bring_forward(&self, now: Timestamp) {
         self.lock().groups.bring_forward(now);
     }

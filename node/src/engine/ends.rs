@@ -1,14 +1,14 @@
 //! What this node knows of posts that it may have missed: the evidence by which [`tocsin_core::ends`] says whether an
 //! alert has ended.
 
-use std::cell::LazyCell;
 use std::sync::atomic::Ordering;
 
 use jiff::Timestamp;
 use tocsin_core::ends::{Evidence, Outage};
+use tocsin_core::label::Fingerprint;
+use tocsin_core::nflog::EntryKey;
 
-use super::live::Live;
-use super::{Shared, dispatch};
+use super::Shared;
 
 impl Shared {
     pub(super) fn evidence(&self) -> Evidence {
@@ -51,19 +51,13 @@ impl Shared {
         }
     }
 
-    /// Settles the ends that the receivers of a group were notified of: posts that this node may have missed do not
-    /// undo them.
-    pub(super) fn settle_ends(&self, group_key: &str, receiver: &str, live: &Live) {
+    /// Settles the ends of these alerts that the integrations of `keys` were notified of: posts that this node may have missed do not undo them.
+    pub(super) fn settle_ends(&self, members: &[Fingerprint], keys: &[EntryKey]) {
         let (evidence, now) = (self.evidence(), self.clock.now());
         if evidence.is_complete() {
             return;
         }
-        let keys =
-            LazyCell::new(|| Vec::from_iter(dispatch::entry_keys(group_key, receiver, live)));
-        let members: Vec<_> = self.dispatch.read(|inner| {
-            inner.groups.with_key(group_key).flat_map(|group| group.members()).collect()
-        });
-        self.alerts.settle_ends(&members, |alert| {
+        self.alerts.settle_ends(members, |alert| {
             let times = alert.times();
             times.is_past_end(now) && !times.settled && {
                 let hash = alert.hash_xx();

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tocsin_core::label::Labels;
 use tocsin_core::notification::Policy;
 use tocsin_core::route::{Route, Routes};
 use tokio::sync::Semaphore;
@@ -102,7 +103,7 @@ impl Live {
     pub(super) fn route_labels(
         &self,
         route: &Route,
-        group_labels: &Kv,
+        group_labels: &Labels,
         alerts: &[message::Alert],
     ) -> Kv {
         if route.labels.is_empty() {
@@ -110,7 +111,7 @@ impl Live {
         }
         let group = message::Group {
             receiver: route.receiver.as_ref().to_owned(),
-            labels: group_labels.clone(),
+            labels: group_labels.iter().collect(),
             external_url: self.parts.external_url.as_ref().to_owned(),
             ..message::Group::default()
         };

@@ -25,8 +25,8 @@ pub struct LogTable {
 #[derive(Default)]
 struct LogRows {
     rows: HashSet<LogRow>,
-    /// Keys of groups for which peers have written entries; never more than there are rows.
-    changed: HashSet<Box<str>>,
+    /// Keys of entries that peers have written; never more than there are rows.
+    changed: HashSet<EntryKey>,
 }
 
 /// An entry, found by the text of its key.
@@ -121,9 +121,9 @@ impl LogTable {
         self.changed.notified().await;
     }
 
-    /// The keys of groups for which peers have written entries since the last call.
-    pub(super) fn take_changed(&self) -> Vec<Box<str>> {
-        std::mem::take(&mut self.lock().changed).into_iter().collect()
+    /// The keys of the entries that peers have written since the last call.
+    pub(super) fn take_changed(&self) -> HashSet<EntryKey> {
+        std::mem::take(&mut self.lock().changed)
     }
 
     fn lock(&self) -> MutexGuard<'_, LogRows> {
@@ -148,7 +148,7 @@ impl Table for LogTable {
             logged.key = before.key.clone();
         }
         if !local {
-            inner.changed.insert(logged.key.group_key().into());
+            inner.changed.insert(logged.key.clone());
             self.changed.notify_one();
         }
         inner.rows.replace(LogRow(Arc::new(logged)));

@@ -35,8 +35,8 @@ mod trial;
 mod upcoming;
 mod wake;
 
-use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
+use std::slice::from_ref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
@@ -78,7 +78,7 @@ pub use trial::Trial;
 pub use upcoming::UpcomingNotification;
 
 use dispatch::{Dispatch, GroupingContext};
-use flush::{ActiveDeliveries, Flush, LogWaiters};
+use flush::{ActiveDeliveries, Flush, PeerWaiters};
 use heartbeats::Heartbeats;
 use listed::ListedSilences;
 use live::Live;
@@ -234,7 +234,7 @@ impl Engine {
             cluster,
             dispatching: watch::Sender::new(false),
             active: ActiveDeliveries::default(),
-            log_waiters: LogWaiters::default(),
+            peer_waiters: PeerWaiters::default(),
             reloading: Semaphore::new(1),
             files_tried: AtomicU64::default(),
             inbox: sender,
@@ -256,33 +256,41 @@ impl Engine {
     /// Waits until this node may notify, makes the groups, and flushes those that are due until `stop`. Requests
     /// already written may then finish.
     pub async fn run(mut self, stop: CancellationToken) {
-        self.shared.recorder.record(record::startup);
-        let Shared { options, cluster, silences, .. } = &*self.shared;
+        let shared = Arc::clone(&self.shared);
+        shared.recorder.record(record::startup);
+        let Shared { options, cluster, silences, .. } = &*shared;
         snapshot::import(&options.storage_path, cluster, silences);
         if self.wait_ready(&stop).await {
             self.update_listed();
             self.make_groups();
-            let mut ticks = Ticks {
-                upkeep: every(UPKEEP_EVERY),
-                maintenance: every(self.shared.options.dispatch_maintenance_interval),
-                snapshots: every(self.shared.options.data_maintenance_interval),
-            };
-            while let Some(event) = self.next(&mut ticks, &stop).await {
-                let is_upkeep = matches!(event, LoopEvent::Upkeep);
-                self.apply(event);
-                if is_upkeep {
-                    // However long it took, groups have their turn before the next.
-                    ticks.upkeep.reset();
-                }
+            tokio::select! {
+                () = self.apply_all(&stop) => {}
+                () = shared.peer_waiters.follow(cluster) => {}
             }
         }
-        self.shared.stop.cancel();
-        let shared = Arc::clone(&self.shared);
+        shared.stop.cancel();
         self.drain().await;
         // A panic in there was logged, and the state is on disk anyway.
         let _ = shared.snapshot().await;
         shared.recorder.record(|| EventData::AlertmanagerShutdownEvent {});
         shared.recorder.close().await;
+    }
+
+    /// The loop.
+    async fn apply_all(&mut self, stop: &CancellationToken) {
+        let mut ticks = Ticks {
+            upkeep: every(UPKEEP_EVERY),
+            maintenance: every(self.shared.options.dispatch_maintenance_interval),
+            snapshots: every(self.shared.options.data_maintenance_interval),
+        };
+        while let Some(event) = self.next(&mut ticks, stop).await {
+            let is_upkeep = matches!(event, LoopEvent::Upkeep);
+            self.apply(event);
+            if is_upkeep {
+                // However long it took, groups have their turn before the next.
+                ticks.upkeep.reset();
+            }
+        }
     }
 
     /// Waits until this node may notify; false if `stop` comes first. Configurations take effect meanwhile.
@@ -428,21 +436,19 @@ impl Engine {
     /// Peers have notified: the groups here take over their times, and deliveries that wait for them go on.
     fn follow_log(&self) {
         let live = self.shared.live.load_full();
-        for key in self.shared.log.take_changed() {
-            let receivers: BTreeSet<_> = self.shared.dispatch.read(|inner| {
-                let routes = inner.groups.with_key(&key).map(|group| group.route);
-                routes
-                    .filter_map(|index| Some(live.routes().get(index)?.receiver.clone()))
-                    .collect()
-            });
-            for receiver in receivers {
-                let entries = dispatch::entries(&key, &receiver, &live, &self.shared.log);
-                if let Some(flush_at) = entries.map(|logged| logged.entry.flush_at).max() {
-                    self.shared.dispatch.rearm(&key, &receiver, flush_at);
+        let Shared { log, dispatch, peer_waiters, .. } = &*self.shared;
+        let evidence = self.shared.evidence();
+        for key in log.take_changed() {
+            let (group_key, receiver) = (key.group_key(), key.receiver());
+            let entries = dispatch::entries(group_key, receiver, &live, log);
+            if let Some(flush_at) = entries.map(|logged| logged.entry.flush_at).max() {
+                dispatch.rearm(group_key, receiver, flush_at);
+                // Its other entries have been here before.
+                if !evidence.is_complete() {
+                    self.shared.settle_ends(&dispatch.members_by_key(group_key), from_ref(&key));
                 }
-                self.shared.settle_ends(&key, &receiver, &live);
             }
-            self.shared.log_waiters.wake(&key);
+            peer_waiters.wake(&key);
         }
     }
 

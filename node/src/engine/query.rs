@@ -358,5 +358,5 @@ fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Finger
     context.shared.alerts.each_ordered(members, |alert| {
         alerts.push(alert.message(!context.fires(&alert)));
     });
-    context.live.route_labels(route, &group.labels.iter().collect(), &alerts)
+    context.live.route_labels(route, &group.labels, &alerts)
 }

@@ -23,7 +23,7 @@ use tracing::{debug, warn};
 use super::alerts::AlertTable;
 use super::counts::Counts;
 use super::dispatch::Dispatch;
-use super::flush::{ActiveDeliveries, LogWaiters};
+use super::flush::{ActiveDeliveries, PeerWaiters};
 use super::history::HistoryTable;
 use super::life::LifeTable;
 use super::live::Live;
@@ -62,7 +62,7 @@ pub(super) struct Shared {
     /// Whether the groups have been made.
     pub(super) dispatching: watch::Sender<bool>,
     pub(super) active: ActiveDeliveries,
-    pub(super) log_waiters: LogWaiters,
+    pub(super) peer_waiters: PeerWaiters,
     pub(super) counts: Counts,
     pub(super) recorder: Recorder,
     pub(super) last_post_ms: AtomicI64,
@@ -198,7 +198,7 @@ impl Shared {
     /// Forgets what is no longer needed.
     pub(super) fn sweep(&self) {
         self.note_that_up();
-        self.log_waiters.sweep();
+        self.peer_waiters.sweep();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.alerts.take_expired(self.clock.now()) {
             self.silences.forget(alert);

@@ -38,8 +38,9 @@ pub(super) async fn test(shared: &Shared, receiver: &str) -> Option<Vec<Trial>> 
 }
 
 async fn send(integration: &LiveIntegration, alert: Alert) -> Trial {
-    let labels: Kv = [("alertname", alert.labels.get("alertname"))].into_iter().collect();
-    let context = Context::new(format!("test:{}", integration.name), labels, Kv::default());
+    let labels = Labels::from([("alertname", alert.labels.get("alertname"))]);
+    let key = format!("test:{}", integration.name);
+    let context = Context::new(key.into(), labels.into(), Kv::default());
     let batch = Batch { alerts: vec![alert], reason: "unknown", ..Batch::default() };
     let sent = tokio::time::timeout(TIMEOUT, integration.notifier.send(&context, batch)).await;
     let error = match sent {

@@ -43,7 +43,7 @@ impl<'a> Call<'a> {
         let now = parts.clock.now();
         let group = Group {
             receiver: receiver.to_owned(),
-            labels: context.group_labels.clone(),
+            labels: context.group_labels.iter().collect(),
             route_labels: context.route_labels.clone(),
             external_url: parts.external_url.to_string(),
             acknowledge_url: acknowledge_url(parts, context, receiver, &alerts, now),

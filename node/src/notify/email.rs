@@ -255,7 +255,7 @@ impl Notify for Sender {
             let what = first.map(|(to, reply)| format!("send RCPT command: {to}: {reply}"));
             return Err(SendError::unavailable(what.unwrap_or_default(), FailureReason::Other));
         }
-        let group_key = call.context.group_key.clone();
+        let group_key = call.context.group_key.to_string();
         for (address, reply) in &delivery.postponed {
             warn!(%group_key, %address, reply, "recipient postponed, will retry");
         }

@@ -75,7 +75,7 @@ impl Sample {
         let deadline = Instant::now() + limit;
         let outcome = deliver("x", &mut once, deadline, &CancellationToken::new()).await;
         let (last, text) = match (outcome, once.error) {
-            (Outcome::Sent { .. }, _) => ("sent".to_owned(), String::new()),
+            (Outcome::Sent(_), _) => ("sent".to_owned(), String::new()),
             (_, Some(error)) => error,
             (Outcome::Failed(failure), None) => {
                 (format!("late {}", failure.reason.as_str()), failure.to_string())

@@ -51,6 +51,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tocsin_core::label::Labels;
 use tocsin_core::nflog::DataValue;
 use tocsin_service::clock::Clock;
 use tokio::time::Instant;
@@ -249,9 +250,9 @@ impl fmt::Debug for Parts {
 #[derive(Debug, Default)]
 pub struct Context {
     /// The group's key as upstream writes it: the identity that receivers see.
-    pub group_key: String,
+    pub group_key: Arc<str>,
     /// Labels by which the alerts are grouped.
-    pub group_labels: Kv,
+    pub group_labels: Arc<Labels>,
     /// Labels of the route, rendered.
     pub route_labels: Kv,
     /// Of the last attempt; see `Call::check_wait`.
@@ -263,7 +264,7 @@ pub struct Context {
 impl Context {
     /// A context of which no attempt was made yet.
     #[must_use]
-    pub fn new(group_key: String, group_labels: Kv, route_labels: Kv) -> Self {
+    pub fn new(group_key: Arc<str>, group_labels: Arc<Labels>, route_labels: Kv) -> Self {
         Self { group_key, group_labels, route_labels, ..Self::default() }
     }
 

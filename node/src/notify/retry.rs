@@ -50,12 +50,7 @@ pub struct Attempt<'a> {
 #[derive(Debug)]
 pub enum Outcome {
     /// The notification was accepted, or nothing had to be sent.
-    Sent {
-        /// The receiver's answer.
-        sent: Sent,
-        /// Start of the accepted request.
-        began: Instant,
-    },
+    Sent(Sent),
     /// [`Attempts::next`] had nothing left to send.
     Nothing,
     /// The notification was not accepted.
@@ -106,52 +101,57 @@ pub async fn deliver(
     deadline: Instant,
     stop: &CancellationToken,
 ) -> Outcome {
-    let mut wait = Backoff::default();
+    let mut backoff = Backoff::default();
     let mut number = 0;
     let mut last: Option<SendError> = None;
-    let failed = |reason: Option<FailureReason>, attempts, error: Option<SendError>| {
-        let reason = error.as_ref().map(SendError::reason).or(reason);
-        let reason = reason.unwrap_or(FailureReason::ContextDeadlineExceeded);
-        Outcome::Failed(Failure { name: name.to_owned(), reason, attempts, error })
-    };
-    loop {
-        let next = tokio::select! {
-            biased;
-            () = stop.cancelled() => {
-                return failed(Some(FailureReason::ContextCanceled), number, last);
+    let reason = loop {
+        let next = async {
+            if let Some(error) = &last {
+                let wait = backoff.next(random_unit()).max(error.retry_after().min(WAIT_MAX));
+                attempts.pause(error, wait).await;
             }
-            () = tokio::time::sleep_until(deadline) => return failed(None, number, last),
-            next = attempts.next(number + 1) => next,
+            attempts.next(number + 1).await
         };
-        let Some(batch) = next else { return Outcome::Nothing };
+        let batch = tokio::select! {
+            biased;
+            () = stop.cancelled() => break FailureReason::ContextCanceled,
+            () = tokio::time::sleep_until(deadline) => break FailureReason::ContextDeadlineExceeded,
+            next = next => next,
+        };
+        let Some(batch) = batch else { return Outcome::Nothing };
         number += 1;
-        let began = Instant::now();
-        // In boxes, so that a delivery takes little memory while it waits for its turn.
-        let result = Box::pin(until(deadline, stop, attempts.send(batch))).await;
-        let attempt = Attempt { number, began, took: began.elapsed(), result: result.as_ref() };
-        Box::pin(attempts.done(&attempt)).await;
-        match result {
+        // In a box, so that a delivery takes little memory while it waits.
+        let attempt = Box::pin(attempt(attempts, number, batch, deadline, stop));
+        match attempt.await {
             Some(Ok(sent)) => {
                 note_success(name, number);
-                return Outcome::Sent { sent, began };
+                return Outcome::Sent(sent);
             }
-            Some(Err(error)) if !error.retry() => return failed(None, number, Some(error)),
-            Some(Err(error)) => {
+            Some(Err(error)) if error.retry() => {
                 note_retry(name, number, &error, last.as_ref());
-                let wait = wait.next(random_unit()).max(error.retry_after().min(WAIT_MAX));
-                tokio::select! {
-                    () = stop.cancelled() => {}
-                    () = tokio::time::sleep_until(deadline) => {}
-                    () = attempts.pause(&error, wait) => {}
-                }
                 last = Some(error);
             }
-            None if stop.is_cancelled() => {
-                return failed(Some(FailureReason::ContextCanceled), number, last);
-            }
-            None => return failed(None, number, last),
+            Some(Err(error)) => break last.insert(error).reason(),
+            None if stop.is_cancelled() => break FailureReason::ContextCanceled,
+            None => break FailureReason::ContextDeadlineExceeded,
         }
-    }
+    };
+    let reason = last.as_ref().map_or(reason, SendError::reason);
+    Outcome::Failed(Failure { name: name.to_owned(), reason, attempts: number, error: last })
+}
+
+/// `None` when there is no answer in time.
+async fn attempt(
+    attempts: &mut impl Attempts,
+    number: u32,
+    batch: Batch,
+    deadline: Instant,
+    stop: &CancellationToken,
+) -> Option<Result<Sent, SendError>> {
+    let began = Instant::now();
+    let result = until(deadline, stop, std::pin::pin!(attempts.send(batch))).await;
+    attempts.done(&Attempt { number, began, took: began.elapsed(), result: result.as_ref() }).await;
+    result
 }
 
 /// The result of `work`, or `None` when `deadline` or [`GRACE`] after `stop` comes first.
@@ -266,7 +266,7 @@ mod tests {
     async fn attempts_go_on_until_one_passes() {
         let mut script = script([later(), later(), Ok(Sent::default())]);
         let outcome = run(&mut script, &CancellationToken::new()).await;
-        assert!(matches!(outcome, Outcome::Sent { .. }), "{outcome:?}");
+        assert!(matches!(outcome, Outcome::Sent(_)), "{outcome:?}");
         assert_eq!(script.observed, [(1, false), (2, false), (3, true)]);
     }
 
@@ -278,7 +278,7 @@ mod tests {
         };
         let began = Instant::now();
         let outcome = run(&mut asked(7), &CancellationToken::new()).await;
-        assert!(matches!(outcome, Outcome::Sent { .. }), "{outcome:?}");
+        assert!(matches!(outcome, Outcome::Sent(_)), "{outcome:?}");
         assert_eq!(began.elapsed().as_secs(), 7);
         // The deadline comes first.
         let mut script = asked(u64::MAX);

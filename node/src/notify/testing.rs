@@ -100,7 +100,7 @@ pub(crate) fn alert(instance: &str, resolved: bool) -> Alert {
 /// The sample group of receivers.md 1.9.
 pub(crate) fn context() -> Context {
     let key = r#"{}:{alertname="DiskFull"}"#.to_owned();
-    Context::new(key, kv(&[("alertname", "DiskFull")]), Kv::default())
+    Context::new(key.into(), Arc::new([("alertname", "DiskFull")].into()), Kv::default())
 }
 
 /// Both alerts of the sample firing.

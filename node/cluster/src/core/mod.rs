@@ -23,7 +23,7 @@ use crate::core::net::Net;
 use crate::members::member::{Change, Members, Status};
 use crate::members::metrics::Counts;
 use crate::members::outage::Outage;
-use crate::members::owner::Behind;
+use crate::members::owner::{Behind, have_same_ranks};
 use crate::members::view::{Member, MemberState, Ready, View};
 use crate::state::{State, Writer};
 use crate::store::{Identity, Notice, Stage, Store};
@@ -231,6 +231,7 @@ impl Core {
         members.tick(now).iter().for_each(|change| self.member_changed(change));
         let mut view = members.view(now);
         view.split |= self.net.rounds.lacks_records(now);
+        let keeps_ranks = have_same_ranks(&self.view.borrow(), &view);
         self.view.send_if_modified(|current| {
             let differs = **current != view;
             if differs {
@@ -240,6 +241,9 @@ impl Core {
             }
             differs
         });
+        if !keeps_ranks {
+            self.claims.turns.send_replace(());
+        }
         value
     }
 

@@ -107,10 +107,10 @@ impl Cluster {
         !rank.better.is_empty() && self.core.claims.all_failed(key, &rank.better)
     }
 
-    /// Changes when a claim is released on any node, and when a member goes away.
+    /// Changes when it may have become this node's turn for some group: a peer's attempt has failed, or [`Cluster::rank`] has changed.
     #[must_use]
-    pub fn claims_changed(&self) -> watch::Receiver<u64> {
-        self.core.claims.changes()
+    pub fn turns(&self) -> watch::Receiver<()> {
+        self.core.claims.turns.subscribe()
     }
 
     /// Whether this node may notify.
@@ -129,6 +129,13 @@ impl Cluster {
     /// Waits until this node has caught up, also after a stall that is not detected yet. Returns whether it had to wait: then earlier decisions must
     /// be made anew.
     pub async fn wait_caught_up(&self) -> bool {
+        let is_caught_up =
+            *self.core.caught_up.borrow() && !self.core.counts.is_stalled(mono::now());
+        // In a box: each of thousands of flushes has room for this future.
+        !is_caught_up && Box::pin(self.catch_up()).await
+    }
+
+    async fn catch_up(&self) -> bool {
         let mut caught_up = self.core.caught_up.subscribe();
         let mut waited = false;
         while !self.core.stop.is_cancelled() {

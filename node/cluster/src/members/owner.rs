@@ -54,14 +54,12 @@ pub(crate) fn score(node: u64, key: &[u8]) -> u64 {
 
 /// Ranks the live, ready, not leaving members for `group_key`. This node comes last when it is not among them, so that some node always notifies.
 pub(crate) fn rank(view: &View, group_key: &[u8]) -> Rank {
-    let eligible =
-        |member: &&Member| member.state == MemberState::Live && member.ready && !member.leaving;
     let place = |member: &Member| {
         let score = score(member.node, group_key);
         (member.behind.is_some(), std::cmp::Reverse((score, member.node)))
     };
-    let own = view.me().filter(eligible).map(place);
-    let others = view.members.iter().filter(|member| !member.me).filter(eligible);
+    let own = view.me().filter(may_notify).map(place);
+    let others = view.members.iter().filter(|member| !member.me).filter(may_notify);
     let mut better: Vec<_> = others
         .map(|member| (place(member), member.node))
         .filter(|(place, _)| own.is_none_or(|own| *place < own))
@@ -69,6 +67,19 @@ pub(crate) fn rank(view: &View, group_key: &[u8]) -> Rank {
     better.sort_unstable();
     let better: Vec<u64> = better.into_iter().map(|(_, node)| node).collect();
     Rank { own: better.len(), better }
+}
+
+/// Whether two views give the same [`rank`] for every group.
+pub(crate) fn have_same_ranks(one: &View, other: &View) -> bool {
+    let places = |view: &View| {
+        let members = view.members.iter().filter(may_notify);
+        Vec::from_iter(members.map(|member| (member.node, member.behind.is_some())))
+    };
+    places(one) == places(other)
+}
+
+fn may_notify(member: &&Member) -> bool {
+    member.state == MemberState::Live && member.ready && !member.leaving
 }
 
 /// The configuration of most live ready members; of equally frequent ones the one loaded last.
@@ -152,6 +163,21 @@ mod tests {
             let after = owner(&members, &key).unwrap();
             prop_assert!(before == removed.name || before == after);
         }
+    }
+
+    #[test]
+    fn ranks_change_with_who_may_notify_and_not_with_a_measured_clock() {
+        let keeps_ranks = |change: fn(&mut Member)| {
+            let mut members: Vec<_> = ["a", "b", "c"].map(member).into();
+            let before = view(members.clone(), 0);
+            change(&mut members[1]);
+            have_same_ranks(&before, &view(members, 0))
+        };
+        assert!(keeps_ranks(|member| member.clock_offset_ms = 3));
+        assert!(!keeps_ranks(|member| member.state = MemberState::Unreachable));
+        assert!(!keeps_ranks(|member| member.leaving = true));
+        assert!(!keeps_ranks(|member| member.ready = false));
+        assert!(!keeps_ranks(|member| member.disk_ok = false));
     }
 
     #[test]

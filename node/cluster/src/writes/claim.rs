@@ -121,6 +121,8 @@ pub(crate) struct Claims {
     next: AtomicU64,
     /// Raised when a claim is released on any node, and when a member goes away.
     changed: watch::Sender<u64>,
+    /// See [`crate::Cluster::turns`].
+    pub(crate) turns: watch::Sender<()>,
     /// Informs the peers.
     on_release: Box<dyn Fn(EndedClaim) + Send + Sync>,
 }
@@ -167,6 +169,7 @@ impl Claims {
             failures: Mutex::default(),
             next: AtomicU64::new(1),
             changed: watch::Sender::new(0),
+            turns: watch::Sender::new(()),
             on_release,
         }
     }
@@ -250,6 +253,8 @@ impl Claims {
             *at = mono::now();
             nodes.retain(|of| *of != node);
             nodes.push(node);
+            drop(failures);
+            self.turns.send_replace(());
         } else {
             self.clear_failure(key, node);
         }
@@ -271,10 +276,6 @@ impl Claims {
         let failures = lock(&self.failures);
         let failed = failures.get(key).map_or(&[][..], |(_, nodes)| nodes);
         nodes.iter().all(|node| failed.contains(node))
-    }
-
-    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
-        self.changed.subscribe()
     }
 
     pub(crate) fn busy(&self, by: String) -> Busy {

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
-use tocsin_cluster::{Claim, ClaimRequest, Rank, Release, kind};
+use tocsin_cluster::{Claim, ClaimRequest, Release, Stamp, kind};
 use tocsin_core::history;
 use tocsin_core::nflog::{EntryKey, Reason};
 use tocsin_core::notification::{Content, MemberState, Notified};
 use tocsin_core::time;
-use tokio::sync::{Notify, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
 use super::Flush;
@@ -29,14 +29,11 @@ use crate::trace::{Kind, Span};
 /// An address that takes no connection is tried at least this often.
 const RETRY_UNREACHABLE_EVERY: Duration = Duration::from_secs(10);
 
-/// How often a delivery that waits for its turn asks whether the nodes before it have failed.
-const ASK_FAILURES_EVERY: Duration = Duration::from_millis(300);
-
 /// The delivery of one flush to one integration.
 pub(super) struct GroupDelivery<'a> {
     flush: &'a Flush,
     integration: &'a LiveIntegration,
-    key: EntryKey,
+    key: &'a EntryKey,
     /// Made for the first attempt: most deliveries only wait until the group's owner has notified.
     context: Option<Context>,
     /// The content at the start of the flush, as long as nothing can have changed since.
@@ -56,8 +53,18 @@ pub(super) struct GroupDelivery<'a> {
     span: Span,
 }
 
-/// What the next step was decided on.
-struct StepBasis {
+/// What a delivery does next. Small, since thousands may wait with it.
+enum Next {
+    Stop(FlushOutcome),
+    /// With the stamp of the entry that the log has so far.
+    WaitForTurn(Option<Stamp>),
+    WaitForPermit,
+    Claim(Box<Decision>),
+}
+
+/// What is to be sent, and what that was decided on.
+struct Decision {
+    content: Content,
     group: Arc<GroupContent>,
     logged: Option<Arc<Logged>>,
     notified: Notified,
@@ -68,15 +75,14 @@ struct StepBasis {
 impl<'a> GroupDelivery<'a> {
     pub(super) fn new(
         flush: &'a Flush,
-        integration: &'a LiveIntegration,
+        (integration, key): (&'a LiveIntegration, &'a EntryKey),
         content: Arc<GroupContent>,
         members: &'a [MemberState],
     ) -> Self {
-        let receiver = &flush.route.receiver;
         Self {
             flush,
             integration,
-            key: EntryKey::new(&flush.batch.key, receiver, integration.kind, integration.index),
+            key,
             context: None,
             first: Some(content),
             members,
@@ -126,17 +132,17 @@ impl<'a> GroupDelivery<'a> {
         stalls
     }
 
-    fn decide(&mut self, stalls: u64) -> (Step, StepBasis) {
+    /// Decides on the group as it is now; with texts if this delivery has a permit.
+    fn decide(&mut self, stalls: u64) -> Next {
         let Flush { shared, route, batch, .. } = self.flush;
         let group = self.group();
         let _span = Span::child("notify.DedupStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)
             .with("alerting.alerts.count", group.members.len());
-        let logged = shared.counts.log_query(|| shared.log.get(&self.key));
+        let logged = shared.counts.log_query(|| shared.log.get(self.key));
         let policy = self.flush.policy(self.integration);
         // An alert that was over when the flush began, and fires again, is a new outage.
-        let notified =
-            shared.notified.get(&self.key).after_flush(self.members, &policy, batch.tick);
+        let notified = shared.notified.get(self.key).after_flush(self.members, &policy, batch.tick);
         let facts = StepFacts {
             now: shared.clock.now(),
             tick: batch.tick,
@@ -146,8 +152,16 @@ impl<'a> GroupDelivery<'a> {
             logged: logged.as_deref(),
             notified: &notified,
         };
-        let step = facts.step(|| self.is_own_turn());
-        (step, StepBasis { group, logged, notified, stalls })
+        match facts.step(|| self.turn().is_none()) {
+            Step::Stop(outcome) => Next::Stop(outcome),
+            Step::WaitForPeers => Next::WaitForTurn(logged.map(|logged| logged.stamp)),
+            Step::Send(_) if !self.try_permit() => Next::WaitForPermit,
+            // Now that there is a permit, the texts are read, too.
+            Step::Send(_) if !group.has_texts => self.decide(stalls),
+            Step::Send(content) => {
+                Next::Claim(Box::new(Decision { content, group, logged, notified, stalls }))
+            }
+        }
     }
 
     /// The group now; with texts if this delivery may send at once.
@@ -160,42 +174,37 @@ impl<'a> GroupDelivery<'a> {
         })
     }
 
-    /// Whether this node notifies now: it owns the group, has waited as long as its rank says, or all nodes before it
-    /// have failed.
-    fn is_own_turn(&mut self) -> bool {
-        let Flush { shared, batch, .. } = self.flush;
+    /// When it will be this node's turn at the latest. `None` if it is now: the node owns the group, has waited as long as its rank says, or all
+    /// nodes before it have failed.
+    fn turn(&mut self) -> Option<Instant> {
+        let Flush { shared, batch, began, .. } = self.flush;
         let rank = shared.cluster.rank(batch.key.as_bytes());
+        let turn_at = *began + shared.cluster.rank_wait(rank.own);
         self.takeover = if rank.is_owner() {
             None
-        } else if self.turn_at(&rank) <= Instant::now() {
+        } else if turn_at <= Instant::now() {
             Some("waited")
         } else {
-            self.have_better_failed(&rank).then_some("failed")
+            shared.cluster.all_better_failed(self.key.text().as_bytes(), &rank).then_some("failed")
         };
-        rank.is_owner() || self.takeover.is_some()
+        (!rank.is_owner() && self.takeover.is_none()).then_some(turn_at)
     }
 
-    /// When a node of that rank notifies, whatever the nodes before it do.
-    fn turn_at(&self, rank: &Rank) -> Instant {
-        self.flush.began + self.flush.shared.cluster.rank_wait(rank.own)
-    }
-
-    fn have_better_failed(&self, rank: &Rank) -> bool {
-        self.flush.shared.cluster.all_better_failed(self.key.text().as_bytes(), rank)
-    }
-
-    /// Waits for this node's turn, or until the cluster or the log has changed.
-    async fn wait_for_turn(&self, log_changed: &Notify) {
-        let cluster = &self.flush.shared.cluster;
-        let mut view = cluster.watch();
-        let rank = cluster.rank(self.flush.batch.key.as_bytes());
-        let turn_at = self.turn_at(&rank);
-        // Asked for now and then: to be woken by every claim of a peer would cost more.
-        while !self.have_better_failed(&rank) && Instant::now() < turn_at {
+    /// Waits for this node's turn, or until the log has another entry than `known`.
+    async fn wait_for_turn(&mut self, known: Option<Stamp>) {
+        let shared = &self.flush.shared;
+        loop {
+            // Before anything is read, so that nothing is missed.
+            let written = shared.peer_waiters.written(self.key);
+            let turn_changed = shared.peer_waiters.turn_changed();
+            if shared.log.get(self.key).map(|logged| logged.stamp) != known {
+                return;
+            }
+            let Some(turn_at) = self.turn() else { return };
             tokio::select! {
-                () = tokio::time::sleep_until(turn_at.min(Instant::now() + ASK_FAILURES_EVERY)) => {}
-                _ = view.changed() => return,
-                () = log_changed.notified() => return,
+                () = written => {}
+                () = turn_changed => {}
+                () = tokio::time::sleep_until(turn_at) => {}
             }
         }
     }
@@ -213,9 +222,9 @@ impl<'a> GroupDelivery<'a> {
     }
 
     /// Makes an attempt ready if no peer objects. `None`: something may have changed, all is to be decided anew.
-    async fn claim(&mut self, content: Content, known: StepBasis) -> Option<notify::Batch> {
+    async fn claim(&mut self, known: Decision) -> Option<notify::Batch> {
         let Flush { shared, batch, .. } = self.flush;
-        let active = shared.active.begin(&self.key).await?;
+        let active = shared.active.begin(self.key).await?;
         let request = ClaimRequest {
             kind: kind::LOG,
             key: Bytes::copy_from_slice(self.key.text().as_bytes()),
@@ -237,6 +246,7 @@ impl<'a> GroupDelivery<'a> {
             Claim::Done => return None,
         };
         self.begin();
+        let content = known.content;
         let reason = content.reason;
         // An incident may be opened again; a chat begins a new thread for each outage.
         let goes_on = reason != Reason::First || self.integration.notifier.keeps_incidents();
@@ -274,7 +284,7 @@ impl<'a> GroupDelivery<'a> {
 
     fn is_done_by_peer(&self) -> bool {
         let Flush { shared, route, batch, .. } = self.flush;
-        let logged = shared.log.get(&self.key);
+        let logged = shared.log.get(self.key);
         logged.is_some_and(|logged| {
             is_done_by(&logged, shared.clock.now(), batch.tick, route.group_interval)
         })
@@ -296,7 +306,7 @@ impl<'a> GroupDelivery<'a> {
         let mut notified = pending.notified;
         notified.at = Some(at);
         let expires_at = shared.log_expiry(route);
-        shared.write_log(&self.key, &entry, &notified, pending.moment, expires_at, attempt).await;
+        shared.write_log(self.key, &entry, &notified, pending.moment, expires_at, attempt).await;
         pending.grant.release(Release::Ok);
     }
 }
@@ -304,34 +314,26 @@ impl<'a> GroupDelivery<'a> {
 impl Attempts for GroupDelivery<'_> {
     async fn next(&mut self, _attempt: u32) -> Option<notify::Batch> {
         loop {
-            // Taken before anything is read, so that no entry is missed.
-            let log_changed = self.flush.shared.log_waiters.of(&self.flush.batch.key);
             let stalls = self.catch_up().await;
             // A retry will most likely send: with a permit, the texts are read at once.
             if self.has_begun && self.permit.is_none() {
                 self.wait_for_permit().await;
             }
-            let (step, known) = self.decide(stalls);
-            match step {
-                Step::Stop(outcome) => {
+            match self.decide(stalls) {
+                Next::Stop(outcome) => {
                     self.outcome = outcome;
                     return None;
                 }
-                Step::WaitForPeers => {
-                    drop((known, self.permit.take()));
-                    self.wait_for_turn(&log_changed).await;
+                Next::WaitForTurn(known) => {
+                    self.permit = None;
+                    self.wait_for_turn(known).await;
                 }
-                Step::Send(_) if !self.try_permit() => {
-                    drop(known);
-                    self.wait_for_permit().await;
-                }
-                // Now that there is a permit, the texts are read, too.
-                Step::Send(_) if !known.group.has_texts => {}
-                Step::Send(content) => {
-                    // In a box: thousands of deliveries may wait, each as large as its largest part.
-                    let batch = Box::pin(self.claim(content, known)).await;
-                    if batch.is_some() {
-                        return batch;
+                Next::WaitForPermit => self.wait_for_permit().await,
+                Next::Claim(decision) => {
+                    // In a box: a delivery that waits is as large as its largest part.
+                    let claim = Box::pin(self.claim(*decision));
+                    if let Some(batch) = claim.await {
+                        return Some(batch);
                     }
                 }
             }
@@ -363,13 +365,13 @@ impl Attempts for GroupDelivery<'_> {
     async fn pause(&mut self, failure: &SendError, wait: Duration) {
         let Some(address) = failure.unreachable() else { return tokio::time::sleep(wait).await };
         if self.retry_permit.is_none() {
-            let log_changed = self.flush.shared.log_waiters.of(&self.flush.batch.key);
+            let written = self.flush.shared.peer_waiters.written(self.key);
             if self.is_done_by_peer() {
                 return;
             }
             tokio::select! {
                 permit = self.integration.unreachable.retry_permit(address) => self.retry_permit = permit,
-                () = log_changed.notified() => {}
+                () = written => {}
             }
         }
         if self.retry_permit.is_some() {
@@ -395,7 +397,7 @@ impl Attempts for GroupDelivery<'_> {
         let may_have_arrived =
             attempt.result.is_none_or(|result| result.as_ref().is_err_and(SendError::is_uncertain));
         let unconfirmed = may_have_arrived.then(|| pending.entry(self.flush.batch.tick, at, None));
-        shared.write_history(&self.key, made, unconfirmed);
+        shared.write_history(self.key, made, unconfirmed);
         pending.grant.release(Release::Failed);
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use hashbrown::{HashMap, HashSet};
+use jiff::Timestamp;
 use tocsin_cluster::Stamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression};
@@ -50,13 +51,22 @@ fn may_be_listed(member: &MemberState) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Evaluation {
     pub(super) content: GroupContent,
-    /// Every member that has ended, muted or not.
-    pub(super) ended: Vec<EndedMember>,
+    pub(super) found: Findings,
     pub(super) marks: FlushMarks,
     /// How many alerts are left out, in the order of [`Suppression::ALL`].
     pub(super) suppressed: [usize; Suppression::ALL.len()],
     /// For the event recorder; empty unless it is on.
     pub(super) events: Vec<EventData>,
+}
+
+/// What a flush keeps of its evaluation until it ends.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub(super) at: Timestamp,
+    /// As those of [`GroupContent`].
+    pub(super) members: Vec<MemberState>,
+    /// Every member that has ended, muted or not.
+    pub(super) ended: Vec<EndedMember>,
     /// Silences that end with their alerts.
     pub(super) acknowledgements_over: Vec<Box<str>>,
     /// For the lives of the alerts.
@@ -78,7 +88,7 @@ impl Evaluation {
     /// Adds an alert that is notified, or left out for that reason.
     fn add(&mut self, member: EndedMember, state: MemberState, suppression: Option<Suppression>) {
         if state.has_ended {
-            self.ended.push(member);
+            self.found.ended.push(member);
         }
         self.content.members.push(state);
         // The API shows alerts outside the time intervals of their route as active.
@@ -101,18 +111,19 @@ impl Evaluation {
         let is_known =
             |member: &Fingerprint| self.marks.rank(*member) != 0 || moved.contains(member);
         let expired = members.iter().filter(|member| !is_known(member));
-        self.ended.extend(expired.map(|&alert| EndedMember { alert, stamp: None, hash: 0 }));
+        self.found.ended.extend(expired.map(|&alert| EndedMember { alert, stamp: None, hash: 0 }));
     }
 }
 
 impl Flush {
     /// Evaluates these members of the group.
     pub(super) fn evaluate(&self, members: &[Fingerprint], with_texts: bool) -> Evaluation {
-        let Self { shared, live, route, batch, .. } = self;
-        shared.settle_ends(&batch.key, &route.receiver, live);
+        let Self { shared, batch, .. } = self;
+        shared.settle_ends(members, &self.keys);
         let mut evaluation = Evaluation::default();
         evaluation.content.has_texts = with_texts;
         evaluation.content.silences_version = shared.silences.version();
+        evaluation.found.looked_at.reserve_exact(members.len());
         let mut mutes = Mutes::new(self);
         shared.alerts.each_ordered(members, |alert| {
             let MutedMember { mut state, suppression, muted_by } = mutes.of(&alert);
@@ -129,7 +140,7 @@ impl Flush {
                 evaluation.add(member, state, suppression);
                 let MemberState { hash, has_ended, .. } = state;
                 let alert = member.alert;
-                evaluation.looked_at.push(LookedAt { alert, hash, has_ended, muted_by });
+                evaluation.found.looked_at.push(LookedAt { alert, hash, has_ended, muted_by });
             }
             if with_texts && may_be_listed(&state) {
                 let text = alert.message(state.has_ended);
@@ -137,8 +148,8 @@ impl Flush {
             }
         });
         evaluation.add_expired(members, &batch.moved);
-        (evaluation.events, evaluation.acknowledgements_over) = (mutes.events, mutes.over);
-        evaluation.closed = mutes.closed;
+        (evaluation.events, evaluation.found.acknowledgements_over) = (mutes.events, mutes.over);
+        (evaluation.found.at, evaluation.found.closed) = (shared.clock.now(), mutes.closed);
         evaluation
     }
 
@@ -177,7 +188,7 @@ mod tests {
         assert_eq!(evaluation.content.members, [state]);
         assert_eq!(evaluation.content.is_silent(), mute.is_some() && !has_ended);
         assert_eq!(evaluation.marks.rank(ALERT.alert), rank);
-        assert_eq!(evaluation.ended.len(), usize::from(has_ended));
+        assert_eq!(evaluation.found.ended.len(), usize::from(has_ended));
         assert_eq!(evaluation.suppressed.iter().sum::<usize>(), usize::from(mute.is_some()));
     }
 
@@ -199,7 +210,7 @@ mod tests {
         evaluation.add(ALERT, MemberState { hash: 7, has_ended: false, mute: None }, None);
         let expired = Fingerprint(2);
         evaluation.add_expired(&[expired, ALERT.alert], &BTreeSet::new());
-        assert_eq!(evaluation.ended, [EndedMember { alert: expired, stamp: None, hash: 0 }]);
+        assert_eq!(evaluation.found.ended, [EndedMember { alert: expired, stamp: None, hash: 0 }]);
         assert!(!evaluation.content.is_silent());
     }
 }

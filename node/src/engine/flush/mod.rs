@@ -23,21 +23,22 @@ use tocsin_core::route::Route;
 use tokio::time::Instant;
 use tracing::{debug, error};
 
+use super::dispatch::entry_keys;
 use super::life::LookedGroup;
 use super::live::{Live, LiveIntegration};
 use super::{Flushed, Shared};
 use crate::client::FailureReason;
-use crate::message::{self, Kv};
+use crate::message;
 use crate::notify::{self, Context, Outcome, PostponedMail};
 use crate::trace::{Kind, Span};
 
 use delivery::GroupDelivery;
-use evaluation::GroupContent;
+use evaluation::{Findings, GroupContent};
 use step::FlushOutcome;
 
 pub(super) use active::ActiveDeliveries;
 pub(super) use unreachable::Unreachable;
-pub(super) use waiters::LogWaiters;
+pub(super) use waiters::PeerWaiters;
 
 /// The least time that a flush has for its deliveries.
 const DEADLINE_MIN: Duration = Duration::from_secs(10);
@@ -52,6 +53,8 @@ pub(super) struct Flush {
     live: Arc<Live>,
     route: Arc<Route>,
     batch: Batch,
+    /// Those of the receiver's integrations.
+    keys: Vec<EntryKey>,
     began: Instant,
     /// Stalls of the process until then.
     stalls: u64,
@@ -62,7 +65,8 @@ impl Flush {
     pub(super) fn new(shared: Arc<Shared>, live: Arc<Live>, batch: Batch) -> Option<Self> {
         let route = live.routes().get(batch.route)?.clone();
         let stalls = shared.cluster.stalls();
-        Some(Self { shared, live, route, batch, began: Instant::now(), stalls })
+        let keys = entry_keys(&batch.key, &route.receiver, &live).collect();
+        Some(Self { shared, live, route, batch, keys, began: Instant::now(), stalls })
     }
 
     /// The result of a flush that changes nothing.
@@ -90,65 +94,77 @@ impl Flush {
     async fn stages(&self) -> (Flushed, bool) {
         // A stall that is about to be found may hold alerts that seem to have ended.
         self.shared.cluster.wait_caught_up().await;
-        let evaluation = {
-            let _span = Span::child("notify.MuteStage.Exec", Kind::Internal)
-                .with("alerting.alerts.count", self.batch.members.len());
-            self.evaluate(&self.batch.members, self.has_free_integration())
-        };
-        for (reason, alerts) in Suppression::ALL.into_iter().zip(evaluation.suppressed) {
-            self.shared.counts.suppressed(reason, alerts);
-        }
-        self.shared.dispatch.mark(self.batch.id, evaluation.marks);
-        for event in evaluation.events {
-            self.shared.recorder.record(|| event);
-        }
-        let over = evaluation.acknowledgements_over;
-        let (content, ended) = (evaluation.content, evaluation.ended);
-        debug!(group_key = %self.batch.key, alerts = content.members.len(), "flushing group");
-        let members = content.members.clone();
-        let looked_at = self.shared.clock.now();
-        let note_lives = || {
-            let group = LookedGroup {
-                key: &self.batch.key,
-                labels: &self.batch.labels,
-                route: &self.route,
-                at: looked_at,
-                closed: evaluation.closed.as_ref(),
-            };
-            self.shared.note_lives(&group, &evaluation.looked_at, || self.messages());
-        };
-        let outcomes = if content.is_silent() {
-            Vec::new()
-        } else {
-            let content = Arc::new(content);
-            let integrations = self.live.integrations(&self.route.receiver).iter();
-            let deliveries =
-                join_all(integrations.map(|one| self.notify(one, Arc::clone(&content), &members)));
-            // A delivery that waits long for its receiver must not keep the texts of alerts in memory.
-            drop(content);
-            let mut deliveries = std::pin::pin!(deliveries);
-            match tokio::time::timeout(NOTE_LIVES_AFTER, &mut deliveries).await {
-                Ok(outcomes) => outcomes,
-                Err(_) => {
-                    note_lives();
+        let (content, found) = self.look();
+        let outcomes = {
+            let mut deliveries = std::pin::pin!(self.notify_all(content, &found.members));
+            tokio::select! {
+                biased;
+                outcomes = &mut deliveries => outcomes,
+                () = tokio::time::sleep(NOTE_LIVES_AFTER) => {
+                    self.note_lives(&found);
                     deliveries.await
                 }
             }
         };
-        note_lives();
-        self.remember(&members, &ended);
-        if !over.is_empty() {
-            Box::pin(self.end_acknowledgements(&over)).await;
+        let has_failed = outcomes.contains(&FlushOutcome::Failed);
+        self.note_lives(&found);
+        self.remember(&found.members, &found.ended);
+        if !found.acknowledgements_over.is_empty() {
+            Box::pin(self.end_acknowledgements(&found.acknowledgements_over)).await;
         }
         let fires = |member: &MemberState| !member.has_ended && member.mute.is_none();
-        let is_quiet = !members.iter().any(fires);
-        let flushed = Flushed { removed: self.removed(&ended), is_quiet, ..self.unchanged() };
-        (flushed, outcomes.contains(&FlushOutcome::Failed))
+        let is_quiet = !found.members.iter().any(fires);
+        (Flushed { removed: self.removed(&found.ended), is_quiet, ..self.unchanged() }, has_failed)
     }
 
-    fn key(&self, integration: &LiveIntegration) -> EntryKey {
-        let LiveIntegration { kind, index, .. } = integration;
-        EntryKey::new(&self.batch.key, &self.route.receiver, kind, *index)
+    /// Evaluates the group, and tells the API, the metrics and the event recorder what is muted.
+    fn look(&self) -> (Arc<GroupContent>, Findings) {
+        let Self { shared, batch, .. } = self;
+        let _span = Span::child("notify.MuteStage.Exec", Kind::Internal)
+            .with("alerting.alerts.count", batch.members.len());
+        let evaluation = self.evaluate(&batch.members, self.may_send_at_once());
+        for (reason, alerts) in Suppression::ALL.into_iter().zip(evaluation.suppressed) {
+            shared.counts.suppressed(reason, alerts);
+        }
+        shared.dispatch.mark(batch.id, evaluation.marks);
+        for event in evaluation.events {
+            shared.recorder.record(|| event);
+        }
+        let (content, found) = (evaluation.content, evaluation.found);
+        debug!(group_key = %batch.key, alerts = content.members.len(), "flushing group");
+        let found = Findings { members: content.members.clone(), ..found };
+        (Arc::new(content), found)
+    }
+
+    /// Only the deliveries hold `content`, and none while it waits: the texts of alerts may be large.
+    fn notify_all(
+        &self,
+        content: Arc<GroupContent>,
+        members: &[MemberState],
+    ) -> impl Future<Output = Vec<FlushOutcome>> {
+        let wanted = if content.is_silent() { 0 } else { self.keys.len() };
+        let integrations = self.integrations().take(wanted);
+        join_all(integrations.map(|one| self.notify(one, Arc::clone(&content), members)))
+    }
+
+    fn note_lives(&self, found: &Findings) {
+        let group = LookedGroup {
+            key: &self.batch.key,
+            labels: &self.batch.labels,
+            route: &self.route,
+            at: found.at,
+            closed: found.closed.as_ref(),
+        };
+        self.shared.note_lives(&group, &found.looked_at, || self.messages());
+    }
+
+    /// The integrations of the receiver, each with the key of its entry in the notification log.
+    fn integrations(&self) -> impl Iterator<Item = (&LiveIntegration, &EntryKey)> {
+        self.live.integrations(&self.route.receiver).iter().zip(&self.keys)
+    }
+
+    fn is_owner(&self) -> bool {
+        self.shared.cluster.rank(self.batch.key.as_bytes()).is_owner()
     }
 
     fn policy(&self, integration: &LiveIntegration) -> Policy {
@@ -156,24 +172,23 @@ impl Flush {
     }
 
     /// Whether an integration could send at once, and so needs the texts of the alerts.
-    fn has_free_integration(&self) -> bool {
-        let mut integrations = self.live.integrations(&self.route.receiver).iter();
-        integrations.any(|integration| integration.permits.available_permits() > 0)
+    fn may_send_at_once(&self) -> bool {
+        self.integrations().any(|(one, _)| one.permits.available_permits() > 0) && self.is_owner()
     }
 
     async fn notify(
         &self,
-        integration: &LiveIntegration,
+        (integration, key): (&LiveIntegration, &EntryKey),
         content: Arc<GroupContent>,
         members: &[MemberState],
     ) -> FlushOutcome {
         let receiver = &*self.route.receiver;
         let counts = &self.shared.counts;
         let (name, stop) = (&integration.name, &self.live.stop);
-        let mut delivery = GroupDelivery::new(self, integration, content, members);
+        let mut delivery = GroupDelivery::new(self, (integration, key), content, members);
         match notify::deliver(name, &mut delivery, self.deadline(), stop).await {
             Outcome::Nothing => delivery.outcome(),
-            Outcome::Sent { sent, .. } => {
+            Outcome::Sent(sent) => {
                 if sent.missed {
                     counts.integration(integration.kind, receiver).failure(FailureReason::Other);
                 }
@@ -209,14 +224,33 @@ impl Flush {
     }
 
     fn context(&self, alerts: &[message::Alert]) -> Context {
-        let group_labels: Kv = self.batch.labels.iter().collect();
-        let route_labels = self.live.route_labels(&self.route, &group_labels, alerts);
-        Context::new(self.batch.key.as_ref().to_owned(), group_labels, route_labels)
+        let Batch { key, labels, .. } = &self.batch;
+        let route_labels = self.live.route_labels(&self.route, labels, alerts);
+        Context::new(Arc::clone(key), Arc::clone(labels), route_labels)
     }
 
     fn deadline(&self) -> Instant {
         let cluster = &self.shared.cluster;
         let peers_first = cluster.rank_wait(cluster.rank(self.batch.key.as_bytes()).own);
         self.began + self.route.group_interval.max(DEADLINE_MIN) + peers_first
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn size_of_future<'a, F: Future>(_: impl FnOnce(&'a Flush) -> F) -> usize {
+        size_of::<F>()
+    }
+
+    /// In a storm, and while a receiver is down, there is one for each group.
+    #[test]
+    fn a_flush_that_waits_is_small() {
+        let flush = size_of::<Flush>() + size_of_future(Flush::run);
+        let delivery = size_of_future(|flush| {
+            flush.notify(flush.integrations().next().unwrap(), Arc::default(), &[])
+        });
+        assert!(flush + delivery <= 2_000, "{flush} and {delivery} bytes");
     }
 }

@@ -23,52 +23,48 @@ impl Flush {
         let Self { shared, route, batch, .. } = self;
         let (now, tick) = (shared.clock.now(), batch.tick);
         let expires_at = shared.log_expiry(route);
-        let is_owner = shared.cluster.rank(batch.key.as_bytes()).is_owner();
-        for integration in self.live.integrations(&route.receiver) {
-            let key = self.key(integration);
-            let logged = shared.log.get(&key);
+        for (integration, key) in self.integrations() {
+            let logged = shared.log.get(key);
             if logged.is_some_and(|logged| is_done_by(&logged, now, tick, route.group_interval)) {
                 continue;
             }
-            let (policy, before) = (self.policy(integration), shared.notified.get(&key));
+            let (policy, before) = (self.policy(integration), shared.notified.get(key));
             let after = before.after_flush(members, &policy, tick);
-            if !after.says_the_same(&shared.notified.confirmed(&key)) {
+            if !after.says_the_same(&shared.notified.confirmed(key)) {
                 shared.cluster.put(|writer| {
-                    shared.notified.write_found(writer, &key, &after, expires_at);
+                    shared.notified.write_found(writer, key, &after, expires_at);
                 });
             }
             // An end that a mute holds back waits as long as that; one that the receiver refuses, as long as the log is kept.
             let is_recent = Some(time::sub(now, shared.options.data_retention)) < after.at;
             let is_needed = is_recent || after.due(members, &policy, tick).is_none();
-            if is_owner && is_needed && !after.unresolved.is_empty() {
-                self.keep(&key, ended, expires_at);
+            if is_needed && !after.unresolved.is_empty() && self.is_owner() {
+                self.keep(key, ended, expires_at);
             }
         }
     }
 
     /// The messages of this flush, by any node, for the lives of the alerts.
     pub(super) fn messages(&self) -> Vec<SentMessage> {
-        let integrations = self.live.integrations(&self.route.receiver).iter();
         // The tick of another node may differ a little; what is known is not written twice.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
-        let message = |one: &LiveIntegration| {
-            let logged = self.shared.log.get(&self.key(one))?;
+        let message = |(one, key): (&LiveIntegration, _)| {
+            let logged = self.shared.log.get(key)?;
             let Entry { timestamp, flush_at, firing, resolved, .. } = &logged.entry;
             let resolved = if one.send_resolved { &resolved[..] } else { &[] };
             (since < *flush_at)
                 .then(|| SentMessage::new(*timestamp, (one.kind, one.index), firing, resolved))
         };
-        integrations.filter_map(message).collect()
+        self.integrations().filter_map(message).collect()
     }
 
     /// Ends acknowledgements that have ended with their alerts, so that a new outage is notified.
     pub(super) async fn end_acknowledgements(&self, silences: &[Box<str>]) {
-        let Self { shared, batch, .. } = self;
-        if !shared.cluster.rank(batch.key.as_bytes()).is_owner() {
+        if !self.is_owner() {
             return;
         }
         for id in silences {
-            if let Err(error) = edit::expire(shared, id).await {
+            if let Err(error) = edit::expire(&self.shared, id).await {
                 // The next flush tries again.
                 warn!(silence = %id, error = %report(&error), "acknowledgement cannot be ended");
             }
@@ -94,11 +90,8 @@ impl Flush {
         if ended.is_empty() {
             return Vec::new();
         }
-        let integrations = self.live.integrations(&self.route.receiver).iter();
-        let notified: Vec<_> = integrations
-            .filter(|integration| integration.send_resolved)
-            .map(|integration| self.shared.notified.get(&self.key(integration)))
-            .collect();
+        let integrations = self.integrations().filter(|(one, _)| one.send_resolved);
+        let notified: Vec<_> = integrations.map(|(_, key)| self.shared.notified.get(key)).collect();
         let leaves = |member: &&EndedMember| {
             !notified.iter().any(|notified| notified.is_unresolved(member.hash))
         };

@@ -1,44 +1,66 @@
-//! Deliveries that wait for a peer to notify.
+//! Deliveries that wait for peers. There may be as many as groups, so none of them polls.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 
 use hashbrown::HashMap;
+use tocsin_cluster::Cluster;
+use tocsin_core::nflog::EntryKey;
 use tokio::sync::Notify;
+use tokio::sync::futures::{Notified, OwnedNotified};
 
-/// What wakes them when a peer has written to the notification log, by group key.
+/// From a peer's failed attempt, or a change of ranks, until the deliveries look whether it is their turn. Meanwhile the peer's record of the
+/// attempt arrives, and further failures are collected.
+const TURN_DELAY: Duration = Duration::from_millis(150);
+
+/// What wakes them.
 #[derive(Default)]
-pub(in crate::engine) struct LogWaiters {
-    groups: Mutex<HashMap<Arc<str>, Weak<Notify>>>,
+pub(in crate::engine) struct PeerWaiters {
+    /// By the keys of their entries in the notification log.
+    waiting: Mutex<HashMap<Arc<str>, Weak<Notify>>>,
+    turn_changed: Notify,
 }
 
-impl LogWaiters {
-    pub(super) fn of(&self, group_key: &Arc<str>) -> Arc<Notify> {
-        let mut groups = self.lock();
-        if let Some(known) = groups.get(group_key).and_then(Weak::upgrade) {
-            return known;
-        }
-        let fresh = Arc::new(Notify::new());
-        groups.insert(Arc::clone(group_key), Arc::downgrade(&fresh));
-        fresh
+impl PeerWaiters {
+    /// Ends when a peer has written the entry since this call.
+    pub(super) fn written(&self, key: &EntryKey) -> OwnedNotified {
+        let mut waiting = self.lock();
+        let known = waiting.entry(Arc::clone(key.text())).or_default();
+        let notify = known.upgrade().unwrap_or_default();
+        *known = Arc::downgrade(&notify);
+        notify.notified_owned()
     }
 
-    /// Wakes the deliveries of a group, also one that is about to wait.
-    pub(in crate::engine) fn wake(&self, group_key: &str) {
-        let known = self.lock().remove(group_key).and_then(|known| known.upgrade());
-        if let Some(known) = known {
-            known.notify_waiters();
-            known.notify_one();
+    /// Ends when it may have become this node's turn since this call.
+    pub(super) fn turn_changed(&self) -> Notified<'_> {
+        self.turn_changed.notified()
+    }
+
+    /// A peer has written the entry.
+    pub(in crate::engine) fn wake(&self, key: &EntryKey) {
+        if let Some(notify) = self.lock().remove(key.text()).and_then(|known| known.upgrade()) {
+            notify.notify_waiters();
         }
     }
 
-    /// Forgets groups for which no delivery waits.
+    /// Passes [`Cluster::turns`] on. Never ends: their sender lives as long as the cluster.
+    pub(in crate::engine) async fn follow(&self, cluster: &Cluster) {
+        let mut turns = cluster.turns();
+        while turns.changed().await.is_ok() {
+            tokio::time::sleep(TURN_DELAY).await;
+            turns.mark_unchanged();
+            self.turn_changed.notify_waiters();
+        }
+    }
+
+    /// Forgets keys for which no delivery waits.
     pub(in crate::engine) fn sweep(&self) {
-        let mut groups = self.lock();
-        groups.retain(|_, waiting| waiting.strong_count() > 0);
-        groups.shrink_to_fit();
+        let mut waiting = self.lock();
+        waiting.retain(|_, notify| notify.strong_count() > 0);
+        waiting.shrink_to_fit();
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Arc<str>, Weak<Notify>>> {
-        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
