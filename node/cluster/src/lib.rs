@@ -45,5 +45,5 @@ pub use members::owner::{Behind, Rank};
 pub use members::view::{ClusterStatus, ConfigHash, Member, MemberState, Ready, View};
 pub use state::{Bag, Malformed, Table, Writer};
 pub use store::StoreFacts;
-pub use writes::claim::{Busy, Claim, ClaimRequest, Grant, Release};
+pub use writes::claim::{Busy, Claim, ClaimRequest, Grant, Release, TurnChange};
 pub use writes::wait::{Need, Outcome, Why};

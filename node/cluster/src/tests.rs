@@ -9,7 +9,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::record::kind;
 use crate::{
-    Bag, Claim, ClaimRequest, Cluster, Draft, MemberState, Need, Options, Release, Table, View,
+    Bag, Claim, ClaimRequest, Cluster, Draft, MemberState, Need, Options, Release, Table,
+    TurnChange, View,
 };
 
 /// Timeout of every step, enough for a busy machine.
@@ -469,8 +470,9 @@ async fn after_a_failed_attempt_the_next_rank_may_try() {
     };
     grant.sending();
     grant.release(Release::Failed);
-    let has_failed = turns.wait_for(|()| nodes[1].cluster.all_better_failed(b"sent", &rank));
-    assert!(tokio::time::timeout(LIMIT, has_failed).await.is_ok());
+    let failed = async { while turns.recv().await != Ok(TurnChange::Failed("sent".into())) {} };
+    assert!(tokio::time::timeout(LIMIT, failed).await.is_ok());
+    assert!(nodes[1].cluster.all_better_failed(b"sent", &rank));
     assert!(matches!(nodes[1].cluster.claim(request("sent")).await, Claim::Granted(_)));
 }
 
@@ -479,7 +481,11 @@ async fn when_the_owner_leaves_the_next_rank_is_told() {
     let nodes = by_rank(three().await);
     let mut turns = nodes[1].cluster.turns();
     nodes[0].cluster.set_leaving();
-    let is_owner = turns.wait_for(|()| nodes[1].cluster.rank(b"group").is_owner());
+    let is_owner = async {
+        while turns.recv().await != Ok(TurnChange::Ranks)
+            || !nodes[1].cluster.rank(b"group").is_owner()
+        {}
+    };
     assert!(tokio::time::timeout(LIMIT, is_owner).await.is_ok());
 }
 

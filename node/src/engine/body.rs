@@ -228,7 +228,7 @@ pub(super) fn moment(at: Option<Time>, field: &str) -> Result<Timestamp, Malform
 
 /// Takes the names and values of a field from the front of a body, without copies. Every version writes them there.
 /// # Errors
-/// [`Malformed`] when the bytes are no message, a value is missing, or one is no text.
+/// [`Malformed`] when a field is cut off, a value is missing, or one is no text.
 pub(super) fn take_pairs<'a>(body: &mut &'a [u8], field: u8) -> Result<Vec<Pair<'a>>, Malformed> {
     let mut pairs = Vec::with_capacity(8);
     while let Some(name) = take_text(body, field)? {

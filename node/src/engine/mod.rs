@@ -253,8 +253,8 @@ impl Engine {
         )
     }
 
-    /// Waits until this node may notify, makes the groups, and flushes those that are due until `stop`. Requests
-    /// already written may then finish.
+    /// Waits until this node may notify, makes the groups, and flushes those that are due until `stop`; beside that it wakes
+    /// deliveries that wait for peers. Requests already written may then finish.
     pub async fn run(mut self, stop: CancellationToken) {
         let shared = Arc::clone(&self.shared);
         shared.recorder.record(record::startup);
@@ -448,7 +448,7 @@ impl Engine {
                     self.shared.settle_ends(&dispatch.members_by_key(group_key), from_ref(&key));
                 }
             }
-            peer_waiters.wake(&key);
+            peer_waiters.wake(key.text());
         }
     }
 

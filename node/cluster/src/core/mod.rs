@@ -27,7 +27,7 @@ use crate::members::owner::{Behind, have_same_ranks};
 use crate::members::view::{Member, MemberState, Ready, View};
 use crate::state::{State, Writer};
 use crate::store::{Identity, Notice, Stage, Store};
-use crate::writes::claim::Claims;
+use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
 use crate::writes::wait::{Deadlines, Need, Outcome, Wait};
 
@@ -242,7 +242,8 @@ impl Core {
             differs
         });
         if !keeps_ranks {
-            self.claims.turns.send_replace(());
+            // Fails only when nobody listens.
+            let _ = self.claims.turns.send(TurnChange::Ranks);
         }
         value
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_service::metrics::Registry;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
 
@@ -20,7 +20,7 @@ use crate::members::view::{ConfigHash, Ready, View};
 use crate::state::{Table, Writer};
 use crate::store::Lock;
 use crate::wire::network::Tcp;
-use crate::writes::claim::{Claim, ClaimRequest};
+use crate::writes::claim::{Claim, ClaimRequest, TurnChange};
 use crate::writes::wait::{Need, Outcome, Why};
 
 /// This node in its cluster. Dropping it stops its thread at once; [`Cluster::leave`] informs the peers before.
@@ -107,9 +107,9 @@ impl Cluster {
         !rank.better.is_empty() && self.core.claims.all_failed(key, &rank.better)
     }
 
-    /// Changes when it may have become this node's turn for some group: a peer's attempt has failed, or [`Cluster::rank`] has changed.
+    /// What may make it this node's turn to notify, from now on.
     #[must_use]
-    pub fn turns(&self) -> watch::Receiver<()> {
+    pub fn turns(&self) -> broadcast::Receiver<TurnChange> {
         self.core.claims.turns.subscribe()
     }
 

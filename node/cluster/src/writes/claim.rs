@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 use crate::base::lock::lock;
 use crate::base::mono;
@@ -111,6 +111,18 @@ pub(crate) struct EndedClaim {
     pub(crate) how: Release,
 }
 
+/// Why it may have become this node's turn to notify.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TurnChange {
+    /// A peer's attempt for this [`ClaimRequest::key`] has failed.
+    Failed(Bytes),
+    /// [`crate::Cluster::rank`] has changed, for any group.
+    Ranks,
+}
+
+/// A listener that is further behind learns that it has missed some.
+const TURN_CHANGES_MAX: usize = 1024;
+
 /// Keys whose failures are kept; beyond this the oldest ones are dropped.
 const FAILURES_MAX: usize = 10_000;
 
@@ -122,7 +134,7 @@ pub(crate) struct Claims {
     /// Raised when a claim is released on any node, and when a member goes away.
     changed: watch::Sender<u64>,
     /// See [`crate::Cluster::turns`].
-    pub(crate) turns: watch::Sender<()>,
+    pub(crate) turns: broadcast::Sender<TurnChange>,
     /// Informs the peers.
     on_release: Box<dyn Fn(EndedClaim) + Send + Sync>,
 }
@@ -169,7 +181,7 @@ impl Claims {
             failures: Mutex::default(),
             next: AtomicU64::new(1),
             changed: watch::Sender::new(0),
-            turns: watch::Sender::new(()),
+            turns: broadcast::Sender::new(TURN_CHANGES_MAX),
             on_release,
         }
     }
@@ -253,8 +265,8 @@ impl Claims {
             *at = mono::now();
             nodes.retain(|of| *of != node);
             nodes.push(node);
-            drop(failures);
-            self.turns.send_replace(());
+            // Fails only when nobody listens.
+            let _ = self.turns.send(TurnChange::Failed(key.clone()));
         } else {
             self.clear_failure(key, node);
         }

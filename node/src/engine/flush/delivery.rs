@@ -190,23 +190,33 @@ impl<'a> GroupDelivery<'a> {
         (!rank.is_owner() && self.takeover.is_none()).then_some(turn_at)
     }
 
-    /// Waits for this node's turn, or until the log has another entry than `known`.
+    /// Waits until it may be this node's turn, or the log has another entry than `known`.
     async fn wait_for_turn(&mut self, known: Option<Stamp>) {
-        let shared = &self.flush.shared;
+        // Before anything is read, so that nothing is missed.
+        let waiters = &self.flush.shared.peer_waiters;
+        let (news, ranks_changed) = (waiters.news(self.key), waiters.ranks_changed());
+        let Some(turn_at) = self.turn().filter(|_| self.logged_stamp() == known) else { return };
+        tokio::select! {
+            () = news => {}
+            () = ranks_changed => {}
+            () = tokio::time::sleep_until(turn_at) => {}
+        }
+    }
+
+    /// Waits until a peer has notified.
+    async fn wait_for_entry(&self) {
+        let known = self.logged_stamp();
         loop {
-            // Before anything is read, so that nothing is missed.
-            let written = shared.peer_waiters.written(self.key);
-            let turn_changed = shared.peer_waiters.turn_changed();
-            if shared.log.get(self.key).map(|logged| logged.stamp) != known {
+            let news = self.flush.shared.peer_waiters.news(self.key);
+            if self.logged_stamp() != known || self.is_done_by_peer() {
                 return;
             }
-            let Some(turn_at) = self.turn() else { return };
-            tokio::select! {
-                () = written => {}
-                () = turn_changed => {}
-                () = tokio::time::sleep_until(turn_at) => {}
-            }
+            news.await;
         }
+    }
+
+    fn logged_stamp(&self) -> Option<Stamp> {
+        self.flush.shared.log.get(self.key).map(|logged| logged.stamp)
     }
 
     fn try_permit(&mut self) -> bool {
@@ -365,14 +375,11 @@ impl Attempts for GroupDelivery<'_> {
     async fn pause(&mut self, failure: &SendError, wait: Duration) {
         let Some(address) = failure.unreachable() else { return tokio::time::sleep(wait).await };
         if self.retry_permit.is_none() {
-            let written = self.flush.shared.peer_waiters.written(self.key);
-            if self.is_done_by_peer() {
-                return;
-            }
-            tokio::select! {
-                permit = self.integration.unreachable.retry_permit(address) => self.retry_permit = permit,
-                () = written => {}
-            }
+            self.retry_permit = tokio::select! {
+                biased;
+                () = self.wait_for_entry() => None,
+                permit = self.integration.unreachable.retry_permit(address) => permit,
+            };
         }
         if self.retry_permit.is_some() {
             tokio::time::sleep(wait.min(RETRY_UNREACHABLE_EVERY)).await;
