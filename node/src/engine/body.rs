@@ -13,7 +13,7 @@ use tocsin_core::label;
 use tocsin_core::time::{Offset, Offsets};
 
 /// A name with its value.
-pub(super) type Pair<'a> = (&'a str, &'a str);
+pub(super) type PairRef<'a> = (&'a str, &'a str);
 
 /// A moment, as `google.protobuf.Timestamp`.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -80,7 +80,7 @@ impl<'a> AlertParts<'a, label::Iter<'a>> {
     }
 }
 
-impl<'a> AlertParts<'a, Vec<Pair<'a>>> {
+impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
     /// # Errors
     /// [`Malformed`] when the bytes are no alert.
     pub(super) fn decode(mut body: &'a [u8]) -> Result<Self, Malformed> {
@@ -102,14 +102,14 @@ impl<'a> AlertParts<'a, Vec<Pair<'a>>> {
         Ok(Self { labels, annotations, generator_url, times })
     }
 
-    pub(super) fn iterated(&self) -> AlertParts<'a, impl Iterator<Item = Pair<'a>> + Clone> {
+    pub(super) fn iterated(&self) -> AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone> {
         let [labels, annotations] =
             [&self.labels, &self.annotations].map(|all| all.iter().copied());
         AlertParts { labels, annotations, generator_url: self.generator_url, times: self.times }
     }
 }
 
-impl<'a, P: Iterator<Item = Pair<'a>>> AlertParts<'a, P> {
+impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
     pub(super) fn encode(self) -> Bytes {
         let mut out = Vec::with_capacity(512);
         put_pairs(&mut out, LABELS, self.labels);
@@ -181,7 +181,7 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost:
 }
 
 /// Appends what [`take_pairs`] reads.
-fn put_pairs<'a>(out: &mut Vec<u8>, field: u8, pairs: impl Iterator<Item = Pair<'a>>) {
+fn put_pairs<'a>(out: &mut Vec<u8>, field: u8, pairs: impl Iterator<Item = PairRef<'a>>) {
     for (name, value) in pairs {
         put_text(out, field, name);
         put_text(out, field, value);
@@ -229,7 +229,10 @@ pub(super) fn moment(at: Option<Time>, field: &str) -> Result<Timestamp, Malform
 /// Takes the names and values of a field from the front of a body, without copies. Every version writes them there.
 /// # Errors
 /// [`Malformed`] when a field is cut off, a value is missing, or one is no text.
-pub(super) fn take_pairs<'a>(body: &mut &'a [u8], field: u8) -> Result<Vec<Pair<'a>>, Malformed> {
+pub(super) fn take_pairs<'a>(
+    body: &mut &'a [u8],
+    field: u8,
+) -> Result<Vec<PairRef<'a>>, Malformed> {
     let mut pairs = Vec::with_capacity(8);
     while let Some(name) = take_text(body, field)? {
         let value = take_text(body, field)?;
@@ -364,7 +367,7 @@ pub(super) struct LifeBody {
 impl LifeBody {
     /// The bytes of a [`LifeBody`] with its labels, without copies of its texts.
     pub(super) fn encode_parts<'a>(
-        labels: impl Iterator<Item = Pair<'a>>,
+        labels: impl Iterator<Item = PairRef<'a>>,
         receiver: &str,
         route: &str,
         story: &[u8],
@@ -541,7 +544,7 @@ pub(super) struct HeartbeatBody {
 
 impl HeartbeatBody {
     /// Its bytes with these labels.
-    pub(super) fn encode_with<'a>(&self, labels: impl Iterator<Item = Pair<'a>>) -> Bytes {
+    pub(super) fn encode_with<'a>(&self, labels: impl Iterator<Item = PairRef<'a>>) -> Bytes {
         let mut out = Vec::new();
         put_pairs(&mut out, LABELS, labels);
         out.extend(self.encode_to_vec());

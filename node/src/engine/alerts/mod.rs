@@ -20,7 +20,7 @@ use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
-use super::body::{self, AlertParts, Pair};
+use super::body::{self, AlertParts, PairRef};
 use super::notified::NotifiedTable;
 
 pub use slot::AlertRef;
@@ -157,7 +157,7 @@ impl AlertTable {
         &self,
         fingerprint: Fingerprint,
         record: &Record,
-        alert: AlertParts<'a, impl Iterator<Item = Pair<'a>> + Clone>,
+        alert: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
     ) {
         if self.lock().store(fingerprint, record, alert) {
             self.changed.notify_one();

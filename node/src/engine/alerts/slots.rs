@@ -12,7 +12,7 @@ use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::Fingerprint;
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
-use crate::engine::body::{AlertParts, Pair};
+use crate::engine::body::{AlertParts, PairRef};
 use crate::engine::pairs::PairInterner;
 
 /// Slots of a chunk: as many are read under one lock.
@@ -135,7 +135,7 @@ impl AlertSlots {
         &mut self,
         alert: Fingerprint,
         record: &Record,
-        content: AlertParts<'a, impl Iterator<Item = Pair<'a>> + Clone>,
+        content: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
     ) -> bool {
         let AlertParts { labels, annotations, generator_url, times } = content;
         let name = labels.clone().find(|(name, _)| *name == "alertname").unwrap_or_default().1;
@@ -316,7 +316,11 @@ impl AlertSlots {
         }
     }
 
-    fn allocate<'a>(&mut self, alert: Fingerprint, labels: impl Iterator<Item = Pair<'a>>) -> u32 {
+    fn allocate<'a>(
+        &mut self,
+        alert: Fingerprint,
+        labels: impl Iterator<Item = PairRef<'a>>,
+    ) -> u32 {
         let slot = Slot::new(alert, self.pairs.pack(labels));
         let place = match self.free.pop() {
             Some(place) => {
