@@ -63,8 +63,6 @@ pub(super) struct Evaluation {
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) at: Timestamp,
-    /// As those of [`GroupContent`].
-    pub(super) members: Vec<MemberState>,
     /// Every member that has ended, muted or not.
     pub(super) ended: Vec<EndedMember>,
     /// Silences that end with their alerts.

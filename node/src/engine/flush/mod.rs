@@ -95,8 +95,9 @@ impl Flush {
         // A stall that is about to be found may hold alerts that seem to have ended.
         self.shared.cluster.wait_caught_up().await;
         let (content, found) = self.look();
+        let members = content.members.clone();
         let outcomes = {
-            let mut deliveries = std::pin::pin!(self.notify_all(content, &found.members));
+            let mut deliveries = std::pin::pin!(self.notify_all(content, &members));
             tokio::select! {
                 biased;
                 outcomes = &mut deliveries => outcomes,
@@ -108,12 +109,12 @@ impl Flush {
         };
         let has_failed = outcomes.contains(&FlushOutcome::Failed);
         self.note_lives(&found);
-        self.remember(&found.members, &found.ended);
+        self.remember(&members, &found.ended);
         if !found.acknowledgements_over.is_empty() {
             Box::pin(self.end_acknowledgements(&found.acknowledgements_over)).await;
         }
         let fires = |member: &MemberState| !member.has_ended && member.mute.is_none();
-        let is_quiet = !found.members.iter().any(fires);
+        let is_quiet = !members.iter().any(fires);
         (Flushed { removed: self.removed(&found.ended), is_quiet, ..self.unchanged() }, has_failed)
     }
 
@@ -130,10 +131,8 @@ impl Flush {
         for event in evaluation.events {
             shared.recorder.record(|| event);
         }
-        let (content, found) = (evaluation.content, evaluation.found);
-        debug!(group_key = %batch.key, alerts = content.members.len(), "flushing group");
-        let found = Findings { members: content.members.clone(), ..found };
-        (Arc::new(content), found)
+        debug!(group_key = %batch.key, alerts = evaluation.content.members.len(), "flushing group");
+        (Arc::new(evaluation.content), evaluation.found)
     }
 
     /// Only the deliveries hold `content`, and none while it waits: the texts of alerts may be large.
@@ -142,12 +141,16 @@ impl Flush {
         content: Arc<GroupContent>,
         members: &[MemberState],
     ) -> impl Future<Output = Vec<FlushOutcome>> {
-        let wanted = if content.is_silent() { 0 } else { self.keys.len() };
-        let integrations = self.integrations().take(wanted);
+        let may_list = !content.is_silent();
+        let integrations = self.integrations().filter(|_| may_list);
         join_all(integrations.map(|one| self.notify(one, Arc::clone(&content), members)))
     }
 
+    /// Only the owner writes them.
     fn note_lives(&self, found: &Findings) {
+        if !self.is_owner() {
+            return;
+        }
         let group = LookedGroup {
             key: &self.batch.key,
             labels: &self.batch.labels,
@@ -155,7 +158,7 @@ impl Flush {
             at: found.at,
             closed: found.closed.as_ref(),
         };
-        self.shared.note_lives(&group, &found.looked_at, || self.messages());
+        self.shared.note_lives(&group, &found.looked_at, &self.messages());
     }
 
     /// The integrations of the receiver, each with the key of its entry in the notification log.

@@ -99,17 +99,13 @@ pub(super) struct Seen<'a> {
 
 impl Shared {
     /// Writes what a look at a group has found, and the messages that have arrived since, into the lives of its alerts.
-    /// Does so on the group's owner alone; a look that finds nothing new costs no more than a comparison for each member.
+    /// A look that finds nothing new costs no more than a comparison for each member.
     pub(in crate::engine) fn note_lives(
         &self,
         group: &LookedGroup<'_>,
         members: &[LookedAt],
-        messages: impl FnOnce() -> Vec<SentMessage>,
+        messages: &[SentMessage],
     ) {
-        if !self.cluster.rank(group.key.as_bytes()).is_owner() {
-            return;
-        }
-        let messages = messages();
         let target = group_sum(group.key, &group.route.receiver).to_be_bytes();
         let seen = members.iter().map(|member| {
             let mut key = LifeKey::default();

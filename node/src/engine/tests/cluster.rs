@@ -106,9 +106,9 @@ async fn a_receiver_that_is_down_is_tried_by_one_node_at_a_time() {
     assert_eq!(texts(&world), ["firing Down/a"]);
 }
 
-/// The owner gets an error, the next one is heard: nobody waits for the rank's fifteen seconds.
+/// Both the owner and the next node may try again: only one of them does.
 #[tokio::test(start_paused = true)]
-async fn when_the_owner_fails_the_next_one_tries() {
+async fn a_failed_attempt_is_made_again_soon_and_once() {
     let world = World::new().await;
     let nodes = three(&world).await;
     let all: Vec<_> = nodes.iter().collect();
@@ -120,8 +120,9 @@ async fn when_the_owner_fails_the_next_one_tries() {
     assert!(heard[0].second <= 32, "{heard:?}");
 }
 
+/// Nobody waits for the rank's fifteen seconds.
 #[tokio::test(start_paused = true)]
-async fn a_notification_in_place_of_the_owner_is_counted_once() {
+async fn when_the_owner_gives_up_the_next_one_notifies_and_counts_it() {
     let world = World::new().await;
     let nodes = three(&world).await;
     let all: Vec<_> = nodes.iter().collect();
