@@ -23,7 +23,8 @@ use crate::base::record::Record;
 
 /// A segment is closed at this size.
 const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
-/// Longest wait for more appends before a sync.
+/// Bounds of the wait for more appends before a write. Even on a fast disk, a write with its sync costs as much CPU as several posts.
+const GROUP_WAIT_MIN: Duration = Duration::from_millis(1);
 const GROUP_WAIT_MAX: Duration = Duration::from_millis(20);
 /// What nobody waits for is synced this long after it was written.
 const SYNC_WITHIN: Duration = Duration::from_millis(100);
@@ -262,7 +263,7 @@ struct LogWriter {
     segment: Option<Segment>,
     next: u64,
     /// Appends of the last group, and how long its sync took. The next group waits for as many new ones, since answered callers soon write again, but
-    /// for half that time at most.
+    /// for half that time at most, or [`GROUP_WAIT_MIN`]. A single caller never waits.
     group: usize,
     sync_time: Duration,
     /// Since when something written has waited for a sync.
@@ -334,7 +335,7 @@ impl LogWriter {
         let mut queue = lock(&self.shared.queue);
         let wanted = self.group + queue.writes.len();
         queue.wake_at = wanted;
-        let until = mono::now() + (self.sync_time / 2).min(GROUP_WAIT_MAX);
+        let until = mono::now() + (self.sync_time / 2).clamp(GROUP_WAIT_MIN, GROUP_WAIT_MAX);
         while queue.writes.len() < wanted && !queue.is_urgent() {
             let rest = until.saturating_sub(mono::now());
             if rest.is_zero() {
