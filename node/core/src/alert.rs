@@ -114,9 +114,7 @@ impl AlertInput {
         let labels = labels.without_empty();
         let times = Times::of_post(starts_at, ends_at, now, rules.resolve_timeout)?;
         check_names(&labels, &annotations, rules.names)?;
-        let texts = labels.iter().chain(annotations.iter());
-        let size: usize = texts.map(|(name, value)| name.len() + value.len()).sum();
-        if rules.size_max < size + generator_url.len() {
+        if rules.size_max < labels.text_len() + annotations.text_len() + generator_url.len() {
             return Err(InvalidAlert::TooLarge(rules.size_max));
         }
         let end = if ends_at.is_some() { offsets.end } else { rules.offset };

@@ -26,8 +26,8 @@ pub trait Lookup {
 pub struct Labels {
     /// Name, value, name, value, … without anything between.
     text: Box<str>,
-    /// Where each name and each value ends in `text`.
-    ends: Box<[(u32, u32)]>,
+    /// Of each name and its value.
+    lengths: Box<[(u32, u32)]>,
 }
 
 impl Labels {
@@ -59,7 +59,7 @@ impl Labels {
     /// The set without the labels whose value is empty: to an alert they are absent.
     #[must_use]
     pub fn without_empty(self) -> Self {
-        if self.iter().all(|(_, value)| !value.is_empty()) {
+        if self.lengths.iter().all(|(_, value_len)| *value_len != 0) {
             return self;
         }
         Self::new(self.iter().filter(|(_, value)| !value.is_empty()))
@@ -86,19 +86,25 @@ impl Labels {
     /// The pairs, sorted by name.
     #[must_use]
     pub fn iter(&self) -> Iter<'_> {
-        Iter { labels: self, at: 0, from: 0 }
+        Iter { text: &self.text, lengths: self.lengths.iter() }
     }
 
     /// How many labels there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.ends.len()
+        self.lengths.len()
+    }
+
+    /// The bytes of all names and values together.
+    #[must_use]
+    pub fn text_len(&self) -> usize {
+        self.text.len()
     }
 
     /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.ends.is_empty()
+        self.lengths.is_empty()
     }
 
     /// The identity of this set.
@@ -213,27 +219,24 @@ impl<N: AsRef<str>, V: AsRef<str>, const LEN: usize> From<[(N, V); LEN]> for Lab
 /// The pairs of a [`Labels`].
 #[derive(Debug, Clone)]
 pub struct Iter<'a> {
-    labels: &'a Labels,
-    at: usize,
-    from: u32,
+    text: &'a str,
+    lengths: std::slice::Iter<'a, (u32, u32)>,
 }
 
 impl<'a> Iterator for Iter<'a> {
     type Item = (&'a str, &'a str);
 
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
-        let &(name_end, value_end) = self.labels.ends.get(self.at)?;
-        let text = &self.labels.text;
-        let name = &text[self.from as usize..name_end as usize];
-        let value = &text[name_end as usize..value_end as usize];
-        self.at += 1;
-        self.from = value_end;
+        let &(name_len, value_len) = self.lengths.next()?;
+        let (name, rest) = self.text.split_at_checked(name_len as usize)?;
+        let (value, rest) = rest.split_at_checked(value_len as usize)?;
+        self.text = rest;
         Some((name, value))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let left = self.labels.ends.len() - self.at;
-        (left, Some(left))
+        self.lengths.size_hint()
     }
 }
 
@@ -243,28 +246,25 @@ impl ExactSizeIterator for Iter<'_> {}
 #[derive(Default)]
 struct Builder {
     text: String,
-    ends: Vec<(u32, u32)>,
+    lengths: Vec<(u32, u32)>,
 }
 
 impl Builder {
     fn with_room(pairs: usize, bytes: usize) -> Self {
-        Self { text: String::with_capacity(bytes), ends: Vec::with_capacity(pairs) }
+        Self { text: String::with_capacity(bytes), lengths: Vec::with_capacity(pairs) }
     }
 
     fn push(&mut self, name: &str, value: &str) {
-        // Requests are far smaller than 4 GiB; should one not be, the pair that passes it is left out.
-        let whole = self.text.len() + name.len() + value.len();
-        if let (Ok(value_end), Ok(name_end)) =
-            (u32::try_from(whole), u32::try_from(self.text.len() + name.len()))
-        {
+        // Requests are far smaller than 4 GiB; should a text not be, its pair is left out.
+        if let (Ok(name_len), Ok(value_len)) = (name.len().try_into(), value.len().try_into()) {
             self.text.push_str(name);
             self.text.push_str(value);
-            self.ends.push((name_end, value_end));
+            self.lengths.push((name_len, value_len));
         }
     }
 
     fn finish(self) -> Labels {
-        Labels { text: self.text.into(), ends: self.ends.into() }
+        Labels { text: self.text.into(), lengths: self.lengths.into() }
     }
 }
 
