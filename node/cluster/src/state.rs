@@ -603,7 +603,7 @@ mod tests {
         let (moment, _) = state.write(20, |writer| writer.moment());
         assert_eq!(hlc_ms(moment), 20);
         let (_, put) = state.write(30, |writer| writer.put_at(draft("a", 0, 500), moment));
-        assert_eq!(put[0].stamp.hlc, moment);
+        assert_eq!({ put[0].stamp.hlc }, moment);
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod handle;
 mod heartbeats;
 mod history;
 mod ingest;
+mod joined;
 mod life;
 mod listed;
 mod live;

@@ -4,6 +4,7 @@
 //! count of its uses; until then it is inline in its list, with the symbol of its name.
 
 use hashbrown::{DefaultHashBuilder, HashTable};
+use prost::encoding::encode_varint;
 use std::cell::OnceCell;
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -81,7 +82,7 @@ impl InternedPair {
 ///
 /// Each begins with a varint, `symbol << 1 | inline`. If inline, the symbol is that of the name with an empty value; a
 /// varint length and the bytes of the value follow.
-pub(super) type PackedPairs = Box<[u8]>;
+pub(super) type PackedPairs = Vec<u8>;
 
 impl PairInterner {
     pub(super) fn new() -> Self {
@@ -102,16 +103,16 @@ impl PairInterner {
         let mut out = Vec::with_capacity(128);
         for (name, value) in pairs {
             match self.symbol(name, value) {
-                Some(symbol) => put_varint(&mut out, u64::from(symbol) << 1),
+                Some(symbol) => encode_varint(u64::from(symbol) << 1, &mut out),
                 None => {
                     let name = self.intern(name, "");
-                    put_varint(&mut out, u64::from(name) << 1 | 1);
-                    put_varint(&mut out, value.len() as u64);
+                    encode_varint(u64::from(name) << 1 | 1, &mut out);
+                    encode_varint(value.len() as u64, &mut out);
                     out.extend_from_slice(value.as_bytes());
                 }
             }
         }
-        out.into_boxed_slice()
+        out
     }
 
     /// Ends the uses of a list's symbols.
@@ -347,15 +348,8 @@ fn mark_and_place(hash: u64) -> (u32, usize) {
     ((hash >> 32) as u32 | 1, hash as usize & (SEEN_ONCE - 1))
 }
 
-fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push((value & 0x7f) as u8);
-}
-
-fn take_varint(rest: &mut &[u8]) -> u64 {
+/// 0 at the end.
+pub(super) fn take_varint(rest: &mut &[u8]) -> u64 {
     let mut value = 0;
     let mut shift = 0;
     while let Some((&byte, after)) = rest.split_first() {

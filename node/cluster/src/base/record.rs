@@ -33,6 +33,8 @@ pub mod kind {
 
 /// Time and node of a write. Of two records with the same key the one with the greater stamp is kept; equal stamps mean the same record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+// Every row of every table has one: 20 bytes instead of 24.
+#[repr(C, packed(4))]
 pub struct Stamp {
     /// 1 for a write that only nodes which have seen it may overwrite, else 0.
     pub rank: u32,

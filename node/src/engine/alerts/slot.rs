@@ -13,7 +13,8 @@ use tocsin_core::time::Offsets;
 
 use super::slots::AlertSlots;
 use crate::engine::body::AlertParts;
-use crate::engine::pairs::{self, PackedPairs};
+use crate::engine::joined::Joined;
+use crate::engine::pairs;
 use crate::message::{self, AlertStatus};
 
 /// One place of the table; small, since there may be a million.
@@ -31,13 +32,12 @@ pub(super) struct Slot {
     pub(super) flags: u8,
     /// Not free: there is a record, or a group that holds the alert.
     pub(super) used: bool,
-    pub(super) labels: PackedPairs,
-    /// The generator URL as a pair without a name, if there is one, then the annotations.
-    pub(super) rest: PackedPairs,
+    /// Two packed lists: the labels; the generator URL as a pair without a name, if there is one, and the annotations.
+    pub(super) texts: Joined,
 }
 
 impl Slot {
-    pub(super) fn new(fingerprint: Fingerprint, labels: PackedPairs) -> Self {
+    pub(super) fn new(fingerprint: Fingerprint, texts: Joined) -> Self {
         Self {
             fingerprint,
             stamp: Stamp::default(),
@@ -50,13 +50,21 @@ impl Slot {
             holders: 0,
             flags: 0,
             used: true,
-            labels,
-            rest: Box::default(),
+            texts,
         }
     }
 
     pub(super) fn free() -> Self {
-        Self { used: false, ..Self::new(Fingerprint(0), Box::default()) }
+        Self { used: false, ..Self::new(Fingerprint(0), Joined::default()) }
+    }
+
+    pub(super) fn labels(&self) -> &[u8] {
+        self.texts.parts().0
+    }
+
+    /// Generator URL and annotations.
+    pub(super) fn rest(&self) -> &[u8] {
+        self.texts.parts().1
     }
 
     /// Whether there is a record.
@@ -119,19 +127,20 @@ pub(super) const GROUPED: u8 = 16;
 /// See [`Times::settled`].
 pub(super) const SETTLED: u8 = 32;
 
-/// A timestamp in 12 bytes instead of 16.
+/// A timestamp in 9 bytes instead of 16: its seconds have 40 bits.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
+#[repr(C, packed)]
 pub(super) struct PackedTime {
-    high: i32,
+    high: i8,
     low: u32,
     nanos: i32,
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "the two halves of 64 bits")]
+#[expect(clippy::cast_possible_truncation, reason = "the two parts of 40 bits")]
 impl From<Timestamp> for PackedTime {
     fn from(at: Timestamp) -> Self {
         let seconds = at.as_second();
-        Self { high: (seconds >> 32) as i32, low: seconds as u32, nanos: at.subsec_nanosecond() }
+        Self { high: (seconds >> 32) as i8, low: seconds as u32, nanos: at.subsec_nanosecond() }
     }
 }
 
@@ -159,13 +168,13 @@ impl<'a> AlertRef<'a> {
     /// Its labels, sorted by name.
     #[must_use]
     pub fn labels(&self) -> pairs::Iter<'a> {
-        self.table.pairs.iter(&self.slot.labels)
+        self.table.pairs.iter(self.slot.labels())
     }
 
     /// Its annotations, sorted by name.
     #[must_use]
     pub fn annotations(&self) -> pairs::Iter<'a> {
-        let mut all = self.table.pairs.iter(&self.slot.rest);
+        let mut all = self.table.pairs.iter(self.slot.rest());
         let mut after = all.clone();
         if after.next().is_some_and(|(name, _)| name.is_empty()) {
             all = after;
@@ -177,10 +186,10 @@ impl<'a> AlertRef<'a> {
     pub(in crate::engine) fn message(&self, has_ended: bool) -> message::Alert {
         let (times, pairs) = (self.times(), &self.table.pairs);
         let generator_url = self.generator_url().to_owned();
-        let annotations = pairs.shared(&self.slot.rest);
+        let annotations = pairs.shared(self.slot.rest());
         message::Alert {
             status: if has_ended { AlertStatus::Resolved } else { AlertStatus::Firing },
-            labels: pairs.shared(&self.slot.labels).collect(),
+            labels: pairs.shared(self.slot.labels()).collect(),
             annotations: annotations.skip(usize::from(!generator_url.is_empty())).collect(),
             starts_at: times.start(),
             ends_at: has_ended.then(|| times.end()),
@@ -191,19 +200,19 @@ impl<'a> AlertRef<'a> {
 
     /// Appends the labels as a JSON object.
     pub(crate) fn push_labels(&self, out: &mut Vec<u8>) {
-        self.table.pairs.push_json(out, &self.slot.labels, false);
+        self.table.pairs.push_json(out, self.slot.labels(), false);
     }
 
     /// Appends the annotations as a JSON object.
     pub(crate) fn push_annotations(&self, out: &mut Vec<u8>) {
         let has_url = !self.generator_url().is_empty();
-        self.table.pairs.push_json(out, &self.slot.rest, has_url);
+        self.table.pairs.push_json(out, self.slot.rest(), has_url);
     }
 
     /// The link to its source; empty if none was sent.
     #[must_use]
     pub fn generator_url(&self) -> &'a str {
-        match self.table.pairs.iter(&self.slot.rest).next() {
+        match self.table.pairs.iter(self.slot.rest()).next() {
             Some(("", url)) => url,
             _ => "",
         }
@@ -248,7 +257,7 @@ impl<'a> AlertRef<'a> {
     /// in [`AlertRef::order`].
     pub(super) fn rank(&self) -> [(bool, &'a str); 2] {
         ["job", "instance"].map(|name| {
-            let value = self.table.pairs.get(&self.slot.labels, name);
+            let value = self.table.pairs.get(self.slot.labels(), name);
             (value.is_none(), value.unwrap_or_default())
         })
     }
@@ -276,14 +285,27 @@ impl<'a> AlertRef<'a> {
 
 impl Lookup for AlertRef<'_> {
     fn get(&self, name: &str) -> &str {
-        self.table.pairs.get(&self.slot.labels, name).unwrap_or_default()
+        self.table.pairs.get(self.slot.labels(), name).unwrap_or_default()
     }
 
     fn has(&self, name: &str) -> bool {
-        self.table.pairs.get(&self.slot.labels, name).is_some()
+        self.labels().has(name)
     }
 
     fn each(&self, visit: &mut dyn FnMut(&str, &str)) {
-        self.labels().for_each(|(name, value)| visit(name, value));
+        self.labels().each(visit);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_is_small_and_holds_any_time() {
+        assert!(size_of::<Slot>() <= 96, "{} bytes", size_of::<Slot>());
+        for at in [Timestamp::MIN, Timestamp::new(-1, -1).unwrap(), Timestamp::MAX] {
+            assert_eq!(PackedTime::from(at).get(), at);
+        }
     }
 }

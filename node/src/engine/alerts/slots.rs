@@ -13,6 +13,7 @@ use tocsin_core::label::Fingerprint;
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
 use crate::engine::body::{AlertParts, PairRef};
+use crate::engine::joined::Joined;
 use crate::engine::pairs::PairInterner;
 
 /// Slots of a chunk: as many are read under one lock.
@@ -79,8 +80,7 @@ impl AlertSlots {
         alerts.chunks(FETCHED_TOGETHER).flat_map(|few| {
             let found: [_; FETCHED_TOGETHER] = std::array::from_fn(|at| self.get(*few.get(at)?));
             for AlertRef { slot, .. } in found.iter().flatten() {
-                std::hint::black_box([&slot.labels, &slot.rest].map(|list| list.last().copied()));
-                std::hint::black_box([&slot.labels, &slot.rest].map(|list| list.first().copied()));
+                std::hint::black_box(slot.rest().last().copied());
             }
             found.into_iter().flatten()
         })
@@ -102,7 +102,7 @@ impl AlertSlots {
         let Some(slots) = self.chunks.get(chunk) else { return false };
         let probes = labels.iter().map(|(name, value)| self.pairs.probe(name, value));
         let probes: Vec<_> = probes.collect();
-        let has = |slot: &&Slot| probes.iter().all(|probe| probe.is_in(&slot.labels));
+        let has = |slot: &&Slot| probes.iter().all(|probe| probe.is_in(slot.labels()));
         for slot in slots.iter().filter(|slot| slot.is_live()).filter(has) {
             read(AlertRef { slot, table: self });
         }
@@ -139,15 +139,18 @@ impl AlertSlots {
     ) -> bool {
         let AlertParts { labels, annotations, generator_url, times } = content;
         let name = labels.clone().find(|(name, _)| *name == "alertname").unwrap_or_default().1;
-        let place = self.find(alert).unwrap_or_else(|| self.allocate(alert, labels));
         let url = Some(("", generator_url)).filter(|_| !generator_url.is_empty());
         let rest = url.into_iter().chain(annotations);
+        let place = self.find(alert).unwrap_or_else(|| {
+            let texts = Joined::new(&self.pairs.pack(labels), &self.pairs.pack(rest.clone()));
+            self.allocate(Slot::new(alert, texts))
+        });
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
-        let same_rest = self.pairs.equal(&slot.rest, rest.clone());
+        let same_rest = self.pairs.equal(slot.rest(), rest.clone());
         if !same_rest {
-            let packed = self.pairs.pack(rest);
-            let old = std::mem::replace(&mut slot.rest, packed);
-            self.pairs.release(&old);
+            let texts = Joined::new(slot.labels(), &self.pairs.pack(rest));
+            self.pairs.release(slot.rest());
+            slot.texts = texts;
         }
         let only_prolonged = same_rest && slot.is_prolonged_by(&times);
         self.records += usize::from(!slot.is_live());
@@ -160,7 +163,7 @@ impl AlertSlots {
             slot.flags |= CHANGED;
             self.changed.push(place);
         }
-        self.inhibitor.update(alert, &self.pairs.iter(&slot.labels), &times);
+        self.inhibitor.update(alert, &self.pairs.iter(slot.labels()), &times);
         self.limit.track(name, alert, times.ends_at);
         is_new
     }
@@ -316,12 +319,8 @@ impl AlertSlots {
         }
     }
 
-    fn allocate<'a>(
-        &mut self,
-        alert: Fingerprint,
-        labels: impl Iterator<Item = PairRef<'a>>,
-    ) -> u32 {
-        let slot = Slot::new(alert, self.pairs.pack(labels));
+    fn allocate(&mut self, slot: Slot) -> u32 {
+        let hash = self.hasher.hash_one(slot.fingerprint);
         let place = match self.free.pop() {
             Some(place) => {
                 *self.slot_mut(place) = slot;
@@ -329,7 +328,6 @@ impl AlertSlots {
             }
             None => self.append(slot),
         };
-        let hash = self.hasher.hash_one(alert);
         let (chunks, hasher) = (&self.chunks, &self.hasher);
         self.index.insert_unique(hash, place, |&other| {
             hasher.hash_one(chunks[other as usize / CHUNK][other as usize % CHUNK].fingerprint)
@@ -361,8 +359,8 @@ impl AlertSlots {
             found.remove();
         }
         let gone = std::mem::replace(self.slot_mut(place), Slot::free());
-        self.pairs.release(&gone.labels);
-        self.pairs.release(&gone.rest);
+        self.pairs.release(gone.labels());
+        self.pairs.release(gone.rest());
         self.free.push(place);
     }
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use hashbrown::HashMap;
 use jiff::Timestamp;
-use prost::encoding::{decode_varint, encode_varint};
 use tocsin_cluster::{Malformed, Record, Stamp, Table, hlc_ms, kind};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::life::{Event, LIVES_MAX, Life, MutedBy, What};
 use tocsin_core::report::{Days, Tally};
 
 use super::body::{self, DayBody, LifeBody, LifeEventBody, LifeStory};
+use super::joined::Joined;
 use super::pairs::PairInterner;
 
 pub(super) use note::{LookedAt, LookedGroup, MuteSource, SentMessage};
@@ -46,38 +46,23 @@ impl Default for LifeRows {
 }
 
 struct LifeRow {
-    hlc: u64,
-    node: u64,
-    rank: u32,
+    stamp: Stamp,
     /// See [`Life::sum`].
     sum: u32,
     expires_at_ms: i64,
-    /// The length of the packed texts, these, and the encoded [`LifeStory`]. The texts are the receiver with the key of the
-    /// route, then the labels.
-    data: Box<[u8]>,
+    /// The packed texts, and the encoded [`LifeStory`]. The texts are the receiver with the key of the route, then the labels.
+    data: Joined,
 }
 
 impl LifeRow {
-    fn stamp(&self) -> Stamp {
-        Stamp { rank: self.rank, hlc: self.hlc, node: self.node }
-    }
-
-    /// The packed texts and the encoded story.
-    fn parts(&self) -> (&[u8], &[u8]) {
-        let mut rest = &self.data[..];
-        // Written by `LifeRows::pack`.
-        let length = decode_varint(&mut rest).unwrap_or_default();
-        rest.split_at(usize::try_from(length).unwrap_or_default().min(rest.len()))
-    }
-
     fn life(&self) -> Life {
         // Never an error: it was read when it was stored.
-        body::decode(self.parts().1).and_then(read).unwrap_or_default()
+        body::decode(self.data.parts().1).and_then(read).unwrap_or_default()
     }
 
     /// Whether half of the time has passed for which it is kept.
     fn is_old(&self, now: Timestamp) -> bool {
-        let written_ms = hlc_ms(self.hlc);
+        let written_ms = hlc_ms(self.stamp.hlc);
         (self.expires_at_ms - written_ms) / 2 < now.as_millisecond() - written_ms
     }
 }
@@ -118,7 +103,7 @@ impl LifeTable {
     #[must_use]
     pub fn find(&self, max: usize, wanted: impl Fn(&Labels, &str) -> bool) -> Vec<LifeKey> {
         let rows = |rows: &LifeRows| -> Vec<_> {
-            rows.rows.iter().map(|(key, row)| (Reverse(row.hlc), *key)).collect()
+            rows.rows.iter().map(|(key, row)| (Reverse(row.stamp.hlc), *key)).collect()
         };
         let mut keys = rows(&self.lock());
         keys.sort_unstable();
@@ -127,7 +112,7 @@ impl LifeTable {
             let rows = self.lock();
             let fits = |(_, key): &&(_, LifeKey)| {
                 rows.rows.get(key).is_some_and(|row| {
-                    let mut texts = rows.pairs.iter(row.parts().0);
+                    let mut texts = rows.pairs.iter(row.data.parts().0);
                     let receiver = texts.next().map_or("", |(receiver, _)| receiver);
                     wanted(&texts.collect(), receiver)
                 })
@@ -195,7 +180,7 @@ impl LifeTable {
 
 impl LifeRows {
     fn get(&self, key: &LifeKey) -> Option<AlertLife> {
-        let (texts, story) = self.rows.get(key)?.parts();
+        let (texts, story) = self.rows.get(key)?.data.parts();
         let mut texts = self.pairs.iter(texts);
         let (receiver, route) = texts.next()?;
         let labels: Labels = texts.clone().collect();
@@ -210,19 +195,9 @@ impl LifeRows {
         })
     }
 
-    fn pack(&mut self, body: &LifeBody, labels: Vec<(&str, &str)>) -> Box<[u8]> {
-        let target = std::iter::once((&*body.receiver, &*body.route));
-        let texts = self.pairs.pack(target.chain(labels));
-        let mut data = Vec::with_capacity(2 + texts.len() + body.story.len());
-        encode_varint(texts.len() as u64, &mut data);
-        data.extend_from_slice(&texts);
-        data.extend_from_slice(&body.story);
-        data.into()
-    }
-
     fn release(&mut self, row: Option<LifeRow>) {
         if let Some(row) = row {
-            self.pairs.release(row.parts().0);
+            self.pairs.release(row.data.parts().0);
         }
     }
 }
@@ -231,7 +206,7 @@ impl Table for LifeTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
         let rows = self.lock();
         let row = rows.rows.get(key)?;
-        Some((row.stamp(), row.expires_at_ms))
+        Some((row.stamp, row.expires_at_ms))
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
@@ -241,11 +216,11 @@ impl Table for LifeTable {
         let labels = body::take_pairs(&mut rest, body::LABELS)?;
         let body: LifeBody = body::decode(rest)?;
         let sum = read(body::decode(&body.story[..])?)?.sum();
-        let Stamp { rank, hlc, node } = record.stamp;
+        let Record { stamp, expires_at_ms, .. } = *record;
         let mut rows = self.lock();
-        let data = rows.pack(&body, labels);
-        let expires_at_ms = record.expires_at_ms;
-        let old = rows.rows.insert(key, LifeRow { hlc, node, rank, sum, expires_at_ms, data });
+        let target = std::iter::once((&*body.receiver, &*body.route));
+        let data = Joined::new(&rows.pairs.pack(target.chain(labels)), &body.story);
+        let old = rows.rows.insert(key, LifeRow { stamp, sum, expires_at_ms, data });
         rows.release(old);
         Ok(())
     }
@@ -253,13 +228,13 @@ impl Table for LifeTable {
     fn read(&self, key: &[u8]) -> Option<Record> {
         let rows = self.lock();
         let row = rows.rows.get(key)?;
-        let (texts, story) = row.parts();
+        let (texts, story) = row.data.parts();
         let mut texts = rows.pairs.iter(texts);
         let (receiver, route) = texts.next()?;
         Some(Record {
             kind: kind::LIFE,
             key: Bytes::copy_from_slice(key),
-            stamp: row.stamp(),
+            stamp: row.stamp,
             expires_at_ms: row.expires_at_ms,
             body: LifeBody::encode_parts(texts, receiver, route, story),
         })
@@ -267,7 +242,7 @@ impl Table for LifeTable {
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
         for (key, row) in &self.lock().rows {
-            visit(key, row.stamp(), row.expires_at_ms);
+            visit(key, row.stamp, row.expires_at_ms);
         }
     }
 
