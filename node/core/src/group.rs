@@ -344,22 +344,22 @@ impl Groups {
         self.due.first().map(|(due, _)| *due)
     }
 
-    /// Starts a flush of every group that is due and sets its next due time, which counts from the tick. A group whose flush still runs
-    /// is taken once that ends.
-    pub fn take_due(&mut self, now: Timestamp) -> Vec<Batch> {
-        let later = (now, GroupId(u64::MAX));
-        let mut batches = Vec::new();
-        while let Some(first) = self.due.first().copied().filter(|first| *first <= later) {
-            self.due.remove(&first);
-            let (tick, id) = first;
-            let Some(group) = self.groups.get_mut(&id) else { continue };
-            let Some(route) = self.routes.get(group.route) else { continue };
-            if group.timer.begin(tick, route.group_interval, now) {
-                batches.push(batch(group, tick));
+    /// Starts a flush of each group that the iterator yields, the longest due first, and sets its next due time, which counts from the tick.
+    /// A group whose flush still runs is taken once that ends.
+    pub fn take_due(&mut self, now: Timestamp) -> impl Iterator<Item = Batch> {
+        std::iter::from_fn(move || {
+            while let Some((tick, id)) = self.due.first().copied().filter(|(due, _)| *due <= now) {
+                self.due.pop_first();
+                let Some(group) = self.groups.get_mut(&id) else { continue };
+                let Some(route) = self.routes.get(group.route) else { continue };
+                let has_begun = group.timer.begin(tick, route.group_interval, now);
+                self.due.extend(group.timer.due.map(|due| (due, id)));
+                if has_begun {
+                    return Some(batch(group, tick));
+                }
             }
-            self.due.extend(group.timer.due.map(|due| (due, id)));
-        }
-        batches
+            None
+        })
     }
 
     /// Ends a flush; `removed` are the members that were notified as resolved (or need not be) and have not changed since.
@@ -552,7 +552,7 @@ mod tests {
         /// Takes the one group that is due.
         #[track_caller]
         fn take(&mut self, now: i64) -> Batch {
-            let mut batches = self.0.take_due(at(now));
+            let mut batches: Vec<_> = self.0.take_due(at(now)).collect();
             assert_eq!(batches.len(), 1);
             batches.remove(0)
         }
@@ -568,7 +568,7 @@ mod tests {
         let mut world = World::new();
         world.post("g=1,a=1", 100);
         world.due(130);
-        assert_eq!(world.0.take_due(at(129)), []);
+        assert_eq!(world.0.take_due(at(129)).next(), None);
         let batch = world.take(131); // The timer ran late; the tick did not.
         assert_eq!((batch.tick, batch.number, &*batch.key), (at(130), 1, r#"{}:{g="1"}"#));
         assert_eq!(batch.members, [labels("g=1,a=1").fingerprint()]);
@@ -703,7 +703,7 @@ mod tests {
         world.post("g=1", 100);
         let first = world.take(130);
         assert!(world.0.iter().all(Group::is_flushing));
-        assert_eq!(world.0.take_due(at(430)), []);
+        assert_eq!(world.0.take_due(at(430)).next(), None);
         assert_eq!(world.0.next_due(), None);
         world.finish(&first, &[]);
         world.due(430);
@@ -747,9 +747,9 @@ mod tests {
         let key = groups.iter().next().unwrap().key.clone();
         assert_eq!(groups.with_key(&key).count(), 2);
         groups.rearm(&key, "two", at(10));
-        assert_eq!(groups.take_due(at(30)).len(), 1);
+        assert_eq!(groups.take_due(at(30)).count(), 1);
         assert_eq!(
-            groups.take_due(at(310)).len(),
+            groups.take_due(at(310)).count(),
             1,
             "another node has notified only the second one"
         );
@@ -760,7 +760,7 @@ mod tests {
         for id in after.unarmed().map(|group| group.id).collect::<Vec<_>>() {
             after.arm(id, None, at(320));
         }
-        assert_eq!(after.take_due(at(320)).len(), 2);
+        assert_eq!(after.take_due(at(320)).count(), 2);
     }
 
     #[test]
@@ -776,7 +776,7 @@ mod tests {
         after.due(240);
         after.0.settle();
         after.load("g=new", (100, 239), None, 240);
-        let batches = after.0.take_due(at(240));
+        let batches: Vec<_> = after.0.take_due(at(240)).collect();
         assert_eq!(
             batches.iter().map(|batch| (&*batch.key, batch.tick)).collect::<Vec<_>>(),
             [(r#"{}:{g="notified"}"#, at(240)), (r#"{}:{g="new"}"#, at(240)),]
@@ -840,7 +840,7 @@ mod tests {
         while let Some(due) = world.0.next_due().filter(|due| *due < at(200)) {
             assert!(last < due);
             last = due;
-            assert_eq!(world.0.take_due(due).len(), 200);
+            assert_eq!(world.0.take_due(due).count(), 200);
         }
         assert_eq!(last, at(129));
         assert_eq!(world.0.next_due(), Some(time::add(at(30), Duration::from_secs(300))));

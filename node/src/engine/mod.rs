@@ -94,6 +94,9 @@ use crate::options::Options;
 const INSERT_MAX: usize = 256;
 /// Before a flush, at most this many times [`INSERT_MAX`] alerts are put into groups.
 const FLUSH_INSERTS: usize = 400;
+/// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
+/// are then in memory at a time; one that waits holds up no other.
+const FLUSHES_BEGUN_MAX: usize = 4;
 /// Events that the inbox holds; further senders wait.
 const INBOX_SIZE: usize = 1024;
 /// How long requests already written may take when the node stops.
@@ -286,10 +289,15 @@ impl Engine {
         };
         while let Some(event) = self.next(&mut ticks, stop).await {
             let is_upkeep = matches!(event, LoopEvent::Upkeep);
+            let is_due = matches!(event, LoopEvent::GroupDue);
             self.apply(event);
             if is_upkeep {
                 // However long it took, groups have their turn before the next.
                 ticks.upkeep.reset();
+            }
+            if is_due {
+                // See `FLUSHES_BEGUN_MAX`.
+                tokio::task::yield_now().await;
             }
         }
     }
@@ -373,11 +381,12 @@ impl Engine {
             () = self.shared.silences.wait_changed() => Some(LoopEvent::SilencesChanged),
             // Likewise: after a stall, the silences of files are made first.
             _ = ticks.upkeep.tick() => Some(LoopEvent::Upkeep),
+            _ = ticks.maintenance.tick() => Some(LoopEvent::Maintenance),
+            _ = ticks.snapshots.tick() => Some(LoopEvent::Snapshot),
+            // Groups may be due for long on end: a flush also takes in the changes below.
             () = due => Some(LoopEvent::GroupDue),
             () = self.shared.log.wait_changed() => Some(LoopEvent::LogChanged),
             () = self.shared.alerts.wait_changed() => Some(LoopEvent::AlertsChanged),
-            _ = ticks.maintenance.tick() => Some(LoopEvent::Maintenance),
-            _ = ticks.snapshots.tick() => Some(LoopEvent::Snapshot),
         }
     }
 
@@ -387,8 +396,12 @@ impl Engine {
         async move {
             let Some(due) = shared.dispatch.next_due() else { return std::future::pending().await };
             let begin = shared.started + shared.options.dispatch_start_delay;
-            let wait = Instant::now() + time::since(due, shared.clock.now());
-            tokio::time::sleep_until(wait.max(begin)).await;
+            let wait = time::since(due, shared.clock.now());
+            let wait = wait.max(begin.saturating_duration_since(Instant::now()));
+            // A timer takes a millisecond at least.
+            if !wait.is_zero() {
+                tokio::time::sleep(wait).await;
+            }
             shared.cluster.wait_caught_up().await;
         }
     }
@@ -460,7 +473,7 @@ impl Engine {
         }
         self.follow_log();
         let live = self.shared.live.load_full();
-        for batch in self.shared.dispatch.take_due(self.shared.clock.now()) {
+        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), FLUSHES_BEGUN_MAX) {
             let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) else {
                 continue;
             };

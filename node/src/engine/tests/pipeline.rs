@@ -867,3 +867,30 @@ async fn an_ended_silence_is_forgotten_the_retention_after_its_end() {
     node.silence("Down", hms(1, 0, 0)).await;
     assert_eq!(shown(), 1);
 }
+
+/// Flushes begin a few at a time.
+#[tokio::test(start_paused = true)]
+async fn many_groups_whose_receiver_hangs_delay_no_other() {
+    let world = World::new().await;
+    let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = hanging.local_addr().unwrap();
+    world.configure(&format!(
+        r#"
+route:
+  receiver: hangs
+  group_by: ['...']
+  routes: [{{receiver: hook, matchers: [alertname=Page]}}]
+receivers:
+- {{name: hangs, webhook_configs: [url: "http://{address}/"]}}
+- {{name: hook, webhook_configs: [url: "URL/a"]}}
+"#
+    ));
+    let node = world.node().await;
+    let storm: Vec<_> = (0..200).map(|host| format!("Down/{host}")).collect();
+    node.fire(&Vec::from_iter(storm.iter().map(String::as_str))).await;
+    world.run(&[&node], hms(0, 0, 1)).await;
+    node.fire(&["Page/a"]).await;
+    world.run(&[&node], hms(0, 0, 31)).await;
+    assert_eq!(world.heard(), ["31 /a: firing Page/a"]);
+    assert_eq!(node.shared.tasks.len(), 200);
+}
