@@ -3,6 +3,7 @@
 //! A group holds fingerprints only; the caller reads the alerts when the group is due. A new group has no timer until
 //! [`Groups::arm`] gets the last entry that the notification log has for it.
 
+mod members;
 mod timer;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use jiff::Timestamp;
+use xxhash_rust::xxh3::xxh3_64;
 
 pub use timer::LastNotification;
 
@@ -18,6 +20,7 @@ use crate::label::{Fingerprint, Labels, Lookup};
 use crate::log_key::LogKey;
 use crate::route::{Route, RouteIndex, Routes};
 use crate::time;
+use members::Members;
 use timer::Timer;
 
 /// Identity of a group; never used again, not even after a reload.
@@ -58,7 +61,7 @@ pub struct Group {
     pub key: Arc<str>,
     /// Its labels.
     pub labels: Arc<Labels>,
-    members: BTreeSet<Fingerprint>,
+    members: Members,
     /// Members that a reload has moved to other groups: they stay until their end has been notified here.
     moved: BTreeSet<Fingerprint>,
     timer: Timer,
@@ -66,14 +69,14 @@ pub struct Group {
 
 impl Group {
     /// Its alerts, in the order of their fingerprints.
-    pub fn members(&self) -> impl ExactSizeIterator<Item = Fingerprint> {
-        self.members.iter().copied()
+    pub fn members(&self) -> impl Iterator<Item = Fingerprint> {
+        self.members.iter()
     }
 
     /// Whether it holds the alert.
     #[must_use]
     pub fn holds(&self, fingerprint: Fingerprint) -> bool {
-        self.members.contains(&fingerprint)
+        self.members.contains(fingerprint)
     }
 
     /// Its alerts without those that a reload has moved to other groups.
@@ -131,11 +134,12 @@ pub struct Batch {
 #[derive(Debug)]
 pub struct Groups {
     routes: Arc<Routes>,
-    groups: HashMap<GroupId, Group>,
+    /// In boxes: up to half of a table's places are empty.
+    groups: HashMap<GroupId, Box<Group>>,
     /// By route and the fingerprint of the group's labels.
     by_labels: HashMap<(RouteIndex, Fingerprint), GroupId>,
-    /// Sibling routes with equal matchers share keys.
-    by_key: HashMap<Arc<str>, Vec<GroupId>>,
+    /// By the hash of the key, which sibling routes with equal matchers share.
+    by_key: BTreeSet<(u64, GroupId)>,
     due: BTreeSet<(Timestamp, GroupId)>,
     unarmed: BTreeSet<GroupId>,
     /// The timers from before a reload, by key and receiver.
@@ -151,7 +155,7 @@ impl Groups {
             routes,
             groups: HashMap::new(),
             by_labels: HashMap::new(),
-            by_key: HashMap::new(),
+            by_key: BTreeSet::new(),
             due: BTreeSet::new(),
             unarmed: BTreeSet::new(),
             former: HashMap::new(),
@@ -235,17 +239,19 @@ impl Groups {
     /// The group with that identity, unless it is gone.
     #[must_use]
     pub fn get(&self, id: GroupId) -> Option<&Group> {
-        self.groups.get(&id)
+        self.groups.get(&id).map(Box::as_ref)
     }
 
     /// The groups that share the key.
     pub fn with_key(&self, key: &str) -> impl Iterator<Item = &Group> {
-        self.by_key.get(key).into_iter().flatten().filter_map(|id| self.groups.get(id))
+        let hash = key_hash(key);
+        let ids = self.by_key.range((hash, GroupId(0))..=(hash, GroupId(u64::MAX)));
+        ids.filter_map(|(_, id)| self.get(*id)).filter(move |group| *group.key == *key)
     }
 
     /// All groups, in no order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Group> {
-        self.groups.values()
+        self.groups.values().map(Box::as_ref)
     }
 
     /// How many groups there are.
@@ -262,7 +268,7 @@ impl Groups {
 
     /// The groups that wait for [`Groups::arm`].
     pub fn unarmed(&self) -> impl Iterator<Item = &Group> {
-        self.unarmed.iter().filter_map(|id| self.groups.get(id))
+        self.unarmed.iter().filter_map(|id| self.get(*id))
     }
 
     /// Starts the timer of a new group; `last` is `None` for one that was never notified. A group armed before keeps its timer.
@@ -280,15 +286,15 @@ impl Groups {
     /// Another node has notified this receiver of the groups with this key: those whose last tick is older continue from `flush_at`,
     /// the earlier of the log entry's tick and the local time of its merge.
     pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp) {
-        for id in self.by_key.get(key).into_iter().flatten() {
-            let Some(group) = self.groups.get_mut(id) else { continue };
+        for id in Vec::from_iter(self.with_key(key).map(|group| group.id)) {
+            let Some(group) = self.groups.get_mut(&id) else { continue };
             let Some(route) = self.routes.get(group.route) else { continue };
             if *route.receiver != *receiver {
                 continue;
             }
             let before = group.timer.due;
             group.timer.rearm(flush_at, route.group_interval);
-            Self::reschedule(&mut self.due, *id, before, group.timer.due);
+            Self::reschedule(&mut self.due, id, before, group.timer.due);
         }
     }
 
@@ -377,7 +383,7 @@ impl Groups {
         let Some(group) = self.groups.get_mut(&id) else { return true };
         for member in members {
             group.moved.remove(member);
-            group.members.remove(member);
+            group.members.remove(*member);
         }
         let gone = group.members.is_empty();
         if gone {
@@ -428,10 +434,10 @@ impl Groups {
     ) -> GroupId {
         self.last_id += 1;
         let id = GroupId(self.last_id);
-        let (members, moved) = (BTreeSet::from([member.fingerprint]), BTreeSet::new());
-        let (timer, shared) = (Timer::new(member), key.clone());
-        self.groups.insert(id, Group { id, route, key, labels, members, moved, timer });
-        self.by_key.entry(shared).or_default().push(id);
+        let (members, moved) = (Members::of(member.fingerprint), BTreeSet::new());
+        let timer = Timer::new(member);
+        self.by_key.insert((key_hash(&key), id));
+        self.groups.insert(id, Box::new(Group { id, route, key, labels, members, moved, timer }));
         self.unarmed.insert(id);
         id
     }
@@ -446,13 +452,12 @@ impl Groups {
         }
         self.unarmed.remove(&id);
         group.timer.due.map(|due| self.due.remove(&(due, id)));
-        if let Some(sharing) = self.by_key.get_mut(&group.key) {
-            sharing.retain(|other| *other != id);
-            if sharing.is_empty() {
-                self.by_key.remove(&group.key);
-            }
-        }
+        self.by_key.remove(&(key_hash(&group.key), id));
     }
+}
+
+fn key_hash(key: &str) -> u64 {
+    xxh3_64(key.as_bytes())
 }
 
 fn batch(group: &Group, tick: Timestamp) -> Batch {
@@ -721,7 +726,7 @@ mod tests {
         let _ = world.insert("g=1,a=2", 100, 100);
         let batch = world.take(130);
         assert!(!world.finish(&batch, &["g=1,a=1"]));
-        assert_eq!(world.0.get(batch.id).unwrap().members().len(), 1);
+        assert_eq!(world.0.get(batch.id).unwrap().members().count(), 1);
         let batch = world.take(430);
         assert!(world.finish(&batch, &["g=1,a=2"]));
         assert_eq!((world.0.len(), world.0.next_due()), (0, None));
@@ -817,14 +822,14 @@ mod tests {
                     }
                 }
                 for group in world.0.iter() {
-                    prop_assert!(group.members().len() > 0);
+                    prop_assert!(group.members().count() > 0);
                     prop_assert!(group.due().is_some() || group.is_flushing());
                     prop_assert_eq!(world.0.due.iter().filter(|due| due.1 == group.id).count(), usize::from(group.due().is_some()));
                     prop_assert!(group.due().is_none_or(|due| world.0.due.contains(&(due, group.id))));
                     prop_assert!(world.0.with_key(&group.key).any(|other| other.id == group.id));
                 }
                 prop_assert!(world.0.due.iter().all(|due| world.0.get(due.1).is_some()));
-                prop_assert!(world.0.by_key.values().map(Vec::len).sum::<usize>() == world.0.len());
+                prop_assert_eq!(world.0.by_key.len(), world.0.len());
                 prop_assert_eq!(world.0.by_labels.len(), world.0.len());
             }
         }
