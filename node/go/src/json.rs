@@ -1,4 +1,4 @@
-//! JSON as Go's `encoding/json` writes it. Every API answer and notification is written here, so texts are scanned eight bytes at
+//! JSON as Go's `encoding/json` writes it. Every API answer and notification is written here, so texts are scanned sixteen bytes at
 //! a time.
 
 use std::borrow::Cow;
@@ -7,43 +7,31 @@ use std::io;
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
-/// Eight bytes, the first one lowest. In a result, the high bit of a byte marks it.
-pub type Word = u64;
-
-const ONES: Word = 0x0101_0101_0101_0101;
-const HIGHS: Word = 0x8080_8080_8080_8080;
-
-/// The index of the first byte that `marks` marks; the length when there is none. Of the marks of a word only the lowest
-/// has to be right.
-pub fn first_special(bytes: &[u8], marks: impl Fn(Word) -> Word) -> usize {
-    let place = |word: [u8; 8]| (marks(Word::from_le_bytes(word)).trailing_zeros() / 8) as usize;
-    let (words, rest) = bytes.as_chunks::<8>();
-    for (at, word) in words.iter().enumerate() {
-        let place = place(*word);
-        if place < 8 {
-            return at * 8 + place;
+/// The index of the first special byte; the length when there is none. Written so that the compiler tests many bytes at once.
+pub fn first_special(bytes: &[u8], is_special: impl Fn(u8) -> bool) -> usize {
+    let (chunks, rest) = bytes.as_chunks::<16>();
+    for (at, chunk) in chunks.iter().enumerate() {
+        let mut marks = [0; 16];
+        for (mark, byte) in marks.iter_mut().zip(chunk) {
+            *mark = if is_special(*byte) { u8::MAX } else { 0 };
+        }
+        let marks = u128::from_le_bytes(marks);
+        if marks != 0 {
+            return at * 16 + marks.trailing_zeros() as usize / 8;
         }
     }
-    let mut last = [b'0'; 8];
-    last[..rest.len()].copy_from_slice(rest);
-    words.len() * 8 + place(last).min(rest.len())
+    chunks.len() * 16 + rest.iter().position(|byte| is_special(*byte)).unwrap_or(rest.len())
 }
 
-/// Marks quotes, backslashes and control characters, which every JSON string escapes.
-pub fn no_literal(word: Word) -> Word {
-    let control = word.wrapping_sub(ONES * 0x20) & !word & HIGHS;
-    control | equal(word, b'"') | equal(word, b'\\')
+/// Quotes, backslashes and control characters, which every JSON string escapes.
+#[inline]
+pub fn is_no_literal(byte: u8) -> bool {
+    (byte < b' ') | (byte == b'"') | (byte == b'\\')
 }
 
-/// Marks `<`, `>`, `&`, and what may begin U+2028 or U+2029: Go escapes them, too.
-pub fn markup(word: Word) -> Word {
-    // `<` and `>` differ in one bit.
-    equal(word | (ONES * 2), b'>') | equal(word, b'&') | equal(word, 0xe2)
-}
-
-fn equal(word: Word, byte: u8) -> Word {
-    let differences = word ^ (ONES * Word::from(byte));
-    differences.wrapping_sub(ONES) & !differences & HIGHS
+/// `<`, `>`, `&`, and what may begin U+2028 or U+2029: Go escapes them, too.
+fn is_markup(byte: u8) -> bool {
+    (byte == b'<') | (byte == b'>') | (byte == b'&') | (byte == 0xe2)
 }
 
 /// Whether a text needs no escapes.
@@ -52,7 +40,7 @@ pub fn is_plain(text: &str) -> bool {
 }
 
 fn plain_length(bytes: &[u8]) -> usize {
-    first_special(bytes, |word| no_literal(word) | markup(word))
+    first_special(bytes, |byte| is_no_literal(byte) | is_markup(byte))
 }
 
 /// Appends text as it is.
@@ -188,7 +176,7 @@ impl Formatter for Encoder {
         let mut rest = fragment.as_bytes();
         let mut escaped = Vec::new();
         while !rest.is_empty() {
-            let (plain, special) = rest.split_at(first_special(rest, markup));
+            let (plain, special) = rest.split_at(first_special(rest, is_markup));
             out.write_all(plain)?;
             let taken = push_special(&mut escaped, special);
             out.write_all(&escaped)?;

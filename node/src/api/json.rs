@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use tocsin_go::json::{first_special, no_literal};
+use tocsin_go::json::{first_special, is_no_literal};
 
 /// A body as text; invalid UTF-8 becomes U+FFFD, as in Go. Valid text is checked eight bytes at a time, which
 /// `from_utf8_lossy` alone does not do.
@@ -257,7 +257,7 @@ impl<'a> JsonReader<'a> {
 
     /// Moves to the next quote or backslash.
     fn plain(&mut self) -> Result<(), JsonError> {
-        self.at += first_special(&self.text.as_bytes()[self.at..], no_literal);
+        self.at += first_special(&self.text.as_bytes()[self.at..], is_no_literal);
         match self.byte() {
             Some(b' '..) => Ok(()),
             _ => Err(self.unexpected("in string literal")),
