@@ -205,8 +205,9 @@ impl Segment {
     /// The entries for these appends, which must be written next.
     fn frames(&mut self, writes: Vec<Vec<Record>>, renewal: &RenewalOf) -> Vec<u8> {
         let mut frames = Vec::new();
-        let batches = writes.into_iter().flat_map(|records| self.short.encode(records, renewal));
-        batches.for_each(|batch| segment::frame(&batch, &mut frames));
+        for batch in self.short.encode(writes.into_iter().flatten().collect(), renewal) {
+            segment::frame(&batch, &mut frames);
+        }
         frames
     }
 
