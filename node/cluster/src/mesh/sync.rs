@@ -93,7 +93,7 @@ async fn begin_kind(
     let held = Held::new(replica, kind, &differs);
     for question in held.questions(kind, &differs) {
         send(tx, Message::SyncFingerprints(question)).await?;
-        let (mut wanted, mut theirs) = (Vec::new(), HashSet::new());
+        let (mut wanted, mut theirs) = (HashSet::new(), HashSet::new());
         loop {
             match rx.recv().await.ok_or(SyncError::Closed)? {
                 Message::Records(records) => {
@@ -106,8 +106,7 @@ async fn begin_kind(
                 _ => return Err(SyncError::Unexpected),
             }
         }
-        let wanted = wanted.iter().filter_map(|fingerprint| held.key(*fingerprint));
-        round.given += send_records(replica, kind, wanted, &theirs, tx).await?;
+        round.given += send_records(replica, kind, held.keys_of(&wanted), &theirs, tx).await?;
     }
     round.missing.push((kind, round.repaired - before));
     Ok(())
@@ -141,7 +140,6 @@ struct Held {
     keys: Keys,
     /// Bucket, fingerprint and index of the key, sorted.
     records: Vec<(usize, u64, usize)>,
-    places: HashMap<u64, usize>,
 }
 
 impl Held {
@@ -152,12 +150,12 @@ impl Held {
             keys.push(key);
         });
         records.sort_unstable();
-        let places = records.iter().map(|(_, fingerprint, place)| (*fingerprint, *place)).collect();
-        Self { keys, records, places }
+        Self { keys, records }
     }
 
-    fn key(&self, fingerprint: u64) -> Option<&[u8]> {
-        self.places.get(&fingerprint).map(|place| self.keys.get(*place))
+    fn keys_of(&self, fingerprints: &HashSet<u64>) -> impl Iterator<Item = &[u8]> + Send {
+        let wanted = self.records.iter().filter(|(_, of, _)| fingerprints.contains(of));
+        wanted.map(|(_, _, place)| self.keys.get(*place))
     }
 
     /// The differing buckets and their fingerprints, in messages of limited size.
