@@ -246,6 +246,29 @@ fn silences_offered_for_what_is_seen_cover_nothing_else() {
 }
 
 #[test]
+fn pages_of_a_large_group_show_each_alert_once_and_in_order() {
+    let node = Solo::start(&[], "/-/ready");
+    let hosts: Vec<_> = (100..400).map(|n| format!("host{n}")).collect();
+    // Alerts that started together lie on both sides of each page's end.
+    let starts = [-300, -200, -100].map(crate::harness::from_now);
+    let alert = |(n, host): (usize, &String)| json!({"labels": {"alertname": "Down", "instance": host}, "startsAt": starts[n / 100]});
+    let alerts: Vec<_> = hosts.iter().enumerate().rev().map(alert).collect();
+    let answer = http::post_json(node.port, "/api/v2/alerts", &json!(alerts).to_string());
+    assert_eq!(answer.expect("the node answers").status, 200);
+    eventually("all are there", Duration::from_secs(30), || {
+        node.page("/alerts").contains("data-count=\"300\"").then_some(())
+    });
+    let mut shown = Vec::new();
+    for (number, has_next) in [(0, true), (1, true), (2, false), (3, false)] {
+        let page = node.page(&format!("/alerts?page={number}"));
+        assert_eq!(page.contains("rel=\"next\""), has_next, "page {number}");
+        let host = |row: &str| row.find("host").map(|at| row[at..at + 7].to_owned());
+        shown.extend(page.split("<li class=\"alert ").skip(1).filter_map(host));
+    }
+    assert_eq!(shown, hosts);
+}
+
+#[test]
 fn old_alerts_are_all_counted_and_no_part_of_a_groups_silence() {
     let node = Solo::start(&[], "/-/ready");
     let alert = |name: &str, severity: &str, env: &str, hours: i64| {

@@ -139,10 +139,12 @@ impl Handle {
         query::each_wanted(&self.shared, query, alerts, &mut visit);
     }
 
-    /// The alerts in the order of notifications; those that no longer exist are left out.
+    /// The first `max` of the alerts in the order of notifications; those that no longer exist are left out.
     #[must_use]
-    pub fn in_order(&self, alerts: &[Fingerprint]) -> Vec<Fingerprint> {
-        query::in_order(&self.shared, alerts)
+    pub fn in_order(&self, alerts: &[Fingerprint], max: usize) -> Vec<Fingerprint> {
+        let mut found = Vec::new();
+        self.shared.alerts.first_ordered(alerts, max, |alert| found.push(alert.fingerprint()));
+        found
     }
 
     /// As [`Handle::each_alert`], with the receivers that [`GroupsView::receivers`] has.

@@ -256,13 +256,6 @@ pub(super) fn each_wanted(
     });
 }
 
-/// See [`super::Handle::in_order`].
-pub(super) fn in_order(shared: &Shared, alerts: &[Fingerprint]) -> Vec<Fingerprint> {
-    let mut found = Vec::with_capacity(alerts.len());
-    shared.alerts.each_ordered(alerts, |alert| found.push(alert.fingerprint()));
-    found
-}
-
 /// See [`super::Handle::groups_unread`].
 pub(super) fn members(shared: &Shared, query: &GroupQuery) -> Vec<GroupView> {
     let live = shared.live.load_full();

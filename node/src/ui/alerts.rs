@@ -6,7 +6,6 @@ use std::sync::Arc;
 use askama::Template;
 use http::Response;
 use jiff::Timestamp;
-use tocsin_core::label::Fingerprint;
 use tocsin_core::matcher::Matcher;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::web::Body;
@@ -259,18 +258,17 @@ fn shown(
     let mut out = Vec::new();
     let mut has_next = false;
     for group in groups.iter().skip(first).take(room.groups) {
-        let sorted = survey::sorted(app, group, params.sort);
-        let (before, after) = sorted.split_at(rows_from.min(sorted.len()));
-        let (wanted, after) = after.split_at(most.min(after.len()));
+        let first = survey::first(app, group, params.sort, rows_from.saturating_add(most));
+        let wanted = first.get(rows_from..).unwrap_or_default();
+        let after = if wanted.len() < most { 0 } else { group.facts.len() - first.len() };
         let mut rows = Vec::with_capacity(wanted.len());
         app.engine.each_alert(wanted, |view: &AlertView<'_>| {
             let muted_by = group.muted_by(view.alert.fingerprint());
             rows.push(labels::row(&app.engine, view, muted_by, request.now));
         });
-        has_next |= is_alone && !after.is_empty();
-        let more = if is_alone { 0 } else { after.len() };
-        let others = [before, after].concat();
-        out.push(shown_group(app, request, params, group, rows, &others, more));
+        has_next |= is_alone && after != 0;
+        let more = if is_alone { 0 } else { after };
+        out.push(shown_group(app, request, params, group, rows, more));
     }
     has_next |= !is_alone && groups.len().saturating_sub(first) > room.groups;
     labels::name_inhibitors(&app.engine, out.iter_mut().flat_map(|group| &mut group.rows));
@@ -283,13 +281,13 @@ fn shown_group(
     params: &AlertsParams,
     group: &SurveyGroup,
     mut rows: Vec<AlertRow>,
-    others: &[Fingerprint],
     more: usize,
 ) -> ShownGroup {
     let chips = labels::chips(group.labels.iter().filter(|(name, _)| *name != "alertname"));
     // A single alert has all its labels in its row.
     let chips = if group.facts.len() > 1 { chips } else { Vec::new() };
-    let shared = labels::take_shared(&app.engine, &mut rows, others, &chips);
+    let all = Vec::from_iter(group.facts.iter().map(|fact| fact.alert));
+    let shared = labels::take_shared(&app.engine, &mut rows, &all, &chips);
     let to = params.link_with(|params| {
         let is_own =
             |one: &Matcher| *one == Matcher::equal(one.name(), group.labels.get(one.name()));

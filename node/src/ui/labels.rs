@@ -254,12 +254,12 @@ pub(super) fn names(engine: &Handle, wanted: &[Fingerprint]) -> HashMap<Fingerpr
     names
 }
 
-/// Removes the labels that all rows share, and returns them without the `known` ones. `others` are alerts of the same group
-/// without a row.
+/// Removes the labels that all rows share, and returns them without the `known` ones. `all` alerts of their group must have
+/// them, also those without a row.
 pub(super) fn take_shared(
     engine: &Handle,
     rows: &mut [AlertRow],
-    others: &[Fingerprint],
+    all: &[Fingerprint],
     known: &[Chip],
 ) -> Vec<Chip> {
     let mut shared = match &*rows {
@@ -269,7 +269,7 @@ pub(super) fn take_shared(
             first.chips.iter().filter(everywhere).cloned().collect()
         }
     };
-    for part in others.chunks(256) {
+    for part in all.chunks(256) {
         if shared.is_empty() {
             break;
         }

@@ -71,5 +71,5 @@ fn alerts(app: &App, message: &MessageId) -> Vec<Fingerprint> {
             }
         });
     }
-    engine.in_order(&found)
+    engine.in_order(&found, usize::MAX)
 }

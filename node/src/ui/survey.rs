@@ -392,11 +392,17 @@ pub(super) fn sort(groups: &mut [SurveyGroup], sort: Sort) {
     groups.sort_by_cached_key(|group| group.facts.iter().map(|fact| fact.order(sort)).min());
 }
 
-/// The alerts of a group, sorted; equal ones in the order of notifications.
-pub(super) fn sorted(app: &App, group: &SurveyGroup, sort: Sort) -> Vec<Fingerprint> {
-    let order: HashMap<Fingerprint, _> =
-        group.facts.iter().map(|fact| (fact.alert, fact.order(sort))).collect();
-    let mut alerts = app.engine.in_order(&Vec::from_iter(order.keys().copied()));
-    alerts.sort_by_cached_key(|alert| order.get(alert));
-    alerts
+/// The first `max` alerts of a group; equal ones come in the order of notifications.
+pub(super) fn first(app: &App, group: &SurveyGroup, sort: Sort, max: usize) -> Vec<Fingerprint> {
+    let mut facts = Vec::from_iter(&group.facts);
+    facts.sort_unstable_by_key(|fact| fact.order(sort));
+    let mut first = Vec::new();
+    for equal in facts.chunk_by(|one, next| one.order(sort) == next.order(sort)) {
+        if first.len() == max {
+            break;
+        }
+        let alerts = Vec::from_iter(equal.iter().map(|fact| fact.alert));
+        first.extend(app.engine.in_order(&alerts, max - first.len()));
+    }
+    first
 }

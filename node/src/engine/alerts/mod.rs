@@ -25,6 +25,7 @@ use super::notified::NotifiedTable;
 
 pub use slot::AlertRef;
 
+use slot::AlertRank;
 use slots::AlertSlots;
 
 /// The least time for which a resolved alert is remembered, so that no older copy of it fires again.
@@ -69,14 +70,32 @@ impl AlertTable {
     }
 
     /// As [`AlertTable::each`], in the order of notifications.
-    pub fn each_ordered(&self, alerts: &[Fingerprint], mut read: impl FnMut(AlertRef<'_>)) {
+    pub fn each_ordered(&self, alerts: &[Fingerprint], read: impl FnMut(AlertRef<'_>)) {
+        self.first_ordered(alerts, usize::MAX, read);
+    }
+
+    /// As [`AlertTable::each_ordered`], no more than `max`: the others are not sorted.
+    pub fn first_ordered(
+        &self,
+        alerts: &[Fingerprint],
+        max: usize,
+        mut read: impl FnMut(AlertRef<'_>),
+    ) {
         let slots = self.lock();
         let found = slots.get_all(alerts);
         if alerts.len() == 1 {
-            return found.for_each(read);
+            return found.take(max).for_each(read);
         }
         let mut found: Vec<_> = found.map(|alert| (alert.rank(), alert)).collect();
-        found.sort_by(|(rank, a), (other, b)| rank.cmp(other).then_with(|| a.order(b)));
+        let order = |(rank, a): &(AlertRank<'_>, AlertRef<'_>),
+                     (other, b): &(AlertRank<'_>, AlertRef<'_>)| {
+            rank.cmp(other).then_with(|| a.order(b))
+        };
+        if max < found.len() {
+            found.select_nth_unstable_by(max, order);
+            found.truncate(max);
+        }
+        found.sort_unstable_by(order);
         found.into_iter().for_each(|(_, alert)| read(alert));
     }
 
@@ -476,7 +495,12 @@ mod tests {
             let mut seen = Vec::new();
             table.alerts.each_ordered(&members, |alert| seen.push(Labels::new(alert.labels())));
             sets.sort_by(tocsin_core::label::alert_order);
-            proptest::prop_assert_eq!(seen, sets);
+            proptest::prop_assert_eq!(&seen, &sets);
+            for max in 0..=sets.len() {
+                seen.clear();
+                table.alerts.first_ordered(&members, max, |alert| seen.push(Labels::new(alert.labels())));
+                proptest::prop_assert_eq!(&seen[..], &sets[..max]);
+            }
         }
     }
 

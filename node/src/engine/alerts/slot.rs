@@ -151,6 +151,9 @@ impl PackedTime {
     }
 }
 
+/// Of two labels: whether each is absent, and its value.
+pub(super) type AlertRank<'a> = [(bool, &'a str); 2];
+
 /// An alert of the table, for as long as the table is locked.
 #[derive(Clone, Copy)]
 pub struct AlertRef<'a> {
@@ -255,7 +258,7 @@ impl<'a> AlertRef<'a> {
 
     /// The first part of [`tocsin_core::label::alert_order`]: `job`, then `instance`, absent ones last. Equal ranks are
     /// in [`AlertRef::order`].
-    pub(super) fn rank(&self) -> [(bool, &'a str); 2] {
+    pub(super) fn rank(&self) -> AlertRank<'a> {
         ["job", "instance"].map(|name| {
             let value = self.table.pairs.get(self.slot.labels(), name);
             (value.is_none(), value.unwrap_or_default())
