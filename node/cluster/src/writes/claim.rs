@@ -123,7 +123,7 @@ pub enum TurnChange {
 /// A listener that is further behind learns that it has missed some.
 const TURN_CHANGES_MAX: usize = 1024;
 
-/// Keys whose failures are kept; beyond this the oldest ones are dropped.
+/// Keys whose failures are kept; beyond this the older half is dropped.
 const FAILURES_MAX: usize = 10_000;
 
 pub(crate) struct Claims {
@@ -255,11 +255,10 @@ impl Claims {
     pub(crate) fn released(&self, key: &Bytes, node: u64, failed: bool) {
         if failed {
             let mut failures = lock(&self.failures);
-            if FAILURES_MAX <= failures.len()
-                && let Some(oldest) = failures.iter().min_by_key(|(_, (at, _))| *at)
-            {
-                let oldest = oldest.0.clone();
-                failures.remove(&oldest);
+            if FAILURES_MAX <= failures.len() {
+                let mut times = Vec::from_iter(failures.values().map(|(at, _)| *at));
+                let (_, median, _) = times.select_nth_unstable(FAILURES_MAX / 2);
+                failures.retain(|_, (at, _)| at > median);
             }
             let (at, nodes) = failures.entry(key.clone()).or_default();
             *at = mono::now();
@@ -337,6 +336,17 @@ mod tests {
         let number = claims.begin(&request(), 10, 1);
         assert_eq!(claims.answer(&asked(11), None, mono::now()), Answer::Grant);
         assert!(!grant(&claims, number).begin());
+    }
+
+    #[test]
+    fn failures_are_bounded_and_the_last_is_kept() {
+        let claims = claims();
+        for number in 0..=FAILURES_MAX {
+            claims.released(&number.to_string().into(), 2, true);
+        }
+        assert!(lock(&claims.failures).len() <= FAILURES_MAX);
+        assert!(!claims.all_failed(b"0", &[2]));
+        assert!(claims.all_failed(FAILURES_MAX.to_string().as_bytes(), &[2]));
     }
 
     #[test]
