@@ -84,8 +84,8 @@ impl Dispatch {
         self.lock().groups.next_due()
     }
 
-    pub(super) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
-        self.lock().groups.take_due(now).take(max).collect()
+    pub(super) fn take_due(&self, now: Timestamp) -> Vec<Batch> {
+        self.lock().groups.take_due(now).collect()
     }
 
     pub(super) fn rearm(&self, key: &str, receiver: &str, flush_at: Timestamp) {

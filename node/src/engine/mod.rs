@@ -6,6 +6,7 @@
 
 mod alerts;
 mod auto_reload;
+mod backlog;
 mod body;
 mod counts;
 mod dispatch;
@@ -78,6 +79,7 @@ pub use snapshot::{Counted, counted};
 pub use trial::Trial;
 pub use upcoming::UpcomingNotification;
 
+use backlog::Backlog;
 use dispatch::{Dispatch, GroupingContext};
 use flush::{ActiveDeliveries, Flush, PeerWaiters};
 use heartbeats::Heartbeats;
@@ -94,9 +96,6 @@ use crate::options::Options;
 const INSERT_MAX: usize = 256;
 /// Before a flush, at most this many times [`INSERT_MAX`] alerts are put into groups.
 const FLUSH_INSERTS: usize = 400;
-/// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
-/// are then in memory at a time; one that waits holds up no other.
-const FLUSHES_BEGUN_MAX: usize = 4;
 /// Events that the inbox holds; further senders wait.
 const INBOX_SIZE: usize = 1024;
 /// How long requests already written may take when the node stops.
@@ -160,6 +159,7 @@ enum LoopEvent {
     LogChanged,
     /// A silence was changed or ended.
     SilencesChanged,
+    /// Or the backlog is not empty.
     GroupDue,
     Flushed(Flushed),
     /// A configuration takes effect; the sender waits for it.
@@ -187,6 +187,7 @@ struct Flushed {
 pub struct Engine {
     shared: Arc<Shared>,
     inbox: mpsc::Receiver<LoopEvent>,
+    backlog: Backlog,
     listed: ListedSilences,
     heartbeats: Heartbeats,
 }
@@ -250,6 +251,7 @@ impl Engine {
             Self {
                 shared,
                 inbox,
+                backlog: Backlog::default(),
                 listed: ListedSilences::default(),
                 heartbeats: Heartbeats::default(),
             },
@@ -296,7 +298,7 @@ impl Engine {
                 ticks.upkeep.reset();
             }
             if is_due {
-                // See `FLUSHES_BEGUN_MAX`.
+                // The flushes that have begun run before more of the backlog begin.
                 tokio::task::yield_now().await;
             }
         }
@@ -393,8 +395,10 @@ impl Engine {
     /// Ends when a group is due and this node has heard what it missed.
     fn due(&self) -> impl Future<Output = ()> + use<> {
         let shared = Arc::clone(&self.shared);
+        let overdue = (!self.backlog.is_empty()).then_some(Timestamp::MIN);
         async move {
-            let Some(due) = shared.dispatch.next_due() else { return std::future::pending().await };
+            let due = overdue.or_else(|| shared.dispatch.next_due());
+            let Some(due) = due else { return std::future::pending().await };
             let begin = shared.started + shared.options.dispatch_start_delay;
             let wait = time::since(due, shared.clock.now());
             let wait = wait.max(begin.saturating_duration_since(Instant::now()));
@@ -423,6 +427,8 @@ impl Engine {
                 let old = self.shared.replace_live(live);
                 self.update_listed();
                 self.rebuild(false);
+                // Their successors are due at once.
+                self.backlog = Backlog::default();
                 old.stop.cancel();
                 // The request for the reload may be gone.
                 let _ = done.send(());
@@ -463,7 +469,7 @@ impl Engine {
         }
     }
 
-    fn flush(&self) {
+    fn flush(&mut self) {
         // Alerts that were acknowledged before the tick are part of it. The bound keeps a flood of posts from delaying
         // it.
         for _ in 0..FLUSH_INSERTS {
@@ -473,7 +479,10 @@ impl Engine {
         }
         self.follow_log();
         let live = self.shared.live.load_full();
-        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), FLUSHES_BEGUN_MAX) {
+        let dispatch = &self.shared.dispatch;
+        for mut batch in self.backlog.next(dispatch.take_due(self.shared.clock.now())) {
+            // Alerts may have joined while it waited.
+            batch.members = dispatch.members(batch.id);
             let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) else {
                 continue;
             };
