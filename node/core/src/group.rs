@@ -102,6 +102,21 @@ impl Group {
         self.timer.is_quiet()
     }
 
+    /// The group as it is now, for the flush of that tick.
+    #[must_use]
+    pub fn batch(&self, tick: Timestamp) -> Batch {
+        Batch {
+            id: self.id,
+            route: self.route,
+            key: self.key.clone(),
+            labels: self.labels.clone(),
+            tick,
+            number: self.timer.flushes,
+            members: self.members().collect(),
+            moved: self.moved.clone(),
+        }
+    }
+
     /// Whether a flush runs.
     #[must_use]
     pub fn is_flushing(&self) -> bool {
@@ -361,7 +376,7 @@ impl Groups {
                 let has_begun = group.timer.begin(tick, route.group_interval, now);
                 self.due.extend(group.timer.due.map(|due| (due, id)));
                 if has_begun {
-                    return Some(batch(group, tick));
+                    return Some(group.batch(tick));
                 }
             }
             None
@@ -458,19 +473,6 @@ impl Groups {
 
 fn key_hash(key: &str) -> u64 {
     xxh3_64(key.as_bytes())
-}
-
-fn batch(group: &Group, tick: Timestamp) -> Batch {
-    Batch {
-        id: group.id,
-        route: group.route,
-        key: group.key.clone(),
-        labels: group.labels.clone(),
-        tick,
-        number: group.timer.flushes,
-        members: group.members().collect(),
-        moved: group.moved.clone(),
-    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use tocsin_core::route::Routes;
 use tocsin_core::time;
 
 use super::alerts::{AlertRef, AlertTable};
+use super::backlog::Backlog;
 use super::live::Live;
 use super::log::{LogTable, Logged};
 use super::notified::NotifiedTable;
@@ -30,6 +31,15 @@ pub(super) struct Dispatch {
 pub(super) struct DispatchedGroups {
     pub(super) groups: Groups,
     pub(super) marks: HashMap<GroupId, FlushMarks>,
+    /// Each with its tick, and at most once: a group is not due again before its flush has ended. A reload drops them, and their
+    /// successors are due at once.
+    backlog: Backlog<(GroupId, Timestamp)>,
+}
+
+impl DispatchedGroups {
+    fn new(groups: Groups) -> Self {
+        Self { groups, marks: HashMap::new(), backlog: Backlog::new() }
+    }
 }
 
 /// What the last flush of a group found.
@@ -72,8 +82,7 @@ pub(super) struct GroupingContext<'a> {
 
 impl Dispatch {
     pub(super) fn new(routes: Arc<Routes>) -> Self {
-        let inner = DispatchedGroups { groups: Groups::new(routes), marks: HashMap::new() };
-        Self { inner: Mutex::new(inner) }
+        Self { inner: Mutex::new(DispatchedGroups::new(Groups::new(routes))) }
     }
 
     pub(super) fn read<R>(&self, read: impl FnOnce(&DispatchedGroups) -> R) -> R {
@@ -81,11 +90,18 @@ impl Dispatch {
     }
 
     pub(super) fn next_due(&self) -> Option<Timestamp> {
-        self.lock().groups.next_due()
+        let inner = self.lock();
+        if inner.backlog.is_empty() { inner.groups.next_due() } else { Some(Timestamp::MIN) }
     }
 
-    pub(super) fn take_due(&self, now: Timestamp) -> Vec<Batch> {
-        self.lock().groups.take_due(now).collect()
+    /// Moves the groups that are due into the backlog, and takes up to `max` from it, as they are now.
+    pub(super) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
+        let DispatchedGroups { groups, backlog, .. } = &mut *self.lock();
+        for Batch { route, id, tick, .. } in groups.take_due(now) {
+            backlog.push(route, (id, tick));
+        }
+        let next = std::iter::from_fn(|| backlog.pop()).take(max);
+        next.filter_map(|(id, tick)| Some(groups.get(id)?.batch(tick))).collect()
     }
 
     pub(super) fn rearm(&self, key: &str, receiver: &str, flush_at: Timestamp) {
@@ -143,7 +159,7 @@ impl Dispatch {
         max: usize,
     ) -> (bool, Vec<GroupId>) {
         let mut inner = self.lock();
-        let DispatchedGroups { groups, marks } = &mut *inner;
+        let DispatchedGroups { groups, marks, .. } = &mut *inner;
         let mut quiet = Vec::new();
         let taken = known.alerts.take_changed(max, |alert| {
             insert(groups, alert, |groups, inserted| {
@@ -187,7 +203,7 @@ impl Dispatch {
         }
         arm(&mut groups, known);
         groups.settle();
-        *inner = DispatchedGroups { groups, marks: HashMap::new() };
+        *inner = DispatchedGroups::new(groups);
     }
 
     /// Ends a flush; see [`super::Flushed`].

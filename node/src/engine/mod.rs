@@ -79,7 +79,6 @@ pub use snapshot::{Counted, counted};
 pub use trial::Trial;
 pub use upcoming::UpcomingNotification;
 
-use backlog::Backlog;
 use dispatch::{Dispatch, GroupingContext};
 use flush::{ActiveDeliveries, Flush, PeerWaiters};
 use heartbeats::Heartbeats;
@@ -96,6 +95,9 @@ use crate::options::Options;
 const INSERT_MAX: usize = 256;
 /// Before a flush, at most this many times [`INSERT_MAX`] alerts are put into groups.
 const FLUSH_INSERTS: usize = 400;
+/// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
+/// are then in memory at a time; one that waits holds up no other.
+const FLUSHES_BEGUN_MAX: usize = 4;
 /// Events that the inbox holds; further senders wait.
 const INBOX_SIZE: usize = 1024;
 /// How long requests already written may take when the node stops.
@@ -159,7 +161,6 @@ enum LoopEvent {
     LogChanged,
     /// A silence was changed or ended.
     SilencesChanged,
-    /// Or the backlog is not empty.
     GroupDue,
     Flushed(Flushed),
     /// A configuration takes effect; the sender waits for it.
@@ -187,7 +188,6 @@ struct Flushed {
 pub struct Engine {
     shared: Arc<Shared>,
     inbox: mpsc::Receiver<LoopEvent>,
-    backlog: Backlog,
     listed: ListedSilences,
     heartbeats: Heartbeats,
 }
@@ -251,7 +251,6 @@ impl Engine {
             Self {
                 shared,
                 inbox,
-                backlog: Backlog::default(),
                 listed: ListedSilences::default(),
                 heartbeats: Heartbeats::default(),
             },
@@ -298,7 +297,7 @@ impl Engine {
                 ticks.upkeep.reset();
             }
             if is_due {
-                // The flushes that have begun run before more of the backlog begin.
+                // See `FLUSHES_BEGUN_MAX`.
                 tokio::task::yield_now().await;
             }
         }
@@ -395,10 +394,8 @@ impl Engine {
     /// Ends when a group is due and this node has heard what it missed.
     fn due(&self) -> impl Future<Output = ()> + use<> {
         let shared = Arc::clone(&self.shared);
-        let overdue = (!self.backlog.is_empty()).then_some(Timestamp::MIN);
         async move {
-            let due = overdue.or_else(|| shared.dispatch.next_due());
-            let Some(due) = due else { return std::future::pending().await };
+            let Some(due) = shared.dispatch.next_due() else { return std::future::pending().await };
             let begin = shared.started + shared.options.dispatch_start_delay;
             let wait = time::since(due, shared.clock.now());
             let wait = wait.max(begin.saturating_duration_since(Instant::now()));
@@ -427,8 +424,6 @@ impl Engine {
                 let old = self.shared.replace_live(live);
                 self.update_listed();
                 self.rebuild(false);
-                // Their successors are due at once.
-                self.backlog = Backlog::default();
                 old.stop.cancel();
                 // The request for the reload may be gone.
                 let _ = done.send(());
@@ -469,20 +464,14 @@ impl Engine {
         }
     }
 
-    fn flush(&mut self) {
+    fn flush(&self) {
         // Alerts that were acknowledged before the tick are part of it. The bound keeps a flood of posts from delaying
-        // it.
-        for _ in 0..FLUSH_INSERTS {
-            if !self.insert() {
-                break;
-            }
-        }
+        // it; all flushes begin then, or the next few would wait as long again.
+        let is_flooded = (0..FLUSH_INSERTS).all(|_| self.insert());
+        let max = if is_flooded { usize::MAX } else { FLUSHES_BEGUN_MAX };
         self.follow_log();
         let live = self.shared.live.load_full();
-        let dispatch = &self.shared.dispatch;
-        for mut batch in self.backlog.next(dispatch.take_due(self.shared.clock.now())) {
-            // Alerts may have joined while it waited.
-            batch.members = dispatch.members(batch.id);
+        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), max) {
             let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) else {
                 continue;
             };

@@ -33,6 +33,7 @@ const SYNC_WITHIN: Duration = Duration::from_millis(100);
 const RESERVE_STEP: u64 = 1024 * 1024;
 /// Limit of queued bytes; appends beyond it are refused, and a snapshot stores them.
 const QUEUE_BYTES: usize = 64 * 1024 * 1024;
+const _: () = assert!(QUEUE_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
 /// A snapshot is written at least this often when anything was appended.
 const SNAPSHOT_EVERY: Duration = Duration::from_secs(15 * 60);
 /// The log may grow to this, or to four times the last snapshot.
@@ -264,7 +265,7 @@ struct LogWriter {
     segment: Option<Segment>,
     next: u64,
     /// Appends of the last group, and how long its sync took. The next group waits for as many new ones, since answered callers soon write again, but
-    /// for half that time at most, or [`GROUP_WAIT_MIN`]. A single caller never waits.
+    /// for half that time at most, or [`GROUP_WAIT_MIN`].
     group: usize,
     sync_time: Duration,
     /// Since when something written has waited for a sync.

@@ -9,7 +9,7 @@ pub(crate) const MAGIC: &[u8; 8] = b"tocsin01";
 /// Bytes before an entry's batch.
 const HEAD: usize = 8;
 /// No entry is longer; a greater length is damage.
-const ENTRY_MAX: usize = 64 * 1024 * 1024;
+pub(super) const ENTRY_MAX: usize = 64 * 1024 * 1024;
 
 /// Appends one framed entry to `out`.
 pub(crate) fn frame(batch: &[u8], out: &mut Vec<u8>) {
