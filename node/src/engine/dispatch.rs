@@ -151,17 +151,13 @@ impl Dispatch {
         groups.wake(group, at, earliest);
     }
 
-    /// Puts up to `max` changed alerts into their groups and starts the timers of new groups. Answers whether there
-    /// were `max`, and the quiet groups among them.
-    pub(super) fn insert_changed(
-        &self,
-        known: &GroupingContext<'_>,
-        max: usize,
-    ) -> (bool, Vec<GroupId>) {
+    /// Puts up to `max` changed alerts into their groups and starts the timers of new groups. Answers the quiet groups
+    /// among them.
+    pub(super) fn insert_changed(&self, known: &GroupingContext<'_>, max: usize) -> Vec<GroupId> {
         let mut inner = self.lock();
         let DispatchedGroups { groups, marks, .. } = &mut *inner;
         let mut quiet = Vec::new();
-        let taken = known.alerts.take_changed(max, |alert| {
+        known.alerts.take_changed(max, |alert| {
             insert(groups, alert, |groups, inserted| {
                 let (Inserted::Held(id) | Inserted::Joined(id) | Inserted::Made(id)) = inserted;
                 if !matches!(inserted, Inserted::Held(_)) {
@@ -178,7 +174,7 @@ impl Dispatch {
             })
         });
         arm(groups, known);
-        (taken == max, quiet)
+        quiet
     }
 
     /// Makes all groups for a configuration. All alerts are in their groups before the first timer starts.

@@ -93,8 +93,8 @@ use crate::options::Options;
 
 /// Changed alerts that are put into groups before the loop takes another event.
 const INSERT_MAX: usize = 256;
-/// Before a flush, at most this many times [`INSERT_MAX`] alerts are put into groups.
-const FLUSH_INSERTS: usize = 400;
+/// Before a flush, at most this many alerts are put into groups, so that a flood of posts does not delay it.
+const FLUSH_INSERTS_MAX: usize = 100_000;
 /// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
 /// are then in memory at a time; one that waits holds up no other.
 const FLUSHES_BEGUN_MAX: usize = 4;
@@ -409,7 +409,7 @@ impl Engine {
 
     fn apply(&mut self, event: LoopEvent) {
         match event {
-            LoopEvent::AlertsChanged => drop(self.insert()),
+            LoopEvent::AlertsChanged => self.insert(INSERT_MAX),
             LoopEvent::LogChanged => self.follow_log(),
             LoopEvent::SilencesChanged => self.shared.wake_all(),
             LoopEvent::GroupDue => self.flush(),
@@ -437,15 +437,15 @@ impl Engine {
         }
     }
 
-    /// Puts changed alerts into groups; answers whether more may be left.
-    fn insert(&self) -> bool {
-        let begun = Instant::now();
-        let live = self.shared.live.load_full();
-        let (full, quiet) =
-            self.shared.dispatch.insert_changed(&self.grouping(&live, false), INSERT_MAX);
-        self.shared.wake(&quiet);
-        self.shared.counts.processed(begun.elapsed());
-        full
+    /// Puts the `count` oldest of the changed alerts into groups.
+    fn insert(&self, count: usize) {
+        for done in (0..count).step_by(INSERT_MAX) {
+            let (begun, live) = (Instant::now(), self.shared.live.load_full());
+            let known = self.grouping(&live, false);
+            let quiet = self.shared.dispatch.insert_changed(&known, INSERT_MAX.min(count - done));
+            self.shared.wake(&quiet);
+            self.shared.counts.processed(begun.elapsed());
+        }
     }
 
     /// Peers have notified: the groups here take over their times, and deliveries that wait for them go on.
@@ -465,10 +465,11 @@ impl Engine {
     }
 
     fn flush(&self) {
-        // Alerts that were acknowledged before the tick are part of it. The bound keeps a flood of posts from delaying
-        // it; all flushes begin then, or the next few would wait as long again.
-        let is_flooded = (0..FLUSH_INSERTS).all(|_| self.insert());
-        let max = if is_flooded { usize::MAX } else { FLUSHES_BEGUN_MAX };
+        // Counted between two writes: a flush has all alerts of a post or none, and every post that was answered.
+        let changed = self.shared.cluster.put(|_| self.shared.alerts.changed_len());
+        self.insert(changed.min(FLUSH_INSERTS_MAX));
+        // In a flood all flushes begin, or the next few would wait as long again.
+        let max = if changed < FLUSH_INSERTS_MAX { FLUSHES_BEGUN_MAX } else { usize::MAX };
         self.follow_log();
         let live = self.shared.live.load_full();
         for batch in self.shared.dispatch.take_due(self.shared.clock.now(), max) {

@@ -61,6 +61,18 @@ impl Ask {
         self
     }
 
+    /// Asks until an answer is the awaited one.
+    pub(crate) async fn until(&self, server: SocketAddr, is_it: fn(&Answer) -> bool) -> Answer {
+        let end = tokio::time::Instant::now() + Duration::from_secs(60);
+        loop {
+            let answer = self.to(server).await;
+            if is_it(&answer) {
+                return answer;
+            }
+            assert!(tokio::time::Instant::now() < end, "{self:?} still gets {answer:?}");
+        }
+    }
+
     pub(crate) async fn to(&self, server: SocketAddr) -> Answer {
         let mut text = format!("{} {} HTTP/1.1\r\n", self.method, self.path);
         if !self.headers.iter().any(|(name, _)| *name == "Host") {

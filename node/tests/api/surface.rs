@@ -1,7 +1,5 @@
 //! What upstream 0.34 answers and 0.25 does not, and what only Tocsin has.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 use tocsin_go::regex::Regex;
 
@@ -13,6 +11,10 @@ use crate::{
 #[track_caller]
 fn check(answer: &Answer, status: u16, body: &str) {
     assert_eq!((answer.status, answer.body.as_str()), (status, body), "{answer:?}");
+}
+
+fn lists_some(answer: &Answer) -> bool {
+    !answer.json()[0].is_null()
 }
 
 #[tokio::test]
@@ -188,12 +190,7 @@ async fn hostile_labels_stay_text_on_every_page() {
     let shown = get("/api/v2/alerts").to(node.address).await.json();
     let fingerprint = shown[0]["fingerprint"].as_str().unwrap();
     // The pages show groups, and an alert joins its group just after it was taken.
-    let grouped = async {
-        while get("/api/v2/alerts/groups").to(node.address).await.json() == json!([]) {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), grouped).await.expect("in a group");
+    get("/api/v2/alerts/groups").until(node.address, lists_some).await;
     let one = format!("/alerts/{fingerprint}");
     let form = format!("/silences/new?alert={fingerprint}");
     // Which texts of the alert a page must show.
@@ -230,12 +227,7 @@ async fn groups_are_found_by_the_words_of_their_alerts() {
         "annotations": {"summary": "the disk is full"},
     }]);
     check(&post("/api/v2/alerts", alert).to(node.address).await, 200, "");
-    let grouped = async {
-        while get("/api/v2/alerts/groups").to(node.address).await.json() == json!([]) {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), grouped).await.expect("in a group");
+    get("/api/v2/alerts/groups").until(node.address, lists_some).await;
     for (word, is_found) in [("db-1", true), ("disk", true), ("db-2", false)] {
         let page = get(format!("/groups?filter={word}")).to(node.address).await;
         assert_eq!(!page.body.contains("No groups match"), is_found, "{word}: {}", page.body);
@@ -631,23 +623,34 @@ async fn proxy_in_front_names_who_silences() {
     node.stop().await;
 }
 
-#[tokio::test]
-async fn history_tells_who_was_told_and_why_not() {
-    const LOST: &str = "
+/// Groups are due at once, and their receiver is down.
+const LOST: &str = "
 route: {receiver: lost, group_by: [alertname], group_wait: 0s}
 receivers:
 - {name: lost, webhook_configs: [{url: 'http://127.0.0.1:1/'}]}
 ";
+
+/// The post is long enough for the engine's thread to wake while it is stored.
+#[tokio::test]
+async fn a_group_that_is_due_at_once_is_notified_with_the_whole_post() {
+    let node = Node::start(LOST, |_, _| {}).await;
+    get("/-/ready").until(node.address, |answer| answer.status == 200).await;
+    let alert = |n: u32| json!({"labels": {"alertname": "Down", "instance": n.to_string()}});
+    let alerts = Value::from_iter((0..2000).map(alert));
+    check(&post("/api/v2/alerts", alerts).to(node.address).await, 200, "");
+    let history = get("/api/v2/history").until(node.address, lists_some).await.json();
+    assert_eq!(history[0]["attempts"][0]["firing"], 2000);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn history_tells_who_was_told_and_why_not() {
     let node = Node::start(LOST, |_, _| {}).await;
     check(&get("/api/v2/history").to(node.address).await, 200, "[]\n");
     let alert = json!([{"labels": {"alertname": "Down", "instance": "a"}}]);
     check(&post("/api/v2/alerts", alert).to(node.address).await, 200, "");
     let wanted = "/api/v2/history?filter=alertname%3DDown";
-    let mut shown = get(wanted).to(node.address).await.json();
-    while shown[0].is_null() {
-        tokio::task::yield_now().await;
-        shown = get(wanted).to(node.address).await.json();
-    }
+    let shown = get(wanted).until(node.address, lists_some).await.json();
     let (row, attempt) = (&shown[0], &shown[0]["attempts"][0]);
     assert_eq!(row["groupKey"], "{}:{alertname=\"Down\"}");
     assert_eq!(row["labels"], json!({"alertname": "Down"}));
@@ -677,13 +680,8 @@ receivers: [{name: hook, webhook_configs: [{url: 'http://127.0.0.1:1'}]}]
     check(&get("/api/v2/alerts/upcoming").to(node.address).await, 200, "[]\n");
     let alert = |instance: &str| json!({"labels": {"alertname": "Down", "instance": instance}});
     check(&post("/api/v2/alerts", json!([alert("a"), alert("b")])).to(node.address).await, 200, "");
-    let shown = async |query: &str| {
-        get(format!("/api/v2/alerts/upcoming?{query}")).to(node.address).await.json()
-    };
-    while shown("").await.as_array().unwrap().len() < 2 {
-        tokio::task::yield_now().await;
-    }
-    let one = shown("filter=instance%3Da").await;
+    get("/api/v2/alerts/upcoming").until(node.address, |all| all.json()[1].is_object()).await;
+    let one = get("/api/v2/alerts/upcoming?filter=instance%3Da").to(node.address).await.json();
     let at: jiff::Timestamp = one[0]["at"].as_str().unwrap().parse().unwrap();
     assert!(jiff::Timestamp::UNIX_EPOCH < at);
     let expected = json!([{
@@ -706,12 +704,8 @@ receivers: [{name: quiet}]
     let starts = "2026-01-02T03:04:05.678Z";
     let alert = |instance: &str| json!({"labels": {"alertname": "Down", "instance": instance}, "startsAt": starts});
     check(&post("/api/v2/alerts", json!([alert("a"), alert("b")])).to(node.address).await, 200, "");
-    let wanted = "/api/v2/history/alerts?filter=instance%3Da&limit=9";
-    let mut shown = get(wanted).to(node.address).await;
-    while shown.json()[0].is_null() {
-        tokio::task::yield_now().await;
-        shown = get(wanted).to(node.address).await;
-    }
+    get("/api/v2/history/alerts").until(node.address, |all| all.json()[1].is_object()).await;
+    let shown = get("/api/v2/history/alerts?filter=instance%3Da&limit=9").to(node.address).await;
     check(
         &shown,
         200,

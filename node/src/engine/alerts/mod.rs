@@ -188,15 +188,19 @@ impl AlertTable {
         self.changed.notified().await;
     }
 
-    /// Takes up to `max` alerts off the list of changed ones and answers how many there were. `join` puts an alert into
-    /// all its groups and answers how many of them did not hold it before.
-    pub(super) fn take_changed(&self, max: usize, join: impl FnMut(&AlertRef<'_>) -> u16) -> usize {
+    /// How many alerts are on the list of changed ones.
+    pub(super) fn changed_len(&self) -> usize {
+        self.lock().changed_len()
+    }
+
+    /// Takes up to `max` alerts off the list of changed ones, the oldest first. `join` puts an alert into all its groups
+    /// and answers how many of them did not hold it before.
+    pub(super) fn take_changed(&self, max: usize, join: impl FnMut(&AlertRef<'_>) -> u16) {
         let mut slots = self.lock();
-        let (taken, are_left) = slots.take_changed(max, join);
-        if are_left {
+        slots.take_changed(max, join);
+        if slots.changed_len() != 0 {
             self.changed.notify_one();
         }
-        taken
     }
 
     /// Puts every alert into new groups, by `join` as in [`AlertTable::take_changed`]. The lock is given up now and

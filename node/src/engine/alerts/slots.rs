@@ -1,6 +1,7 @@
 //! The packed storage of the alerts: slots in chunks, found by fingerprint, with what is indexed beside them. Knows
 //! neither lock nor clock.
 
+use std::collections::VecDeque;
 use std::hash::BuildHasher;
 
 use bytes::Bytes;
@@ -34,8 +35,8 @@ pub(super) struct AlertSlots {
     pub(super) pairs: PairInterner,
     pub(super) inhibitor: Inhibitor,
     pub(super) limit: NameLimit,
-    /// Places of the alerts to be put into groups.
-    changed: Vec<u32>,
+    /// Places of the alerts to be put into groups, oldest first.
+    changed: VecDeque<u32>,
     /// Alerts whose records have expired, until [`AlertSlots::take_expired`].
     expired: Vec<Fingerprint>,
     /// How many records there are.
@@ -53,7 +54,7 @@ impl AlertSlots {
             pairs: PairInterner::new(),
             inhibitor: Inhibitor::default(),
             limit: NameLimit::default(),
-            changed: Vec::new(),
+            changed: VecDeque::new(),
             expired: Vec::new(),
             records: 0,
             version: 0,
@@ -161,7 +162,7 @@ impl AlertSlots {
         let is_new = !only_prolonged && slot.flags & CHANGED == 0;
         if is_new {
             slot.flags |= CHANGED;
-            self.changed.push(place);
+            self.changed.push_back(place);
         }
         self.inhibitor.update(alert, &self.pairs.iter(slot.labels()), &times);
         self.limit.track(name, alert, times.ends_at);
@@ -185,22 +186,19 @@ impl AlertSlots {
         std::mem::take(&mut self.expired)
     }
 
-    /// See [`super::AlertTable::take_changed`]; answers also whether some are left.
-    pub(super) fn take_changed(
-        &mut self,
-        max: usize,
-        mut join: impl FnMut(&AlertRef<'_>) -> u16,
-    ) -> (usize, bool) {
-        let from = self.changed.len().saturating_sub(max);
-        let places = self.changed.split_off(from);
-        let taken = places.len();
-        for place in places {
+    pub(super) fn changed_len(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// See [`super::AlertTable::take_changed`].
+    pub(super) fn take_changed(&mut self, max: usize, mut join: impl FnMut(&AlertRef<'_>) -> u16) {
+        for _ in 0..max {
+            let Some(place) = self.changed.pop_front() else { return };
             self.slot_mut(place).flags &= !CHANGED;
             if self.slot(place).is_live() {
                 self.join(place, &mut join);
             }
         }
-        (taken, from > 0)
     }
 
     /// Forgets which alerts groups hold, and answers how many chunks there are.
