@@ -208,7 +208,7 @@ fn routes(alerts: &[(Fingerprint, Labels)]) {
     });
     report("groups: all due", ALERTS, || {
         let due = groups.next_due().unwrap_or(now);
-        for batch in Vec::from_iter(groups.take_due(due)) {
+        for batch in groups.take_due(due) {
             groups.finish(batch.id, batch.tick, &[]);
         }
     });

@@ -102,21 +102,6 @@ impl Group {
         self.timer.is_quiet()
     }
 
-    /// The group as it is now, for the flush of that tick.
-    #[must_use]
-    pub fn batch(&self, tick: Timestamp) -> Batch {
-        Batch {
-            id: self.id,
-            route: self.route,
-            key: self.key.clone(),
-            labels: self.labels.clone(),
-            tick,
-            number: self.timer.flushes,
-            members: self.members().collect(),
-            moved: self.moved.clone(),
-        }
-    }
-
     /// Whether a flush runs.
     #[must_use]
     pub fn is_flushing(&self) -> bool {
@@ -124,7 +109,18 @@ impl Group {
     }
 }
 
-/// A group that is due, as it was at that moment.
+/// A flush that is to begin.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Due {
+    /// Of which group.
+    pub id: GroupId,
+    /// Its route.
+    pub route: RouteIndex,
+    /// See [`Batch::tick`].
+    pub tick: Timestamp,
+}
+
+/// A group as it was when its flush began.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     /// Which group.
@@ -365,21 +361,35 @@ impl Groups {
         self.due.first().map(|(due, _)| *due)
     }
 
-    /// Starts a flush of each group that the iterator yields, the longest due first, and sets its next due time, which counts from the tick.
+    /// Starts a flush of each due group, the longest due first, and sets its next due time, which counts from the tick.
     /// A group whose flush still runs is taken once that ends.
-    pub fn take_due(&mut self, now: Timestamp) -> impl Iterator<Item = Batch> {
-        std::iter::from_fn(move || {
-            while let Some((tick, id)) = self.due.first().copied().filter(|(due, _)| *due <= now) {
-                self.due.pop_first();
-                let Some(group) = self.groups.get_mut(&id) else { continue };
-                let Some(route) = self.routes.get(group.route) else { continue };
-                let has_begun = group.timer.begin(tick, route.group_interval, now);
-                self.due.extend(group.timer.due.map(|due| (due, id)));
-                if has_begun {
-                    return Some(group.batch(tick));
-                }
+    pub fn take_due(&mut self, now: Timestamp) -> Vec<Due> {
+        let mut taken = Vec::new();
+        while let Some((tick, id)) = self.due.first().copied().filter(|(due, _)| *due <= now) {
+            self.due.pop_first();
+            let Some(group) = self.groups.get_mut(&id) else { continue };
+            let Some(route) = self.routes.get(group.route) else { continue };
+            if group.timer.begin(tick, route.group_interval, now) {
+                taken.push(Due { id, route: group.route, tick });
             }
-            None
+            self.due.extend(group.timer.due.map(|due| (due, id)));
+        }
+        taken
+    }
+
+    /// The group of a flush as it is now, unless it is gone.
+    #[must_use]
+    pub fn batch(&self, Due { id, tick, .. }: Due) -> Option<Batch> {
+        let group = self.get(id)?;
+        Some(Batch {
+            id,
+            route: group.route,
+            key: group.key.clone(),
+            labels: group.labels.clone(),
+            tick,
+            number: group.timer.flushes,
+            members: group.members().collect(),
+            moved: group.moved.clone(),
         })
     }
 
@@ -556,10 +566,14 @@ mod tests {
             assert_eq!(self.0.next_due(), Some(at(expected)));
         }
 
+        fn take_all(&mut self, now: i64) -> Vec<Batch> {
+            self.0.take_due(at(now)).into_iter().map(|due| self.0.batch(due).unwrap()).collect()
+        }
+
         /// Takes the one group that is due.
         #[track_caller]
         fn take(&mut self, now: i64) -> Batch {
-            let mut batches: Vec<_> = self.0.take_due(at(now)).collect();
+            let mut batches = self.take_all(now);
             assert_eq!(batches.len(), 1);
             batches.remove(0)
         }
@@ -575,7 +589,7 @@ mod tests {
         let mut world = World::new();
         world.post("g=1,a=1", 100);
         world.due(130);
-        assert_eq!(world.0.take_due(at(129)).next(), None);
+        assert_eq!(world.0.take_due(at(129)), []);
         let batch = world.take(131); // The timer ran late; the tick did not.
         assert_eq!((batch.tick, batch.number, &*batch.key), (at(130), 1, r#"{}:{g="1"}"#));
         assert_eq!(batch.members, [labels("g=1,a=1").fingerprint()]);
@@ -710,7 +724,7 @@ mod tests {
         world.post("g=1", 100);
         let first = world.take(130);
         assert!(world.0.iter().all(Group::is_flushing));
-        assert_eq!(world.0.take_due(at(430)).next(), None);
+        assert_eq!(world.0.take_due(at(430)), []);
         assert_eq!(world.0.next_due(), None);
         world.finish(&first, &[]);
         world.due(430);
@@ -754,9 +768,9 @@ mod tests {
         let key = groups.iter().next().unwrap().key.clone();
         assert_eq!(groups.with_key(&key).count(), 2);
         groups.rearm(&key, "two", at(10));
-        assert_eq!(groups.take_due(at(30)).count(), 1);
+        assert_eq!(groups.take_due(at(30)).len(), 1);
         assert_eq!(
-            groups.take_due(at(310)).count(),
+            groups.take_due(at(310)).len(),
             1,
             "another node has notified only the second one"
         );
@@ -767,7 +781,7 @@ mod tests {
         for id in after.unarmed().map(|group| group.id).collect::<Vec<_>>() {
             after.arm(id, None, at(320));
         }
-        assert_eq!(after.take_due(at(320)).count(), 2);
+        assert_eq!(after.take_due(at(320)).len(), 2);
     }
 
     #[test]
@@ -783,7 +797,7 @@ mod tests {
         after.due(240);
         after.0.settle();
         after.load("g=new", (100, 239), None, 240);
-        let batches: Vec<_> = after.0.take_due(at(240)).collect();
+        let batches = after.take_all(240);
         assert_eq!(
             batches.iter().map(|batch| (&*batch.key, batch.tick)).collect::<Vec<_>>(),
             [(r#"{}:{g="notified"}"#, at(240)), (r#"{}:{g="new"}"#, at(240)),]
@@ -812,7 +826,7 @@ mod tests {
                 now += forward;
                 match kind {
                     0 | 1 => world.post(&format!("g={group},a={forward}"), now),
-                    2 => flying.extend(world.0.take_due(at(now))),
+                    2 => flying.extend(world.take_all(now)),
                     3 => {
                         let key = format!(r#"{{}}:{{g="{group}"}}"#);
                         world.0.rearm(&key, "default", at(now - forward / 2));
@@ -847,7 +861,7 @@ mod tests {
         while let Some(due) = world.0.next_due().filter(|due| *due < at(200)) {
             assert!(last < due);
             last = due;
-            assert_eq!(world.0.take_due(due).count(), 200);
+            assert_eq!(world.0.take_due(due).len(), 200);
         }
         assert_eq!(last, at(129));
         assert_eq!(world.0.next_due(), Some(time::add(at(30), Duration::from_secs(300))));

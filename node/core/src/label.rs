@@ -226,6 +226,7 @@ pub struct Iter<'a> {
 impl<'a> Iterator for Iter<'a> {
     type Item = (&'a str, &'a str);
 
+    // Its callers are the innermost loops of a post, in other crates.
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let &(name_len, value_len) = self.lengths.next()?;

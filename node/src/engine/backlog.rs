@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
+use tocsin_core::group::Due;
 use tocsin_core::route::RouteIndex;
 
 /// A queue for each route.
-pub(super) struct Backlog<T> {
+pub(super) struct Backlog {
     /// None is empty.
-    by_route: BTreeMap<RouteIndex, VecDeque<T>>,
+    by_route: BTreeMap<RouteIndex, VecDeque<Due>>,
     /// Whose turn it was last.
     last: RouteIndex,
 }
 
-impl<T> Backlog<T> {
+impl Backlog {
     pub(super) fn new() -> Self {
         Self { by_route: BTreeMap::new(), last: RouteIndex(0) }
     }
@@ -22,36 +23,44 @@ impl<T> Backlog<T> {
         self.by_route.is_empty()
     }
 
-    pub(super) fn push(&mut self, route: RouteIndex, group: T) {
-        self.by_route.entry(route).or_default().push_back(group);
+    pub(super) fn push(&mut self, due: Due) {
+        self.by_route.entry(due.route).or_default().push_back(due);
     }
 
-    pub(super) fn pop(&mut self) -> Option<T> {
+    pub(super) fn pop(&mut self) -> Option<Due> {
         let later = self.by_route.range((Excluded(self.last), Unbounded));
         self.last = *later.chain(&self.by_route).next()?.0;
         let queue = self.by_route.get_mut(&self.last)?;
-        let group = queue.pop_front();
+        let due = queue.pop_front();
         if queue.is_empty() {
             self.by_route.remove(&self.last);
         }
-        group
+        due
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
+    use tocsin_core::group::GroupId;
+
     use super::*;
+
+    /// The tens of the number are the route.
+    fn due(group: u32) -> Due {
+        Due { id: GroupId(group.into()), route: RouteIndex(group / 10), tick: Timestamp::MIN }
+    }
 
     #[test]
     fn routes_take_turns() {
         let mut backlog = Backlog::new();
-        for (route, group) in [(1, "a1"), (1, "a2"), (1, "a3"), (1, "a4"), (2, "b1"), (2, "b2")] {
-            backlog.push(RouteIndex(route), group);
+        for group in [11, 12, 13, 14, 21, 22] {
+            backlog.push(due(group));
         }
-        assert_eq!(backlog.pop(), Some("a1"));
-        backlog.push(RouteIndex(0), "page");
+        assert_eq!(backlog.pop(), Some(due(11)));
+        backlog.push(due(1));
         let rest = Vec::from_iter(std::iter::from_fn(|| backlog.pop()));
-        assert_eq!(rest, ["b1", "page", "a2", "b2", "a3", "a4"]);
+        assert_eq!(rest, [21, 1, 12, 22, 13, 14].map(due));
         assert!(backlog.is_empty());
     }
 }

@@ -31,9 +31,9 @@ pub(super) struct Dispatch {
 pub(super) struct DispatchedGroups {
     pub(super) groups: Groups,
     pub(super) marks: HashMap<GroupId, FlushMarks>,
-    /// Each with its tick, and at most once: a group is not due again before its flush has ended. A reload drops them, and their
-    /// successors are due at once.
-    backlog: Backlog<(GroupId, Timestamp)>,
+    /// Each group at most once: it is not due again before its flush has ended. A reload drops them, and their successors
+    /// are due at once.
+    backlog: Backlog,
 }
 
 impl DispatchedGroups {
@@ -97,11 +97,8 @@ impl Dispatch {
     /// Moves the groups that are due into the backlog, and takes up to `max` from it, as they are now.
     pub(super) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
         let DispatchedGroups { groups, backlog, .. } = &mut *self.lock();
-        for Batch { route, id, tick, .. } in groups.take_due(now) {
-            backlog.push(route, (id, tick));
-        }
-        let next = std::iter::from_fn(|| backlog.pop()).take(max);
-        next.filter_map(|(id, tick)| Some(groups.get(id)?.batch(tick))).collect()
+        groups.take_due(now).into_iter().for_each(|due| backlog.push(due));
+        std::iter::from_fn(|| backlog.pop()).take(max).filter_map(|due| groups.batch(due)).collect()
     }
 
     pub(super) fn rearm(&self, key: &str, receiver: &str, flush_at: Timestamp) {

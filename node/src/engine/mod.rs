@@ -452,13 +452,17 @@ impl Engine {
     fn follow_log(&self) {
         let live = self.shared.live.load_full();
         let Shared { log, dispatch, peer_waiters, .. } = &*self.shared;
-        for key in log.take_changed() {
+        let changed = log.take_changed();
+        let may_settle = !changed.is_empty() && !self.shared.evidence().is_complete();
+        for key in changed {
             let (group_key, receiver) = (key.group_key(), key.receiver());
             let entries = dispatch::entries(group_key, receiver, &live, log);
             if let Some(flush_at) = entries.map(|logged| logged.entry.flush_at).max() {
                 dispatch.rearm(group_key, receiver, flush_at);
-                // Its other entries have been here before.
-                self.shared.settle_ends(&dispatch.members_by_key(group_key), from_ref(&key));
+                if may_settle {
+                    // Its other entries have been here before.
+                    self.shared.settle_ends(&dispatch.members_by_key(group_key), from_ref(&key));
+                }
             }
             peer_waiters.wake(key.text());
         }

@@ -78,12 +78,6 @@ impl InternedPair {
     }
 }
 
-/// A list of pairs in the order given to [`PairInterner::pack`].
-///
-/// Each begins with a varint, `symbol << 1 | inline`. If inline, the symbol is that of the name with an empty value; a
-/// varint length and the bytes of the value follow.
-pub(super) type PackedPairs = Vec<u8>;
-
 impl PairInterner {
     pub(super) fn new() -> Self {
         Self {
@@ -95,11 +89,11 @@ impl PairInterner {
         }
     }
 
-    /// The list must be given back by [`PairInterner::release`].
-    pub(super) fn pack<'a>(
-        &mut self,
-        pairs: impl Iterator<Item = (&'a str, &'a str)>,
-    ) -> PackedPairs {
+    /// A list of the pairs in their order, to be given back by [`PairInterner::release`].
+    ///
+    /// Each begins with a varint, `symbol << 1 | inline`. If inline, the symbol is that of the name with an empty value; a
+    /// varint length and the bytes of the value follow.
+    pub(super) fn pack<'a>(&mut self, pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
         let mut out = Vec::with_capacity(128);
         for (name, value) in pairs {
             match self.symbol(name, value) {

@@ -258,9 +258,10 @@ fn shown(
     let mut out = Vec::new();
     let mut has_next = false;
     for group in groups.iter().skip(first).take(room.groups) {
-        let first = survey::first(app, group, params.sort, rows_from.saturating_add(most));
-        let wanted = first.get(rows_from..).unwrap_or_default();
-        let after = if wanted.len() < most { 0 } else { group.facts.len() - first.len() };
+        let until = rows_from.saturating_add(most);
+        let ordered = survey::first(app, group, params.sort, until);
+        let wanted = ordered.get(rows_from..).unwrap_or_default();
+        let after = group.facts.len().saturating_sub(until);
         let mut rows = Vec::with_capacity(wanted.len());
         app.engine.each_alert(wanted, |view: &AlertView<'_>| {
             let muted_by = group.muted_by(view.alert.fingerprint());

@@ -142,12 +142,13 @@ impl AlertSlots {
         let name = labels.clone().find(|(name, _)| *name == "alertname").unwrap_or_default().1;
         let url = Some(("", generator_url)).filter(|_| !generator_url.is_empty());
         let rest = url.into_iter().chain(annotations);
-        let place = self.find(alert).unwrap_or_else(|| {
+        let known = self.find(alert);
+        let place = known.unwrap_or_else(|| {
             let texts = Joined::new(&self.pairs.pack(labels), &self.pairs.pack(rest.clone()));
             self.allocate(Slot::new(alert, texts))
         });
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
-        let same_rest = self.pairs.equal(slot.rest(), rest.clone());
+        let same_rest = known.is_none() || self.pairs.equal(slot.rest(), rest.clone());
         if !same_rest {
             let texts = Joined::new(slot.labels(), &self.pairs.pack(rest));
             self.pairs.release(slot.rest());

@@ -894,3 +894,44 @@ receivers:
     assert_eq!(world.heard(), ["31 /a: firing Page/a"]);
     assert_eq!(node.shared.tasks.len(), 200);
 }
+
+/// A storm of 100 groups and then a page on another route, all due at second 30.
+async fn storm_and_page(world: &World) -> TestNode {
+    world.configure(
+        r#"
+route:
+  receiver: hook
+  group_by: ['...']
+  routes: [{matchers: [alertname=Page]}]
+receivers: [{name: hook, webhook_configs: [url: "URL/a"]}]
+"#,
+    );
+    let node = world.node().await;
+    let storm: Vec<_> = (0..100).map(|host| format!("Down/{host}")).collect();
+    node.fire(&Vec::from_iter(storm.iter().map(String::as_str))).await;
+    node.fire(&["Page/a"]).await;
+    world.run(&[&node], hms(0, 0, 29)).await;
+    node
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_does_not_wait_for_the_storm_of_another_route() {
+    let world = World::new().await;
+    let node = storm_and_page(&world).await;
+    world.run(&[&node], hms(0, 0, 10)).await;
+    let heard = world.heard();
+    assert_eq!(heard.len(), 101);
+    assert!(heard[..50].iter().any(|line| line.ends_with("Page/a")), "{heard:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_loses_no_group_of_the_backlog() {
+    let world = World::new().await;
+    let node = storm_and_page(&world).await;
+    // All are in the backlog, and no flush has begun.
+    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), 0);
+    assert_eq!(node.shared.dispatch.next_due(), Some(jiff::Timestamp::MIN));
+    node.handle.reload().await.unwrap();
+    world.run(&[&node], hms(0, 0, 10)).await;
+    assert_eq!(world.heard().len(), 101);
+}
