@@ -14,6 +14,7 @@ use hashbrown::hash_map::Entry;
 use jiff::Timestamp;
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use members::{Found, Mark};
 pub use timer::LastNotification;
 
 use crate::label::{Fingerprint, Labels, Lookup};
@@ -62,26 +63,30 @@ pub struct Group {
     /// Its labels.
     pub labels: Arc<Labels>,
     members: Members,
-    /// Members that a reload has moved to other groups: they stay until their end has been notified here.
-    moved: BTreeSet<Fingerprint>,
     timer: Timer,
 }
 
 impl Group {
     /// Its alerts, in the order of their fingerprints.
     pub fn members(&self) -> impl Iterator<Item = Fingerprint> {
-        self.members.iter()
+        self.members.iter().map(|(alert, _)| alert)
     }
 
     /// Whether it holds the alert.
     #[must_use]
     pub fn holds(&self, fingerprint: Fingerprint) -> bool {
-        self.members.contains(fingerprint)
+        self.members.get(fingerprint).is_some()
+    }
+
+    /// What it knows of an alert.
+    #[must_use]
+    pub fn mark(&self, alert: Fingerprint) -> Mark {
+        self.members.get(alert).unwrap_or_default()
     }
 
     /// Its alerts without those that a reload has moved to other groups.
     pub fn own_members(&self) -> impl Iterator<Item = Fingerprint> {
-        self.members().filter(|member| !self.moved.contains(member))
+        self.members.iter().filter(|(_, mark)| !mark.is_moved).map(|(alert, _)| alert)
     }
 
     /// When its next flush is due; `None` before it is armed, and while a due flush waits for the one that runs.
@@ -222,7 +227,9 @@ impl Groups {
         if found.is_some() && !group.members.insert(member.fingerprint) {
             return false;
         }
-        group.moved.insert(member.fingerprint);
+        if let Some(mark) = group.members.get_mut(member.fingerprint) {
+            mark.is_moved = true;
+        }
         group.timer.join(&member);
         true
     }
@@ -251,6 +258,11 @@ impl Groups {
     #[must_use]
     pub fn get(&self, id: GroupId) -> Option<&Group> {
         self.groups.get(&id).map(Box::as_ref)
+    }
+
+    /// The mark of an alert, unless it has left the group.
+    pub fn mark_mut(&mut self, id: GroupId, alert: Fingerprint) -> Option<&mut Mark> {
+        self.groups.get_mut(&id)?.members.get_mut(alert)
     }
 
     /// The groups that share the key.
@@ -381,6 +393,7 @@ impl Groups {
     #[must_use]
     pub fn batch(&self, Due { id, tick, .. }: Due) -> Option<Batch> {
         let group = self.get(id)?;
+        let moved = group.members.iter().filter(|(_, mark)| mark.is_moved);
         Some(Batch {
             id,
             route: group.route,
@@ -389,7 +402,7 @@ impl Groups {
             tick,
             number: group.timer.flushes,
             members: group.members().collect(),
-            moved: group.moved.clone(),
+            moved: moved.map(|(alert, _)| alert).collect(),
         })
     }
 
@@ -407,7 +420,6 @@ impl Groups {
     pub fn remove(&mut self, id: GroupId, members: &[Fingerprint]) -> bool {
         let Some(group) = self.groups.get_mut(&id) else { return true };
         for member in members {
-            group.moved.remove(member);
             group.members.remove(*member);
         }
         let gone = group.members.is_empty();
@@ -459,10 +471,9 @@ impl Groups {
     ) -> GroupId {
         self.last_id += 1;
         let id = GroupId(self.last_id);
-        let (members, moved) = (Members::of(member.fingerprint), BTreeSet::new());
-        let timer = Timer::new(member);
+        let (members, timer) = (Members::of(member.fingerprint), Timer::new(member));
         self.by_key.insert((key_hash(&key), id));
-        self.groups.insert(id, Box::new(Group { id, route, key, labels, members, moved, timer }));
+        self.groups.insert(id, Box::new(Group { id, route, key, labels, members, timer }));
         self.unarmed.insert(id);
         id
     }
@@ -886,7 +897,7 @@ mod tests {
         assert_eq!((batch.members.len(), batch.moved.len()), (2, 1));
         assert_eq!(world.0.get(id).unwrap().own_members().count(), 1);
         assert!(!world.finish(&batch, &["g=a,h=1"]));
-        assert!(world.0.get(id).unwrap().moved.is_empty());
+        assert!(world.0.get(id).unwrap().members.iter().all(|(_, mark)| !mark.is_moved));
         assert!(
             matches!(world.insert("g=a,h=3", 310, 310), Inserted::Joined(other) if other == id)
         );

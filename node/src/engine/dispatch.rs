@@ -1,16 +1,14 @@
-//! The groups behind a lock, each with what its last flush found: which intervals mute it, which of its alerts are
-//! suppressed. Only the loop changes them.
+//! The groups behind a lock, and those of them whose flushes are to begin.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
 use tocsin_core::ends::{self, Evidence};
 use tocsin_core::group::{Batch, Group, GroupId, Groups, Inserted, LastNotification, Member};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::log_key::LogKey;
+use tocsin_core::mute::Suppression;
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::{MemberState, Policy};
 use tocsin_core::route::Routes;
@@ -28,9 +26,8 @@ pub(super) struct Dispatch {
     inner: Mutex<DispatchedGroups>,
 }
 
-pub(super) struct DispatchedGroups {
-    pub(super) groups: Groups,
-    pub(super) marks: HashMap<GroupId, FlushMarks>,
+struct DispatchedGroups {
+    groups: Groups,
     /// Each group at most once: it is not due again before its flush has ended. A reload drops them, and their successors
     /// are due at once.
     backlog: Backlog,
@@ -38,32 +35,7 @@ pub(super) struct DispatchedGroups {
 
 impl DispatchedGroups {
     fn new(groups: Groups) -> Self {
-        Self { groups, marks: HashMap::new(), backlog: Backlog::new() }
-    }
-}
-
-/// What the last flush of a group found.
-#[derive(Debug, Clone, Default)]
-pub(super) struct FlushMarks {
-    /// Alerts that are neither silenced nor inhibited.
-    pub(super) active: Vec<Fingerprint>,
-    pub(super) suppressed: Vec<Fingerprint>,
-    /// Alerts that were inhibited then, or when they came since.
-    pub(super) inhibited: BTreeSet<Fingerprint>,
-}
-
-impl FlushMarks {
-    pub(super) fn sort(&mut self) {
-        self.active.sort_unstable();
-        self.suppressed.sort_unstable();
-    }
-
-    /// 2 if suppressed, 1 if active, 0 if the flush did not see the alert.
-    pub(super) fn rank(&self, alert: Fingerprint) -> u8 {
-        if self.suppressed.binary_search(&alert).is_ok() {
-            return 2;
-        }
-        u8::from(self.active.binary_search(&alert).is_ok())
+        Self { groups, backlog: Backlog::new() }
     }
 }
 
@@ -85,8 +57,8 @@ impl Dispatch {
         Self { inner: Mutex::new(DispatchedGroups::new(Groups::new(routes))) }
     }
 
-    pub(super) fn read<R>(&self, read: impl FnOnce(&DispatchedGroups) -> R) -> R {
-        read(&self.lock())
+    pub(super) fn read<R>(&self, read: impl FnOnce(&Groups) -> R) -> R {
+        read(&self.lock().groups)
     }
 
     pub(super) fn next_due(&self) -> Option<Timestamp> {
@@ -96,7 +68,7 @@ impl Dispatch {
 
     /// Moves the groups that are due into the backlog, and takes up to `max` from it, as they are now.
     pub(super) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
-        let DispatchedGroups { groups, backlog, .. } = &mut *self.lock();
+        let DispatchedGroups { groups, backlog } = &mut *self.lock();
         groups.take_due(now).into_iter().for_each(|due| backlog.push(due));
         std::iter::from_fn(|| backlog.pop()).take(max).filter_map(|due| groups.batch(due)).collect()
     }
@@ -120,10 +92,13 @@ impl Dispatch {
         self.lock().groups.bring_forward(now);
     }
 
-    pub(super) fn mark(&self, group: GroupId, marks: FlushMarks) {
-        let mut inner = self.lock();
-        if inner.groups.get(group).is_some() {
-            inner.marks.insert(group, marks);
+    /// Notes which alerts a flush has seen, and why it left them out.
+    pub(super) fn mark(&self, group: GroupId, seen: &[(Fingerprint, Option<Suppression>)]) {
+        let groups = &mut self.lock().groups;
+        for (alert, suppression) in seen {
+            if let Some(mark) = groups.mark_mut(group, *alert) {
+                mark.see(*suppression);
+            }
         }
     }
 
@@ -151,8 +126,7 @@ impl Dispatch {
     /// Puts up to `max` changed alerts into their groups and starts the timers of new groups. Answers the quiet groups
     /// among them.
     pub(super) fn insert_changed(&self, known: &GroupingContext<'_>, max: usize) -> Vec<GroupId> {
-        let mut inner = self.lock();
-        let DispatchedGroups { groups, marks, .. } = &mut *inner;
+        let groups = &mut self.lock().groups;
         let mut quiet = Vec::new();
         known.alerts.take_changed(max, |alert| {
             insert(groups, alert, |groups, inserted| {
@@ -164,7 +138,9 @@ impl Dispatch {
                     return;
                 }
                 if alert.inhibited_by(known.now, &known.evidence).is_some() {
-                    marks.entry(id).or_default().inhibited.insert(alert.fingerprint());
+                    if let Some(mark) = groups.mark_mut(id, alert.fingerprint()) {
+                        mark.was_inhibited = true;
+                    }
                 } else if quiet.last() != Some(&id) {
                     quiet.push(id);
                 }
@@ -216,9 +192,7 @@ impl Dispatch {
             .filter(|(alert, stamp)| alerts.ungroup(*alert, *stamp))
             .map(|(alert, _)| *alert)
             .collect();
-        if inner.groups.finish(group, tick, &gone) {
-            inner.marks.remove(&group);
-        }
+        inner.groups.finish(group, tick, &gone);
     }
 
     fn lock(&self) -> MutexGuard<'_, DispatchedGroups> {
@@ -243,7 +217,7 @@ fn joins(groups: &Groups, alert: &AlertRef<'_>, known: &GroupingContext<'_>) -> 
 fn insert(
     groups: &mut Groups,
     alert: &AlertRef<'_>,
-    mut visit: impl FnMut(&Groups, Inserted),
+    mut visit: impl FnMut(&mut Groups, Inserted),
 ) -> u16 {
     let member = member(alert);
     let routes = Arc::clone(groups.routes());

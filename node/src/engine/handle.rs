@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use tocsin_cluster::Cluster;
 use tocsin_core::alert::{AlertInput, Times};
 use tocsin_core::ends;
+use tocsin_core::group::Found;
 use tocsin_core::heartbeat::HeartbeatSource;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
@@ -398,7 +399,7 @@ impl Shared {
             alerts_by_group: seen.by_group,
             owned_groups: seen.owned_groups,
             held_expiries: seen.held,
-            groups: self.dispatch.read(|inner| inner.groups.len() as u64),
+            groups: self.dispatch.read(|groups| groups.len() as u64),
             silences: self
                 .silences
                 .counts(self.clock.now(), self.silences_since())
@@ -416,12 +417,11 @@ impl Shared {
     fn alert_states(&self) -> GroupNumbers {
         let by_key = self.options.features.group_key_in_metrics;
         let (now, evidence) = (self.clock.now(), self.evidence());
-        self.dispatch.read(|inner| {
-            let mut ranks: HashMap<Fingerprint, u8> = HashMap::new();
+        self.dispatch.read(|groups| {
+            let mut alerts: HashMap<Fingerprint, Found> = HashMap::new();
             let mut seen = GroupNumbers::default();
-            for group in inner.groups.iter() {
+            for group in groups.iter() {
                 let mut states = AlertStates::default();
-                let marks = inner.marks.get(&group.id);
                 let members: Vec<_> = group.own_members().collect();
                 seen.owned_groups += u64::from(self.cluster.rank(group.key.as_bytes()).is_owner());
                 self.alerts.each(&members, |alert| {
@@ -430,19 +430,19 @@ impl Shared {
                     }
                     let is_held = alert.times().is_past_end(now);
                     let alert = alert.fingerprint();
-                    let rank = marks.map_or(0, |marks| marks.rank(alert));
-                    states.add(rank);
-                    let known = ranks.entry(alert).or_insert_with(|| {
+                    let found = group.mark(alert).found;
+                    states.add(found);
+                    let known = alerts.entry(alert).or_insert_with(|| {
                         seen.held += u64::from(is_held);
-                        0
+                        found
                     });
-                    *known = rank.max(*known);
+                    *known = found.max(*known);
                 });
                 if by_key {
                     seen.by_group.push((Arc::clone(&group.key), states));
                 }
             }
-            ranks.into_values().for_each(|rank| seen.all.add(rank));
+            alerts.into_values().for_each(|found| seen.all.add(found));
             seen
         })
     }
@@ -458,11 +458,11 @@ struct GroupNumbers {
 }
 
 impl AlertStates {
-    fn add(&mut self, rank: u8) {
-        match rank {
-            0 => self.unprocessed += 1,
-            1 => self.active += 1,
-            _ => self.suppressed += 1,
+    fn add(&mut self, found: Found) {
+        match found {
+            Found::Unprocessed => self.unprocessed += 1,
+            Found::Active => self.active += 1,
+            Found::Suppressed => self.suppressed += 1,
         }
     }
 }

@@ -332,7 +332,7 @@ impl Engine {
         // Entries from the disk are part of the new groups already.
         self.shared.log.take_changed();
         self.shared.dispatching.send_replace(true);
-        let groups = self.shared.dispatch.read(|inner| inner.groups.len());
+        let groups = self.shared.dispatch.read(|groups| groups.len());
         info!(alerts = self.shared.alerts.len(), groups, "groups made");
         self.warn_of_long_waits();
     }

@@ -272,19 +272,19 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
         wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
     };
     let mut muted_by: HashMap<u32, Vec<String>> = HashMap::new();
-    shared.dispatch.read(|inner| {
-        let mut groups = Vec::new();
-        for group in inner.groups.iter().filter(|group| is_wanted(group)) {
-            let Some(route) = inner.groups.routes().get(group.route) else { continue };
+    shared.dispatch.read(|groups| {
+        let mut views = Vec::new();
+        for group in groups.iter().filter(|group| is_wanted(group)) {
+            let Some(route) = groups.routes().get(group.route) else { continue };
             let muted_by = muted_by.entry(group.route.0).or_insert_with(|| {
                 let closed = out_of_hours(route, &context.live.config.intervals, context.now);
                 closed.map(|closed| closed.by).unwrap_or_default()
             });
             let mut view = view(group, route, muted_by.clone());
             view.alerts.extend(group.own_members());
-            groups.push(view);
+            views.push(view);
         }
-        groups
+        views
     })
 }
 

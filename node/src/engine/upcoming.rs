@@ -37,15 +37,15 @@ impl Shared {
         let (now, evidence) = (self.clock.now(), self.evidence());
         let mut found = Vec::new();
         for chunk in alerts.chunks(CHUNK) {
-            self.dispatch.read(|inner| {
+            self.dispatch.read(|groups| {
                 self.alerts.each(chunk, |alert| {
                     if ends::has_ended(&alert.times(), &evidence, now)
                         || alert.inhibited_by(now, &evidence).is_some()
                     {
                         return;
                     }
-                    let routes = inner.groups.routes().matching(&alert).into_iter();
-                    let groups = routes.filter_map(|route| inner.groups.find(route, &alert));
+                    let routes = groups.routes().matching(&alert).into_iter();
+                    let groups = routes.filter_map(|route| groups.find(route, &alert));
                     found.extend(groups.filter_map(|group| {
                         let (at, receiver) = self.notifies_at(group, &alert, &live)?;
                         let (alert, group_key) = (alert.fingerprint(), Arc::clone(&group.key));

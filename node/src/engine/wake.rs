@@ -11,17 +11,17 @@ use tocsin_core::time;
 
 use super::Shared;
 use super::alerts::AlertRef;
-use super::dispatch::{self, DispatchedGroups};
+use super::dispatch;
 use super::live::Live;
 
 impl Shared {
     /// Sets when quiet groups are due, after their flush, after a post or after a change of silences.
-    pub(super) fn wake(&self, groups: &[GroupId]) {
+    pub(super) fn wake(&self, quiet: &[GroupId]) {
         let (live, now) = (self.live.load_full(), self.clock.now());
-        for id in groups {
-            let at = self.dispatch.read(|inner| {
-                let group = inner.groups.get(*id).filter(|group| group.is_quiet())?;
-                self.unmuted_at(inner, group, &live, (now, group.due()?))
+        for id in quiet {
+            let at = self.dispatch.read(|groups| {
+                let group = groups.get(*id).filter(|group| group.is_quiet())?;
+                self.unmuted_at(group, &live, (now, group.due()?))
             });
             if let Some(at) = at {
                 self.wake_at(*id, at, &live);
@@ -31,8 +31,8 @@ impl Shared {
 
     /// As [`Shared::wake`], all groups.
     pub(super) fn wake_all(&self) {
-        let quiet: Vec<_> = self.dispatch.read(|inner| {
-            inner.groups.iter().filter(|group| group.is_quiet()).map(|group| group.id).collect()
+        let quiet: Vec<_> = self.dispatch.read(|groups| {
+            groups.iter().filter(|group| group.is_quiet()).map(|group| group.id).collect()
         });
         self.wake(&quiet);
     }
@@ -40,17 +40,17 @@ impl Shared {
     /// After a start or a reload: groups that were quiet within the last `group_wait` are due when they would have been without it.
     pub(super) fn wake_restored(&self) {
         let (live, now) = (self.live.load_full(), self.clock.now());
-        let quiet: Vec<_> = self.dispatch.read(|inner| {
+        let quiet: Vec<_> = self.dispatch.read(|groups| {
             let was_quiet = |group: &Group| {
                 let route = live.routes().get(group.route)?;
                 let was_due = group.last_tick().is_some() || group.due() <= Some(now);
                 let from = time::sub(now, route.group_wait);
                 let from = group.last_tick().map_or(from, |tick| from.max(tick));
-                let at = self.unmuted_at(inner, group, &live, (from, now));
+                let at = self.unmuted_at(group, &live, (from, now));
                 let was_quiet = was_due && at != Some(from) && self.fires(group);
                 was_quiet.then_some((group.id, at))
             };
-            inner.groups.iter().filter_map(was_quiet).collect()
+            groups.iter().filter_map(was_quiet).collect()
         });
         for (group, at) in quiet {
             self.dispatch.rest(group);
@@ -84,21 +84,18 @@ impl Shared {
     /// The earliest moment of a time at which an alert of a group fires that no silence and no interval mutes, if none of them changes.
     fn unmuted_at(
         &self,
-        inner: &DispatchedGroups,
         group: &Group,
         live: &Live,
         (from, until): (Timestamp, Timestamp),
     ) -> Option<Timestamp> {
         let route = live.routes().get(group.route)?;
         let opens_at = opens_at(route, &live.config.intervals, from, until)?;
-        let (now, evidence, marks) =
-            (self.clock.now(), self.evidence(), inner.marks.get(&group.id));
+        let (now, evidence) = (self.clock.now(), self.evidence());
         let members: Vec<_> = group.own_members().collect();
         let mut earliest = None;
         self.alerts.each(&members, |alert| {
             let fires = !ends::has_ended(&alert.times(), &evidence, now);
-            let was_inhibited =
-                marks.is_some_and(|marks| marks.inhibited.contains(&alert.fingerprint()));
+            let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
             if fires && !was_inhibited && alert.inhibited_by(now, &evidence).is_none() {
                 let at = self.unsilenced_at(&alert, opens_at, until);
                 earliest = earliest.into_iter().chain(at).min();

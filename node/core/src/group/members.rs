@@ -1,43 +1,95 @@
-//! The alerts of one group.
+//! The alerts of one group, each with what the group knows of it.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::label::Fingerprint;
+use crate::mute::Suppression;
 
-/// A sorted set. Many groups have one alert, for which a tree alone would take a hundred bytes.
+/// What the last flush found of an alert. Of an alert in several groups, the greatest counts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Found {
+    /// No flush has seen it.
+    #[default]
+    Unprocessed,
+    /// Neither silenced nor inhibited.
+    Active,
+    /// Silenced or inhibited.
+    Suppressed,
+}
+
+/// What a group knows of one of its alerts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Mark {
+    /// By the last flush.
+    pub found: Found,
+    /// It was inhibited then, or when it came since.
+    pub was_inhibited: bool,
+    /// A reload has moved it to other groups: it stays until its end has been notified here.
+    pub(super) is_moved: bool,
+}
+
+impl Mark {
+    /// A flush has seen the alert, and perhaps left it out.
+    pub fn see(&mut self, suppression: Option<Suppression>) {
+        self.was_inhibited = suppression == Some(Suppression::Inhibition);
+        // The API shows alerts outside the time intervals of their route as active.
+        self.found = match suppression {
+            Some(Suppression::Inhibition | Suppression::Silence) => Found::Suppressed,
+            _ => Found::Active,
+        };
+    }
+}
+
+/// A sorted map. Many groups have one alert, for which a tree alone would take a hundred bytes.
 #[derive(Debug)]
 pub(super) struct Members {
     /// The smallest; `None` only if there are none.
-    first: Option<Fingerprint>,
-    rest: BTreeSet<Fingerprint>,
+    first: Option<(Fingerprint, Mark)>,
+    rest: BTreeMap<Fingerprint, Mark>,
 }
 
 impl Members {
     pub(super) fn of(alert: Fingerprint) -> Self {
-        Self { first: Some(alert), rest: BTreeSet::new() }
+        Self { first: Some((alert, Mark::default())), rest: BTreeMap::new() }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = Fingerprint> {
-        self.first.iter().chain(&self.rest).copied()
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Fingerprint, Mark)> {
+        self.first.into_iter().chain(self.rest.iter().map(|(alert, mark)| (*alert, *mark)))
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.first.is_none()
     }
 
-    pub(super) fn contains(&self, alert: Fingerprint) -> bool {
-        self.first == Some(alert) || self.rest.contains(&alert)
+    pub(super) fn get(&self, alert: Fingerprint) -> Option<Mark> {
+        match self.first {
+            Some((first, mark)) if first == alert => Some(mark),
+            _ => self.rest.get(&alert).copied(),
+        }
+    }
+
+    pub(super) fn get_mut(&mut self, alert: Fingerprint) -> Option<&mut Mark> {
+        match &mut self.first {
+            Some((first, mark)) if *first == alert => Some(mark),
+            _ => self.rest.get_mut(&alert),
+        }
     }
 
     /// Answers whether it is new.
     pub(super) fn insert(&mut self, alert: Fingerprint) -> bool {
-        let Some(first) = self.first.replace(alert) else { return true };
-        self.first = Some(first.min(alert));
-        first != alert && self.rest.insert(first.max(alert))
+        if self.get(alert).is_some() {
+            return false;
+        }
+        let new = (alert, Mark::default());
+        match self.first {
+            Some((first, _)) if first < alert => self.rest.extend([new]),
+            _ => self.rest.extend(self.first.replace(new)),
+        }
+        true
     }
 
     pub(super) fn remove(&mut self, alert: Fingerprint) {
-        if self.first == Some(alert) {
+        if self.first.is_some_and(|(first, _)| first == alert) {
             self.first = self.rest.pop_first();
         } else {
             self.rest.remove(&alert);
@@ -51,21 +103,44 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn the_last_flush_counts_and_time_intervals_do_not_suppress() {
+        let mut mark = Mark::default();
+        for (suppression, expected) in [
+            (Some(Suppression::Inhibition), (Found::Suppressed, true)),
+            (Some(Suppression::MuteInterval), (Found::Active, false)),
+            (Some(Suppression::Silence), (Found::Suppressed, false)),
+            (Some(Suppression::ActiveInterval), (Found::Active, false)),
+            (None, (Found::Active, false)),
+        ] {
+            mark.see(suppression);
+            assert_eq!((mark.found, mark.was_inhibited), expected);
+        }
+    }
+
     proptest! {
         #[test]
-        fn members_are_a_sorted_set(steps in prop::collection::vec((any::<bool>(), 0..5_u64), 0..30)) {
-            let (mut members, mut set) = (Members::of(Fingerprint(2)), BTreeSet::from([Fingerprint(2)]));
-            for (inserts, alert) in steps {
+        fn members_are_a_sorted_map(steps in prop::collection::vec((0..3_u8, 0..5_u64), 0..30)) {
+            let mut members = Members::of(Fingerprint(2));
+            let mut map = BTreeMap::from([(Fingerprint(2), Mark::default())]);
+            for (step, alert) in steps {
                 let alert = Fingerprint(alert);
-                prop_assert_eq!(members.contains(alert), set.contains(&alert));
-                if inserts {
-                    prop_assert_eq!(members.insert(alert), set.insert(alert));
-                } else {
-                    members.remove(alert);
-                    set.remove(&alert);
+                prop_assert_eq!(members.get(alert), map.get(&alert).copied());
+                match step {
+                    0 => {
+                        prop_assert_eq!(members.insert(alert), !map.contains_key(&alert));
+                        map.entry(alert).or_default();
+                    }
+                    1 => for mark in [members.get_mut(alert), map.get_mut(&alert)].into_iter().flatten() {
+                        mark.found = Found::Active;
+                    },
+                    _ => {
+                        members.remove(alert);
+                        map.remove(&alert);
+                    }
                 }
-                prop_assert!(members.iter().eq(set.iter().copied()));
-                prop_assert_eq!(members.is_empty(), set.is_empty());
+                prop_assert!(members.iter().eq(map.clone()));
+                prop_assert_eq!(members.is_empty(), map.is_empty());
             }
         }
     }

@@ -11,7 +11,6 @@ use tocsin_core::notification::{MemberState, MuteCause};
 
 use super::Flush;
 use super::mutes::{MutedMember, Mutes};
-use crate::engine::dispatch::FlushMarks;
 use crate::engine::life::LookedAt;
 use crate::engine::record;
 use crate::events::{EventData, NotifiedAlert};
@@ -52,7 +51,8 @@ fn may_be_listed(member: &MemberState) -> bool {
 pub(super) struct Evaluation {
     pub(super) content: GroupContent,
     pub(super) found: Findings,
-    pub(super) marks: FlushMarks,
+    /// The members that were found, and why each is left out.
+    pub(super) seen: Vec<(Fingerprint, Option<Suppression>)>,
     /// How many alerts are left out, in the order of [`Suppression::ALL`].
     pub(super) suppressed: [usize; Suppression::ALL.len()],
     /// For the event recorder; empty unless it is on.
@@ -89,15 +89,7 @@ impl Evaluation {
             self.found.ended.push(member);
         }
         self.content.members.push(state);
-        // The API shows alerts outside the time intervals of their route as active.
-        let marked = match suppression {
-            Some(Suppression::Inhibition | Suppression::Silence) => &mut self.marks.suppressed,
-            _ => &mut self.marks.active,
-        };
-        marked.push(member.alert);
-        if suppression == Some(Suppression::Inhibition) {
-            self.marks.inhibited.insert(member.alert);
-        }
+        self.seen.push((member.alert, suppression));
         for (reason, count) in Suppression::ALL.iter().zip(&mut self.suppressed) {
             *count += usize::from(suppression == Some(*reason));
         }
@@ -105,9 +97,11 @@ impl Evaluation {
 
     /// Adds the members that were not found: their records have expired.
     fn add_expired(&mut self, members: &[Fingerprint], moved: &BTreeSet<Fingerprint>) {
-        self.marks.sort();
-        let is_known =
-            |member: &Fingerprint| self.marks.rank(*member) != 0 || moved.contains(member);
+        if self.content.members.len() == members.len() {
+            return;
+        }
+        let seen: HashSet<_> = self.seen.iter().map(|(alert, _)| *alert).collect();
+        let is_known = |member: &Fingerprint| seen.contains(member) || moved.contains(member);
         let expired = members.iter().filter(|member| !is_known(member));
         self.found.ended.extend(expired.map(|&alert| EndedMember { alert, stamp: None, hash: 0 }));
     }
@@ -178,14 +172,14 @@ mod tests {
     const ALERT: EndedMember = EndedMember { alert: Fingerprint(1), stamp: None, hash: 7 };
 
     #[track_caller]
-    fn check(has_ended: bool, suppression: Option<Suppression>, mute: Option<MuteCause>, rank: u8) {
+    fn check(has_ended: bool, suppression: Option<Suppression>, mute: Option<MuteCause>) {
         let mut evaluation = Evaluation::default();
         let state = MemberState { hash: 7, has_ended, mute };
         evaluation.add(ALERT, state, suppression);
         evaluation.add_expired(&[ALERT.alert], &BTreeSet::new());
         assert_eq!(evaluation.content.members, [state]);
         assert_eq!(evaluation.content.is_silent(), mute.is_some() && !has_ended);
-        assert_eq!(evaluation.marks.rank(ALERT.alert), rank);
+        assert_eq!(evaluation.seen, [(ALERT.alert, suppression)]);
         assert_eq!(evaluation.found.ended.len(), usize::from(has_ended));
         assert_eq!(evaluation.suppressed.iter().sum::<usize>(), usize::from(mute.is_some()));
     }
@@ -194,11 +188,11 @@ mod tests {
     fn an_alert_is_notified_or_muted() {
         let silenced = Some(MuteCause::Silenced);
         for has_ended in [false, true] {
-            check(has_ended, None, None, 1);
-            check(has_ended, Some(Suppression::Silence), silenced, 2);
-            check(has_ended, Some(Suppression::Inhibition), Some(MuteCause::Inhibited), 2);
-            check(has_ended, Some(Suppression::MuteInterval), silenced, 1);
-            check(has_ended, Some(Suppression::ActiveInterval), silenced, 1);
+            check(has_ended, None, None);
+            check(has_ended, Some(Suppression::Silence), silenced);
+            check(has_ended, Some(Suppression::Inhibition), Some(MuteCause::Inhibited));
+            check(has_ended, Some(Suppression::MuteInterval), silenced);
+            check(has_ended, Some(Suppression::ActiveInterval), silenced);
         }
     }
 

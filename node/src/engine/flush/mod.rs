@@ -127,7 +127,7 @@ impl Flush {
         for (reason, alerts) in Suppression::ALL.into_iter().zip(evaluation.suppressed) {
             shared.counts.suppressed(reason, alerts);
         }
-        shared.dispatch.mark(batch.id, evaluation.marks);
+        shared.dispatch.mark(batch.id, &evaluation.seen);
         for event in evaluation.events {
             shared.recorder.record(|| event);
         }

@@ -59,7 +59,7 @@ async fn each_alert_is_notified_once_whichever_node_took_it() {
     let expected: Vec<_> = names.iter().map(|name| format!("resolved {name}!")).collect();
     assert_eq!(texts(&world), expected);
     for node in &nodes {
-        assert!(node.shared.dispatch.read(|inner| inner.groups.is_empty()));
+        assert!(node.shared.dispatch.read(|groups| groups.is_empty()));
     }
 }
 

@@ -309,7 +309,7 @@ struct DayModel {
 struct DayGroup {
     members: BTreeSet<Id>,
     due: i64,
-    /// After a flush that found nothing that fires and is not muted: which alerts were inhibited then.
+    /// After a flush that found nothing that fires and is not muted: which members were inhibited then.
     quiet: Option<BTreeSet<Id>>,
     /// When it is due because that has changed.
     woken: Option<i64>,
@@ -458,8 +458,7 @@ impl DayModel {
         if firing.is_empty() && resolved != open {
             resolved.clear();
         }
-        let inhibited = members.iter().copied().filter(|id| self.is_inhibited(*id, now)).collect();
-        let quiet = firing.is_empty().then_some(inhibited);
+        let is_quiet = firing.is_empty();
         let is_repeat = !firing.is_empty() && entry.at < now - route.repeat;
         if !firing.is_subset(&entry.firing) || !resolved.is_empty() || is_repeat {
             let mut ids: Vec<_> = firing.iter().map(Id::to_string).collect();
@@ -476,6 +475,8 @@ impl DayModel {
         if left.is_empty() {
             self.groups.remove(key);
         } else {
+            let inhibited = left.iter().copied().filter(|id| self.is_inhibited(*id, now));
+            let quiet = is_quiet.then(|| inhibited.collect());
             let group = DayGroup { members: left, due: now + route.interval, quiet, woken: None };
             self.groups.insert(key.clone(), group);
             self.wake(key, now);

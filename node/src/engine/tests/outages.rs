@@ -53,7 +53,7 @@ async fn an_end_in_a_long_silence_is_notified_though_all_nodes_were_restarted() 
     assert_eq!(heard(&world), [""; 0]);
     world.run(&[&node], hms(1, 0, 0)).await;
     assert_eq!(heard(&world), ["chat: resolved"]);
-    assert!(node.shared.dispatch.read(|inner| inner.groups.is_empty()));
+    assert!(node.shared.dispatch.read(|groups| groups.is_empty()));
 }
 
 #[tokio::test(start_paused = true)]

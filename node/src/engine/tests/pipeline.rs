@@ -84,7 +84,7 @@ async fn trap_21_a_resolved_alert_is_notified_once_and_leaves() {
             "630 /a: resolved Down/b!",
         ]
     );
-    assert!(node.shared.dispatch.read(|inner| inner.groups.is_empty()));
+    assert!(node.shared.dispatch.read(|groups| groups.is_empty()));
 }
 
 /// Only the alert that makes the group counts.
@@ -305,7 +305,7 @@ async fn trap_19_an_alert_that_fires_and_ends_between_two_flushes_is_never_notif
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
     assert_eq!(world.heard(), [""; 0]);
-    assert!(node.shared.dispatch.read(|inner| inner.groups.is_empty()));
+    assert!(node.shared.dispatch.read(|groups| groups.is_empty()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -735,7 +735,7 @@ async fn trap_22_an_alert_that_fires_again_while_its_end_is_notified_is_a_new_ou
     let heard = world.heard();
     assert_eq!(heard.len(), 1, "{heard:?}");
     assert!(heard[0].starts_with("33") && heard[0].ends_with("firing Down/a"), "{heard:?}");
-    assert!(node.shared.dispatch.read(|inner| !inner.groups.is_empty()));
+    assert!(node.shared.dispatch.read(|groups| !groups.is_empty()));
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 6, 0)).await;
     let heard = world.heard();
@@ -928,9 +928,9 @@ async fn a_page_does_not_wait_for_the_storm_of_another_route() {
 async fn a_reload_loses_no_group_of_the_backlog() {
     let world = World::new().await;
     let node = storm_and_page(&world).await;
-    // All are in the backlog, and no flush has begun.
-    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), 0);
-    assert_eq!(node.shared.dispatch.next_due(), Some(jiff::Timestamp::MIN));
+    // Taken, and not begun.
+    let taken = node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), usize::MAX);
+    assert_eq!(taken.len(), 101);
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 10)).await;
     assert_eq!(world.heard().len(), 101);
