@@ -18,7 +18,7 @@ pub use members::{Found, Mark};
 pub use timer::LastNotification;
 
 use crate::label::{Fingerprint, Labels, Lookup};
-use crate::log_key::LogKey;
+use crate::log_key::{self, LogKey};
 use crate::route::{Route, RouteIndex, Routes};
 use crate::time;
 use members::Members;
@@ -61,12 +61,39 @@ pub struct Group {
     /// Its key in the log.
     pub key: Arc<str>,
     /// Its labels.
-    pub labels: Arc<Labels>,
+    pub labels: GroupLabels,
     members: Members,
     timer: Timer,
 }
 
+/// The labels of a group. With `group_by: [...]` a copy would be a quarter of its memory.
+#[derive(Debug, Clone)]
+pub enum GroupLabels {
+    /// Printed in the key, from this byte on.
+    InKey(usize),
+    /// The key does not tell them.
+    Copied(Arc<Labels>),
+}
+
+impl GroupLabels {
+    /// The labels, given the key of their group.
+    #[must_use]
+    pub fn read(&self, key: &str) -> Arc<Labels> {
+        match self {
+            Self::InKey(from) => {
+                key.get(*from..).and_then(log_key::labels).unwrap_or_default().into()
+            }
+            Self::Copied(labels) => Arc::clone(labels),
+        }
+    }
+}
+
 impl Group {
+    /// By what alerts find it.
+    fn place(&self) -> (RouteIndex, Fingerprint) {
+        (self.route, self.labels.read(&self.key).fingerprint())
+    }
+
     /// Its alerts, in the order of their fingerprints.
     pub fn members(&self) -> impl Iterator<Item = Fingerprint> {
         self.members.iter().map(|(alert, _)| alert)
@@ -221,7 +248,12 @@ impl Groups {
     pub fn adopt(&mut self, key: &LogKey<'_>, route: RouteIndex, member: Member) -> bool {
         let found = self.with_receiver(key.group_key, key.receiver);
         let id = found.unwrap_or_else(|| {
-            self.add(route, key.group_key.into(), Arc::new(key.labels.clone()), &member)
+            self.add(
+                route,
+                key.group_key.into(),
+                GroupLabels::Copied(Arc::new(key.labels.clone())),
+                &member,
+            )
         });
         let Some(group) = self.groups.get_mut(&id) else { return false };
         if found.is_some() && !group.members.insert(member.fingerprint) {
@@ -398,9 +430,9 @@ impl Groups {
             id,
             route: group.route,
             key: group.key.clone(),
-            labels: group.labels.clone(),
+            labels: group.labels.read(&group.key),
             tick,
-            number: group.timer.flushes,
+            number: group.timer.flushes.into(),
             members: group.members().collect(),
             moved: moved.map(|(alert, _)| alert).collect(),
         })
@@ -451,14 +483,19 @@ impl Groups {
             self.by_labels.insert((index, fingerprint), id);
             return Inserted::Joined(id);
         }
-        let id = self.add(index, key, Arc::new(labels), &member);
+        // Names are printed as they are.
+        let labels = match route.filter(|_| !labels.iter().any(|(name, _)| name.contains('"'))) {
+            Some(route) => GroupLabels::InKey(route.key.len() + 1),
+            None => GroupLabels::Copied(Arc::new(labels)),
+        };
+        let id = self.add(index, key, labels, &member);
         self.by_labels.insert((index, fingerprint), id);
         Inserted::Made(id)
     }
 
     /// Whether alerts still come to the group by its route.
     fn has_route(&self, id: GroupId) -> bool {
-        let place = self.groups.get(&id).map(|group| (group.route, group.labels.fingerprint()));
+        let place = self.groups.get(&id).map(|group| group.place());
         place.and_then(|place| self.by_labels.get(&place)) == Some(&id)
     }
 
@@ -466,7 +503,7 @@ impl Groups {
         &mut self,
         route: RouteIndex,
         key: Arc<str>,
-        labels: Arc<Labels>,
+        labels: GroupLabels,
         member: &Member,
     ) -> GroupId {
         self.last_id += 1;
@@ -480,8 +517,7 @@ impl Groups {
 
     fn drop_group(&mut self, id: GroupId) {
         let Some(group) = self.groups.remove(&id) else { return };
-        if let Entry::Occupied(place) =
-            self.by_labels.entry((group.route, group.labels.fingerprint()))
+        if let Entry::Occupied(place) = self.by_labels.entry(group.place())
             && *place.get() == id
         {
             place.remove();
@@ -827,7 +863,25 @@ mod tests {
         after.due(140);
     }
 
+    #[test]
+    fn a_group_is_small() {
+        assert!(size_of::<Group>() <= 256, "{} bytes", size_of::<Group>());
+    }
+
     proptest! {
+        #[test]
+        fn a_group_has_the_labels_of_which_it_was_made(
+            pairs in prop::collection::vec((r#"[a=", {}\\é\n]{1,4}"#, r#"[a=", {}\\é\n\x00\u{ad}]{0,4}"#), 0..4)
+        ) {
+            let (receiver, group_by) = (Some("r".into()), Some(GroupBy::All));
+            let routes = Routes::new(RouteSpec { receiver, group_by, ..RouteSpec::default() });
+            let (mut groups, labels) = (Groups::new(Arc::new(routes.unwrap())), Labels::new(pairs));
+            let member = Member { fingerprint: labels.fingerprint(), starts_at: at(0), received_at: at(0) };
+            prop_assert_eq!(groups.insert(RouteIndex(0), &labels, member), Inserted::Made(GroupId(1)));
+            let group = groups.get(GroupId(1)).unwrap();
+            prop_assert_eq!(&*group.labels.read(&group.key), &labels);
+        }
+
         /// Whatever happens, each group is due, waits for its arming, or flushes with a late tick.
         #[test]
         fn no_group_is_forgotten(steps in proptest::collection::vec((0..6_u8, 0..3_u8, 0..200_i64), 1..60)) {

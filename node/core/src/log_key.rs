@@ -1,5 +1,7 @@
 //! Keys of the notification log.
 
+use std::borrow::Cow;
+
 use tocsin_go::quote::unquoted;
 
 use crate::label::Labels;
@@ -65,15 +67,19 @@ fn literal(text: &str) -> Option<usize> {
     None
 }
 
-/// Parses printed labels.
-fn labels(text: &str) -> Option<Labels> {
+/// Parses printed labels; rightly unless a name has a quote.
+pub(crate) fn labels(text: &str) -> Option<Labels> {
     let mut rest = text.strip_prefix('{')?.strip_suffix('}')?;
     let mut pairs = Vec::new();
     while !rest.is_empty() {
-        let (name, _) = rest.split_once("=\"")?;
+        let name = rest.match_indices('"').find_map(|(at, _)| rest[..at].strip_suffix('='))?;
         let value = &rest[name.len() + 1..];
         let (value, after) = value.split_at(literal(value)?);
-        pairs.push((name, String::from_utf8(unquoted(value)?).ok()?));
+        let value = match value.contains('\\') {
+            true => Cow::Owned(String::from_utf8(unquoted(value)?).ok()?),
+            false => Cow::Borrowed(&value[1..value.len() - 1]),
+        };
+        pairs.push((name, value));
         rest = after.strip_prefix(", ").unwrap_or(after);
     }
     Some(pairs.into_iter().collect())

@@ -230,7 +230,7 @@ fn decode(record: &Record, now: Timestamp) -> Result<Logged, Malformed> {
 /// Reads the stored form of an entry, of ours or of any version of upstream.
 /// # Errors
 /// [`Malformed`] when something that must be there is not.
-pub(super) fn from_body(body: LogBody) -> Result<(EntryKey, Entry), Malformed> {
+pub(super) fn from_body(mut body: LogBody) -> Result<(EntryKey, Entry), Malformed> {
     let receiver = body.receiver.ok_or_else(|| Malformed("receiver is missing".to_owned()))?;
     let timestamp = body::moment(body.timestamp, "timestamp")?;
     let flush_at = match body.flush_at {
@@ -239,6 +239,9 @@ pub(super) fn from_body(body: LogBody) -> Result<(EntryKey, Entry), Malformed> {
     };
     let ReceiverBody { group_name, integration, index } = receiver;
     let key = EntryKey::new(body::text(&body.group_key)?, &group_name, &integration, index);
+    // They are kept for days.
+    body.firing.shrink_to_fit();
+    body.resolved.shrink_to_fit();
     let data = body.data.into_iter().filter_map(|(name, data)| {
         Some(match data.value? {
             DataValueBody::Text(text) => (name, DataValue::Text(text)),

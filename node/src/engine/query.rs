@@ -272,7 +272,7 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
         wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
     };
     let mut muted_by: HashMap<u32, Vec<String>> = HashMap::new();
-    shared.dispatch.read(|groups| {
+    let views = shared.dispatch.read(|groups| {
         let mut views = Vec::new();
         for group in groups.iter().filter(|group| is_wanted(group)) {
             let Some(route) = groups.routes().get(group.route) else { continue };
@@ -282,10 +282,15 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
             });
             let mut view = view(group, route, muted_by.clone());
             view.alerts.extend(group.own_members());
-            views.push(view);
+            views.push((view, group.labels.clone()));
         }
         views
-    })
+    });
+    // Without the lock, for which flushes wait.
+    views
+        .into_iter()
+        .map(|(view, labels)| GroupView { labels: labels.read(&view.key), ..view })
+        .collect()
 }
 
 fn by_labels(a: &GroupView, b: &GroupView) -> std::cmp::Ordering {
@@ -318,7 +323,7 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
 
 fn view(group: &Group, route: &Route, muted_by: Vec<String>) -> GroupView {
     GroupView {
-        labels: Arc::clone(&group.labels),
+        labels: Arc::default(),
         receiver: route.receiver.clone(),
         route_labels: Kv::default(),
         route: group.route,

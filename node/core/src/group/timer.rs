@@ -26,7 +26,7 @@ pub(super) struct Timer {
     pub(super) flushing: Option<Timestamp>,
     /// A tick that was due while a flush ran.
     late: Option<Timestamp>,
-    pub(super) flushes: u64,
+    pub(super) flushes: u32,
     /// The member that was received first.
     earliest: Member,
     /// The last flush found nothing that fires and is not muted.
@@ -118,7 +118,7 @@ impl Timer {
         self.late = None;
         self.last_tick = Some(tick);
         self.flushing = Some(tick);
-        self.flushes += 1;
+        self.flushes = self.flushes.saturating_add(1);
         true
     }
 
