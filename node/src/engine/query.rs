@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use tocsin_core::ends::{self, Evidence};
-use tocsin_core::group::Group;
+use tocsin_core::group::{Group, GroupLabels};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::message_id::group_sum;
@@ -25,7 +25,7 @@ pub struct AlertQuery {
     pub matchers: Vec<Matcher>,
     /// The name of a receiver of the alert.
     pub receiver: Option<Regex>,
-    /// All must context on the labels of a receiver of the alert.
+    /// All must match the labels of a receiver of the alert.
     pub receiver_matchers: Vec<Matcher>,
     /// Also those that are neither silenced nor inhibited.
     pub active: bool,
@@ -259,20 +259,26 @@ pub(super) fn each_wanted(
 /// See [`super::Handle::groups_unread`].
 pub(super) fn members(shared: &Shared, query: &GroupQuery) -> Vec<GroupView> {
     let live = shared.live.load_full();
-    let mut groups = all_groups(shared, &QueryContext::new(shared, &live), query);
-    groups.retain(|group| query.muted || group.muted_by.is_empty());
+    let all = all_groups(shared, &QueryContext::new(shared, &live), query).into_iter();
+    let wanted = all.filter(|(group, _)| query.muted || group.muted_by.is_empty());
+    let mut groups = Vec::from_iter(wanted.map(with_labels));
     groups.sort_by(by_labels);
     groups
 }
 
-/// The groups whose receivers are wanted, with all their members; both in no order.
-fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -> Vec<GroupView> {
+/// The groups whose receivers are wanted, with all their members; both in no order. Their labels are still to be read: flushes
+/// wait for the lock.
+fn all_groups(
+    shared: &Shared,
+    context: &QueryContext<'_>,
+    query: &GroupQuery,
+) -> Vec<(GroupView, GroupLabels)> {
     let wanted = context.wanted_routes(&query.alerts);
     let is_wanted = |group: &Group| {
         wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
     };
     let mut muted_by: HashMap<u32, Vec<String>> = HashMap::new();
-    let views = shared.dispatch.read(|groups| {
+    shared.dispatch.read(|groups| {
         let mut views = Vec::new();
         for group in groups.iter().filter(|group| is_wanted(group)) {
             let Some(route) = groups.routes().get(group.route) else { continue };
@@ -285,12 +291,11 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
             views.push((view, group.labels.clone()));
         }
         views
-    });
-    // Without the lock, for which flushes wait.
-    views
-        .into_iter()
-        .map(|(view, labels)| GroupView { labels: labels.read(&view.key), ..view })
-        .collect()
+    })
+}
+
+fn with_labels((group, labels): (GroupView, GroupLabels)) -> GroupView {
+    GroupView { labels: labels.read(&group.key), ..group }
 }
 
 fn by_labels(a: &GroupView, b: &GroupView) -> std::cmp::Ordering {
@@ -301,10 +306,10 @@ fn by_labels(a: &GroupView, b: &GroupView) -> std::cmp::Ordering {
 pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
     let live = shared.live.load_full();
     let context = QueryContext::new(shared, &live);
-    let mut groups = all_groups(shared, &context, query);
+    let mut groups = Vec::new();
     let mut receivers: HashMap<Fingerprint, Vec<Box<str>>> = HashMap::new();
     let several = live.routes().iter().any(|(_, route)| route.continues);
-    for group in &mut groups {
+    for (mut group, labels) in all_groups(shared, &context, query) {
         let members = std::mem::take(&mut group.alerts);
         for &member in members.iter().filter(|_| several) {
             receivers.entry(member).or_default().push(group.receiver.clone());
@@ -313,10 +318,15 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
             continue;
         }
         group.alerts = ordered(&context, &query.alerts, &members);
-        group.route_labels = route_labels(&context, group, &members);
+        if !group.alerts.is_empty() {
+            let group = with_labels((group, labels));
+            groups.push(GroupView {
+                route_labels: route_labels(&context, &group, &members),
+                ..group
+            });
+        }
     }
     receivers.values_mut().for_each(|names| names.sort());
-    groups.retain(|group| !group.alerts.is_empty());
     groups.sort_by(by_labels);
     GroupsView { groups, receivers }
 }
