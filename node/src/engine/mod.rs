@@ -469,7 +469,7 @@ impl Engine {
     }
 
     fn flush(&self) {
-        // Counted between two writes: a flush has all alerts of a post or none, and every post that was answered.
+        // Counted between two writes, so that a flush does not begin with half of a post. Peers get one of over 256 KiB in parts.
         let changed = self.shared.cluster.put(|_| self.shared.alerts.changed_len());
         self.insert(changed.min(FLUSH_INSERTS_MAX));
         // In a flood all flushes begin, or the next few would wait as long again.

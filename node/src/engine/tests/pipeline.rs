@@ -925,13 +925,13 @@ async fn a_page_does_not_wait_for_the_storm_of_another_route() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reload_loses_no_group_of_the_backlog() {
+async fn groups_of_the_backlog_are_due_at_once_after_a_reload() {
     let world = World::new().await;
     let node = storm_and_page(&world).await;
-    // Taken, and not begun.
-    let taken = node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), usize::MAX);
-    assert_eq!(taken.len(), 101);
+    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), 0);
+    assert_eq!(node.shared.dispatch.next_due(), Some(jiff::Timestamp::MIN));
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 10)).await;
-    assert_eq!(world.heard().len(), 101);
+    let heard = world.heard();
+    assert_eq!((heard.len(), &heard[0][..3]), (101, "29 "));
 }
