@@ -21,7 +21,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    client::{get, post},
+    client::{Answer, get, post},
     node::Node,
 };
 
@@ -412,12 +412,11 @@ async fn a_failure_is_seen_in_its_spans() {
     let nowhere = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let node = Node::start(&config(nowhere, &tracing), |_, _| {}).await;
     alert("A", "01").to(node.address).await;
-    while !get("/metrics").to(node.address).await.body.lines().any(|line| {
-        line.starts_with("alertmanager_notification_requests_failed_total{integration=\"webhook\"}")
-            && !line.ends_with(" 0")
-    }) {
-        tokio::task::yield_now().await;
-    }
+    let has_failed = |metrics: &Answer| {
+        let failed = "alertmanager_notification_requests_failed_total{integration=\"webhook\"}";
+        metrics.body.lines().any(|line| line.starts_with(failed) && !line.ends_with(" 0"))
+    };
+    get("/metrics").until(node.address, has_failed).await;
     node.stop().await;
     let spans = collector.spans();
     let failed = |name: &str| {
