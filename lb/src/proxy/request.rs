@@ -174,7 +174,7 @@ impl<'c> Request<'c> {
         lb.alerts.last_ms.store(lb.clock.about_now_ms(), Relaxed);
         let mut memory = Reserved::new(&lb.alerts.kept_bytes, self.backend.options.alerts.memory);
         let read = self.read_body(|n| memory.take(n)).await;
-        if lb.clock.has_just_woken() && self.is_client_gone(Failure::Empty) {
+        if lb.clock.has_just_woken(lb.clock.now_ms()) && self.is_client_gone(Failure::Empty) {
             // It may have said something newer elsewhere since, which this would undo.
             return self.fail(false, Failure::Client).await;
         }
