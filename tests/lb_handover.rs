@@ -132,7 +132,7 @@ impl Drop for Balancer {
 fn who_left_while_the_balancer_stood_still_has_posted_nothing() {
     let node = Sink::start();
     let balancer = Balancer::start(&[node.port]);
-    balancer.first.signal("STOP");
+    balancer.first.freeze();
     let mut stream = TcpStream::connect(("127.0.0.1", balancer.port)).expect("the kernel accepts");
     let post = "POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: 5\r\n\r\n\"old\"";
     stream.write_all(post.as_bytes()).expect("the kernel reads");

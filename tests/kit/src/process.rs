@@ -79,6 +79,19 @@ impl Process {
         assert!(status.success(), "kill -s {name} {}", self.name);
     }
 
+    /// Stops it until `CONT`. A signal wakes one thread, and the others work on until that one has had its turn.
+    pub fn freeze(&self) {
+        self.signal("STOP");
+        eventually(&format!("{} stands still", self.name), Duration::from_secs(10), || {
+            let mut threads = std::fs::read_dir(format!("/proc/{}/task", self.pid())).unwrap();
+            let stopped = threads.all(|thread| {
+                let status = std::fs::read_to_string(thread.unwrap().path().join("status"));
+                status.is_ok_and(|status| status.contains("State:\tT"))
+            });
+            stopped.then_some(())
+        });
+    }
+
     /// Kills it.
     pub fn kill(&mut self) {
         self.child.kill().expect("still ours to kill");
