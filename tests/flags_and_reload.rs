@@ -1,11 +1,13 @@
 //! A node's command line and log lines as tools read them, and what a reload changes: all or nothing, told everywhere.
 
 use std::fs::File;
+use std::io::Write;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
+use rustix::fs::{Mode, OFlags};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -166,6 +168,31 @@ fn bad_file_changes_nothing_and_a_good_one_all_by_signal() {
     check_changed(&mut node, &shown, hash);
     node.process.signal("TERM");
     assert!(node.process.wait_end(Duration::from_secs(30)).success());
+}
+
+#[test]
+fn hangup_during_the_start_reloads_after_it() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    // The start waits until somebody writes to this.
+    let file = path(&directory, "alertmanager.yml");
+    assert!(Command::new("mkfifo").arg(&file).status().expect("mkfifo runs").success());
+    let mut command = tocsin();
+    command.args(["node", "--cluster.listen-address=", "--web.listen-address=127.0.0.1:0"]);
+    command.args(["--config.file", &file, "--storage.path", &path(&directory, "data")]);
+    let mut process = Process::start("node", &mut command);
+    let mut pipe = eventually("it reads its file", Duration::from_secs(30), || {
+        let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        rustix::fs::open(&file, flags, Mode::empty()).ok().map(File::from)
+    });
+    write(&directory, "other.yml", OTHER);
+    std::fs::rename(path(&directory, "other.yml"), &file).expect("writable");
+    process.signal("HUP");
+    pipe.write_all(GOOD.as_bytes()).expect("it still reads");
+    drop(pipe);
+    let port = process.wait_line("the port it listens on", listening_port);
+    eventually("it has reloaded", Duration::from_secs(30), || {
+        http::get(port, "/api/v2/status").ok().filter(|answer| answer.body.contains("wait: 7s"))
+    });
 }
 
 /// In upstream's words, which log alerts look for.

@@ -275,6 +275,24 @@ fn in_the_background_it_serves_when_the_command_ends() {
 }
 
 #[test]
+fn signals_during_the_start_are_heeded_after_it() {
+    let directory = TempDir::new().expect("a temporary directory");
+    // The start waits until somebody reads this.
+    let pid_file = directory.path().join("pid");
+    assert!(Command::new("mkfifo").arg(&pid_file).status().expect("mkfifo runs").success());
+    let more = format!(", pid_file: {}", pid_file.display());
+    let file = Balancer::config(&directory, free_port(), free_port(), &more, &[server()]);
+    let mut process = Process::start("balancer", tocsin().args(["lb", "--config.file"]).arg(file));
+    let log = directory.path().join("log");
+    eventually("it has opened its log", Duration::from_secs(30), || log.exists().then_some(()));
+    process.signal("HUP");
+    process.signal("TERM");
+    let _reader = std::fs::File::options().read(true).write(true).open(pid_file).expect("a pipe");
+    let end = process.wait_end(Duration::from_secs(30));
+    assert!(end.success(), "{end}");
+}
+
+#[test]
 fn sockets_of_the_service_manager_are_used() {
     let directory = TempDir::new().expect("a temporary directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

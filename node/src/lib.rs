@@ -47,6 +47,7 @@ use std::sync::Arc;
 use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode, Trust};
 use tocsin_service::clock::Clock;
 use tocsin_service::systemd::Notifier;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
@@ -106,6 +107,8 @@ pub async fn run(
     clock: Arc<dyn Clock>,
     stop: CancellationToken,
 ) -> Result<(), NodeError> {
+    // First of all: until then SIGHUP ends the process, and opening a large storage takes a while.
+    let hangups = signal(SignalKind::hangup()).map_err(NodeError::Signal)?;
     std::fs::create_dir_all(&options.storage_path)
         .map_err(|source| NodeError::Storage { path: options.storage_path.clone(), source })?;
     let external_url: Arc<str> = external_url(&options, &listeners)?.into();
@@ -142,7 +145,7 @@ pub async fn run(
     let watching = files.map(|files| tokio::spawn(handle.clone().watch_files(files)));
     let serving = CancellationToken::new();
     let web = tokio::spawn(web::serve(handle.clone(), listeners, serving.clone()));
-    let reloads = tokio::spawn(reload_on_signal(handle.clone())?);
+    let reloads = tokio::spawn(reload_on_signal(hangups, handle.clone()));
     let answering = tokio::spawn(handle.clone().answer_reloads());
     system.ready();
     let web = async {
@@ -269,15 +272,11 @@ async fn engine_until(
 }
 
 /// Reloads at each SIGHUP; signals during a reload cause one more.
-fn reload_on_signal(handle: Handle) -> Result<impl Future<Output = ()>, NodeError> {
-    let kind = tokio::signal::unix::SignalKind::hangup();
-    let mut hangups = tokio::signal::unix::signal(kind).map_err(NodeError::Signal)?;
-    Ok(async move {
-        while hangups.recv().await.is_some() {
-            // Logged where it failed.
-            let _ = handle.reload().await;
-        }
-    })
+async fn reload_on_signal(mut hangups: Signal, handle: Handle) {
+    while hangups.recv().await.is_some() {
+        // Logged where it failed.
+        let _ = handle.reload().await;
+    }
 }
 
 /// The URL of this server for people, without a slash at the end.

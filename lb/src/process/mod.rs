@@ -6,5 +6,6 @@ pub(crate) mod privileges;
 pub(crate) mod reload;
 pub(crate) mod run;
 pub(crate) mod running;
+mod signals;
 pub(crate) mod start;
 mod tick;

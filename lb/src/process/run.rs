@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tocsin_service::systemd::Notifier;
 use tokio::runtime::Runtime;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -19,6 +19,7 @@ use crate::log::sink;
 use crate::log::sink::Sink;
 use crate::operate::{page, socket};
 use crate::process::handover::HandoverError;
+use crate::process::signals::{Signals, Watched};
 use crate::process::start::threads;
 use crate::process::tick::tick;
 use crate::process::{daemon, handover, privileges, reload};
@@ -52,6 +53,11 @@ pub(crate) struct Start {
 /// Serves until `stop` or, as a service, until SIGTERM or SIGINT.
 pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError> {
     let Start { config, listeners, flags, mut inherited, is_service } = start;
+    let control = runtime()?;
+    let signals = match is_service {
+        true => control.block_on(async { Signals::watch() })?,
+        false => Signals::default(),
+    };
     let workers = threads(&config);
     let started = jiff::Timestamp::now();
     let token = Token::load(config.stats.as_ref())?;
@@ -82,7 +88,6 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
         saved::restore(&lb, &known);
     }
     resolve::all(lb.topology.load().backends.iter().map(|b| &*b.servers));
-    let control = runtime()?;
     let ended = CancellationToken::new();
     let served = std::thread::scope(|scope| {
         // The scope waits for its threads, also for those that run when a later one cannot be started.
@@ -99,7 +104,7 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
             threads.push(thread.map_err(LbError::Start)?);
         }
         control.spawn(obey(lb.clone(), orders));
-        control.block_on(control_loop(&lb, stats, socket, inherited, &stop));
+        control.block_on(control_loop(&lb, stats, socket, inherited, signals, &stop));
         Ok(())
     });
     lb.log.flush();
@@ -152,18 +157,19 @@ async fn control_loop(
     stats: Vec<ListeningSocket>,
     socket: Option<socket::PlacedSocket>,
     mut inherited: Inherited,
+    mut signals: Signals,
     stop: &CancellationToken,
 ) {
     let checks = tokio::spawn(keep_checks(lb.clone()));
     if let Some(placed) = socket {
         socket::serve_on(lb, placed);
     }
-    let signals = lb.process.is_service;
-    let system = if signals { Notifier::from_environment() } else { Notifier::silent() };
+    let is_service = lb.process.is_service;
+    let system = if is_service { Notifier::from_environment() } else { Notifier::silent() };
     let system = Arc::new(system);
-    if signals {
-        tokio::spawn(reload_on_signal(lb.clone(), system.clone()));
-        tokio::spawn(hand_over_on_signal(lb.clone()));
+    if is_service {
+        tokio::spawn(reload_on_signal(lb.clone(), signals.reload, system.clone()));
+        tokio::spawn(hand_over_on_signal(lb.clone(), signals.hand_over));
         tokio::spawn(show_status(lb.clone(), system.clone()));
     }
     for accepting in stats {
@@ -176,7 +182,7 @@ async fn control_loop(
     announce(&lb.topology.load());
     let at_once = tokio::select! {
         () = stop.cancelled() => false,
-        kind = told_to_stop(&STOPS), if signals => kind == SignalKind::quit(),
+        kind = signals.stop.next() => kind == SignalKind::quit(),
         () = lb.process.handed_over.cancelled() => false,
         () = show_life(&system) => false,
     };
@@ -186,7 +192,7 @@ async fn control_loop(
         system.stopping();
     }
     if !at_once {
-        drain(lb).await;
+        drain(lb, signals.stop).await;
     }
     ticking.abort();
     checks.abort();
@@ -245,9 +251,9 @@ async fn obey(lb: Arc<Balancer>, mut orders: mpsc::Receiver<Order>) {
 }
 
 /// Lets a new process take over on each SIGUSR2.
-async fn hand_over_on_signal(lb: Arc<Balancer>) {
-    let Ok(mut wanted) = signal(SignalKind::user_defined2()) else { return };
-    while wanted.recv().await.is_some() {
+async fn hand_over_on_signal(lb: Arc<Balancer>, mut signal: Watched) {
+    loop {
+        signal.next().await;
         // The reason is logged where it is found.
         let _ = lb.process.commands.carry_out(Command::HandOver, "SIGUSR2").await;
     }
@@ -309,9 +315,9 @@ fn bind_admin(config: &Config) -> Result<Option<socket::BoundSocket>, LbError> {
 }
 
 /// Reads the configuration again on each SIGHUP.
-async fn reload_on_signal(lb: Arc<Balancer>, system: Arc<Notifier>) {
-    let Ok(mut hangup) = signal(SignalKind::hangup()) else { return };
-    while hangup.recv().await.is_some() {
+async fn reload_on_signal(lb: Arc<Balancer>, mut signal: Watched, system: Arc<Notifier>) {
+    loop {
+        signal.next().await;
         system.reloading();
         // The reason is logged where it is found.
         let _ = lb.process.commands.carry_out(Command::Reload, "SIGHUP").await;
@@ -329,39 +335,8 @@ async fn show_life(system: &Notifier) {
     }
 }
 
-/// What ends the process: SIGUSR1 is HAProxy's soft stop, SIGQUIT does not wait for anybody.
-const STOPS: [SignalKind; 4] = [
-    SignalKind::terminate(),
-    SignalKind::interrupt(),
-    SignalKind::quit(),
-    SignalKind::user_defined1(),
-];
-/// What ends a drain.
-const HURRIES: [SignalKind; 2] = [SignalKind::interrupt(), SignalKind::quit()];
-
-/// Waits for one of these signals.
-async fn told_to_stop(kinds: &[SignalKind]) -> SignalKind {
-    let signals: Result<Vec<_>, _> = kinds.iter().map(|kind| Ok((*kind, signal(*kind)?))).collect();
-    let signals: Result<Vec<_>, std::io::Error> = signals;
-    let Ok(signals) = signals else {
-        tracing::error!("signals cannot be watched");
-        return std::future::pending().await;
-    };
-    let mut any = tokio::task::JoinSet::new();
-    for (kind, mut one) in signals {
-        any.spawn(async move {
-            one.recv().await;
-            kind
-        });
-    }
-    match any.join_next().await {
-        Some(Ok(kind)) => kind,
-        _ => std::future::pending().await,
-    }
-}
-
-/// Stops accepting, closes idle clients, lets running streams finish, and ends what is left at the limit.
-async fn drain(lb: &Balancer) {
+/// Stops accepting, closes idle clients, lets running streams finish, and ends what is left at the limit or at SIGINT or SIGQUIT.
+async fn drain(lb: &Balancer, mut stop: Watched) {
     lb.process.draining.cancel();
     let topology = lb.topology.load_full();
     if !lb.process.handed_over.is_cancelled() {
@@ -381,9 +356,11 @@ async fn drain(lb: &Balancer) {
         }
     };
     let limit = topology.config.global.hard_stop_after;
+    let hurries = [SignalKind::interrupt(), SignalKind::quit()];
+    let hurried = async { while !hurries.contains(&stop.next().await) {} };
     let drained = tokio::select! {
         drained = tokio::time::timeout(limit, gone) => drained.is_ok(),
-        _ = told_to_stop(&HURRIES), if lb.process.is_service => false,
+        () = hurried => false,
     };
     if !drained {
         tracing::warn!(clients = lb.clients(), "clients were cut at the end of the drain");
