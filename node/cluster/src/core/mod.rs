@@ -29,7 +29,7 @@ use crate::state::{State, Writer};
 use crate::store::{Identity, Notice, Stage, Store};
 use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
-use crate::writes::wait::{Deadlines, Need, Outcome, Wait};
+use crate::writes::wait::{Deadlines, FIRST_COPY_TIMEOUT, Need, Outcome, Wait};
 
 pub(crate) struct Core {
     pub(crate) options: Options,
@@ -197,7 +197,7 @@ impl Core {
         let answering: Vec<bool> = links.iter().map(|link| link.answers(now, bound)).collect();
         let asked = answering.iter().filter(|answers| **answers).count();
         let live = links.iter().filter(|link| link.is_live()).count();
-        let (wait, outcome) = Wait::new(need != Need::Log, asked, live, wanted);
+        let (wait, outcome) = Wait::new(need, asked, live, wanted);
         for (link, answers) in links.iter().zip(answering) {
             link.push(&batches, answers.then(|| Arc::clone(&wait)));
         }
@@ -207,6 +207,9 @@ impl Core {
         let stage = if need == Need::Log { Stage::Written } else { Stage::Synced };
         self.store.append(put, Some(Notice { stage, call }));
         self.deadlines.add(&wait, bound);
+        if need == Need::Silences {
+            self.deadlines.add(&wait, FIRST_COPY_TIMEOUT);
+        }
         Some(outcome)
     }
 

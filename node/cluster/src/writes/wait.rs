@@ -9,12 +9,15 @@ use tokio::sync::{Notify, oneshot};
 use crate::base::lock::lock;
 use crate::base::mono;
 
+/// Limit of a silence's wait for any copy. Its author is then told that it failed, although it is in effect and may yet be stored.
+pub(crate) const FIRST_COPY_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// What a write waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// The local disk and `write_acks` live peers, at most `write_timeout`.
     Alerts,
-    /// The local disk and all live peers, at most `silence_timeout`.
+    /// The local disk and all live peers, at most `silence_timeout`; while none of them has it, at most ten seconds.
     Silences,
     /// One live peer; without any, the local disk. At most `write_timeout`.
     Log,
@@ -74,7 +77,9 @@ pub(crate) struct Wait {
 
 struct Progress {
     disk: DiskState,
-    needs_disk: bool,
+    need: Need,
+    /// Timeouts that have passed; a silence has two.
+    timeouts: u8,
     acked: usize,
     /// Peers that acknowledge it in time, or may do so.
     asked: usize,
@@ -88,7 +93,7 @@ struct Progress {
 impl Wait {
     /// `asked`: live peers that may answer in time. Without any, the disk is always waited for.
     pub(crate) fn new(
-        needs_disk: bool,
+        need: Need,
         asked: usize,
         live: usize,
         wanted: usize,
@@ -97,7 +102,8 @@ impl Wait {
         let answer = Some(answer);
         let inner = Progress {
             disk: DiskState::Pending,
-            needs_disk,
+            need,
+            timeouts: 0,
             acked: 0,
             asked,
             live,
@@ -110,13 +116,13 @@ impl Wait {
     pub(crate) fn disk(&self, done: bool) {
         let mut inner = lock(&self.inner);
         inner.disk = if done { DiskState::Done } else { DiskState::Failed };
-        inner.settle(false);
+        inner.settle();
     }
 
     pub(crate) fn acked(&self) {
         let mut inner = lock(&self.inner);
         inner.acked += 1;
-        inner.settle(false);
+        inner.settle();
     }
 
     /// A peer that was asked is no longer live: it is not waited for.
@@ -124,12 +130,14 @@ impl Wait {
         let mut inner = lock(&self.inner);
         inner.asked = inner.asked.saturating_sub(1);
         inner.live = inner.live.saturating_sub(1);
-        inner.settle(false);
+        inner.settle();
     }
 
-    /// Ends the wait at its timeout.
+    /// Notes that a timeout has passed.
     pub(crate) fn expire(&self) {
-        lock(&self.inner).settle(true);
+        let mut inner = lock(&self.inner);
+        inner.timeouts += 1;
+        inner.settle();
     }
 
     fn is_over(&self) -> bool {
@@ -138,9 +146,11 @@ impl Wait {
 }
 
 impl Progress {
-    fn settle(&mut self, late: bool) {
+    fn settle(&mut self) {
+        let is_nowhere = self.disk == DiskState::Pending && self.acked == 0;
+        let late = self.timeouts > u8::from(self.need == Need::Silences && is_nowhere);
         let needed = self.wanted.min(self.live);
-        let needs_disk = self.needs_disk || needed.min(self.asked) == 0;
+        let needs_disk = self.need != Need::Log || needed.min(self.asked) == 0;
         let disk_open = needs_disk && self.disk == DiskState::Pending;
         let peers_open = self.acked < needed.min(self.asked);
         if !late && (disk_open || peers_open) {
@@ -175,16 +185,15 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     pub(crate) fn add(&self, wait: &Arc<Wait>, bound: Duration) {
         let entry = (mono::now() + bound, Arc::downgrade(wait));
-        let was_empty = {
-            let mut queues = lock(&self.queues);
-            let was_empty = queues.iter().all(|(_, queue)| queue.is_empty());
-            match queues.iter_mut().find(|(of, _)| *of == bound) {
-                Some((_, queue)) => queue.push_back(entry),
-                None => queues.push((bound, VecDeque::from([entry]))),
-            }
-            was_empty
-        };
-        if was_empty {
+        let mut queues = lock(&self.queues);
+        let at = queues.iter().position(|(of, _)| *of == bound).unwrap_or_else(|| {
+            queues.push((bound, VecDeque::new()));
+            queues.len() - 1
+        });
+        let (_, queue) = &mut queues[at];
+        queue.push_back(entry);
+        // Only the first of a queue can be due before all others.
+        if queue.len() == 1 {
             self.added.notify_one();
         }
     }
@@ -217,7 +226,7 @@ impl Deadlines {
             match self.sweep(mono::now()) {
                 Some(at) => {
                     let rest = at.saturating_sub(mono::now()).max(Duration::from_millis(5));
-                    tokio::time::sleep(rest).await;
+                    let _due_or_added = tokio::time::timeout(rest, self.added.notified()).await;
                 }
                 None => self.added.notified().await,
             }
@@ -227,11 +236,12 @@ impl Deadlines {
 
 #[cfg(test)]
 mod tests {
+    use super::Need::{Alerts, Log, Silences};
     use super::*;
 
     #[track_caller]
     fn check(
-        wait: (bool, usize, usize, usize),
+        wait: (Need, usize, usize, usize),
         steps: &str,
         expected: Option<(Option<Why>, usize)>,
     ) {
@@ -251,57 +261,62 @@ mod tests {
 
     #[test]
     fn alone_only_the_disk_counts() {
-        check((true, 0, 0, 1), "d", Some((None, 0)));
-        check((true, 0, 0, 1), "f", Some((Some(Why::Disk), 0)));
-        check((true, 0, 0, 1), "x", Some((Some(Why::SlowDisk), 0)));
-        check((false, 0, 0, 1), "", None);
-        check((false, 0, 0, 1), "d", Some((None, 0)));
+        check((Alerts, 0, 0, 1), "d", Some((None, 0)));
+        check((Alerts, 0, 0, 1), "f", Some((Some(Why::Disk), 0)));
+        check((Alerts, 0, 0, 1), "x", Some((Some(Why::SlowDisk), 0)));
+        check((Log, 0, 0, 1), "", None);
+        check((Log, 0, 0, 1), "d", Some((None, 0)));
     }
 
     #[test]
     fn an_alert_waits_for_disk_and_one_peer() {
-        check((true, 2, 2, 1), "d", None);
-        check((true, 2, 2, 1), "a", None);
-        check((true, 2, 2, 1), "da", Some((None, 1)));
-        check((true, 2, 2, 1), "dx", Some((Some(Why::Peers), 0)));
-        check((true, 2, 2, 1), "ggd", Some((None, 0)));
-        check((true, 2, 2, 1), "af", Some((Some(Why::Disk), 1)));
+        check((Alerts, 2, 2, 1), "d", None);
+        check((Alerts, 2, 2, 1), "a", None);
+        check((Alerts, 2, 2, 1), "da", Some((None, 1)));
+        check((Alerts, 2, 2, 1), "dx", Some((Some(Why::Peers), 0)));
+        check((Alerts, 2, 2, 1), "ggd", Some((None, 0)));
+        check((Alerts, 2, 2, 1), "af", Some((Some(Why::Disk), 1)));
     }
 
     #[test]
     fn a_silence_waits_for_all_live_peers() {
-        check((true, 2, 2, 9), "da", None);
-        check((true, 2, 2, 9), "dag", Some((None, 1)));
-        check((true, 2, 2, 9), "aad", Some((None, 2)));
+        check((Silences, 2, 2, 9), "da", None);
+        check((Silences, 2, 2, 9), "dag", Some((None, 1)));
+        check((Silences, 2, 2, 9), "aad", Some((None, 2)));
+    }
+
+    #[test]
+    fn a_silence_that_is_nowhere_waits_longer_for_its_first_copy() {
+        check((Silences, 0, 0, 9), "x", None);
+        check((Silences, 0, 0, 9), "xd", Some((None, 0)));
+        check((Silences, 0, 0, 9), "xf", Some((Some(Why::Disk), 0)));
+        check((Silences, 0, 0, 9), "xx", Some((Some(Why::SlowDisk), 0)));
+        check((Silences, 2, 2, 9), "xa", Some((Some(Why::Peers), 1)));
+        check((Silences, 2, 2, 9), "dx", Some((Some(Why::Peers), 0)));
     }
 
     #[test]
     fn a_live_peer_that_is_not_asked_is_missed() {
-        check((true, 0, 1, 1), "d", Some((Some(Why::Peers), 0)));
-        check((true, 1, 2, 9), "ad", Some((Some(Why::Peers), 1)));
-        check((true, 1, 2, 1), "gd", Some((Some(Why::Peers), 0)));
-        check((false, 0, 1, 1), "", None);
+        check((Alerts, 0, 1, 1), "d", Some((Some(Why::Peers), 0)));
+        check((Silences, 1, 2, 9), "ad", Some((Some(Why::Peers), 1)));
+        check((Alerts, 1, 2, 1), "gd", Some((Some(Why::Peers), 0)));
+        check((Log, 0, 1, 1), "", None);
     }
 
-    #[test]
-    fn a_short_wait_ends_before_an_earlier_long_one() {
-        let deadlines = Deadlines::default();
-        let [(long, mut long_outcome), (short, mut short_outcome)] =
-            [(); 2].map(|()| Wait::new(true, 1, 1, 1));
-        deadlines.add(&long, Duration::from_secs(60));
-        deadlines.add(&short, Duration::from_secs(1));
-        assert!(deadlines.sweep(mono::now() + Duration::from_secs(2)).is_some());
-        assert!(short_outcome.try_recv().is_ok() && long_outcome.try_recv().is_err());
-    }
-
-    #[tokio::test]
-    async fn a_wait_ends_at_its_deadline() {
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_ends_at_its_deadline_although_a_longer_one_began_before() {
+        mono::simulate();
         let deadlines = Arc::new(Deadlines::default());
-        let (wait, outcome) = Wait::new(true, 1, 1, 1);
-        deadlines.add(&wait, Duration::from_millis(10));
         let running = Arc::clone(&deadlines);
         let task = tokio::spawn(async move { running.run().await });
-        assert_eq!(outcome.await.unwrap().degraded, Some(Why::Peers));
+        let [(long, mut long_outcome), (short, short_outcome)] =
+            [(); 2].map(|()| Wait::new(Alerts, 1, 1, 1));
+        deadlines.add(&long, Duration::from_secs(60));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        deadlines.add(&short, Duration::from_secs(1));
+        let outcome = tokio::time::timeout(Duration::from_millis(1_100), short_outcome).await;
+        assert_eq!(outcome.unwrap().unwrap().degraded, Some(Why::Peers));
+        assert!(long_outcome.try_recv().is_err());
         task.abort();
     }
 }
