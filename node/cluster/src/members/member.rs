@@ -249,11 +249,12 @@ impl Members {
         }
     }
 
-    /// Restarts all timers after a stall, during which nothing was received.
+    /// Restarts timers after a stall, during which nothing was received. A member that was not live before has yet to answer.
     pub(crate) fn restart_timers(&mut self, now: Duration) {
         for peer in self.peers.values_mut() {
-            peer.last_pong = peer.last_pong.map(|_| now);
-            peer.last_ping = peer.last_ping.map(|_| now);
+            if peer.state == MemberState::Live {
+                (peer.last_pong, peer.last_ping) = (Some(now), Some(now));
+            }
             peer.connected_at = peer.connected_at.map(|_| now);
         }
     }
@@ -521,6 +522,17 @@ mod tests {
         assert!(members.view(secs(4)).split);
         assert_eq!(members.view(secs(4)).known, 2);
         assert_eq!(members.view(secs(4)).present().count(), 1);
+    }
+
+    #[test]
+    fn a_stall_of_this_node_changes_no_members_state() {
+        for (last_tick, expected) in [(3, MemberState::Live), (4, MemberState::Unreachable)] {
+            let (mut members, _) = live();
+            members.tick(secs(last_tick));
+            members.restart_timers(secs(60));
+            assert!(members.tick(secs(60)).is_empty());
+            assert_eq!(state(&members), Some(expected));
+        }
     }
 
     #[test]
