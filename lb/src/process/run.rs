@@ -346,7 +346,7 @@ async fn drain(lb: &Balancer, mut stop: Watched) {
     lb.process.closed.cancel();
     lb.sockets.close(|owner| owner.frontend.is_some());
     let gone = async {
-        while lb.clients() > 0 {
+        while !lb.process.accepting.is_empty() || lb.clients() > 0 {
             // A client may be about to send its next request: after a handover, which nobody should notice, it gets an
             // answer that says it is the last.
             if !lb.process.handed_over.is_cancelled() {

@@ -11,7 +11,7 @@ use crate::state::Balancer;
 use crate::state::load::cpu_us;
 
 const TICK: Duration = Duration::from_millis(100);
-/// How long a client may hold a place without a request while others wait for it; ten times that within a body.
+/// How long a client may hold a place without a request while none is free; ten times that within a body.
 const PATIENCE_MS: u64 = 1000;
 
 /// Something to do at a time of uptime in ms.
@@ -68,11 +68,10 @@ fn sample_rates(lb: &Balancer, _: u64) {
     lb.admission.tenths.fetch_add(rate.min(rate * 10 - left), Relaxed);
 }
 
-/// Where a client waits for a place, those who hold one without a request give it up: clients of the same frontend, or of any while the process
-/// is full.
+/// Where no place is free, those who hold one without a request give it up: clients of the same frontend, or of any while the process is full.
 fn make_room(lb: &Balancer, now_ms: u64) {
     let topology = lb.topology.load();
-    // Whoever still waits says so again.
+    // A frontend that is still full says so again.
     let crowded = topology.frontends.iter().filter(|f| f.state.crowded.swap(false, Relaxed));
     let crowded: Vec<_> = crowded.map(|f| f.options.name.as_str()).collect();
     if crowded.is_empty() {

@@ -56,7 +56,7 @@ pub(crate) async fn work(
             biased;
             () = ended.cancelled() => return,
             Some(accepting) = inbox.sockets.recv() => {
-                tokio::spawn(accept(worker.clone(), accepting, peers.clone()));
+                worker.lb.process.accepting.spawn(accept(worker.clone(), accepting, peers.clone()));
             }
             Some(accepted) = inbox.handed.recv() => take(&worker, accepted),
             _ = expiry.tick() => expire(&worker),

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use super::command::Commands;
 use super::load::Load;
@@ -30,6 +31,8 @@ pub(crate) struct Process {
     pub draining: CancellationToken,
     /// No connection is accepted any more.
     pub closed: CancellationToken,
+    /// The tasks that accept clients; each may hold one that is not counted yet.
+    pub accepting: TaskTracker,
     /// Whether the last reload succeeded.
     pub reloaded: AtomicBool,
     /// The task that accepts on the admin socket.
@@ -50,6 +53,7 @@ impl Process {
             handed_over: CancellationToken::new(),
             draining: CancellationToken::new(),
             closed: CancellationToken::new(),
+            accepting: TaskTracker::new(),
             reloaded: AtomicBool::new(true),
             admin_listens: Mutex::default(),
             load: Mutex::default(),
