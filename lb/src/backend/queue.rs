@@ -18,9 +18,8 @@ pub(crate) struct Queue {
     peak: AtomicU32,
 }
 
-/// A waiting request; it leaves the queue when dropped.
-#[derive(Debug)]
-pub(crate) struct QueuedRequest<'a> {
+/// A waiting request; it is counted until dropped.
+struct QueuedRequest<'a> {
     queue: &'a Queue,
 }
 
@@ -45,7 +44,7 @@ impl Queue {
         self.peak.load(Relaxed)
     }
 
-    pub(crate) fn join(&self) -> QueuedRequest<'_> {
+    fn count(&self) -> QueuedRequest<'_> {
         let now = self.waiting.fetch_add(1, Relaxed) + 1;
         self.peak.fetch_max(now, Relaxed);
         // Pairs with the fence in `wake`: either `wake` sees this request, or this request sees what became free.
@@ -60,16 +59,15 @@ impl Queue {
             self.freed.notify_waiters();
         }
     }
-}
 
-impl QueuedRequest<'_> {
     /// Waits until `attempt` succeeds. Only the first in line calls it: at once, and whenever the queue is woken.
     pub(crate) async fn wait<T>(&self, tried: &[u32], mut attempt: impl FnMut() -> Option<T>) -> T {
         let line = tried.iter().fold(0, |set, id| set | 1 << (id % 3));
-        let _first = self.queue.firsts[line].acquire().await;
+        // In this order, so that a request that is counted is ahead of all that come later.
+        let _first = tokio::join!(biased; self.firsts[line].acquire(), async { self.count() });
         loop {
             // Created before the attempt, so that no wake-up in between is missed.
-            let freed = self.queue.freed.notified();
+            let freed = self.freed.notified();
             if let Some(done) = attempt() {
                 return done;
             }
@@ -110,7 +108,7 @@ mod tests {
         let waits = |n: u32| {
             let (queue, free, served) = (&queue, &free, &served);
             async move {
-                queue.join().wait(&[], || take(free)).await;
+                queue.wait(&[], || take(free)).await;
                 served.lock().unwrap().push(n);
             }
         };
@@ -136,11 +134,10 @@ mod tests {
     fn a_request_for_another_server_blocks_no_other() {
         let (queue, free) = (Queue::default(), AtomicU32::new(1));
         run(async {
-            let (picky, any) = (queue.join(), queue.join());
             tokio::select! {
                 biased;
-                () = picky.wait(&[1], || None) => {}
-                () = any.wait(&[], || take(&free)) => {}
+                () = queue.wait(&[1], || None) => {}
+                () = queue.wait(&[], || take(&free)) => {}
             }
         });
         assert_eq!(free.load(Relaxed), 0);
@@ -155,7 +152,7 @@ mod tests {
                     run(async {
                         for _ in 0..20_000 {
                             if queue.len() > 0 || take(&free).is_none() {
-                                queue.join().wait(&[], || take(&free)).await;
+                                queue.wait(&[], || take(&free)).await;
                             }
                             free.fetch_add(1, Relaxed);
                             queue.wake();

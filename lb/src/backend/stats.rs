@@ -319,12 +319,16 @@ impl Counters {
 
     /// Counts the start of a stream.
     pub(crate) fn begin(&self, worker: usize) {
+        self.begin_as_one_of(self.current() + 1, worker);
+    }
+
+    /// The same where a limit has counted the streams: a sum of shards, read one after the other, may exceed it.
+    pub(crate) fn begin_as_one_of(&self, streams: u64, worker: usize) {
         let shard = self.shard(worker);
         shard.current.add(1);
         shard.total.add(1);
-        let now = self.current();
-        if now > self.peak.load(Relaxed) {
-            self.peak.fetch_max(now, Relaxed);
+        if streams > self.peak.load(Relaxed) {
+            self.peak.fetch_max(streams, Relaxed);
         }
     }
 

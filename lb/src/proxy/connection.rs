@@ -80,7 +80,7 @@ pub(crate) async fn serve(
     stream: TcpStream,
     peer: SocketAddr,
 ) {
-    frontend.counters.begin(worker.id);
+    frontend.counters.begin_as_one_of(frontend.state.open.load(Relaxed).into(), worker.id);
     let _counted = Counted { worker: worker.clone(), frontend: frontend.clone(), _place: place };
     let registered = worker.lb.threads.registers[worker.id].add();
     registered.watch.set_info(ConnectionInfo {

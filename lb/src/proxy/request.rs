@@ -375,8 +375,7 @@ impl<'c> Request<'c> {
                 None => (0, backend.queue.len() + 1),
             };
             let began = Instant::now();
-            let line = queue.join();
-            let turn = line.wait(tried, || match own {
+            let turn = queue.wait(tried, || match own {
                 Some(_) => choose(backend),
                 // Servers may have been added since. Who waits outlives a moment without any.
                 None => choose(&worker.lb.successor(backend)).filter(Result::is_ok),

@@ -31,7 +31,7 @@ pub(super) struct Visit {
 impl Visit {
     /// Begins a stay.
     pub(super) fn begin(slot: Slot, worker: &Arc<Worker>) -> Self {
-        slot.server.counters.begin(worker.id);
+        slot.server.counters.begin_as_one_of(slot.server.active().into(), worker.id);
         Visit { slot, worker: worker.clone() }
     }
 
