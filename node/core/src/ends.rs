@@ -130,7 +130,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
     use crate::time::Offsets;
@@ -290,8 +289,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config { rng_seed: RngSeed::Fixed(8), ..Config::default() })]
-
         #[test]
         fn no_alert_ends_before_its_end(alert in alert(), evidence in evidence()) {
             prop_assert!(alert.ends_at <= end(&alert, &evidence));

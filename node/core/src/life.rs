@@ -465,7 +465,6 @@ impl fmt::Display for Until {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proptest::test_runner::{Config, RngSeed};
 
     /// Minutes after ten o'clock.
     fn at(minute: i64) -> Timestamp {
@@ -684,8 +683,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(Config { rng_seed: RngSeed::Fixed(8), ..Config::default() })]
-
         /// A look is skipped by its sum, and no event is written for what is known.
         #[test]
         fn a_life_says_what_the_last_look_found(

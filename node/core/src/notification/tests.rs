@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 
 use super::*;
 
@@ -267,7 +266,7 @@ struct Sent {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(24), cases: 1000, ..Config::default() })]
+    #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
     fn every_outage_is_notified_and_every_end(life in life(), policy in any_policy()) {
