@@ -2,9 +2,11 @@
 
 use std::net::TcpListener;
 use std::process::Output;
+use std::time::Duration;
 
 use serde_json::json;
 
+use crate::harness::eventually;
 use crate::harness::http::{self, post_json};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, firing, tocsin};
@@ -167,7 +169,10 @@ fn bad_alerts_are_named_and_the_good_ones_kept() {
     let answer = post(&json!([firing("Good1"), {"labels": {}}, firing("Good2")]).to_string());
     assert_eq!(answer.status, 400);
     assert_eq!(answer.body, "\"at least one label pair required\"\n");
-    let mut names = topology.nodes[0].alert_names();
+    // The answer waits for one peer, which may be the other.
+    let mut names = eventually("the first node has both", Duration::from_secs(10), || {
+        Some(topology.nodes[0].alert_names()).filter(|names| 2 <= names.len())
+    });
     names.sort();
     assert_eq!(names, ["Good1", "Good2"]);
 }

@@ -103,6 +103,9 @@ impl Node {
     fn fire(&self, name: &str) {
         let answer = self.ask("POST", "/api/v2/alerts", &[], &json!([firing(name)]).to_string());
         assert_eq!(answer.status, 200, "{}", answer.body);
+        eventually("it is in a group", Duration::from_secs(10), || {
+            self.ask("GET", "/api/v2/alerts/groups", &[], "").body.contains(name).then_some(())
+        });
     }
 }
 

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http, pause};
+use crate::harness::{eventually, free_port, http, pause, under_load};
 use tocsin_testkit::Process;
 
 /// A server that answers every request with 200 as long as the test runs.
@@ -106,23 +106,31 @@ impl Balancer {
         answer
     }
 
+    /// The process that answers now; none if it ends just then.
+    fn try_pid(&self) -> Option<u32> {
+        let mut stream = UnixStream::connect(self.directory.path().join("s")).ok()?;
+        stream.write_all(b"show info\n").ok()?;
+        let info = std::io::read_to_string(stream).ok()?;
+        info.lines().find_map(|l| l.strip_prefix("Pid: "))?.parse().ok()
+    }
+
     fn pid(&self) -> u32 {
-        let info = self.say("show info");
-        let line = info.lines().find_map(|l| l.strip_prefix("Pid: ")).expect("a number");
-        line.parse().expect("a number")
+        eventually("a process answers", Duration::from_secs(20), || self.try_pid())
+    }
+
+    /// A cell of the backend's row of this name in the statistics.
+    fn cell(&self, row: &str, at: usize) -> String {
+        let rows = http::get(self.stats, "/stats;csv").expect("the page").body;
+        let row = rows.lines().find(|l| l.starts_with(&format!("b,{row},"))).expect("a row");
+        row.split(',').nth(at).expect("a cell").to_owned()
     }
 }
 
 impl Drop for Balancer {
     fn drop(&mut self) {
         // The process that took over is nobody's child any more.
-        let path = self.directory.path().join("s");
-        let Ok(mut stream) = UnixStream::connect(path) else { return };
-        let _gone = stream.write_all(b"show info\n");
-        let mut info = String::new();
-        let _gone = stream.read_to_string(&mut info);
-        if let Some(pid) = info.lines().find_map(|l| l.strip_prefix("Pid: ")) {
-            let _gone = Command::new("kill").args(["-s", "KILL", pid]).status();
+        if let Some(pid) = self.try_pid() {
+            let _gone = Command::new("kill").args(["-s", "KILL", &pid.to_string()]).status();
         }
     }
 }
@@ -188,15 +196,17 @@ fn client(port: u16, stop: &AtomicBool, asked: &AtomicU64, failed: &AtomicU64, p
 fn reloads_and_handovers_fail_no_request() {
     let servers = [server(), server(), server()];
     let mut balancer = Balancer::start(&servers);
-    let (stop, asked, failed) = (AtomicBool::new(false), AtomicU64::new(0), AtomicU64::new(0));
+    let (port, asked, failed) = (balancer.port, &AtomicU64::new(0), &AtomicU64::new(0));
     balancer.say("set server b/n1 state drain");
     balancer.say("set weight b/n0 7");
     let old = balancer.pid();
-    std::thread::scope(|scope| {
-        for per in [1, 1, 50, 50] {
-            let (port, stop, asked, failed) = (balancer.port, &stop, &asked, &failed);
-            scope.spawn(move || client(port, stop, asked, failed, per));
-        }
+    let clients =
+        [1, 1, 50, 50].map(|per| move |stop: &AtomicBool| client(port, stop, asked, failed, per));
+    let served = |balancer: &Balancer| {
+        ["BACKEND", "n2"].map(|row| balancer.cell(row, 7).parse::<u64>().expect("stot"))
+    };
+    let mut by_first = [0; 2];
+    under_load(clients, || {
         let more = |n: u64| {
             let wanted = asked.load(SeqCst) + n;
             eventually("traffic", Duration::from_secs(30), || {
@@ -208,6 +218,11 @@ fn reloads_and_handovers_fail_no_request() {
             assert_eq!(balancer.say("reload"), "Success=1\n\n");
             more(20);
         }
+        by_first = eventually("the third server serves", Duration::from_secs(30), || {
+            Some(served(&balancer)).filter(|[_, third]| *third > 0)
+        });
+        // Later processes can have its count only from the first.
+        balancer.say("set server b/n2 state drain");
         balancer.first.signal("USR2");
         let new = eventually("another process answers", Duration::from_secs(30), || {
             Some(balancer.pid()).filter(|pid| *pid != old)
@@ -223,17 +238,12 @@ fn reloads_and_handovers_fail_no_request() {
         assert!(upgrade.expect("it runs").success());
         assert_ne!(balancer.pid(), new);
         more(100);
-        stop.store(true, SeqCst);
     });
     assert_eq!(failed.load(SeqCst), 0, "of {} requests", asked.load(SeqCst));
-    let rows = http::get(balancer.stats, "/stats;csv").expect("the page").body;
-    let row = |name: &str| {
-        rows.lines().find(|l| l.starts_with(&format!("b,{name},"))).expect("a row").to_owned()
-    };
-    assert!(row("n1").contains(",DRAIN"), "{}", row("n1"));
-    assert_eq!(row("n0").split(',').nth(18), Some("7"), "{}", row("n0"));
-    let total: u64 = row("BACKEND").split(',').nth(7).expect("stot").parse().expect("a number");
-    assert!(total > asked.load(SeqCst) / 2, "counts were not handed over: {total}");
+    assert!(balancer.cell("n1", 17).starts_with("DRAIN"), "{}", balancer.cell("n1", 17));
+    assert_eq!(balancer.cell("n0", 18), "7");
+    let [all, third] = served(&balancer);
+    assert!(all > by_first[0] && third >= by_first[1], "{all} and {third} after {by_first:?}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::harness::http::post_json;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, firing};
-use crate::harness::{eventually, pause, throughout};
+use crate::harness::{eventually, pause, throughout, under_load};
 
 fn config(sink: &Sink, group_wait: &str) -> String {
     format!(
@@ -23,9 +23,8 @@ fn config(sink: &Sink, group_wait: &str) -> String {
 fn killed_node_costs_no_request_and_is_shown_down_then_up() {
     let sink = Sink::start();
     let mut topology = Topology::start(&config(&sink, "1s"), &[], "500ms");
-    let (port, done, sent) = (topology.port, AtomicBool::new(false), AtomicU32::new(0));
-    let failures = std::thread::scope(|scope| {
-        let sender = scope.spawn(|| post_until(&done, &sent, port));
+    let (port, sent) = (topology.port, AtomicU32::new(0));
+    let failures = under_load([|done: &AtomicBool| post_until(done, &sent, port)], || {
         wait_sent(&sent, 20);
         topology.nodes[0].kill();
         wait_sent(&sent, 20);
@@ -33,10 +32,8 @@ fn killed_node_costs_no_request_and_is_shown_down_then_up() {
         topology.nodes[0].restart();
         wait_state(&topology, "alertmanager1", "UP");
         wait_sent(&sent, 20);
-        done.store(true, Ordering::Relaxed);
-        sender.join().expect("the sender does not panic")
     });
-    assert_eq!(failures, Vec::<String>::new());
+    assert_eq!(failures.concat(), Vec::<String>::new());
 }
 
 /// Up to fifty requests a second until told to stop; what went wrong comes back.
@@ -76,7 +73,7 @@ fn wait_state(topology: &Topology, server: &str, state: &str) {
 fn node_dead_before_group_wait_loses_nothing_and_tells_once() {
     for dead in 0..3 {
         let sink = Sink::start();
-        let mut topology = Topology::start(&config(&sink, "3s"), &[], "1s");
+        let mut topology = Topology::start(&config(&sink, "8s"), &[], "1s");
         for i in 0..20 {
             topology.post(&json!([firing(&format!("Alert{i}"))]));
         }

@@ -38,6 +38,14 @@ fn is_open(incidents: &Sink) -> bool {
     incidents.told().last().is_some_and(|told| told.body["event_action"] == "trigger")
 }
 
+/// Waits until both know that so many alerts fire.
+#[track_caller]
+fn wait_told(chat: &Sink, incidents: &Sink, count: usize) {
+    eventually("both receivers are told", SOON, || {
+        (title(chat).starts_with(&format!("[FIRING:{count}]")) && is_open(incidents)).then_some(())
+    });
+}
+
 fn ended(name: &str) -> Value {
     let mut alert = firing(name);
     alert["endsAt"] = from_now(0).into();
@@ -59,7 +67,7 @@ fn end_in_a_silence_longer_than_the_log_is_told_though_all_nodes_were_restarted(
     let (chat, incidents) = (Sink::start(), Sink::start());
     let mut topology = Topology::start(&config(&chat, &incidents), &[], "1s");
     topology.post(&json!([firing("Down")]));
-    eventually("it is told", SOON, || title(&chat).starts_with("[FIRING").then_some(()));
+    wait_told(&chat, &incidents, 1);
     silence(&topology, "Down", 25);
     topology.post(&json!([ended("Down")]));
     eventually("the incident is closed", SOON, || (!is_open(&incidents)).then_some(()));
@@ -79,7 +87,7 @@ fn incident_of_an_alert_that_fires_silenced_stays_open() {
     let (chat, incidents) = (Sink::start(), Sink::start());
     let topology = Topology::start(&config_once(&chat, &incidents), &[], "1s");
     topology.post(&json!([firing("One"), firing("Two")]));
-    eventually("both are told", SOON, || title(&chat).starts_with("[FIRING:2]").then_some(()));
+    wait_told(&chat, &incidents, 2);
     silence(&topology, "One|Two", 3600);
     topology.post(&json!([ended("One")]));
     throughout("the second one fires", Duration::from_secs(8), || is_open(&incidents));
@@ -94,7 +102,7 @@ fn sources_that_disagree_between_two_flushes_make_no_outage() {
     let config = config_once(&chat, &incidents).replace("group_interval: 2s", "group_interval: 6s");
     let topology = Topology::start(&config, &[], "1s");
     topology.post(&json!([firing("Flap")]));
-    eventually("it is told", SOON, || title(&chat).starts_with("[FIRING:1]").then_some(()));
+    wait_told(&chat, &incidents, 1);
     topology.post(&json!([ended("Flap")]));
     topology.post(&json!([firing("Flap")]));
     throughout("nothing more is told", Duration::from_secs(14), || {
@@ -107,7 +115,7 @@ fn outage_after_a_silenced_end_is_told_though_the_node_that_knew_died() {
     let (chat, incidents) = (Sink::start(), Sink::start());
     let mut topology = Topology::start(&config_once(&chat, &incidents), &[], "1s");
     topology.post(&json!([firing("Again")]));
-    eventually("it is told", SOON, || title(&chat).starts_with("[FIRING:1]").then_some(()));
+    wait_told(&chat, &incidents, 1);
     silence(&topology, "Again", 15);
     topology.post(&json!([ended("Again")]));
     eventually("the incident is closed", SOON, || (!is_open(&incidents)).then_some(()));

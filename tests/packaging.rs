@@ -142,9 +142,7 @@ fn need(systemctl: &str) -> (Output, String) {
         ("apt-get", note.clone()),
         ("systemctl", format!("{note}{systemctl}")),
     ] {
-        let path = machine.path().join(name);
-        std::fs::write(&path, text).expect("writable");
-        good(&run(Command::new("chmod").arg("+x").arg(&path)));
+        crate::harness::write_script(&machine.path().join(name), &text);
     }
     let path = format!("{}:{}", machine.path().display(), std::env::var("PATH").expect("set"));
     let output = run(Command::new(packaged("need"))

@@ -19,10 +19,16 @@ fn config(sink: &Sink) -> String {
     )
 }
 
+/// With time for all posts before the first notification: a node that is killed while it sends may have that repeated.
+fn config_waiting(sink: &Sink) -> String {
+    config(sink).replace("group_wait: 2s", "group_wait: 10s")
+}
+
 #[test]
 fn alert_survives_the_node_that_acknowledged_it() {
     let sink = Sink::start();
-    let mut topology = Topology::start(&config(&sink), &[], "1s");
+    let patient = ["--cluster.write-timeout=10s"];
+    let mut topology = Topology::start(&config_waiting(&sink), &patient, "1s");
     for i in 0..30 {
         let body = json!([firing(&format!("Once{i}"))]).to_string();
         let answer = post_json(topology.nodes[1].port, "/api/v2/alerts", &body).expect("answers");
@@ -111,7 +117,7 @@ fn ended(name: &str) -> Value {
 #[test]
 fn everything_survives_the_death_of_all_nodes() {
     let sink = Sink::start();
-    let mut topology = Topology::start(&config(&sink), &[], "1s");
+    let mut topology = Topology::start(&config_waiting(&sink), &[], "1s");
     for i in 0..10 {
         let mut alert = firing(&format!("All{i}"));
         // Now, by a clock that is two hours ahead of UTC.

@@ -130,11 +130,7 @@ impl Host {
     }
 
     fn stub(&self, name: &str, text: &str) {
-        use std::os::unix::fs::PermissionsExt as _;
-        let path = self.path("bin").join(name);
-        let _none_yet = std::fs::remove_file(&path);
-        std::fs::write(&path, text).expect("writable");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("ours");
+        crate::harness::write_script(&self.path("bin").join(name), text);
     }
 
     fn command(&self, arguments: &[&str]) -> Command {

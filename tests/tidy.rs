@@ -13,7 +13,7 @@ const ALLOWED: [(&str, &[&str]); 9] = [
     ("node/core", &["tocsin-go"]),
     ("node/template", &["tocsin-go"]),
     ("node/service", &["tocsin-go"]),
-    ("node/cluster", &["tocsin-service"]),
+    ("node/cluster", &["tocsin-service", "tocsin-testkit"]),
     (
         "node",
         &[
@@ -25,7 +25,7 @@ const ALLOWED: [(&str, &[&str]); 9] = [
             "tocsin-testkit",
         ],
     ),
-    ("lb", &["tocsin-service"]),
+    ("lb", &["tocsin-service", "tocsin-testkit"]),
     (
         ".",
         &[

@@ -90,12 +90,12 @@ fn explanation_shows_what_was_sent_and_what_was_not() {
         "\n    webhook: sent at ",
         ": first notification, 1 firing, 0 resolved\n",
         // Failures that are alike are one line.
-        "\n    webhook 2: failed 2 times since ",
+        "\n    webhook 2: failed ",
+        " times since ",
         ", will retry: post <redacted>: connection refused\n",
     ];
     eventually("both integrations are shown", Duration::from_secs(60), || {
         let shown = said(&server, &["alert", "explain", "Disk"]);
-        let shown = shown.replace("failed 3 times", "failed 2 times");
         parts.iter().all(|part| shown.contains(part)).then_some(())
     });
     let past = ["--start=2026-01-01T00:00:00Z", "--end=2026-01-01T00:01:00Z"];

@@ -8,9 +8,11 @@ pub(crate) mod sink;
 pub(crate) mod tocsin;
 
 use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-pub(crate) use tocsin_testkit::{eventually, now, pause, throughout};
+pub(crate) use tocsin_testkit::{eventually, now, pause, throughout, under_load};
 
 /// A port below those that the kernel hands out, so that a killed server can come back to it.
 pub(crate) fn free_port() -> u16 {
@@ -22,6 +24,14 @@ pub(crate) fn free_port() -> u16 {
             return port;
         }
     }
+}
+
+/// Writes a script. A child process does it: what this one has open for writing, another test's child may hold until its `exec`,
+/// and meanwhile the script cannot be run.
+pub(crate) fn write_script(path: &Path, text: &str) {
+    let write = r#"rm -f "$1" && printf %s "$2" >"$1" && chmod +x "$1""#;
+    let status = Command::new("sh").args(["-c", write, "sh"]).arg(path).arg(text).status();
+    assert!(status.expect("sh runs").success(), "{}", path.display());
 }
 
 /// The moment `seconds` from now as RFC 3339, for alert bodies.

@@ -122,7 +122,7 @@ fn when_all_fail_the_last_answer_is_told() {
 fn nothing_is_repeated_after_the_sender_has_gone() {
     let fakes = [Fake::new(|_| Act::Hang), Fake::new(|_| Act::Hang)];
     let mut config = config(&fakes.each_ref().map(|f| f.address));
-    config.backends[0].alerts.try_timeout = Duration::from_millis(300);
+    config.backends[0].alerts.try_timeout = SHORT;
     let lb = Lb::start(config);
     let mut talk = lb.connect();
     talk.send("POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: 2\r\n\r\n[]");

@@ -72,6 +72,7 @@ fn users_may_change_state_where_the_page_asks_for_them() {
     let form = "b=alertmanager_backend&s=n1&action=drain&force=1";
     let post = |fields: &str| lb.tell("POST /stats", fields, form);
     assert_eq!(lb.page("/stats").status, 200);
+    eventually("it is up", || (lb.field("n1", "status") == "UP").then_some(()));
     let reply = post(WRONG);
     assert_eq!((reply.status, lb.field("n1", "status").as_str()), (401, "UP"));
     assert!(reply.value("www-authenticate").is_some());

@@ -1,6 +1,5 @@
 //! Servers that die, hang, reset, or say nothing: what the client sees, and what is counted.
 
-use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
@@ -18,22 +17,17 @@ fn killing_a_server_under_load_fails_no_request() {
     let mut config = fast_checks(&fakes.each_ref().map(|f| f.address));
     config.global.threads = 2;
     let lb = Lb::start(config);
-    let stop = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let clients: Vec<_> = (0..8)
-            .map(|_| {
-                scope.spawn(|| {
-                    let mut talk = lb.connect();
-                    let mut served = 0;
-                    while !stop.load(SeqCst) {
-                        let reply = talk.ask("GET / HTTP/1.1\r\nHost: t\r\n\r\n");
-                        assert_eq!(reply.status, 200, "after {served}");
-                        served += 1;
-                    }
-                    served
-                })
-            })
-            .collect();
+    let client = |stop: &AtomicBool| {
+        let mut talk = lb.connect();
+        let mut served = 0;
+        while !stop.load(SeqCst) {
+            let reply = talk.ask("GET / HTTP/1.1\r\nHost: t\r\n\r\n");
+            assert_eq!(reply.status, 200, "after {served}");
+            served += 1;
+        }
+        served
+    };
+    let served = under_load([client; 8], || {
         eventually("traffic", || (fakes[1].seen().len() > 50).then_some(()));
         // On a busy machine the checks may find it down before any request does: then it dies again.
         for _ in 0..20 {
@@ -46,10 +40,8 @@ fn killing_a_server_under_load_fails_no_request() {
                 break;
             }
         }
-        stop.store(true, SeqCst);
-        let served: usize = clients.into_iter().map(|c| c.join().unwrap()).sum();
-        assert!(served > 300, "{served}");
     });
+    assert!(served.iter().sum::<usize>() > 300, "{served:?}");
     assert_ne!(lb.field("n2", "wredis"), "0");
     assert_eq!(lb.field("BACKEND", "hrsp_5xx"), "0");
 }
@@ -58,7 +50,7 @@ fn killing_a_server_under_load_fails_no_request() {
 fn states_pass_in_haproxys_order() {
     let fake = Fake::new(|_| ok("x"));
     let mut config = config(&[fake.address]);
-    config.backends[0].check.interval = Duration::from_millis(300);
+    config.backends[0].check.interval = Duration::from_secs(1);
     let lb = Lb::start(config);
     let mut states = vec![];
     let mut watch = |until: &str| {
@@ -80,19 +72,19 @@ fn states_pass_in_haproxys_order() {
     assert_eq!(states, order);
     assert_eq!(lb.field("n1", "chkdown"), "1");
     assert_eq!(lb.field("n1", "check_code"), "200");
-    let log = lb.whole_log();
+    let up = "n1 is UP, reason: Layer7 check passed, code: 200, check duration: ";
+    let log = eventually(up, || Some(lb.whole_log()).filter(|log| log.contains(up)));
     let down = "Server alertmanager_backend/n1 is DOWN, reason: Layer7 wrong status, code: 500, \
                 info: \"X\", check duration: ";
     assert!(log.contains(down), "{log}");
     assert!(log.contains("backend alertmanager_backend has no server available!"), "{log}");
-    assert!(log.contains("n1 is UP, reason: Layer7 check passed, code: 200, check duration: "));
 }
 
 #[test]
 fn a_refusing_server_costs_a_redispatch_and_nobody_is_503() {
     let fake = Fake::new(|_| ok("x"));
-    let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let mut config = config(&[gone, fake.address]);
+    let gone = Port::reserve();
+    let mut config = config(&[gone.address, fake.address]);
     config.backends[0].check.init = tocsin_lb::config::InitialHealth::FullyUp;
     let lb = Lb::start(config);
     for _ in 0..4 {
@@ -110,8 +102,8 @@ fn a_refusing_server_costs_a_redispatch_and_nobody_is_503() {
 
 #[test]
 fn all_down_is_503_at_once() {
-    let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let lb = Lb::start(fast_checks(&[gone]));
+    let gone = Port::reserve();
+    let lb = Lb::start(fast_checks(&[gone.address]));
     eventually("it is down", || (lb.field("n1", "status") == "DOWN").then_some(()));
     let mut talk = lb.connect();
     let began = Instant::now();
@@ -129,9 +121,10 @@ fn all_down_is_503_at_once() {
     assert_eq!(browse("DELETE /").body, "no server is available\n");
     assert_eq!(lb.page("/-/ready").status, 503);
     let line = &lb.log(1)[0];
-    let times = line.split(" alertmanager_backend/<NOSRV> 0/-1/-1/-1/").nth(1).unwrap();
-    let (took_ms, rest) = times.split_once(' ').unwrap();
-    assert!(took_ms.parse::<u128>().unwrap() < SOON.as_millis(), "{line}");
+    let (_, times) = line.split_once(" alertmanager_backend/<NOSRV> ").unwrap();
+    let (times, rest) = times.split_once(' ').unwrap();
+    let times_ms = <[&str; 2]>::from(times.split_once("/-1/-1/-1/").unwrap());
+    assert!(times_ms.iter().all(|ms| ms.parse::<u128>().unwrap() < SOON.as_millis()), "{line}");
     assert!(rest.starts_with("503 "), "{line}");
     assert!(line.contains(" - - SC-- 1/1/0/0/0 0/0 "), "{line}");
 }
@@ -209,7 +202,7 @@ fn a_silent_server_is_504_and_junk_is_502() {
         _ => Act::Last(b"SSH-2.0-OpenSSH\r\n\r\n".to_vec()),
     });
     let mut config = config(&[fake.address]);
-    config.backends[0].timeouts.server = Duration::from_millis(400);
+    config.backends[0].timeouts.server = SHORT;
     let lb = Lb::start(config);
     assert_eq!(lb.get("/hang").status, 504);
     assert_eq!(lb.get("/junk").status, 502);

@@ -9,12 +9,15 @@ use std::time::{Duration, Instant};
 
 use tocsin_lb::config::{AlertMode, Config, LogTo, ServerOptions};
 use tocsin_lb::{Flags, LbError, Listeners, serve, serve_flags};
+pub(crate) use tocsin_testkit::{Port, under_load};
 use tokio_util::sync::CancellationToken;
 
 /// Longest wait for anything in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// Less than any limit that would end a wait in another way, and more than a busy machine adds to a shorter one.
 pub(crate) const SOON: Duration = Duration::from_secs(5);
+/// A limit that one request is to reach and another is not, also on a busy machine.
+pub(crate) const SHORT: Duration = Duration::from_secs(2);
 
 /// What a server does with a request.
 #[derive(Clone, Debug)]
@@ -86,6 +89,8 @@ pub(crate) struct Fake {
     seen: Arc<Mutex<Vec<Seen>>>,
     stop: Arc<AtomicBool>,
     connections: Connections,
+    /// Stays its own while it is dead.
+    _port: Port,
 }
 
 /// Connections of a server by number; a reset takes its own out, so that none is left open.
@@ -93,9 +98,10 @@ type Connections = Arc<Mutex<Vec<(usize, TcpStream)>>>;
 
 impl Fake {
     pub(crate) fn new(behaviour: impl Fn(&Seen) -> Act + Send + Sync + 'static) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = Port::reserve();
+        let listener = TcpListener::bind(port.address).unwrap();
         let fake = Fake {
-            address: listener.local_addr().unwrap(),
+            address: port.address,
             healthy: Arc::new(AtomicBool::new(true)),
             check: Arc::default(),
             check_header: Arc::default(),
@@ -105,6 +111,7 @@ impl Fake {
             seen: Arc::default(),
             stop: Arc::default(),
             connections: Arc::default(),
+            _port: port,
         };
         fake.accept(listener, Arc::new(Box::new(behaviour)));
         fake
@@ -485,9 +492,13 @@ pub(crate) struct Talk {
 
 impl Talk {
     pub(crate) fn to(address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        Talk { stream, bytes: Vec::new() }
+        Self::try_to(address).unwrap()
+    }
+
+    pub(crate) fn try_to(address: SocketAddr) -> std::io::Result<Self> {
+        let stream = TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        Ok(Talk { stream, bytes: Vec::new() })
     }
 
     pub(crate) fn send(&mut self, text: &str) {

@@ -222,7 +222,9 @@ fn clients_without_a_request_give_way_to_those_who_wait() {
     assert_eq!(kept.ask(get).status, 200);
     eventually("all places are taken", || (lb.field("FRONTEND", "scur") == "3").then_some(()));
     let began = std::time::Instant::now();
-    assert_eq!(lb.get("/").status, 200);
+    // It stays, so that no place is free until the second has left, too.
+    let mut newcomer = lb.connect();
+    assert_eq!(newcomer.ask(get).status, 200);
     assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
     assert_eq!(silent.rest(), "");
     assert!(slow.rest().starts_with("HTTP/1.1 503 "));

@@ -56,29 +56,23 @@ fn reloads_under_load_fail_no_request_and_keep_what_stays() {
     let three = [("a", &fakes[0]), ("b", &fakes[1]), ("c", &fakes[2])];
     let lb = Lb::from_file(&file.write(&two, ""));
     file.say("set server b/b state drain");
-    let stop = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let clients: Vec<_> = (0..4)
-            .map(|_| {
-                scope.spawn(|| {
-                    let mut talk = lb.connect();
-                    while !stop.load(SeqCst) {
-                        let reply = talk.ask("GET / HTTP/1.1\r\nHost: t\r\n\r\n");
-                        assert_eq!(reply.status, 200);
-                        assert_eq!(lb.get("/").status, 200);
-                    }
-                })
-            })
-            .collect();
+    let client = |stop: &AtomicBool| {
+        let mut talk = lb.connect();
+        while !stop.load(SeqCst) {
+            assert_eq!(talk.ask("GET / HTTP/1.1\r\nHost: t\r\n\r\n").status, 200);
+            assert_eq!(lb.get("/").status, 200);
+        }
+    };
+    under_load([client; 4], || {
         for round in 0..20 {
             file.write(if round % 2 == 0 { &three } else { &two }, "");
             assert_eq!(file.say("reload"), "Success=1\n\n");
+            let before = fakes[0].seen().len();
+            eventually("traffic", || (fakes[0].seen().len() > before + 1).then_some(()));
         }
         file.write(&three, "");
         assert_eq!(file.say("reload"), "Success=1\n\n");
         eventually("the new server serves", || (lb.get("/").body == "3").then_some(()));
-        stop.store(true, SeqCst);
-        clients.into_iter().for_each(|c| c.join().unwrap());
     });
     assert!(lb.field("b", "status").starts_with("DRAIN"));
     assert!(lb.field("a", "stot").parse::<u32>().unwrap() > 20);
@@ -151,15 +145,12 @@ fn a_frontend_that_was_shut_down_serves_again_after_a_reload() {
     assert_eq!(lb.field("FRONTEND", "status"), "OPEN");
 }
 
-fn free_address() -> std::net::SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
-
 #[test]
 fn addresses_logs_and_the_socket_change_in_the_running_process() {
     let file = File { directory: tempfile::tempdir().unwrap() };
     let fake = Fake::new(|_| ok("1"));
-    let (first, second) = (free_address(), free_address());
+    let ports = [Port::reserve(), Port::reserve()];
+    let [first, second] = ports.each_ref().map(|port| port.address);
     let front = |binds: &str, more: &str| {
         format!(
             "frontends: [{{name: f, bind: [{binds}]}}]\n{more}stats: {{bind: ['127.0.0.1:0']}}\n"
@@ -170,10 +161,7 @@ fn addresses_logs_and_the_socket_change_in_the_running_process() {
     let mut kept = lb.connect();
     let get = "GET / HTTP/1.1\r\nHost: t\r\n\r\n";
     assert_eq!(kept.ask(get).status, 200);
-    let reaches = |address| {
-        let stream = std::net::TcpStream::connect(address);
-        stream.is_ok() && Talk::to(address).ask(get).status == 200
-    };
+    let reaches = |address| Talk::try_to(address).is_ok_and(|mut t| t.ask(get).status == 200);
     file.write(&[("a", &fake)], &front(&format!("'{first}', '{second}'"), ""));
     assert_eq!(file.say("reload"), "Success=1\n\n");
     assert!(reaches(first) && reaches(second));

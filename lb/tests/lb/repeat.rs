@@ -49,7 +49,7 @@ fn what_the_rule_names_is_asked_again_elsewhere_with_its_body() {
         let fakes = pair(act.clone());
         let lb = started(&fakes.each_ref(), |backend| {
             backend.retry_on = rule.clone();
-            backend.timeouts.server = Duration::from_millis(500);
+            backend.timeouts.server = SHORT;
         });
         let reply = put(&lb, 5000);
         assert_eq!((reply.status, reply.body.as_str()), (200, "5000"), "{act:?}");
@@ -108,9 +108,9 @@ fn malformed_answers_and_requests_are_shown() {
 
 #[test]
 fn without_redispatch_a_request_stays_with_its_server() {
-    let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let gone = Port::reserve();
     let fake = Fake::new(|_| ok("x"));
-    let mut config = config(&[gone, fake.address]);
+    let mut config = config(&[gone.address, fake.address]);
     config.backends[0].redispatch = false;
     config.backends[0].retries = 1;
     config.backends[0].timeouts.connect = Duration::from_millis(100);
@@ -131,7 +131,7 @@ fn a_stream_ends_with_its_server_if_so_configured() {
     eventually("it is up", || (lb.field("n1", "status") == "UP").then_some(()));
     let mut talk = lb.connect();
     talk.send("GET / HTTP/1.1\r\nHost: t\r\n\r\n");
-    eventually("it runs", || (lb.field("n1", "scur") == "1").then_some(()));
+    eventually("it runs", || (fake.seen().len() == 1).then_some(()));
     fake.healthy.store(false, SeqCst);
     assert_eq!(talk.reply(false).status, 502);
     assert!(lb.log(1)[0].contains(" DH-- "), "{:?}", lb.log(1));

@@ -128,7 +128,7 @@ fn an_answer_that_goes_on_is_no_slow_one() {
     };
     let (response, all) = eventually("it is counted", || {
         let text = lb.page("/metrics").body;
-        Some((sum(&text, "response")?, sum(&text, "request")?)).filter(|(_, all)| *all > 0.0)
+        Some((sum(&text, "response")?, sum(&text, "request")?)).filter(|(a, b)| a.min(*b) > 0.0)
     });
-    assert!(0.0 < response && response <= all - 0.1, "{response} {all}");
+    assert!(response <= all - 0.1, "{response} {all}");
 }

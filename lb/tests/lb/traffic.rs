@@ -263,7 +263,7 @@ fn drain_finishes_what_runs_and_closes_what_is_idle() {
     gate.store(0, SeqCst);
     let mut busy = lb.connect();
     busy.send("GET /slow HTTP/1.1\r\nHost: t\r\n\r\n");
-    eventually("the request is there", || (lb.field("n1", "scur") == "1").then_some(()));
+    eventually("the request is there", || (lb.field("n1", "stot") == "2").then_some(()));
     lb.stop();
     assert_eq!(idle.rest(), "");
     assert!(!lb.has_ended());

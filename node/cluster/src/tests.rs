@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tocsin_service::clock::{Clock, SystemClock};
+use tocsin_testkit::Port;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::record::kind;
@@ -87,7 +88,10 @@ fn options(name: &str, peers: &[&Node]) -> Options {
         name: name.into(),
         listen: "127.0.0.1:0".into(),
         peers: peers.iter().map(|node| node.cluster.view().address.clone()).collect(),
-        // Writes must not time out on a busy machine.
+        // The test that runs beside this one may get a port that nodes of this one still dial.
+        label: std::thread::current().name().unwrap().into(),
+        // Nothing must time out on a busy machine.
+        claim_wait: LIMIT,
         write_timeout: LIMIT,
         silence_timeout: LIMIT,
         ..Options::default()
@@ -312,10 +316,11 @@ async fn without_an_answer_a_node_becomes_ready_alone() {
     let settle_timeout = Duration::from_millis(600);
     let alone = Options { settle_timeout, ..options("a", &[&gone]) };
     drop(gone);
+    let began = tokio::time::Instant::now();
     let a = start(alone).await;
-    assert!(!a.cluster.ready().borrow().is_ready());
     assert_eq!(a.cluster.view().known, 2);
     a.ready().await;
+    assert!(settle_timeout <= began.elapsed());
     let outcome = a.write(Need::Alerts, "alone").await;
     assert_eq!(outcome.degraded, None);
 }
@@ -369,9 +374,8 @@ fn probe_fast(options: Options) -> Options {
 /// Two nodes that reach each other only through proxies.
 async fn two_behind_proxies(shape: impl Fn(Options) -> Options) -> ([Node; 2], [Proxy; 2]) {
     // The ports must be known before the proxies, the proxies before the nodes advertise them.
-    let ports = [0; 2].map(|_: i32| {
-        std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-    });
+    let reserved = [Port::reserve(), Port::reserve()];
+    let ports = reserved.each_ref().map(|port| port.address.to_string());
     let proxies = [Proxy::to(&ports[0]).await, Proxy::to(&ports[1]).await];
     let node = |name: &str, own: usize, other: usize| {
         shape(Options {

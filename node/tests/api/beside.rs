@@ -707,7 +707,7 @@ impl Pair {
     async fn compare(&mut self, asked: &Ask, place: &str) {
         let to_upstream = with_ids(asked, &self.ids.upstream);
         let to_ours = with_ids(asked, &self.ids.ours);
-        // Groups follow alerts a little later on both sides.
+        // Groups follow alerts a little later on both sides, and upstream's inhibition follows them and reloads.
         for attempt in 0.. {
             let theirs = to_upstream.to(self.upstream.address).await;
             let ours = to_ours.to(self.node.address).await;
@@ -725,7 +725,8 @@ impl Pair {
                 *self.rows.entry(row(asked, &ours, &self.ids.ours)).or_insert(0) += 1;
                 return;
             }
-            let may_follow = asked.path.contains("/groups") && attempt < 100;
+            let may_follow =
+                asked.method == "GET" && asked.path.contains("/alerts") && attempt < 100;
             assert!(
                 may_follow,
                 "{place}: {to_ours:?}\nupstream: {theirs:?}\nours: {ours:?}\n{}",

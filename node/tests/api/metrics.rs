@@ -215,7 +215,7 @@ async fn every_metric_moves_when_its_cause_occurs() {
         "createdBy": "a", "comment": "c",
     });
     let id = post("/api/v2/silences", &silence).to(one.address).await.json()["silenceID"].clone();
-    let soon = jiff::Timestamp::now() + Duration::from_secs(1);
+    let soon = jiff::Timestamp::now() + Duration::from_secs(4);
     let short = silence
         .to_string()
         .replace("Quiet", "Past")
@@ -229,13 +229,18 @@ async fn every_metric_moves_when_its_cause_occurs() {
     post("/api/v2/alerts", serde_json::Value::from(alerts)).to(one.address).await;
     get(format!("/api/v2/silence/{}", id.as_str().unwrap())).to(one.address).await;
     get("/api/v2/silences?active=false").to(one.address).await;
-    post("/-/reload", "").to(one.address).await;
 
     let still: BTreeSet<&str> =
         STILL.iter().map(|(name, _)| *name).chain(FLEETING.iter().copied()).collect();
     let mut seen = BTreeMap::new();
     let deadline = Instant::now() + Duration::from_secs(40);
+    let mut next_reload = Instant::now();
     loop {
+        // It makes the notification of `Bad` fail, if that has begun.
+        if next_reload <= Instant::now() {
+            post("/-/reload", "").to(one.address).await;
+            next_reload = Instant::now() + Duration::from_secs(2);
+        }
         // Two GETs at a time, of which one is too many.
         let scrape = get("/metrics");
         let (a, b) = tokio::join!(scrape.to(one.address), scrape.to(one.address));

@@ -61,11 +61,7 @@ impl Node {
                 panic!("{error}: {:?}", std::error::Error::source(&error));
             }
         });
-        let node = Self { address, folder, stop, task };
-        while std::net::TcpStream::connect(address).is_err() {
-            tokio::task::yield_now().await;
-        }
-        node
+        Self { address, folder, stop, task }
     }
 
     pub(crate) async fn plain() -> Self {

@@ -6,6 +6,7 @@ use std::{
     io::Read as _,
     net::SocketAddr,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -224,10 +225,17 @@ impl Receiver {
     }
 
     async fn wait_told(&self, count: usize) {
-        while self.told("x").len() < count {
-            tokio::task::yield_now().await;
-        }
+        until("notifications", || count <= self.told("x").len()).await;
     }
+}
+
+async fn until(what: &str, holds: impl Fn() -> bool) {
+    let wait = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), wait).await.expect(what);
 }
 
 async fn serve(
@@ -409,8 +417,8 @@ async fn a_failure_is_seen_in_its_spans() {
         "tracing: {{endpoint: '{}', insecure: true, sampling_fraction: 1}}\n",
         collector.address
     );
-    let nowhere = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let node = Node::start(&config(nowhere, &tracing), |_, _| {}).await;
+    let nowhere = tocsin_testkit::Port::reserve();
+    let node = Node::start(&config(nowhere.address, &tracing), |_, _| {}).await;
     alert("A", "01").to(node.address).await;
     let has_failed = |metrics: &Answer| {
         let failed = "alertmanager_notification_requests_failed_total{integration=\"webhook\"}";
@@ -454,9 +462,7 @@ async fn a_reload_turns_it_on_and_off() {
     assert_eq!(reload("").await.status, 200);
     alert("C", "01").to(node.address).await;
     // The way of the old configuration ends with its last span.
-    while collector.spans().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    until("a span", || !collector.spans().is_empty()).await;
     collector.wait_told(3).await;
     node.stop().await;
     let spans = collector.spans();

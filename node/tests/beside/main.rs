@@ -29,34 +29,51 @@ use serde_json::json;
 use tocsin_testkit::Alertmanager;
 use tokio::time::Instant;
 
-use client::{ask, post};
+use client::{ask, get, post};
 use node::Node;
 use script::{HALF_SECONDS, Script, Step};
-use sink::Sink;
+use sink::{Sink, Told};
 
 const SCRIPTS: u64 = 100;
 /// The first of the seeds that are played.
 const SEED: u64 = 1;
+/// A longer stall can move a step across a tick, or a delivery beyond the end.
+const STALL_MAX: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_hundred_scripts_are_told_alike() {
     let scripts: Vec<_> = (0..SCRIPTS).map(|number| Script::new(number, SEED + number)).collect();
+    let (mut told, mut stalled) = play_to_both(&scripts).await;
+    for _ in 0..2 {
+        if stalled > STALL_MAX {
+            println!("this machine stood still for {stalled:?}: once more");
+            (told, stalled) = play_to_both(&scripts).await;
+        }
+    }
+    verdict::compare(&scripts, &told, stalled);
+}
+
+/// What Debian's server and ours have told, and the longest stall of this machine meanwhile.
+async fn play_to_both(scripts: &[Script]) -> ([Vec<Told>; 2], Duration) {
     let sinks = [Sink::start(), Sink::start()];
-    let config = |sink: &Sink| script::config(&scripts, &sink.url());
+    let config = |sink: &Sink| script::config(scripts, &sink.url());
     let debian = Alertmanager::start(&config(&sinks[0]));
-    let node = Node::start(&config(&sinks[1]), |options, _| options.storage_sync = true).await;
+    let node = Node::start(&config(&sinks[1]), |_, _| {}).await;
+    for server in [debian.address, node.address] {
+        get("/-/ready").until(server, |answer| answer.status == 200).await;
+    }
     let stalls = Stalls::watch();
     let start = Instant::now() + Duration::from_secs(1);
     let epoch = Timestamp::now() + jiff::SignedDuration::from_secs(1);
     tokio::join!(
-        play(debian.address, &scripts, start, epoch),
-        play(node.address, &scripts, start, epoch)
+        play(debian.address, scripts, start, epoch),
+        play(node.address, scripts, start, epoch)
     );
     // The last ticks: what could still be told is told.
     tokio::time::sleep_until(start + Duration::from_millis(script::END)).await;
     let told = sinks.map(|sink| sink.take(start));
     node.stop().await;
-    verdict::compare(&scripts, &told, stalls.longest());
+    (told, stalls.longest())
 }
 
 /// Sends every step at its moment.

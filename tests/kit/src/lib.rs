@@ -9,12 +9,16 @@
 )]
 
 mod http;
+mod port;
 mod process;
 mod smtp;
 
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub use http::{Authority, Reply, Seen, Server, Tunnel, authority, read_request};
+pub use port::Port;
 pub use process::{Alertmanager, Process};
 pub use smtp::Smtp;
 
@@ -42,6 +46,21 @@ pub fn throughout(what: &str, time: Duration, mut holds: impl FnMut() -> bool) {
         assert!(holds(), "no longer true: {what}");
         pause(Duration::from_millis(50));
     }
+}
+
+/// Runs `main` while `clients` work in threads until their flag is set, also if `main` panics. Answers what they return.
+pub fn under_load<T: Send>(
+    clients: impl IntoIterator<Item = impl FnOnce(&AtomicBool) -> T + Send>,
+    main: impl FnOnce(),
+) -> Vec<T> {
+    let stop = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let clients: Vec<_> = clients.into_iter().map(|work| scope.spawn(|| work(stop))).collect();
+        let end = std::panic::catch_unwind(AssertUnwindSafe(main));
+        stop.store(true, Ordering::SeqCst);
+        end.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        clients.into_iter().map(|client| client.join().unwrap()).collect()
+    })
 }
 
 /// Real time.

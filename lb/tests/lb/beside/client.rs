@@ -23,7 +23,7 @@ fn clients_are_treated_as_by_haproxy() {
             stage.note_log(1);
             stage.note_fields("FRONTEND", &["ereq", "req_tot", "hrsp_4xx"]);
         })
-        .file(&[("timeout http-request 10s", "timeout http-request 300ms")]),
+        .file(&[("timeout http-request 10s", "timeout http-request 2s")]),
         scenario("bytes that trickle in do not extend the time for a header", |stage| {
             let mut talk = stage.connect();
             let mut pieces =
@@ -51,9 +51,9 @@ fn clients_are_treated_as_by_haproxy() {
             let reply = talk.reply(false);
             stage.note(&mut talk, &reply);
             stage.quiet("/later");
-            stage.note_log(if stage.fault { 1 } else { 2 });
+            stage.note_log_by_path(if stage.fault { 1 } else { 2 });
         })
-        .file(&[("timeout http-request 10s", "timeout http-request 300ms")]),
+        .file(&[("timeout http-request 10s", "timeout http-request 2s")]),
         scenario("a probe without a byte is not logged", |stage| {
             let mut probe = stage.connect();
             if !stage.fault {
@@ -65,10 +65,7 @@ fn clients_are_treated_as_by_haproxy() {
             });
             eventually("it is gone", || (stage.field("FRONTEND", "scur") == "0").then_some(()));
             stage.quiet("/later");
-            let lines = stage.access(if stage.fault { 1 } else { 2 });
-            let mut lines: Vec<_> = lines.iter().map(|l| super::stage::masked(l)).collect();
-            lines.sort();
-            lines.into_iter().for_each(|l| stage.fact(l));
+            stage.note_log_by_path(if stage.fault { 1 } else { 2 });
         }),
         scenario("a probe is logged where nothing else is said", |stage| {
             let mut probe = stage.connect();
@@ -103,8 +100,8 @@ fn clients_are_treated_as_by_haproxy() {
             stage.note_log(1);
         })
         .file(&[
-            ("timeout client 1m", "timeout client 400ms"),
-            ("timeout server 1m", "timeout server 900ms"),
+            ("timeout client 1m", "timeout client 2s"),
+            ("timeout server 1m", "timeout server 4s"),
         ])
         .better(
             "504 own text, closed",

@@ -7,7 +7,7 @@ use crate::harness::*;
 const FAST: Change = ("inter 10s", "inter 150ms");
 
 /// Slow enough for every state to be seen.
-const SEEN: Change = ("inter 10s", "inter 600ms fastinter 600ms");
+const SEEN: Change = ("inter 10s", "inter 1500ms fastinter 1500ms");
 
 /// Makes server 1's checks act so until it is down, and notes what is told of it.
 fn failing(stage: &Stage, act: Act) {

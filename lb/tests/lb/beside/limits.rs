@@ -37,6 +37,8 @@ fn limits_hold_as_haproxys() {
             stage.wait_field("BACKEND", "scur", "2");
             if stage.field("alertmanager1", "slim").is_empty() {
                 wait_come(&come, 2);
+            } else {
+                stage.wait_field("BACKEND", "qcur", "1");
             }
             stage.note_fields("alertmanager1", &["scur", "slim", "qlimit"]);
             stage.note_fields("BACKEND", &["qcur", "scur"]);
@@ -44,11 +46,7 @@ fn limits_hold_as_haproxys() {
             open.store(true, SeqCst);
             stage.fact(show(&one.reply(false)));
             stage.fact(show(&two.reply(false)));
-            // Both at the server at once are logged in any order.
-            let mut lines: Vec<_> =
-                stage.access(2).iter().map(|l| super::stage::masked(l)).collect();
-            lines.sort_by_key(|l| l.contains("\"GET /2"));
-            lines.into_iter().for_each(|l| stage.fact(l));
+            stage.note_log_by_path(2);
             stage.note_fields("BACKEND", &["qcur", "qmax"]);
         })
         .file(&[ONE_AT_A_TIME])
@@ -60,15 +58,14 @@ fn limits_hold_as_haproxys() {
             wait_come(&come, 1);
             if !stage.fault {
                 open.store(true, SeqCst);
+                // Once it is logged, its place is free.
+                stage.access(1);
             }
             let reply = two.ask(&get("/2"));
             stage.note(&mut two, &reply);
             open.store(true, SeqCst);
             stage.fact(show(&one.reply(false)));
-            let mut lines: Vec<_> =
-                stage.access(2).iter().map(|l| super::stage::masked(l)).collect();
-            lines.sort_by_key(|l| l.contains("\"GET /2"));
-            lines.into_iter().for_each(|l| stage.fact(l));
+            stage.note_log_by_path(2);
         })
         .file(&[ONE_AT_A_TIME, ("timeout queue 1m", "timeout queue 300ms")]),
         scenario("a full server hands its share to the others", |stage| {
@@ -141,7 +138,7 @@ fn limits_hold_as_haproxys() {
         .twin(&[]),
         scenario("limits of 0 are none", |stage| {
             stage.act(1, |_| {
-                std::thread::sleep(std::time::Duration::from_millis(700));
+                std::thread::sleep(SHORT);
                 served(200, "slow")
             });
             stage.get("/");

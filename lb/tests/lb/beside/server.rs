@@ -10,7 +10,7 @@ use crate::harness::*;
 const QUICK: &[super::Change] = &[("timeout server 1m", "timeout server 1500ms")];
 /// Why fewer requests than at HAProxy have to be sent on.
 const FEWER: &str = "a repeat takes no other request's turn, so fewer meet the dead server";
-const QUICK_CONNECT: &[super::Change] = &[("timeout connect 10s", "timeout connect 300ms")];
+const QUICK_CONNECT: super::Change = ("timeout connect 10s", "timeout connect 300ms");
 
 /// Plays a POST, which neither balancer repeats, at a server that acts so.
 fn posted(stage: &Stage, act: Act) {
@@ -35,7 +35,7 @@ fn failing_servers_are_met_as_by_haproxy() {
         scenario("a longer time waits for a slow server", |stage| {
             let mut talk = stage.connect();
             stage.act(1, |_| {
-                std::thread::sleep(Duration::from_millis(500));
+                std::thread::sleep(SHORT);
                 served(200, "late")
             });
             stage.ask_on(&mut talk, &post("/x", "abc"));
@@ -175,13 +175,13 @@ fn failing_servers_are_met_as_by_haproxy() {
             std::thread::scope(|scope| {
                 let asking = scope.spawn(|| stage.quiet("/").status);
                 eventually("it was tried", || {
-                    (stage.field("BACKEND", "stot") == "1").then_some(())
+                    ["wretr", "econ"].into_iter().find(|name| stage.field("BACKEND", name) != "0")
                 });
                 stage.servers[0].revive(|_| served(200, "again"));
                 stage.fact(asking.join().unwrap().to_string());
             });
         })
-        .file(QUICK_CONNECT)
+        .file(&[QUICK_CONNECT, ("retries 3", "retries 30")])
         .twin(&[("retries 3", "retries 0")]),
         scenario("all refuse: 503 after all retries", |stage| {
             if stage.fault {
@@ -204,7 +204,7 @@ fn failing_servers_are_met_as_by_haproxy() {
             drop(hole);
         })
         .servers(2)
-        .file(QUICK_CONNECT)
+        .file(&[QUICK_CONNECT])
         .better("alertmanager1: wredis=2 econ=0", "alertmanager1: wredis=1 econ=0", FEWER),
         scenario("a server that never accepts, alone: 503", |stage| {
             let hole = stage.fault.then(|| black_hole(stage));

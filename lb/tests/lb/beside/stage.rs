@@ -261,6 +261,13 @@ impl Stage {
         }
     }
 
+    /// The same for several connections, whose lines come in any order.
+    pub(crate) fn note_log_by_path(&self, enough: usize) {
+        let mut lines: Vec<_> = self.access(enough).iter().map(|line| masked(line)).collect();
+        lines.sort_by_key(|line| line.split('"').nth(1).map(str::to_owned));
+        lines.into_iter().for_each(|line| self.fact(line));
+    }
+
     /// Notes what was logged of this server's state.
     pub(crate) fn note_events(&self, enough: usize) {
         let events = eventually("events", || {

@@ -387,7 +387,8 @@ mod tests {
     async fn an_address_that_no_longer_resolves_is_given_up() {
         let (listen, reconnect_timeout) = ("127.0.0.1:0".into(), Duration::from_millis(100));
         let (cluster, _) = start(Options { listen, reconnect_timeout, ..Options::default() }).await;
-        let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let port = tocsin_testkit::Port::reserve();
+        let gone = port.address;
         let core = &cluster.core;
         let configured = || crate::base::lock::lock(&core.net.configured);
         configured().insert(gone, mono::now());
