@@ -43,14 +43,12 @@ const STALL_MAX: Duration = Duration::from_millis(200);
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_hundred_scripts_are_told_alike() {
     let scripts: Vec<_> = (0..SCRIPTS).map(|number| Script::new(number, SEED + number)).collect();
-    let (mut told, mut stalled) = play_to_both(&scripts).await;
-    for _ in 0..2 {
-        if stalled > STALL_MAX {
-            println!("this machine stood still for {stalled:?}: once more");
-            (told, stalled) = play_to_both(&scripts).await;
-        }
+    for plays_left in (0..3).rev() {
+        let (told, stalled) = play_to_both(&scripts).await;
+        let Err(differences) = verdict::compare(&scripts, &told, stalled) else { return };
+        assert!(STALL_MAX < stalled && 0 < plays_left, "{differences}");
+        println!("played again, since the machine stalled: {differences}");
     }
-    verdict::compare(&scripts, &told, stalled);
 }
 
 /// What Debian's server and ours have told, and the longest stall of this machine meanwhile.

@@ -37,8 +37,12 @@ impl Known {
 /// A group of a receiver.
 type Key = (String, String);
 
-/// Panics with all differences that are not known.
-pub(crate) fn compare(scripts: &[Script], told: &[Vec<Told>; 2], stalled: Duration) {
+/// Fails with all differences that are not known.
+pub(crate) fn compare(
+    scripts: &[Script],
+    told: &[Vec<Told>; 2],
+    stalled: Duration,
+) -> Result<(), String> {
     let groups = told.each_ref().map(|told| by_group(told));
     let emptied = emptied(scripts);
     let mut known: BTreeMap<Known, usize> = BTreeMap::new();
@@ -94,7 +98,9 @@ pub(crate) fn compare(scripts: &[Script], told: &[Vec<Told>; 2], stalled: Durati
         groups[1].len(),
         told[0].len(),
     );
-    assert!(different.is_empty(), "{} differences:\n{}", different.len(), different.join("\n"));
+    if !different.is_empty() {
+        return Err(format!("{} differences:\n{}", different.len(), different.join("\n")));
+    }
     for one in Known::ALL {
         assert!(known.contains_key(&one), "{one:?} no longer differs: take it off the list");
     }
@@ -104,6 +110,7 @@ pub(crate) fn compare(scripts: &[Script], told: &[Vec<Told>; 2], stalled: Durati
         all / 2 < alike && 600 < all && 20 < truncated && 100 < resolved,
         "the scripts say too little: {alike} of {all}, {truncated} truncated, {resolved} with ends"
     );
+    Ok(())
 }
 
 /// Alertmanager's messages with each end listed once, and until when that can be told from them. `first` is the first end of the script: alerts that
