@@ -89,9 +89,15 @@ impl GroupLabels {
 }
 
 impl Group {
+    /// Its labels, read from where they are.
+    #[must_use]
+    pub fn read_labels(&self) -> Arc<Labels> {
+        self.labels.read(&self.key)
+    }
+
     /// By what alerts find it.
     fn place(&self) -> (RouteIndex, Fingerprint) {
-        (self.route, self.labels.read(&self.key).fingerprint())
+        (self.route, self.read_labels().fingerprint())
     }
 
     /// Its alerts, in the order of their fingerprints.
@@ -430,7 +436,7 @@ impl Groups {
             id,
             route: group.route,
             key: group.key.clone(),
-            labels: group.labels.read(&group.key),
+            labels: group.read_labels(),
             tick,
             number: group.timer.flushes.into(),
             members: group.members().collect(),
@@ -439,26 +445,18 @@ impl Groups {
     }
 
     /// Ends a flush; `removed` are the members that were notified as resolved (or need not be) and have not changed since.
-    /// Returns whether the group became empty and was removed.
-    pub fn finish(&mut self, id: GroupId, tick: Timestamp, removed: &[Fingerprint]) -> bool {
-        let Some(group) = self.groups.get_mut(&id) else { return true };
+    /// A group that becomes empty is removed.
+    pub fn finish(&mut self, id: GroupId, tick: Timestamp, removed: &[Fingerprint]) {
+        let Some(group) = self.groups.get_mut(&id) else { return };
         if let Some(due) = group.timer.end(tick) {
             self.due.insert((due, id));
         }
-        self.remove(id, removed)
-    }
-
-    /// Removes members whose alerts no longer exist. Returns whether the group became empty and was removed.
-    pub fn remove(&mut self, id: GroupId, members: &[Fingerprint]) -> bool {
-        let Some(group) = self.groups.get_mut(&id) else { return true };
-        for member in members {
+        for member in removed {
             group.members.remove(*member);
         }
-        let gone = group.members.is_empty();
-        if gone {
+        if group.members.is_empty() {
             self.drop_group(id);
         }
-        gone
     }
 
     fn group_fingerprint(&self, route: RouteIndex, labels: &dyn Lookup) -> Fingerprint {
@@ -625,9 +623,11 @@ mod tests {
             batches.remove(0)
         }
 
+        /// Answers whether the group is gone.
         fn finish(&mut self, batch: &Batch, removed: &[&str]) -> bool {
             let removed: Vec<_> = removed.iter().map(|alert| labels(alert).fingerprint()).collect();
-            self.0.finish(batch.id, batch.tick, &removed)
+            self.0.finish(batch.id, batch.tick, &removed);
+            self.0.get(batch.id).is_none()
         }
     }
 
@@ -879,7 +879,7 @@ mod tests {
             let member = Member { fingerprint: labels.fingerprint(), starts_at: at(0), received_at: at(0) };
             prop_assert_eq!(groups.insert(RouteIndex(0), &labels, member), Inserted::Made(GroupId(1)));
             let group = groups.get(GroupId(1)).unwrap();
-            prop_assert_eq!(&*group.labels.read(&group.key), &labels);
+            prop_assert_eq!(&*group.read_labels(), &labels);
         }
 
         /// Whatever happens, each group is due, waits for its arming, or flushes with a late tick.

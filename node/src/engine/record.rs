@@ -123,7 +123,7 @@ pub(super) fn group(
 
 fn info(recorder: &Recorder, groups: &Groups, held: &Group) -> Option<GroupInfo> {
     let route = groups.routes().get(held.route)?;
-    Some(group(recorder, route, held.id, &held.key, &held.labels.read(&held.key)))
+    Some(group(recorder, route, held.id, &held.key, &held.read_labels()))
 }
 
 fn grouped(alert: &AlertRef<'_>, resolved: bool) -> GroupedAlert {

@@ -77,15 +77,18 @@ impl Members {
 
     /// Answers whether it is new.
     pub(super) fn insert(&mut self, alert: Fingerprint) -> bool {
-        if self.get(alert).is_some() {
-            return false;
-        }
-        let new = (alert, Mark::default());
         match self.first {
-            Some((first, _)) if first < alert => self.rest.extend([new]),
-            _ => self.rest.extend(self.first.replace(new)),
+            Some((first, _)) if first == alert => false,
+            Some((first, _)) if first < alert => {
+                let before = self.rest.len();
+                self.rest.entry(alert).or_default();
+                before < self.rest.len()
+            }
+            _ => {
+                self.rest.extend(self.first.replace((alert, Mark::default())));
+                true
+            }
         }
-        true
     }
 
     pub(super) fn remove(&mut self, alert: Fingerprint) {

@@ -53,8 +53,6 @@ pub(super) struct Evaluation {
     pub(super) found: Findings,
     /// The members that were found, and why each is left out.
     pub(super) seen: Vec<(Fingerprint, Option<Suppression>)>,
-    /// How many alerts are left out, in the order of [`Suppression::ALL`].
-    pub(super) suppressed: [usize; Suppression::ALL.len()],
     /// For the event recorder; empty unless it is on.
     pub(super) events: Vec<EventData>,
 }
@@ -90,9 +88,6 @@ impl Evaluation {
         }
         self.content.members.push(state);
         self.seen.push((member.alert, suppression));
-        for (reason, count) in Suppression::ALL.iter().zip(&mut self.suppressed) {
-            *count += usize::from(suppression == Some(*reason));
-        }
     }
 
     /// Adds the members that were not found: their records have expired.
@@ -181,7 +176,6 @@ mod tests {
         assert_eq!(evaluation.content.is_silent(), mute.is_some() && !has_ended);
         assert_eq!(evaluation.seen, [(ALERT.alert, suppression)]);
         assert_eq!(evaluation.found.ended.len(), usize::from(has_ended));
-        assert_eq!(evaluation.suppressed.iter().sum::<usize>(), usize::from(mute.is_some()));
     }
 
     #[test]

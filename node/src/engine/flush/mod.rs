@@ -124,8 +124,9 @@ impl Flush {
         let _span = Span::child("notify.MuteStage.Exec", Kind::Internal)
             .with("alerting.alerts.count", batch.members.len());
         let evaluation = self.evaluate(&batch.members, self.may_send_at_once());
-        for (reason, alerts) in Suppression::ALL.into_iter().zip(evaluation.suppressed) {
-            shared.counts.suppressed(reason, alerts);
+        for reason in Suppression::ALL {
+            let alerts = evaluation.seen.iter().filter(|(_, why)| *why == Some(reason));
+            shared.counts.suppressed(reason, alerts.count());
         }
         shared.dispatch.mark(batch.id, &evaluation.seen);
         for event in evaluation.events {
