@@ -285,7 +285,7 @@ fn in_the_background_it_serves_when_the_command_ends() {
 }
 
 #[test]
-fn signals_during_the_start_are_heeded_after_it() {
+fn hangup_during_the_start_reloads_after_it() {
     let directory = TempDir::new().expect("a temporary directory");
     // The start waits until somebody reads this.
     let pid_file = directory.path().join("pid");
@@ -296,9 +296,24 @@ fn signals_during_the_start_are_heeded_after_it() {
     let log = directory.path().join("log");
     eventually("it has opened its log", Duration::from_secs(30), || log.exists().then_some(()));
     process.signal("HUP");
-    process.signal("TERM");
     let _reader = std::fs::File::options().read(true).write(true).open(pid_file).expect("a pipe");
-    let end = process.wait_end(Duration::from_secs(30));
+    process.wait_line("it reloads", |line| line.contains("configuration loaded").then_some(()));
+}
+
+#[test]
+fn a_second_interrupt_ends_the_delay_of_a_stop() {
+    let mut balancer = Balancer::start(&[server()]);
+    let file = balancer.directory.path().join("lb.yml");
+    let text = std::fs::read_to_string(&file).expect("readable");
+    std::fs::write(file, text.replace("name: f,", "name: f, shutdown_delay: 1h,"))
+        .expect("writable");
+    assert_eq!(balancer.say("reload"), "Success=1\n\n");
+    balancer.first.signal("INT");
+    eventually("it is not ready", Duration::from_secs(30), || {
+        http::get(balancer.stats, "/-/ready").ok().filter(|answer| answer.status == 503)
+    });
+    balancer.first.signal("INT");
+    let end = balancer.first.wait_end(Duration::from_secs(30));
     assert!(end.success(), "{end}");
 }
 

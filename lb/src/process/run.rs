@@ -19,7 +19,7 @@ use crate::log::sink;
 use crate::log::sink::Sink;
 use crate::operate::{page, socket};
 use crate::process::handover::HandoverError;
-use crate::process::signals::{Signals, Watched};
+use crate::process::signals::{self, Signals, Watched};
 use crate::process::start::threads;
 use crate::process::tick::tick;
 use crate::process::{daemon, handover, privileges, reload};
@@ -54,10 +54,8 @@ pub(crate) struct Start {
 pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError> {
     let Start { config, listeners, flags, mut inherited, is_service } = start;
     let control = runtime()?;
-    let signals = match is_service {
-        true => control.block_on(async { Signals::watch() })?,
-        false => Signals::default(),
-    };
+    let watch = |kinds| Watched::new(if is_service { kinds } else { &[] }, &control);
+    let (reload, hand_over) = (watch(signals::RELOAD)?, watch(signals::HAND_OVER)?);
     let workers = threads(&config);
     let started = jiff::Timestamp::now();
     let token = Token::load(config.stats.as_ref())?;
@@ -88,6 +86,8 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
         saved::restore(&lb, &known);
     }
     resolve::all(lb.topology.load().backends.iter().map(|b| &*b.servers));
+    // Not earlier, so that a start that hangs can be ended; not later, since clients are served from here on.
+    let signals = Signals { reload, hand_over, stop: watch(signals::STOP)? };
     let ended = CancellationToken::new();
     let served = std::thread::scope(|scope| {
         // The scope waits for its threads, also for those that run when a later one cannot be started.
@@ -192,7 +192,14 @@ async fn control_loop(
         system.stopping();
     }
     if !at_once {
-        drain(lb, signals.stop).await;
+        let hurried = async { while !signals::HURRY.contains(&signals.stop.next().await) {} };
+        let is_drained = tokio::select! {
+            is_drained = drain(lb) => is_drained,
+            () = hurried => false,
+        };
+        if !is_drained {
+            cut_clients(lb).await;
+        }
     }
     ticking.abort();
     checks.abort();
@@ -335,8 +342,8 @@ async fn show_life(system: &Notifier) {
     }
 }
 
-/// Stops accepting, closes idle clients, lets running streams finish, and ends what is left at the limit or at SIGINT or SIGQUIT.
-async fn drain(lb: &Balancer, mut stop: Watched) {
+/// Stops accepting, closes idle clients, and lets running streams finish. Says whether they did so in time.
+async fn drain(lb: &Balancer) -> bool {
     lb.process.draining.cancel();
     let topology = lb.topology.load_full();
     if !lb.process.handed_over.is_cancelled() {
@@ -355,18 +362,13 @@ async fn drain(lb: &Balancer, mut stop: Watched) {
             tokio::time::sleep(DRAIN_LOOK).await;
         }
     };
-    let limit = topology.config.global.hard_stop_after;
-    let hurries = [SignalKind::interrupt(), SignalKind::quit()];
-    let hurried = async { while !hurries.contains(&stop.next().await) {} };
-    let drained = tokio::select! {
-        drained = tokio::time::timeout(limit, gone) => drained.is_ok(),
-        () = hurried => false,
-    };
-    if !drained {
-        tracing::warn!(clients = lb.clients(), "clients were cut at the end of the drain");
-        for watch in lb.threads.registers.iter().flat_map(|r| r.all()) {
-            watch.fire(Fired::Killed);
-        }
-        tokio::time::sleep(DRAIN_LOOK).await;
+    tokio::time::timeout(topology.config.global.hard_stop_after, gone).await.is_ok()
+}
+
+async fn cut_clients(lb: &Balancer) {
+    tracing::warn!(clients = lb.clients(), "clients were cut at the end of the drain");
+    for watch in lb.threads.registers.iter().flat_map(|r| r.all()) {
+        watch.fire(Fired::Killed);
     }
+    tokio::time::sleep(DRAIN_LOOK).await;
 }

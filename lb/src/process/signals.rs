@@ -1,46 +1,42 @@
-//! Signals that the process heeds. Until one is watched it ends the process, so all are watched before the first client is served.
+//! Signals that the process heeds. Until one is watched, it ends the process at once.
 
 use std::future::poll_fn;
 use std::task::Poll;
 
+use tokio::runtime::Runtime;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::error::LbError;
 
+pub(super) const RELOAD: &[SignalKind] = &[SignalKind::hangup()];
+pub(super) const HAND_OVER: &[SignalKind] = &[SignalKind::user_defined2()];
+/// SIGUSR1 is HAProxy's soft stop; SIGQUIT does not wait for anybody.
+pub(super) const STOP: &[SignalKind] = &[
+    SignalKind::terminate(),
+    SignalKind::interrupt(),
+    SignalKind::quit(),
+    SignalKind::user_defined1(),
+];
+/// Those of [`STOP`] that end a drain.
+pub(super) const HURRY: &[SignalKind] = &[SignalKind::interrupt(), SignalKind::quit()];
+
 /// All signals, by what they ask for.
-#[derive(Default)]
 pub(super) struct Signals {
     pub reload: Watched,
     pub hand_over: Watched,
-    /// SIGUSR1 is HAProxy's soft stop; SIGQUIT does not wait for anybody.
     pub stop: Watched,
 }
 
-impl Signals {
-    /// Begins to watch them, on the runtime that has been entered.
-    pub(super) fn watch() -> Result<Self, LbError> {
-        let watch = |kinds: &[SignalKind]| {
-            let signals = kinds.iter().map(|kind| Ok((*kind, signal(*kind)?)));
-            signals.collect::<Result<_, _>>().map(Watched).map_err(LbError::Start)
-        };
-        Ok(Signals {
-            reload: watch(&[SignalKind::hangup()])?,
-            hand_over: watch(&[SignalKind::user_defined2()])?,
-            stop: watch(&[
-                SignalKind::terminate(),
-                SignalKind::interrupt(),
-                SignalKind::quit(),
-                SignalKind::user_defined1(),
-            ])?,
-        })
-    }
-}
-
-/// Some signals; by default none.
-#[derive(Default)]
+/// Some signals, or none.
 pub(super) struct Watched(Vec<(SignalKind, Signal)>);
 
 impl Watched {
+    pub(super) fn new(kinds: &[SignalKind], runtime: &Runtime) -> Result<Self, LbError> {
+        let _entered = runtime.enter();
+        let signals = kinds.iter().map(|kind| Ok((*kind, signal(*kind)?)));
+        signals.collect::<Result<_, _>>().map(Self).map_err(LbError::Start)
+    }
+
     /// Waits for one of them, which may have come before.
     pub(super) async fn next(&mut self) -> SignalKind {
         poll_fn(|cx| {
