@@ -147,7 +147,7 @@ impl Wait {
 
 impl Progress {
     fn settle(&mut self) {
-        let is_nowhere = self.disk == DiskState::Pending && self.acked == 0;
+        let is_nowhere = self.disk != DiskState::Done && self.acked == 0;
         let late = self.timeouts > u8::from(self.need == Need::Silences && is_nowhere);
         let needed = self.wanted.min(self.live);
         let needs_disk = self.need != Need::Log || needed.min(self.asked) == 0;
@@ -291,6 +291,8 @@ mod tests {
         check((Silences, 0, 0, 9), "xd", Some((None, 0)));
         check((Silences, 0, 0, 9), "xf", Some((Some(Why::Disk), 0)));
         check((Silences, 0, 0, 9), "xx", Some((Some(Why::SlowDisk), 0)));
+        check((Silences, 2, 2, 9), "fx", None);
+        check((Silences, 2, 2, 9), "fxa", Some((Some(Why::Disk), 1)));
         check((Silences, 2, 2, 9), "xa", Some((Some(Why::Peers), 1)));
         check((Silences, 2, 2, 9), "dx", Some((Some(Why::Peers), 0)));
     }
