@@ -64,7 +64,7 @@ fn a_post_that_fails_at_one_server_is_taken_once_by_another() {
 fn a_frozen_server_costs_one_try() {
     let fakes = [Fake::new(|_| Act::Hang), Fake::new(|_| ok("{}"))];
     let mut config = config(&fakes.each_ref().map(|f| f.address));
-    config.backends[0].alerts.try_timeout = Duration::from_millis(500);
+    config.backends[0].alerts.try_timeout = SHORT;
     let lb = Lb::start(config);
     for _ in 0..2 {
         let began = Instant::now();
@@ -88,7 +88,7 @@ fn who_was_slow_once_is_asked_when_the_others_have_failed() {
         Fake::new(move |_| if was.swap(false, SeqCst) { Act::Hang } else { ok("late") }),
     ];
     let mut config = config(&fakes.each_ref().map(|f| f.address));
-    config.backends[0].alerts.try_timeout = Duration::from_millis(300);
+    config.backends[0].alerts.try_timeout = SHORT;
     // No check passes meanwhile.
     config.backends[0].check.interval = Duration::from_secs(3600);
     let lb = Lb::start(config);

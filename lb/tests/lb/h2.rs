@@ -278,7 +278,7 @@ fn a_flood_of_resets_ends_the_connection() {
 fn a_client_that_takes_no_answer_loses_it() {
     let fake = Fake::new(|_| ok(&"x".repeat(1000)));
     let s = secure(&[&fake], |config| {
-        config.frontends[0].timeouts.client = Duration::from_millis(300);
+        config.frontends[0].timeouts.client = SHORT;
     });
     run(async {
         // An initial window of nothing.

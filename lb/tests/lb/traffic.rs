@@ -187,7 +187,7 @@ fn an_answer_before_the_body_reaches_the_client() {
 fn a_slow_header_gets_408_and_an_idle_client_nothing() {
     let fake = echo();
     let mut config = config(&[fake.address]);
-    config.frontends[0].timeouts.http_request = Duration::from_millis(900);
+    config.frontends[0].timeouts.http_request = SHORT;
     config.frontends[0].timeouts.http_keep_alive = Duration::from_millis(500);
     let lb = Lb::start(config);
     let began = Instant::now();
@@ -203,7 +203,7 @@ fn a_slow_header_gets_408_and_an_idle_client_nothing() {
     });
     assert_eq!(slow.reply(false).status, 408);
     let took = began.elapsed();
-    assert!(Duration::from_millis(800) < took && took < SOON, "{took:?}");
+    assert!(SHORT - Duration::from_millis(100) < took && took < SOON, "{took:?}");
     drop(slow);
     dripping.join().unwrap();
     let mut idle = lb.connect();

@@ -707,10 +707,9 @@ impl Pair {
     async fn compare(&mut self, asked: &Ask, place: &str) {
         let to_upstream = with_ids(asked, &self.ids.upstream);
         let to_ours = with_ids(asked, &self.ids.ours);
-        // Groups follow alerts a little later on both sides, and upstream's inhibition follows them and reloads.
+        let mut theirs = to_upstream.to(self.upstream.address).await;
+        let mut ours = to_ours.to(self.node.address).await;
         for attempt in 0.. {
-            let theirs = to_upstream.to(self.upstream.address).await;
-            let ours = to_ours.to(self.node.address).await;
             if let (Some(theirs), Some(ours)) = (silence_id(&theirs), silence_id(&ours)) {
                 let known = self.ids.upstream.contains(&theirs);
                 assert_eq!(known, self.ids.ours.contains(&ours), "{place}: {asked:?}");
@@ -725,6 +724,7 @@ impl Pair {
                 *self.rows.entry(row(asked, &ours, &self.ids.ours)).or_insert(0) += 1;
                 return;
             }
+            // Upstream's inhibition follows alerts and reloads a little later; groups do so on both sides.
             let may_follow =
                 asked.method == "GET" && asked.path.contains("/alerts") && attempt < 100;
             assert!(
@@ -733,6 +733,10 @@ impl Pair {
                 difference(&expected, &got, "").unwrap_or_default()
             );
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            theirs = to_upstream.to(self.upstream.address).await;
+            if asked.path.contains("/groups") {
+                ours = to_ours.to(self.node.address).await;
+            }
         }
     }
 }

@@ -124,7 +124,7 @@ fn clients_are_treated_as_by_haproxy() {
             let line = stage.access(1)[0].clone();
             stage.fact(if line.contains(" cD-- ") { "cD" } else { "--" });
         })
-        .file(&[("timeout client 1m", "timeout client 1500ms")]),
+        .file(&[("timeout client 1m", "timeout client 5s")]),
         scenario("a client that leaves midway is noted", |stage| {
             stage.act(1, |_| served(200, &"z".repeat(30_000_000)));
             let mut talk = stage.connect();
@@ -172,7 +172,8 @@ fn clients_are_treated_as_by_haproxy() {
                 talk.reply(false);
             }
             drop(talk);
-            stage.note_log(1);
+            // HAProxy says either, by how far it has come with what was sent.
+            stage.fact(super::stage::masked(&stage.access(1)[0]).replace(" CL-- ", " CD-- "));
             stage.wait_field("alertmanager1", "scur", "0");
             stage.note_fields("alertmanager1", &["cli_abrt", "eresp"]);
         }),

@@ -9,6 +9,20 @@ const FAST: Change = ("inter 10s", "inter 150ms");
 /// Slow enough for every state to be seen.
 const SEEN: Change = ("inter 10s", "inter 1500ms fastinter 1500ms");
 
+/// Adds the states of server 1 up to `last`, and sends so many requests in each.
+fn watch(stage: &Stage, states: &mut Vec<String>, last: &str, requests: usize) {
+    eventually(last, || {
+        let state = stage.field("alertmanager1", "status");
+        // Another thread of HAProxy has counted the last check, and is about to change the state.
+        let is_changing = state.contains(" 0/") || ["DOWN 1/1", "DOWN 2/2"].contains(&&*state);
+        if !is_changing && states.last() != Some(&state) {
+            states.push(state.clone());
+            (0..requests).for_each(|_| drop(stage.quiet("/")));
+        }
+        (state == last).then_some(())
+    });
+}
+
 /// Makes server 1's checks act so until it is down, and notes what is told of it.
 fn failing(stage: &Stage, act: Act) {
     if stage.fault {
@@ -109,19 +123,10 @@ fn checks_judge_as_haproxys() {
         scenario("three failures bring it down, two passes up", |stage| {
             stage.wait_field("alertmanager1", "status", "UP");
             let mut states = vec!["UP".to_owned()];
-            let mut watch = |until: &str| {
-                eventually(until, || {
-                    let state = stage.field("alertmanager1", "status");
-                    if states.last() != Some(&state) {
-                        states.push(state.clone());
-                    }
-                    (state == until).then_some(())
-                });
-            };
             stage.servers[0].healthy.store(false, std::sync::atomic::Ordering::SeqCst);
-            watch("DOWN");
+            watch(stage, &mut states, "DOWN", 0);
             stage.servers[0].healthy.store(true, std::sync::atomic::Ordering::SeqCst);
-            watch("UP");
+            watch(stage, &mut states, "UP", 0);
             stage.fact(states.join(", "));
             stage.note_fields(
                 "alertmanager1",
@@ -136,19 +141,9 @@ fn checks_judge_as_haproxys() {
             *stage.servers[0].check.lock().unwrap() = Some(served(404, "leaving"));
             stage.wait_field("alertmanager1", "status", "NOLB");
             let mut states = vec!["NOLB".to_owned()];
-            let mut watch = |until: &str| {
-                eventually(until, || {
-                    let state = stage.field("alertmanager1", "status");
-                    if states.last() != Some(&state) {
-                        states.push(state.clone());
-                        (0..2).for_each(|_| drop(stage.quiet("/")));
-                    }
-                    (state == until).then_some(())
-                });
-            };
             let before = stage.servers[0].seen().len();
             *stage.servers[0].check.lock().unwrap() = Some(served(if stage.fault { 500 } else { 200 }, ""));
-            watch(if stage.fault { "DOWN" } else { "UP" });
+            watch(stage, &mut states, if stage.fault { "DOWN" } else { "UP" }, 2);
             stage.fact(format!("{}, requests: {}", states.join(", "), stage.servers[0].seen().len() - before));
         })
         .servers(2)

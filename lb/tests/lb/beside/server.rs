@@ -7,7 +7,7 @@ use super::{Stage, play, scenario};
 use crate::harness::*;
 
 /// A short time for a server, and no check while the scenario lasts.
-const QUICK: &[super::Change] = &[("timeout server 1m", "timeout server 1500ms")];
+const QUICK: &[super::Change] = &[("timeout server 1m", "timeout server 2s")];
 /// Why fewer requests than at HAProxy have to be sent on.
 const FEWER: &str = "a repeat takes no other request's turn, so fewer meet the dead server";
 const QUICK_CONNECT: super::Change = ("timeout connect 10s", "timeout connect 300ms");
