@@ -175,6 +175,8 @@ impl Backend {
         };
         match position {
             Some(position) => ServerChoice::Server(self.slot(position), available > 1),
+            // The last one has gone down since they were counted.
+            None if self.available().next().is_none() => ServerChoice::NoneAvailable,
             None => ServerChoice::Full,
         }
     }
