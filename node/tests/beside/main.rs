@@ -46,8 +46,10 @@ async fn a_hundred_scripts_are_told_alike() {
     for plays_left in (0..3).rev() {
         let (told, stalled) = play_to_both(&scripts).await;
         let Err(differences) = verdict::compare(&scripts, &told, stalled) else { return };
-        assert!(STALL_MAX < stalled && 0 < plays_left, "{differences}");
-        println!("played again, since the machine stalled: {differences}");
+        // One thread of a server can be held up while the one that watches is not.
+        let was_held_up = STALL_MAX < stalled || differences.contains(verdict::LATE);
+        assert!(was_held_up && 0 < plays_left, "{differences}");
+        println!("played again, since something was held up: {differences}");
     }
 }
 

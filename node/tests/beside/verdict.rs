@@ -12,6 +12,8 @@ use super::sink::Told;
 
 /// How far the times of the same delivery may lie apart, on a machine that lets everybody run when he wants to.
 const APART: Duration = Duration::from_millis(300);
+/// How a difference is named where they lie further apart.
+pub(crate) const LATE: &str = "told too far apart";
 
 /// What differs for a reason. One that no longer differs must go from this list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -153,7 +155,7 @@ fn difference([a, b]: [&[Told]; 2], apart: &mut Duration, allowed: Duration) -> 
         }
         let between = a.at.abs_diff(b.at);
         if allowed < between {
-            return Some(format!("told {between:?} apart at {:?}", a.at));
+            return Some(format!("{LATE}: {between:?} at {:?}", a.at));
         }
         *apart = between.max(*apart);
     }
