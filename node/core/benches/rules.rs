@@ -209,7 +209,7 @@ fn routes(alerts: &[(Fingerprint, Labels)]) {
     report("groups: all due", ALERTS, || {
         let due = groups.next_due().unwrap_or(now);
         for batch in groups.take_due(due) {
-            groups.finish(batch.id, batch.tick, &[]);
+            groups.finish(batch.id, &[]);
         }
     });
 }

@@ -6,7 +6,7 @@
 mod members;
 mod timer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -125,25 +125,25 @@ impl Group {
     /// When its next flush is due; `None` before it is armed, and while a due flush waits for the one that runs.
     #[must_use]
     pub fn due(&self) -> Option<Timestamp> {
-        self.timer.due
+        self.timer.due()
     }
 
     /// The tick of the last flush, here or by another node.
     #[must_use]
     pub fn last_tick(&self) -> Option<Timestamp> {
-        self.timer.last_tick
+        self.timer.last_tick()
     }
 
     /// Whether the last flush found nothing that fires and is not muted.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        self.timer.is_quiet()
+        self.timer.is_quiet
     }
 
     /// Whether a flush runs.
     #[must_use]
     pub fn is_flushing(&self) -> bool {
-        self.timer.flushing.is_some()
+        self.timer.is_flushing()
     }
 }
 
@@ -190,7 +190,8 @@ pub struct Groups {
     /// By the hash of the key, which sibling routes with equal matchers share.
     by_key: BTreeSet<(u64, GroupId)>,
     due: BTreeSet<(Timestamp, GroupId)>,
-    unarmed: BTreeSet<GroupId>,
+    /// Each with the member that was received first.
+    unarmed: BTreeMap<GroupId, Member>,
     /// The timers from before a reload, by key and receiver.
     former: HashMap<(Arc<str>, Box<str>), Timer>,
     last_id: u64,
@@ -206,7 +207,7 @@ impl Groups {
             by_labels: HashMap::new(),
             by_key: BTreeSet::new(),
             due: BTreeSet::new(),
-            unarmed: BTreeSet::new(),
+            unarmed: BTreeMap::new(),
             former: HashMap::new(),
             last_id: 0,
         }
@@ -219,7 +220,7 @@ impl Groups {
         let timers = self.groups.values().filter(|group| group.timer.is_armed());
         let former = timers.filter_map(|group| {
             let receiver = self.routes.get(group.route)?.receiver.clone();
-            Some(((group.key.clone(), receiver), group.timer.clone()))
+            Some(((group.key.clone(), receiver), group.timer))
         });
         let former = former.collect();
         Self { former, last_id: self.last_id, ..Self::new(routes) }
@@ -242,11 +243,20 @@ impl Groups {
         let known =
             self.by_labels.get(&(route, group_labels)).and_then(|id| self.groups.get_mut(id));
         let Some(group) = known else { return self.make(route, group_labels, labels, member) };
+        let id = group.id;
         if !group.members.insert(member.fingerprint) {
-            return Inserted::Held(group.id);
+            return Inserted::Held(id);
         }
-        group.timer.join(&member);
-        Inserted::Joined(group.id)
+        self.joined(id, member);
+        Inserted::Joined(id)
+    }
+
+    /// A new member counts for the first due time until that is set.
+    fn joined(&mut self, id: GroupId, member: Member) {
+        let received = |member: &Member| (member.received_at, member.fingerprint);
+        if let Some(first) = self.unarmed.get_mut(&id) {
+            *first = std::cmp::min_by_key(*first, member, received);
+        }
     }
 
     /// Keeps an alert in a group to which it no longer belongs: that of `key`, of which `receiver` has been notified. `route` is one of the receiver's.
@@ -268,7 +278,7 @@ impl Groups {
         if let Some(mark) = group.members.get_mut(member.fingerprint) {
             mark.is_moved = true;
         }
-        group.timer.join(&member);
+        self.joined(id, member);
         true
     }
 
@@ -329,79 +339,61 @@ impl Groups {
 
     /// The groups that wait for [`Groups::arm`].
     pub fn unarmed(&self) -> impl Iterator<Item = &Group> {
-        self.unarmed.iter().filter_map(|id| self.get(*id))
+        self.unarmed.keys().filter_map(|id| self.get(*id))
     }
 
     /// Starts the timer of a new group; `last` is `None` for one that was never notified. A group armed before keeps its timer.
     pub fn arm(&mut self, id: GroupId, last: Option<LastNotification>, now: Timestamp) {
-        if !self.unarmed.remove(&id) {
-            return;
-        }
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        let Some(route) = self.routes.get(group.route) else { return };
-        let former = self.former.get(&(group.key.clone(), route.receiver.clone()));
-        group.timer.arm(former, last, route, now);
-        self.due.extend(group.timer.due.map(|due| (due, id)));
+        let Some(first) = self.unarmed.remove(&id) else { return };
+        let former = self.get(id).and_then(|group| {
+            let receiver = self.routes.get(group.route)?.receiver.clone();
+            self.former.get(&(group.key.clone(), receiver)).copied()
+        });
+        self.retime(id, |timer, route| timer.arm(&first, former.as_ref(), last, route, now));
     }
 
     /// Another node has notified this receiver of the groups with this key: those whose last tick is older continue from `flush_at`,
     /// the earlier of the log entry's tick and the local time of its merge.
     pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp) {
         for id in Vec::from_iter(self.with_key(key).map(|group| group.id)) {
-            let Some(group) = self.groups.get_mut(&id) else { continue };
-            let Some(route) = self.routes.get(group.route) else { continue };
-            if *route.receiver != *receiver {
-                continue;
-            }
-            let before = group.timer.due;
-            group.timer.rearm(flush_at, route.group_interval);
-            Self::reschedule(&mut self.due, id, before, group.timer.due);
+            self.retime(id, |timer, route| {
+                if *route.receiver == *receiver {
+                    timer.rearm(flush_at, route.group_interval);
+                }
+            });
         }
     }
 
-    fn reschedule(
-        all: &mut BTreeSet<(Timestamp, GroupId)>,
+    /// Changes the timer of a group, unless that is gone, and its place among the due times with it.
+    fn retime<R>(
+        &mut self,
         id: GroupId,
-        before: Option<Timestamp>,
-        due: Option<Timestamp>,
-    ) {
-        before.map(|due| all.remove(&(due, id)));
-        all.extend(due.map(|due| (due, id)));
+        change: impl FnOnce(&mut Timer, &Route) -> R,
+    ) -> Option<R> {
+        let group = self.groups.get_mut(&id)?;
+        let before = group.due();
+        let result = change(&mut group.timer, self.routes.get(group.route)?);
+        if group.due() != before {
+            before.map(|due| self.due.remove(&(due, id)));
+            self.due.extend(group.due().map(|due| (due, id)));
+        }
+        Some(result)
     }
 
     /// Notes whether the last flush found nothing that fires and is not muted: such a group waits as a new one once that changes.
     pub fn rest(&mut self, id: GroupId, is_quiet: bool) {
-        if let Some(group) = self.groups.get_mut(&id) {
-            group.timer.rest(is_quiet);
-        }
+        self.retime(id, |timer, _| timer.rest(is_quiet));
     }
 
     /// Nothing mutes an alert of a quiet group any more, or not from `at` on: the group is due `group_wait` later, but not before `earliest`.
     pub fn wake(&mut self, id: GroupId, at: Timestamp, earliest: Timestamp) {
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        let Some(route) = self.routes.get(group.route) else { return };
-        let before = group.timer.due;
-        group.timer.wake(time::add(at, route.group_wait).max(earliest));
-        Self::reschedule(&mut self.due, id, before, group.timer.due);
+        self.retime(id, |timer, route| timer.wake(time::add(at, route.group_wait).max(earliest)));
     }
 
     /// After the clock was set back: makes groups due now that would wait for longer than their route allows.
     pub fn bring_forward(&mut self, now: Timestamp) {
-        let longest = |id: &GroupId| {
-            let group = self.groups.get(id)?;
-            let Route { group_wait, group_interval, .. } = &**self.routes.get(group.route)?;
-            let has_flushed = group.last_tick().is_some();
-            Some(if has_flushed { *group_interval.max(group_wait) } else { *group_wait })
-        };
-        let is_late = |(due, id): &&(Timestamp, GroupId)| {
-            longest(id).is_some_and(|wait| time::add(now, wait) < *due)
-        };
-        for (due, id) in self.due.iter().filter(is_late).copied().collect::<Vec<_>>() {
-            self.due.remove(&(due, id));
-            self.due.insert((now, id));
-            if let Some(group) = self.groups.get_mut(&id) {
-                group.timer.due = Some(now);
-            }
+        for id in Vec::from_iter(self.groups.keys().copied()) {
+            self.retime(id, |timer, route| timer.bring_forward(route, now));
         }
     }
 
@@ -419,10 +411,10 @@ impl Groups {
             self.due.pop_first();
             let Some(group) = self.groups.get_mut(&id) else { continue };
             let Some(route) = self.routes.get(group.route) else { continue };
-            if group.timer.begin(tick, route.group_interval, now) {
+            if group.timer.begin(route.group_interval, now) {
                 taken.push(Due { id, route: group.route, tick });
             }
-            self.due.extend(group.timer.due.map(|due| (due, id)));
+            self.due.extend(group.due().map(|due| (due, id)));
         }
         taken
     }
@@ -446,11 +438,9 @@ impl Groups {
 
     /// Ends a flush; `removed` are the members that were notified as resolved (or need not be) and have not changed since.
     /// A group that becomes empty is removed.
-    pub fn finish(&mut self, id: GroupId, tick: Timestamp, removed: &[Fingerprint]) {
+    pub fn finish(&mut self, id: GroupId, removed: &[Fingerprint]) {
+        self.retime(id, |timer, _| timer.end());
         let Some(group) = self.groups.get_mut(&id) else { return };
-        if let Some(due) = group.timer.end(tick) {
-            self.due.insert((due, id));
-        }
         for member in removed {
             group.members.remove(*member);
         }
@@ -506,10 +496,10 @@ impl Groups {
     ) -> GroupId {
         self.last_id += 1;
         let id = GroupId(self.last_id);
-        let (members, timer) = (Members::of(member.fingerprint), Timer::new(member));
+        let (members, timer) = (Members::of(member.fingerprint), Timer::UNARMED);
         self.by_key.insert((key_hash(&key), id));
         self.groups.insert(id, Box::new(Group { id, route, key, labels, members, timer }));
-        self.unarmed.insert(id);
+        self.unarmed.insert(id, *member);
         id
     }
 
@@ -521,7 +511,7 @@ impl Groups {
             place.remove();
         }
         self.unarmed.remove(&id);
-        group.timer.due.map(|due| self.due.remove(&(due, id)));
+        group.due().map(|due| self.due.remove(&(due, id)));
         self.by_key.remove(&(key_hash(&group.key), id));
     }
 }
@@ -626,7 +616,7 @@ mod tests {
         /// Answers whether the group is gone.
         fn finish(&mut self, batch: &Batch, removed: &[&str]) -> bool {
             let removed: Vec<_> = removed.iter().map(|alert| labels(alert).fingerprint()).collect();
-            self.0.finish(batch.id, batch.tick, &removed);
+            self.0.finish(batch.id, &removed);
             self.0.get(batch.id).is_none()
         }
     }
@@ -778,7 +768,6 @@ mod tests {
         let second = world.take(1500);
         assert_eq!((second.tick, second.number), (at(430), 2));
         world.due(1630);
-        world.finish(&first, &[]); // This tick has ended already.
         assert!(world.0.iter().all(Group::is_flushing));
     }
 
@@ -865,7 +854,7 @@ mod tests {
 
     #[test]
     fn a_group_is_small() {
-        assert!(size_of::<Group>() <= 256, "{} bytes", size_of::<Group>());
+        assert!(size_of::<Group>() <= 128, "{} bytes", size_of::<Group>());
     }
 
     proptest! {
@@ -899,7 +888,7 @@ mod tests {
                     4 => world.0 = world.0.reloaded(routes()),
                     _ => if let Some(batch) = flying.pop() {
                         let removed = batch.members.get(..usize::from(group)).unwrap_or_default();
-                        world.0.finish(batch.id, batch.tick, removed);
+                        world.0.finish(batch.id, removed);
                     }
                 }
                 for group in world.0.iter() {

@@ -177,10 +177,9 @@ impl Dispatch {
 
     /// Ends a flush; see [`super::Flushed`].
     pub(super) fn finish(&self, alerts: &AlertTable, recorder: &Recorder, flushed: &Flushed) {
-        let Flushed { group, tick, removed, is_quiet } = flushed;
-        let (group, tick) = (*group, *tick);
+        let Flushed { group, ref removed, is_quiet } = *flushed;
         let mut inner = self.lock();
-        inner.groups.rest(group, *is_quiet);
+        inner.groups.rest(group, is_quiet);
         let Some(held) = inner.groups.get(group) else { return };
         for (alert, _) in removed.iter().filter(|_| recorder.is_on()) {
             alerts.with(*alert, |alert| {
@@ -192,7 +191,7 @@ impl Dispatch {
             .filter(|(alert, stamp)| alerts.ungroup(*alert, *stamp))
             .map(|(alert, _)| *alert)
             .collect();
-        inner.groups.finish(group, tick, &gone);
+        inner.groups.finish(group, &gone);
     }
 
     fn lock(&self) -> MutexGuard<'_, DispatchedGroups> {

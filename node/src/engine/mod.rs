@@ -45,7 +45,6 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
-use jiff::Timestamp;
 use tocsin_cluster::{Bag, Cluster, Kind, Stamp, Table, kind};
 use tocsin_core::group::GroupId;
 use tocsin_core::label::Fingerprint;
@@ -177,7 +176,6 @@ enum LoopEvent {
 #[derive(Debug)]
 struct Flushed {
     group: GroupId,
-    tick: Timestamp,
     /// Resolved members, each with the stamp that the flush saw: they leave the group unless they have changed since.
     removed: Vec<(Fingerprint, Option<Stamp>)>,
     /// Nothing fires that is not muted.

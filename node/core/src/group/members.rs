@@ -1,6 +1,6 @@
 //! The alerts of one group, each with what the group knows of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 
 use crate::label::Fingerprint;
 use crate::mute::Suppression;
@@ -40,62 +40,63 @@ impl Mark {
     }
 }
 
-/// A sorted map. Many groups have one alert, for which a tree alone would take a hundred bytes.
+/// A sorted map. Many groups have one alert, for which a tree would take a hundred bytes.
 #[derive(Debug)]
-pub(super) struct Members {
-    /// The smallest; `None` only if there are none.
-    first: Option<(Fingerprint, Mark)>,
-    rest: BTreeMap<Fingerprint, Mark>,
+pub(super) enum Members {
+    One(Fingerprint, Mark),
+    #[expect(clippy::box_collection, reason = "keeps every group small")]
+    Many(Box<BTreeMap<Fingerprint, Mark>>),
 }
 
 impl Members {
     pub(super) fn of(alert: Fingerprint) -> Self {
-        Self { first: Some((alert, Mark::default())), rest: BTreeMap::new() }
+        Self::One(alert, Mark::default())
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Fingerprint, Mark)> {
-        self.first.into_iter().chain(self.rest.iter().map(|(alert, mark)| (*alert, *mark)))
+        let (one, many) = match self {
+            Self::One(alert, mark) => (Some((alert, mark)), btree_map::Iter::default()),
+            Self::Many(all) => (None, all.iter()),
+        };
+        one.into_iter().chain(many).map(|(alert, mark)| (*alert, *mark))
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.first.is_none()
+        matches!(self, Self::Many(all) if all.is_empty())
     }
 
     pub(super) fn get(&self, alert: Fingerprint) -> Option<Mark> {
-        match self.first {
-            Some((first, mark)) if first == alert => Some(mark),
-            _ => self.rest.get(&alert).copied(),
+        match self {
+            Self::One(only, mark) => (*only == alert).then_some(*mark),
+            Self::Many(all) => all.get(&alert).copied(),
         }
     }
 
     pub(super) fn get_mut(&mut self, alert: Fingerprint) -> Option<&mut Mark> {
-        match &mut self.first {
-            Some((first, mark)) if *first == alert => Some(mark),
-            _ => self.rest.get_mut(&alert),
+        match self {
+            Self::One(only, mark) => (*only == alert).then_some(mark),
+            Self::Many(all) => all.get_mut(&alert),
         }
     }
 
     /// Answers whether it is new.
     pub(super) fn insert(&mut self, alert: Fingerprint) -> bool {
-        match self.first {
-            Some((first, _)) if first == alert => false,
-            Some((first, _)) if first < alert => {
-                let before = self.rest.len();
-                self.rest.entry(alert).or_default();
-                before < self.rest.len()
-            }
-            _ => {
-                self.rest.extend(self.first.replace((alert, Mark::default())));
-                true
-            }
+        if self.get(alert).is_some() {
+            return false;
         }
+        let new = (alert, Mark::default());
+        match self {
+            Self::One(only, mark) => *self = Self::Many(Box::new([(*only, *mark), new].into())),
+            Self::Many(all) => all.extend([new]),
+        }
+        true
     }
 
     pub(super) fn remove(&mut self, alert: Fingerprint) {
-        if self.first.is_some_and(|(first, _)| first == alert) {
-            self.first = self.rest.pop_first();
-        } else {
-            self.rest.remove(&alert);
+        match self {
+            Self::One(only, _) if *only == alert => *self = Self::Many(Box::default()),
+            Self::One(..) => {}
+            Self::Many(all) => drop(all.remove(&alert)),
         }
     }
 }

@@ -18,108 +18,115 @@ pub struct LastNotification {
     pub flush_now: bool,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// No due time yet.
+    Unarmed,
+    Waiting,
+    /// The flush of the last tick runs.
+    Flushing,
+    /// It ran still when the group was due again: the next one begins when it ends.
+    Late,
+}
+
+/// Small, since there may be one for each alert.
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Timer {
-    pub(super) due: Option<Timestamp>,
-    pub(super) last_tick: Option<Timestamp>,
-    /// The tick of the flush that runs.
-    pub(super) flushing: Option<Timestamp>,
-    /// A tick that was due while a flush ran.
-    late: Option<Timestamp>,
+    phase: Phase,
+    due: Timestamp,
+    /// The last tick if `has_ticked`, else when the first member was received.
+    since: Timestamp,
+    has_ticked: bool,
     pub(super) flushes: u32,
-    /// The member that was received first.
-    earliest: Member,
     /// The last flush found nothing that fires and is not muted.
-    is_quiet: bool,
+    pub(super) is_quiet: bool,
     /// When the group is due because a mute ends, or something new fires, after such a flush.
     woken: Option<Timestamp>,
 }
 
 impl Timer {
-    pub(super) fn new(member: &Member) -> Self {
-        Self {
-            due: None,
-            last_tick: None,
-            flushing: None,
-            late: None,
-            flushes: 0,
-            earliest: *member,
-            is_quiet: false,
-            woken: None,
-        }
-    }
+    pub(super) const UNARMED: Self = Self {
+        phase: Phase::Unarmed,
+        due: Timestamp::MIN,
+        since: Timestamp::MIN,
+        has_ticked: false,
+        flushes: 0,
+        is_quiet: false,
+        woken: None,
+    };
 
     pub(super) fn is_armed(&self) -> bool {
-        self.due.or(self.late).is_some()
+        self.phase != Phase::Unarmed
     }
 
-    /// Adds a member, which counts for the first due time until that is set.
-    pub(super) fn join(&mut self, member: &Member) {
-        let received = |member: &Member| (member.received_at, member.fingerprint);
-        if !self.is_armed() && received(member) < received(&self.earliest) {
-            self.earliest = *member;
-        }
+    pub(super) fn is_flushing(&self) -> bool {
+        matches!(self.phase, Phase::Flushing | Phase::Late)
     }
 
+    pub(super) fn due(&self) -> Option<Timestamp> {
+        matches!(self.phase, Phase::Waiting | Phase::Flushing).then_some(self.due)
+    }
+
+    pub(super) fn last_tick(&self) -> Option<Timestamp> {
+        self.has_ticked.then_some(self.since)
+    }
+
+    /// `first`: the member that was received first. `former`: the timer before a reload.
     pub(super) fn arm(
         &mut self,
+        first: &Member,
         former: Option<&Self>,
         last: Option<LastNotification>,
         route: &Route,
         now: Timestamp,
     ) {
         let last = last.filter(|last| last.lists_member);
-        self.last_tick = last.map(|last| last.flush_at.min(now));
+        self.has_ticked = last.is_some();
+        self.since = last.map_or(first.received_at, |last| last.flush_at.min(now));
         let due = match (last, former) {
             (Some(_), Some(_)) => now, // After a reload, notified groups are due at once.
             (Some(last), None) if last.flush_now => now,
-            (Some(last), None) => {
-                time::next_step(last.flush_at.min(now), route.group_interval, now)
-            }
+            (Some(_), None) => time::next_step(self.since, route.group_interval, now),
             // The last flush may not have notified: the reload interrupted it, or its receiver was another one or refused.
             (None, Some(former)) if former.flushes > 0 => now,
-            (None, Some(former)) => former.due.unwrap_or(now),
-            (None, None) => self.first_due(route.group_wait),
+            (None, Some(former)) => former.due,
+            (None, None) => first_due(first, route.group_wait),
         };
-        self.due = Some(due.max(now));
-    }
-
-    /// An alert that had been firing for longer than the wait when it came makes its group due at once.
-    fn first_due(&self, group_wait: Duration) -> Timestamp {
-        let Member { starts_at, received_at, .. } = self.earliest;
-        if time::add(starts_at, group_wait) < received_at {
-            return received_at;
-        }
-        time::add(received_at, group_wait)
+        (self.phase, self.due) = (Phase::Waiting, due.max(now));
     }
 
     /// Another node has flushed.
     pub(super) fn rearm(&mut self, flush_at: Timestamp, group_interval: Duration) {
-        let last = self.last_tick.unwrap_or(self.earliest.received_at);
-        if self.due.is_some() && last < flush_at {
-            self.last_tick = Some(flush_at);
-            self.due = Some(time::add(flush_at, group_interval));
+        if self.due().is_some() && self.since < flush_at {
+            (self.since, self.has_ticked) = (flush_at, true);
+            self.due = time::add(flush_at, group_interval);
+        }
+    }
+
+    /// Makes the group due now if it would wait for longer than its route allows.
+    pub(super) fn bring_forward(&mut self, route: &Route, now: Timestamp) {
+        let interval = if self.has_ticked { route.group_interval } else { Duration::ZERO };
+        if Some(time::add(now, route.group_wait.max(interval))) < self.due() {
+            self.due = now;
         }
     }
 
     /// The due time has come; false when a flush still runs.
-    pub(super) fn begin(
-        &mut self,
-        tick: Timestamp,
-        group_interval: Duration,
-        now: Timestamp,
-    ) -> bool {
-        if self.flushing.is_some() {
-            self.due = None;
-            self.late = Some(tick);
+    pub(super) fn begin(&mut self, group_interval: Duration, now: Timestamp) -> bool {
+        if self.is_flushing() {
+            self.phase = Phase::Late;
             return false;
         }
-        self.due = Some(time::next_step(tick, group_interval, now));
-        self.late = None;
-        self.last_tick = Some(tick);
-        self.flushing = Some(tick);
+        (self.phase, self.since, self.has_ticked) = (Phase::Flushing, self.due, true);
+        self.due = time::next_step(self.since, group_interval, now);
         self.flushes = self.flushes.saturating_add(1);
         true
+    }
+
+    pub(super) fn end(&mut self) {
+        if self.is_flushing() {
+            self.phase = Phase::Waiting;
+        }
     }
 
     pub(super) fn rest(&mut self, is_quiet: bool) {
@@ -127,27 +134,20 @@ impl Timer {
         self.woken = None;
     }
 
-    pub(super) fn is_quiet(&self) -> bool {
-        self.is_quiet
-    }
-
     /// Makes a quiet group due then, in place of its regular time. The earliest of several times counts.
     pub(super) fn wake(&mut self, due: Timestamp) {
         let is_first = self.woken.is_none_or(|woken| due < woken);
-        if self.is_quiet && self.due.is_some() && is_first {
-            self.due = Some(due);
+        if self.is_quiet && self.due().is_some() && is_first {
+            self.due = due;
             self.woken = Some(due);
         }
     }
+}
 
-    /// The flush of that tick has ended; the due time of one that came meanwhile.
-    pub(super) fn end(&mut self, tick: Timestamp) -> Option<Timestamp> {
-        if self.flushing != Some(tick) {
-            return None;
-        }
-        self.flushing = None;
-        let late = self.late.take();
-        self.due = self.due.or(late);
-        late
+/// An alert that had been firing for longer than the wait when it came makes its group due at once.
+fn first_due(first: &Member, group_wait: Duration) -> Timestamp {
+    if time::add(first.starts_at, group_wait) < first.received_at {
+        return first.received_at;
     }
+    time::add(first.received_at, group_wait)
 }

@@ -71,12 +71,7 @@ impl Flush {
 
     /// The result of a flush that changes nothing.
     pub(super) fn unchanged(&self) -> Flushed {
-        Flushed {
-            group: self.batch.id,
-            tick: self.batch.tick,
-            removed: Vec::new(),
-            is_quiet: false,
-        }
+        Flushed { group: self.batch.id, removed: Vec::new(), is_quiet: false }
     }
 
     pub(super) async fn run(&self) -> Flushed {
