@@ -256,7 +256,10 @@ impl<'a> IntoIterator for &'a Matchers {
 
 impl FromIterator<Matcher> for Matchers {
     fn from_iter<I: IntoIterator<Item = Matcher>>(matchers: I) -> Self {
-        Self(matchers.into_iter().collect())
+        let mut all = Vec::from_iter(matchers);
+        // Those of silences are kept for days, and most have one or two.
+        all.shrink_to_fit();
+        Self(all)
     }
 }
 

@@ -282,11 +282,14 @@ pub(super) fn from_mesh(mesh: MeshSilence) -> Result<Silence, Unusable> {
     if let Some(first) = silence.comments.into_iter().next() {
         (comment, created_by) = (first.comment, first.author);
     }
-    let sets = silence.matcher_sets.iter().map(compile);
+    let mut matcher_sets = Vec::with_capacity(silence.matcher_sets.len());
+    for set in &silence.matcher_sets {
+        matcher_sets.push(compile(set)?);
+    }
     let raw = |set: MatcherSetBody| set.matchers.into_iter().map(raw_matcher).collect();
     Ok(Silence {
         id: silence.id.into(),
-        matcher_sets: sets.collect::<Result<_, _>>()?,
+        matcher_sets,
         receiver_matcher_sets: silence.receiver_matcher_sets.into_iter().map(raw).collect(),
         starts_at: body::moment(silence.starts_at, "starts_at")?,
         ends_at: body::moment(silence.ends_at, "ends_at")?,

@@ -3,7 +3,7 @@
 //! Each list is stored under one of its matchers: under the few values that it allows, or under the prefix of all values that its
 //! expression matches; a list without such a matcher is always tried. The key with the fewest lists is used.
 
-use std::collections::HashMap;
+use hashbrown::HashMap;
 
 use crate::label::Lookup;
 use crate::matcher::{MatchOp, Matcher, Matchers};

@@ -1,8 +1,8 @@
 //! Finds the silences that match an alert, with an index over their matchers and a cache of the matches of each alert.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use hashbrown::HashMap;
 use jiff::Timestamp;
 
 use super::index::{IndexKey, ListId, MatcherIndex};
@@ -12,7 +12,7 @@ use crate::label::{Fingerprint, Lookup};
 /// Up to this many silences that are newer than the cached matches of an alert are tried one by one.
 const TRIED_SINGLY_MAX: usize = 16;
 
-/// The stored silences, and a cache of those that match each alert.
+/// The stored silences, and a cache of those that match each alert that has a candidate in the index.
 #[derive(Debug, Default)]
 pub struct Silencer {
     by_id: HashMap<Box<str>, Slot>,
@@ -39,7 +39,7 @@ struct Indexed {
 }
 
 /// The silences up to a version that match an alert, whatever their state.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Matches {
     version: u64,
     matching: Box<[(u64, Slot)]>,
@@ -128,20 +128,25 @@ impl Silencer {
         labels: &dyn Lookup,
         now: Timestamp,
     ) -> Vec<Box<str>> {
-        if self.is_empty() {
-            return Vec::new();
+        if let Some(cached) =
+            self.cache.get(&fingerprint).filter(|cached| cached.version == self.version)
+        {
+            return self.active(&cached.matching, now);
         }
-        let cached = self.cache.remove(&fingerprint).unwrap_or_default();
-        let cached = self.updated(cached, labels);
-        let ids = self.active(&cached.matching, now);
-        self.cache.insert(fingerprint, cached);
+        let cached = self.cache.remove(&fingerprint);
+        let matching = cached.and_then(|cached| self.updated(&cached, labels));
+        // Most alerts have no candidate, which the index says as fast as the cache would.
+        let Some(matching) = matching.or_else(|| self.search(labels)) else { return Vec::new() };
+        let ids = self.active(&matching, now);
+        self.cache
+            .insert(fingerprint, Matches { version: self.version, matching: matching.into() });
         ids
     }
 
     /// As [`Silencer::silenced_by`], for label sets that are not worth caching.
     #[must_use]
     pub fn matching(&self, labels: &dyn Lookup, now: Timestamp) -> Vec<Box<str>> {
-        self.active(&self.search(labels), now)
+        self.active(&self.search(labels).unwrap_or_default(), now)
     }
 
     /// The identities of those that are active, ordered.
@@ -154,28 +159,22 @@ impl Silencer {
     }
 
     /// Adds silences that are newer and drops those that were removed. Expired ones stay: an update may still prolong them.
-    fn updated(&self, cached: Matches, labels: &dyn Lookup) -> Matches {
-        if cached.version == self.version {
-            return cached;
-        }
+    /// `None` if too many are newer.
+    fn updated(&self, cached: &Matches, labels: &dyn Lookup) -> Option<Vec<(u64, Slot)>> {
         let from = self.arrivals.partition_point(|(version, _)| *version <= cached.version);
-        let new = &self.arrivals[from..];
-        let matching = if new.len() <= TRIED_SINGLY_MAX {
-            let matches = |at: &(u64, Slot)| {
-                self.indexed(*at).is_some_and(|indexed| indexed.silence.matches(labels))
-            };
-            let kept = cached.matching.iter().filter(|at| self.indexed(**at).is_some());
-            kept.chain(new.iter().filter(|at| matches(at))).copied().collect()
-        } else {
-            self.search(labels)
+        let new = Some(&self.arrivals[from..]).filter(|new| new.len() <= TRIED_SINGLY_MAX)?;
+        let matches = |at: &&(u64, Slot)| {
+            self.indexed(**at).is_some_and(|indexed| indexed.silence.matches(labels))
         };
-        Matches { version: self.version, matching: matching.into() }
+        let kept = cached.matching.iter().filter(|at| self.indexed(**at).is_some());
+        Some(kept.chain(new.iter().filter(matches)).copied().collect())
     }
 
-    /// All that match, whatever their state.
-    fn search(&self, labels: &dyn Lookup) -> Vec<(u64, Slot)> {
-        let mut found = Vec::new();
+    /// All that match, whatever their state. `None` if the index has no candidate.
+    fn search(&self, labels: &dyn Lookup) -> Option<Vec<(u64, Slot)>> {
+        let (mut found, mut has_candidate) = (Vec::new(), false);
         self.index.visit(labels, &mut |list| {
+            has_candidate = true;
             let slot = self.lists[list as usize];
             let indexed = self.slots[slot as usize].as_ref();
             if let Some(indexed) = indexed.filter(|indexed| indexed.silence.matches(labels)) {
@@ -184,7 +183,7 @@ impl Silencer {
         });
         found.sort_unstable();
         found.dedup();
-        found
+        has_candidate.then_some(found)
     }
 
     fn indexed(&self, (version, slot): (u64, Slot)) -> Option<&Indexed> {
@@ -288,6 +287,9 @@ mod tests {
         check(&mut silencer, "host=h7.x,job=node", 5, "7");
         check(&mut silencer, "host=h71.x,job=node", 5, "71");
         check(&mut silencer, "host=h7.x,job=other", 5, "");
+        let before = silencer.remembered();
+        check(&mut silencer, "host=db,job=other", 5, "");
+        assert_eq!(silencer.remembered(), before, "an alert without a candidate takes no memory");
     }
 
     fn set() -> impl Strategy<Value = String> {
