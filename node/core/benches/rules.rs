@@ -197,7 +197,7 @@ fn routes(alerts: &[(Fingerprint, Labels)]) {
         alerts.iter().for_each(|(_, labels)| drop(black_box(routes.matching(labels))));
     });
     let now = Timestamp::UNIX_EPOCH;
-    let mut groups = Groups::new(routes.clone());
+    let mut groups = Groups::new(routes.clone(), Arc::default());
     report("groups: each alert into its own, first and again", ALERTS, || {
         for (fingerprint, labels) in alerts {
             let member = Member { fingerprint: *fingerprint, starts_at: now, received_at: now };

@@ -3,6 +3,7 @@
 //! A group holds fingerprints only; the caller reads the alerts when the group is due. A new group has no timer until
 //! [`Groups::arm`] gets the last entry that the notification log has for it.
 
+mod keys;
 mod members;
 mod timer;
 
@@ -14,6 +15,7 @@ use hashbrown::hash_map::Entry;
 use jiff::Timestamp;
 use xxhash_rust::xxh3::xxh3_64;
 
+pub use keys::GroupKeys;
 pub use members::{Found, Mark};
 pub use timer::LastNotification;
 
@@ -183,6 +185,7 @@ pub struct Batch {
 #[derive(Debug)]
 pub struct Groups {
     routes: Arc<Routes>,
+    keys: Arc<GroupKeys>,
     /// In boxes: up to half of a table's places are empty.
     groups: HashMap<GroupId, Box<Group>>,
     /// By route and the fingerprint of the group's labels.
@@ -200,9 +203,10 @@ pub struct Groups {
 impl Groups {
     /// No groups yet.
     #[must_use]
-    pub fn new(routes: Arc<Routes>) -> Self {
+    pub fn new(routes: Arc<Routes>, keys: Arc<GroupKeys>) -> Self {
         Self {
             routes,
+            keys,
             groups: HashMap::new(),
             by_labels: HashMap::new(),
             by_key: BTreeSet::new(),
@@ -223,7 +227,7 @@ impl Groups {
             Some(((group.key.clone(), receiver), group.timer))
         });
         let former = former.collect();
-        Self { former, last_id: self.last_id, ..Self::new(routes) }
+        Self { former, last_id: self.last_id, ..Self::new(routes, Arc::clone(&self.keys)) }
     }
 
     /// Drops the timers from before the reload.
@@ -266,7 +270,7 @@ impl Groups {
         let id = found.unwrap_or_else(|| {
             self.add(
                 route,
-                key.group_key.into(),
+                key.group_key,
                 GroupLabels::Copied(Arc::new(key.labels.clone())),
                 &member,
             )
@@ -462,7 +466,7 @@ impl Groups {
     ) -> Inserted {
         let route = self.routes.get(index);
         let labels = route.map(|route| route.group_labels(labels)).unwrap_or_default();
-        let key: Arc<str> = route.map(|route| route.group_key(&labels)).unwrap_or_default().into();
+        let key = route.map(|route| route.group_key(&labels)).unwrap_or_default();
         let receiver = route.map(|route| route.receiver.clone()).unwrap_or_default();
         let adopting = self.with_receiver(&key, &receiver).filter(|id| !self.has_route(*id));
         if let Some((id, group)) = adopting.and_then(|id| Some((id, self.groups.get_mut(&id)?))) {
@@ -476,7 +480,7 @@ impl Groups {
             Some(route) => GroupLabels::InKey(route.key.len() + 1),
             None => GroupLabels::Copied(Arc::new(labels)),
         };
-        let id = self.add(index, key, labels, &member);
+        let id = self.add(index, &key, labels, &member);
         self.by_labels.insert((index, fingerprint), id);
         Inserted::Made(id)
     }
@@ -490,14 +494,15 @@ impl Groups {
     fn add(
         &mut self,
         route: RouteIndex,
-        key: Arc<str>,
+        key: &str,
         labels: GroupLabels,
         member: &Member,
     ) -> GroupId {
         self.last_id += 1;
         let id = GroupId(self.last_id);
         let (members, timer) = (Members::of(member.fingerprint), Timer::UNARMED);
-        self.by_key.insert((key_hash(&key), id));
+        self.by_key.insert((key_hash(key), id));
+        let key = self.keys.shared(key);
         self.groups.insert(id, Box::new(Group { id, route, key, labels, members, timer }));
         self.unarmed.insert(id, *member);
         id
@@ -565,7 +570,7 @@ mod tests {
 
     impl World {
         fn new() -> Self {
-            Self(Groups::new(routes()))
+            Self(Groups::new(routes(), Arc::default()))
         }
 
         fn insert(&mut self, alert: &str, starts_at: i64, received_at: i64) -> Inserted {
@@ -790,7 +795,7 @@ mod tests {
 
     #[test]
     fn sibling_routes_with_equal_matchers_share_a_key() {
-        let mut groups = Groups::new(routes());
+        let mut groups = Groups::new(routes(), Arc::default());
         let alert = labels("twice=1,g=1");
         let member =
             Member { fingerprint: alert.fingerprint(), starts_at: at(0), received_at: at(0) };
@@ -864,7 +869,7 @@ mod tests {
         ) {
             let (receiver, group_by) = (Some("r".into()), Some(GroupBy::All));
             let routes = Routes::new(RouteSpec { receiver, group_by, ..RouteSpec::default() });
-            let (mut groups, labels) = (Groups::new(Arc::new(routes.unwrap())), Labels::new(pairs));
+            let (mut groups, labels) = (Groups::new(Arc::new(routes.unwrap()), Arc::default()), Labels::new(pairs));
             let member = Member { fingerprint: labels.fingerprint(), starts_at: at(0), received_at: at(0) };
             prop_assert_eq!(groups.insert(RouteIndex(0), &labels, member), Inserted::Made(GroupId(1)));
             let group = groups.get(GroupId(1)).unwrap();

@@ -27,6 +27,15 @@ impl EntryKey {
         Self { text: text.into(), ends }
     }
 
+    /// The key with this text, whose group key has that length.
+    #[must_use]
+    pub fn read(text: &str, group_key_len: usize) -> Option<Self> {
+        let (group_key, rest) = text.split_at_checked(group_key_len)?;
+        let (rest, index) = rest.strip_prefix(':')?.rsplit_once('/')?;
+        let (receiver, integration) = rest.rsplit_once('/')?;
+        Some(Self::new(group_key, receiver, integration, index.parse().ok()?))
+    }
+
     /// All of it.
     #[must_use]
     pub fn text(&self) -> &Arc<str> {

@@ -17,10 +17,9 @@ use crate::engine::AlertLife;
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
-    let mut rows = app.engine.history().all();
-    rows.retain(|(key, _)| {
-        LogKey::read(key).is_some_and(|parts| wanted.iter().all(|one| one.filters(&parts.labels)))
-    });
+    let passes = |parts: LogKey<'_>| wanted.iter().all(|one| one.filters(&parts.labels));
+    let all = app.engine.history().all();
+    let mut rows = Vec::from_iter(all.filter(|(key, _)| LogKey::read(key).is_some_and(passes)));
     rows.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
     Ok(array(rows.len(), move |out, at| {
         let (key, history) = &rows[at];

@@ -318,6 +318,13 @@ pub(super) struct HistoryBody {
     pub(super) failing_since: Option<Time>,
 }
 
+/// The one field of a [`HistoryBody`] that every flush reads.
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct UnconfirmedBody {
+    #[prost(message, repeated, tag = "2")]
+    pub(super) unconfirmed: Vec<LogBody>,
+}
+
 /// One attempt.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct AttemptBody {

@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
 use tocsin_core::ends::{self, Evidence};
-use tocsin_core::group::{Batch, Group, GroupId, Groups, Inserted, LastNotification, Member};
+use tocsin_core::group::{
+    Batch, Group, GroupId, GroupKeys, Groups, Inserted, LastNotification, Member,
+};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::log_key::LogKey;
 use tocsin_core::mute::Suppression;
@@ -17,7 +19,7 @@ use tocsin_core::time;
 use super::alerts::{AlertRef, AlertTable};
 use super::backlog::Backlog;
 use super::live::Live;
-use super::log::{LogTable, Logged};
+use super::log::LogTable;
 use super::notified::NotifiedTable;
 use super::{Flushed, record};
 use crate::events::Recorder;
@@ -53,8 +55,8 @@ pub(super) struct GroupingContext<'a> {
 }
 
 impl Dispatch {
-    pub(super) fn new(routes: Arc<Routes>) -> Self {
-        Self { inner: Mutex::new(DispatchedGroups::new(Groups::new(routes))) }
+    pub(super) fn new(routes: Arc<Routes>, keys: Arc<GroupKeys>) -> Self {
+        Self { inner: Mutex::new(DispatchedGroups::new(Groups::new(routes, keys))) }
     }
 
     pub(super) fn read<R>(&self, read: impl FnOnce(&Groups) -> R) -> R {
@@ -271,9 +273,10 @@ fn last_notification(
     known: &GroupingContext<'_>,
 ) -> Option<LastNotification> {
     let route = groups.routes().get(group.route)?;
-    let newest = entries(&group.key, &route.receiver, known.live, known.log)
-        .max_by_key(|logged| logged.entry.timestamp)?;
-    let notified = known.notified.get(&newest.key);
+    let keys = entry_keys(&group.key, &route.receiver, known.live);
+    let entries = keys.filter_map(|key| Some((known.log.get(&key)?, key)));
+    let (newest, key) = entries.max_by_key(|(logged, _)| logged.entry.timestamp)?;
+    let notified = known.notified.get(&key);
     let (mut states, mut lists_member) = (Vec::new(), false);
     let members: Vec<_> = group.members().collect();
     known.alerts.each(&members, |alert| {
@@ -298,14 +301,15 @@ fn last_notification(
     })
 }
 
-/// The log's entries of a group, one for each integration that was notified.
-pub(super) fn entries<'a>(
-    group_key: &'a str,
-    receiver: &'a str,
-    live: &'a Live,
-    log: &'a LogTable,
-) -> impl Iterator<Item = Arc<Logged>> + 'a {
-    entry_keys(group_key, receiver, live).filter_map(|key| log.get(&key))
+/// The tick of the last notification of a group, by any integration.
+pub(super) fn notified_at(
+    group_key: &str,
+    receiver: &str,
+    live: &Live,
+    log: &LogTable,
+) -> Option<Timestamp> {
+    let entries = entry_keys(group_key, receiver, live).filter_map(|key| log.get(&key));
+    entries.map(|logged| logged.entry.flush_at).max()
 }
 
 /// The key of each integration of a group's receiver.

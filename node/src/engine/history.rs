@@ -5,15 +5,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use hashbrown::HashMap;
 use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
+use tocsin_core::group::GroupKeys;
 use tocsin_core::history::{Attempt, History, Outcome};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 
-use super::body::{self, AttemptBody, HistoryBody};
-use super::log::{self, LogTable};
+use super::body::{self, AttemptBody, HistoryBody, UnconfirmedBody};
+use super::keyed::{self, KeyedRows};
+use super::log;
 use crate::notify::Integration;
 
 /// Unconfirmed attempts with different alerts that are kept; the oldest go first.
@@ -21,10 +22,9 @@ const UNCONFIRMED_KEPT: usize = 4;
 
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct HistoryTable {
-    rows: Mutex<HashMap<Arc<str>, HistoryRow>>,
-    /// By `<receiver>/<integration>/<index>`.
+    rows: Mutex<KeyedRows<Box<[u8]>>>,
+    /// By `:<receiver>/<integration>/<index>`.
     latest: Mutex<BTreeMap<Box<str>, Latest>>,
-    log: Arc<LogTable>,
     version: AtomicU64,
 }
 
@@ -72,58 +72,40 @@ impl Latest {
     }
 }
 
-struct HistoryRow {
-    stamp: Stamp,
-    expires_at_ms: i64,
-    body: Box<[u8]>,
-    has_unconfirmed: bool,
-    is_failing: bool,
-}
-
-impl HistoryRow {
-    fn history(&self) -> Option<History> {
-        // Never an error: it was read when it was stored.
-        read(body::decode(&self.body).ok()?).ok()
-    }
-}
-
 impl HistoryTable {
-    /// An empty table that shares the texts of its keys with the log.
-    #[must_use]
-    pub fn new(log: Arc<LogTable>) -> Self {
-        Self { rows: Mutex::default(), latest: Mutex::default(), log, version: AtomicU64::new(0) }
+    pub(super) fn new(group_keys: &Arc<GroupKeys>) -> Self {
+        let rows = Mutex::new(KeyedRows::new(Arc::clone(group_keys)));
+        Self { rows, latest: Mutex::default(), version: AtomicU64::new(0) }
     }
 
     /// The last attempts of an integration for a group.
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<History> {
-        self.lock().get(&**key.text())?.history()
+        stored(&self.lock().get(key.text())?.value)
     }
 
     /// Attempts since the entry `last` that may have arrived although they failed: a request that timed out, a mail
     /// that reached half of its addresses. Oldest first, each as the entry that the log would have.
     pub(super) fn unconfirmed(&self, key: &EntryKey, last: Option<&Entry>) -> Vec<Entry> {
-        let body: HistoryBody =
-            match self.lock().get(&**key.text()).filter(|row| row.has_unconfirmed) {
-                Some(row) => body::decode(&row.body).unwrap_or_default(),
-                None => return Vec::new(),
-            };
-        let all = body.unconfirmed.into_iter();
+        let body = self.lock().get(key.text()).map(|row| UnconfirmedBody::decode(&*row.value));
+        let all = body.and_then(Result::ok).unwrap_or_default().unconfirmed.into_iter();
         let entries = all.filter_map(|body| Some(log::from_body(body).ok()?.1));
         entries.filter(|entry| last.is_none_or(|last| last.timestamp < entry.timestamp)).collect()
     }
 
     /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
-    #[must_use]
-    pub fn all(&self) -> Vec<(Arc<str>, History)> {
-        let rows = self.lock();
-        rows.iter().filter_map(|(key, row)| Some((Arc::clone(key), row.history()?))).collect()
+    pub fn all(&self) -> impl Iterator<Item = (String, History)> {
+        let keys = self.lock().keys();
+        keys.filter_map(|key| {
+            let history = stored(&self.lock().get(&key)?.value)?;
+            Some((key, history))
+        })
     }
 
     /// The last results of an integration.
     #[must_use]
     pub fn latest(&self, receiver: &str, integration: &Integration) -> Option<Latest> {
-        let key = format!("{receiver}/{}/{}", integration.kind, integration.index);
+        let key = format!(":{receiver}/{}/{}", integration.kind, integration.index);
         self.latest.lock().unwrap_or_else(PoisonError::into_inner).get(key.as_str()).cloned()
     }
 
@@ -132,64 +114,45 @@ impl HistoryTable {
         self.version.load(Ordering::Relaxed)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Arc<str>, HistoryRow>> {
+    fn lock(&self) -> MutexGuard<'_, KeyedRows<Box<[u8]>>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Table for HistoryTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        let rows = self.lock();
-        let row = rows.get(body::text(key).ok()?)?;
-        Some((row.stamp, row.expires_at_ms))
+        self.lock().stamp(key)
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let key = body::text(&record.key)?;
-        let body: HistoryBody = body::decode(&record.body)?;
-        let has_unconfirmed = !body.unconfirmed.is_empty();
-        let history = read(body)?;
+        let history = read(body::decode(&record.body)?)?;
         {
             let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-            // The group key ends with the brace of its labels.
-            let integration = key.rsplit_once("}:").map_or(key, |(_, integration)| integration);
+            let (_, integration) = keyed::split(key);
             match latest.get_mut(integration) {
                 Some(known) => known.add(&history),
                 None => latest.entry(integration.into()).or_default().add(&history),
             }
         }
-        let (body, is_failing) = (Box::from(&record.body[..]), history.failing_since().is_some());
-        let Record { stamp, expires_at_ms, .. } = *record;
-        let row = HistoryRow { stamp, expires_at_ms, body, has_unconfirmed, is_failing };
-        let old = self.lock().insert(self.log.shared_key(key), row);
-        if !(is_failing && old.is_some_and(|old| old.is_failing)) {
+        let old = self.lock().put(key, record, record.body[..].into());
+        let fails = |history: &History| history.failing_since().is_some();
+        if !(fails(&history) && old.and_then(|old| stored(&old)).as_ref().is_some_and(fails)) {
             self.version.fetch_add(1, Ordering::Relaxed);
         }
         Ok(())
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        let rows = self.lock();
-        let row = rows.get(body::text(key).ok()?)?;
-        Some(Record {
-            kind: kind::HISTORY,
-            key: Bytes::copy_from_slice(key),
-            stamp: row.stamp,
-            expires_at_ms: row.expires_at_ms,
-            body: Bytes::copy_from_slice(&row.body),
-        })
+        self.lock().record(kind::HISTORY, key, |_, body| Some(Bytes::copy_from_slice(body)))
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        for (key, row) in self.lock().iter() {
-            visit(key.as_bytes(), row.stamp, row.expires_at_ms);
-        }
+        self.lock().walk(visit);
     }
 
     fn remove(&self, key: &[u8]) {
-        if let Ok(key) = body::text(key) {
-            self.lock().remove(key);
-        }
+        self.lock().remove(key);
     }
 }
 
@@ -240,6 +203,11 @@ fn encode(key: &EntryKey, history: &History, unconfirmed: &[Entry]) -> Bytes {
     HistoryBody { attempts: attempts.collect(), unconfirmed, dropped, failing_since }
         .encode_to_vec()
         .into()
+}
+
+/// Never `None`: the body was read when it was stored.
+fn stored(body: &[u8]) -> Option<History> {
+    body::decode(body).and_then(read).ok()
 }
 
 fn read(body: HistoryBody) -> Result<History, Malformed> {
@@ -296,11 +264,10 @@ mod tests {
 
     #[test]
     fn an_integration_fails_until_it_takes_something_of_any_group() {
-        let clock = Arc::new(tocsin_service::clock::SystemClock);
-        let histories = HistoryTable::new(Arc::new(LogTable::new(clock)));
+        let histories = HistoryTable::new(&Arc::default());
         let failing = || {
             let latest = histories.latest.lock().unwrap();
-            let failing = latest["ops/webhook/1"].failing.as_ref();
+            let failing = latest[":ops/webhook/1"].failing.as_ref();
             failing.map(|one| (one.since.as_second(), one.at.as_second(), one.why.to_string()))
         };
         attempt(&histories, "Down", 10, Outcome::Sent);

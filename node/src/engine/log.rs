@@ -1,7 +1,6 @@
 //! The table of the notification log: the last notification of each integration for each group.
 
-use std::borrow::Borrow;
-use std::hash::{Hash, Hasher};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -9,11 +8,14 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
+use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
 use super::body::{self, DataBody, DataValueBody, LogBody, ReceiverBody};
+use super::keyed::{KeyedRow, KeyedRows};
+use super::packed::PackedTime;
 
 /// The entries by key. The `flush_at` of an entry is never later than its arrival here.
 pub struct LogTable {
@@ -22,41 +24,15 @@ pub struct LogTable {
     changed: Notify,
 }
 
-#[derive(Default)]
 struct LogRows {
-    rows: HashSet<LogRow>,
-    /// Keys of entries that peers have written; never more than there are rows.
-    changed: HashSet<EntryKey>,
+    rows: KeyedRows<PackedEntry>,
+    /// Keys of entries that peers have written; never more than there are rows. `None` until [`LogTable::list_changes`].
+    changed: Option<HashSet<EntryKey>>,
 }
-
-/// An entry, found by the text of its key.
-struct LogRow(Arc<Logged>);
-
-impl Borrow<str> for LogRow {
-    fn borrow(&self) -> &str {
-        self.0.key.text()
-    }
-}
-
-impl Hash for LogRow {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.0.key.text().hash(state);
-    }
-}
-
-impl PartialEq for LogRow {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.key.text() == other.0.key.text()
-    }
-}
-
-impl Eq for LogRow {}
 
 /// An entry with the data of its record.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Logged {
-    /// Group and integration.
-    pub key: EntryKey,
     /// The last notification.
     pub entry: Entry,
     /// When it was written here or came from a peer, by the local clock.
@@ -68,16 +44,15 @@ pub struct Logged {
 }
 
 impl LogTable {
-    /// An empty log.
-    #[must_use]
-    pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { inner: Mutex::default(), clock, changed: Notify::new() }
+    pub(super) fn new(clock: Arc<dyn Clock>, group_keys: &Arc<GroupKeys>) -> Self {
+        let rows = LogRows { rows: KeyedRows::new(Arc::clone(group_keys)), changed: None };
+        Self { inner: Mutex::new(rows), clock, changed: Notify::new() }
     }
 
     /// The last notification of an integration for a group.
     #[must_use]
-    pub fn get(&self, key: &EntryKey) -> Option<Arc<Logged>> {
-        self.lock().rows.get(&**key.text()).map(|row| Arc::clone(&row.0))
+    pub fn get(&self, key: &EntryKey) -> Option<Logged> {
+        self.lock().rows.get(key.text()).map(logged)
     }
 
     /// How many entries there are.
@@ -92,28 +67,28 @@ impl LogTable {
         self.len() == 0
     }
 
-    /// Every entry.
-    #[must_use]
-    pub fn all(&self) -> Vec<Arc<Logged>> {
-        self.lock().rows.iter().map(|row| Arc::clone(&row.0)).collect()
-    }
-
-    /// The text of a key, shared with the entry that has it.
-    pub(super) fn shared_key(&self, key: &str) -> Arc<str> {
-        let inner = self.lock();
-        inner.rows.get(key).map_or_else(|| key.into(), |row| Arc::clone(row.0.key.text()))
+    /// Every entry, each as it is when it is read.
+    pub fn all(&self) -> impl Iterator<Item = (EntryKey, Logged)> {
+        let keys = self.lock().rows.keys();
+        keys.filter_map(|key| {
+            self.lock().rows.get(&key).and_then(|row| Some((row.value.key(&key)?, logged(row))))
+        })
     }
 
     /// The hashes of all alerts that some integration was notified of as firing.
     pub(super) fn firing(&self) -> HashSet<u64> {
-        let inner = self.lock();
-        inner.rows.iter().flat_map(|row| row.0.entry.firing.iter().copied()).collect()
+        self.lock().rows.values().flat_map(|entry| entry.hashes().0).copied().collect()
     }
 
     /// The last notification before that moment, of any group.
     pub(super) fn last(&self, before: Timestamp) -> Option<Timestamp> {
-        let all = self.all();
-        all.iter().map(|logged| logged.entry.timestamp).filter(|at| *at < before).max()
+        let inner = self.lock();
+        inner.rows.values().map(|entry| entry.timestamp.get()).filter(|at| *at < before).max()
+    }
+
+    /// From now on [`LogTable::take_changed`] lists what peers write.
+    pub(super) fn list_changes(&self) {
+        self.lock().changed.get_or_insert_default();
     }
 
     /// Waits until [`LogTable::take_changed`] has something.
@@ -123,7 +98,7 @@ impl LogTable {
 
     /// The keys of the entries that peers have written since the last call.
     pub(super) fn take_changed(&self) -> HashSet<EntryKey> {
-        std::mem::take(&mut self.lock().changed)
+        self.lock().changed.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     fn lock(&self) -> MutexGuard<'_, LogRows> {
@@ -133,51 +108,90 @@ impl LogTable {
 
 impl Table for LogTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        let inner = self.lock();
-        let LogRow(logged) = inner.rows.get(body::text(key).ok()?)?;
-        Some((logged.stamp, logged.expires_at_ms))
+        self.lock().rows.stamp(key)
     }
 
     fn put(&self, record: &Record, local: bool) -> Result<(), Malformed> {
-        let mut logged = decode(record, self.clock.now())?;
-        if logged.key.text().as_bytes() != record.key {
+        let (key, entry) = from_body(body::decode(&record.body)?)?;
+        if key.text().as_bytes() != record.key {
             return Err(Malformed("entry has another key than its record".to_owned()));
         }
+        let entry = PackedEntry::new(&key, entry, self.clock.now());
         let mut inner = self.lock();
-        if let Some(LogRow(before)) = inner.rows.get(&**logged.key.text()) {
-            logged.key = before.key.clone();
-        }
-        if !local {
-            inner.changed.insert(logged.key.clone());
+        inner.rows.put(key.text(), record, entry);
+        if let Some(changed) = inner.changed.as_mut().filter(|_| !local) {
+            changed.insert(key);
             self.changed.notify_one();
         }
-        inner.rows.replace(LogRow(Arc::new(logged)));
         Ok(())
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        let inner = self.lock();
-        let LogRow(logged) = inner.rows.get(body::text(key).ok()?)?;
-        Some(Record {
-            kind: kind::LOG,
-            key: Bytes::copy_from_slice(key),
-            stamp: logged.stamp,
-            expires_at_ms: logged.expires_at_ms,
-            body: encode(&logged.key, &logged.entry),
-        })
+        let body = |key: &str, entry: &PackedEntry| Some(encode(&entry.key(key)?, &entry.get()));
+        self.lock().rows.record(kind::LOG, key, body)
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        for LogRow(logged) in &self.lock().rows {
-            visit(logged.key.text().as_bytes(), logged.stamp, logged.expires_at_ms);
-        }
+        self.lock().rows.walk(visit);
     }
 
     fn remove(&self, key: &[u8]) {
-        if let Ok(key) = body::text(key) {
-            self.lock().rows.remove(key);
+        self.lock().rows.remove(key);
+    }
+}
+
+/// An [`Entry`] in half of its memory: there may be several for each alert, for days.
+struct PackedEntry {
+    timestamp: PackedTime,
+    flush_at: PackedTime,
+    arrived_at: PackedTime,
+    group_key_len: u32,
+    firing_len: u32,
+    /// The firing ones, then the resolved ones.
+    hashes: Box<[u64]>,
+    #[expect(clippy::box_collection, reason = "few entries have any")]
+    data: Option<Box<BTreeMap<String, DataValue>>>,
+}
+
+impl PackedEntry {
+    fn new(key: &EntryKey, entry: Entry, now: Timestamp) -> Self {
+        let small = |length| u32::try_from(length).expect("records are bounded far below 4 GiB");
+        Self {
+            timestamp: entry.timestamp.into(),
+            flush_at: entry.flush_at.min(now).into(),
+            arrived_at: now.into(),
+            group_key_len: small(key.group_key().len()),
+            firing_len: small(entry.firing.len()),
+            hashes: [entry.firing, entry.resolved].concat().into(),
+            data: (!entry.data.is_empty()).then(|| Box::new(entry.data)),
         }
     }
+
+    /// Never `None` for the text of the key that it was made with.
+    fn key(&self, text: &str) -> Option<EntryKey> {
+        EntryKey::read(text, self.group_key_len as usize)
+    }
+
+    /// Firing and resolved.
+    fn hashes(&self) -> (&[u64], &[u64]) {
+        self.hashes.split_at(self.firing_len as usize)
+    }
+
+    fn get(&self) -> Entry {
+        let (firing, resolved) = self.hashes();
+        Entry {
+            timestamp: self.timestamp.get(),
+            flush_at: self.flush_at.get(),
+            firing: firing.to_vec(),
+            resolved: resolved.to_vec(),
+            data: self.data.as_deref().cloned().unwrap_or_default(),
+        }
+    }
+}
+
+fn logged(row: &KeyedRow<PackedEntry>) -> Logged {
+    let KeyedRow { stamp, expires_at_ms, ref value, .. } = *row;
+    Logged { entry: value.get(), arrived_at: value.arrived_at.get(), stamp, expires_at_ms }
 }
 
 /// The record of an entry.
@@ -220,17 +234,10 @@ pub(super) fn to_body(key: &EntryKey, entry: &Entry) -> LogBody {
     }
 }
 
-fn decode(record: &Record, now: Timestamp) -> Result<Logged, Malformed> {
-    let (key, mut entry) = from_body(body::decode(&record.body)?)?;
-    entry.flush_at = entry.flush_at.min(now);
-    let Record { stamp, expires_at_ms, .. } = *record;
-    Ok(Logged { key, entry, arrived_at: now, stamp, expires_at_ms })
-}
-
 /// Reads the stored form of an entry, of ours or of any version of upstream.
 /// # Errors
 /// [`Malformed`] when something that must be there is not.
-pub(super) fn from_body(mut body: LogBody) -> Result<(EntryKey, Entry), Malformed> {
+pub(super) fn from_body(body: LogBody) -> Result<(EntryKey, Entry), Malformed> {
     let receiver = body.receiver.ok_or_else(|| Malformed("receiver is missing".to_owned()))?;
     let timestamp = body::moment(body.timestamp, "timestamp")?;
     let flush_at = match body.flush_at {
@@ -239,9 +246,6 @@ pub(super) fn from_body(mut body: LogBody) -> Result<(EntryKey, Entry), Malforme
     };
     let ReceiverBody { group_name, integration, index } = receiver;
     let key = EntryKey::new(body::text(&body.group_key)?, &group_name, &integration, index);
-    // They are kept for days.
-    body.firing.shrink_to_fit();
-    body.resolved.shrink_to_fit();
     let data = body.data.into_iter().filter_map(|(name, data)| {
         Some(match data.value? {
             DataValueBody::Text(text) => (name, DataValue::Text(text)),

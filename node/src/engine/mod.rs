@@ -17,12 +17,13 @@ mod handle;
 mod heartbeats;
 mod history;
 mod ingest;
-mod joined;
+mod keyed;
 mod life;
 mod listed;
 mod live;
 mod log;
 mod notified;
+mod packed;
 mod pairs;
 mod query;
 mod record;
@@ -46,7 +47,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use futures_util::FutureExt;
 use tocsin_cluster::{Bag, Cluster, Kind, Stamp, Table, kind};
-use tocsin_core::group::GroupId;
+use tocsin_core::group::{GroupId, GroupKeys};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
@@ -115,15 +116,18 @@ pub struct Tables {
     lives: Arc<LifeTable>,
     heartbeats: Arc<Bag>,
     reloads: Arc<ReloadTable>,
+    group_keys: Arc<GroupKeys>,
 }
 
 impl Tables {
     /// Empty tables.
     #[must_use]
     pub fn new(clock: &Arc<dyn Clock>) -> Self {
-        let log = Arc::new(LogTable::new(Arc::clone(clock)));
-        let history = Arc::new(HistoryTable::new(Arc::clone(&log)));
-        let notified = Arc::new(NotifiedTable::new(Arc::clone(&log), Arc::clone(&history)));
+        let group_keys = Arc::default();
+        let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys));
+        let history = Arc::new(HistoryTable::new(&group_keys));
+        let notified =
+            Arc::new(NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys));
         let alerts = Arc::new(AlertTable::new(Arc::clone(clock), Arc::clone(&notified)));
         Self {
             alerts,
@@ -134,6 +138,7 @@ impl Tables {
             lives: Arc::default(),
             heartbeats: Arc::new(Bag::new(kind::HEARTBEAT)),
             reloads: Arc::default(),
+            group_keys,
         }
     }
 
@@ -209,8 +214,17 @@ impl Engine {
         stop: CancellationToken,
     ) -> (Self, Handle) {
         let (sender, inbox) = mpsc::channel(INBOX_SIZE);
-        let Tables { alerts, silences, log, history, notified, lives, heartbeats, reloads } =
-            tables;
+        let Tables {
+            alerts,
+            silences,
+            log,
+            history,
+            notified,
+            lives,
+            heartbeats,
+            reloads,
+            group_keys,
+        } = tables;
         alerts.set_limit(options.alerts_per_alertname_limit);
         let shared = Arc::new(Shared {
             up_until_ms: AtomicI64::new(i64::MIN),
@@ -223,7 +237,8 @@ impl Engine {
             options,
             clock,
             external_url,
-            dispatch: Dispatch::new(Arc::clone(live.routes())),
+            dispatch: Dispatch::new(Arc::clone(live.routes()), Arc::clone(&group_keys)),
+            group_keys,
             stop,
             live: ArcSwap::from_pointee(live),
             alerts,
@@ -326,9 +341,8 @@ impl Engine {
 
     fn make_groups(&self) {
         self.shared.learn_when_up();
+        self.shared.log.list_changes();
         self.rebuild(self.shared.cluster.started_cold());
-        // Entries from the disk are part of the new groups already.
-        self.shared.log.take_changed();
         self.shared.dispatching.send_replace(true);
         let groups = self.shared.dispatch.read(|groups| groups.len());
         info!(alerts = self.shared.alerts.len(), groups, "groups made");
@@ -454,8 +468,7 @@ impl Engine {
         let may_settle = !changed.is_empty() && !self.shared.evidence().is_complete();
         for key in changed {
             let (group_key, receiver) = (key.group_key(), key.receiver());
-            let entries = dispatch::entries(group_key, receiver, &live, log);
-            if let Some(flush_at) = entries.map(|logged| logged.entry.flush_at).max() {
+            if let Some(flush_at) = dispatch::notified_at(group_key, receiver, &live, log) {
                 dispatch.rearm(group_key, receiver, flush_at);
                 if may_settle {
                     // Its other entries have been here before.

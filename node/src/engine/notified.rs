@@ -10,30 +10,30 @@ use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::alert::Times;
 use tocsin_core::ends::{self, Evidence};
+use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{Entry, EntryKey};
 use tocsin_core::notification::Notified;
 
 use super::body::{self, NotifiedBody};
 use super::history::HistoryTable;
+use super::keyed::{KeyedRow, KeyedRows};
 use super::live::{Live, LiveIntegration};
 use super::log::LogTable;
 
 /// What flushes have found since the last notification, where the log's entry does not say it. Most groups have none.
 pub(super) struct NotifiedTable {
-    rows: Mutex<HashMap<Arc<str>, NotifiedRow>>,
+    rows: Mutex<KeyedRows<Notified>>,
     log: Arc<LogTable>,
     history: Arc<HistoryTable>,
 }
 
-struct NotifiedRow {
-    stamp: Stamp,
-    expires_at_ms: i64,
-    notified: Notified,
-}
-
 impl NotifiedTable {
-    pub(super) fn new(log: Arc<LogTable>, history: Arc<HistoryTable>) -> Self {
-        Self { rows: Mutex::default(), log, history }
+    pub(super) fn new(
+        log: Arc<LogTable>,
+        history: Arc<HistoryTable>,
+        group_keys: &Arc<GroupKeys>,
+    ) -> Self {
+        Self { rows: Mutex::new(KeyedRows::new(Arc::clone(group_keys))), log, history }
     }
 
     /// What the integration was notified of, and perhaps by attempts that are not confirmed.
@@ -52,7 +52,7 @@ impl NotifiedTable {
     /// The log's entry with what flushes have found since.
     fn since(&self, entry: Option<&Entry>, key: &EntryKey) -> Notified {
         let rows = self.lock();
-        Notified::new(entry, rows.get(&**key.text()).map(|row| &row.notified))
+        Notified::new(entry, rows.get(key.text()).map(|row| &row.value))
     }
 
     /// Whether the integration was notified of the end of an alert with this hash, or a flush has found it: posts that this node may have missed do
@@ -73,20 +73,19 @@ impl NotifiedTable {
     /// The hashes of all alerts whose end some integration is still to be notified of.
     pub(super) fn unresolved(&self) -> HashSet<u64> {
         let mut all = self.log.firing();
-        all.extend(self.lock().values().flat_map(|row| &row.notified.unresolved));
+        all.extend(self.lock().values().flat_map(|notified| &notified.unresolved));
         all
     }
 
     /// The keys of integrations that are still to be notified of ends, by the hashes of the alerts.
     pub(super) fn unresolved_by_hash(&self, live: &Live) -> HashMap<u64, Vec<Arc<str>>> {
         let mut found: HashMap<u64, Vec<Arc<str>>> = HashMap::new();
-        for logged in self.log.all() {
-            let key = &logged.key;
+        for (key, _) in self.log.all() {
             let mut integrations = live.integrations(key.receiver()).iter();
             let is_own =
                 |one: &&LiveIntegration| one.kind == key.integration() && one.index == key.index();
             if integrations.find(is_own).is_some_and(|one| one.send_resolved) {
-                for hash in &self.get(key).unresolved {
+                for hash in &self.get(&key).unresolved {
                     found.entry(*hash).or_default().push(Arc::clone(key.text()));
                 }
             }
@@ -103,11 +102,11 @@ impl NotifiedTable {
         expires_at: Timestamp,
         moment: u64,
     ) {
-        let has_row = |row: &NotifiedRow| !row.notified.unresolved.is_empty();
+        let has_row = |row: &KeyedRow<Notified>| !row.value.unresolved.is_empty();
         let is_known = notified.unresolved == notified.firing;
         if !is_known {
             writer.put_at(draft(key, notified, expires_at), moment);
-        } else if self.lock().get(&**key.text()).is_some_and(has_row) {
+        } else if self.lock().get(key.text()).is_some_and(has_row) {
             writer.put_at(draft(key, &Notified::default(), expires_at), moment);
         }
     }
@@ -120,54 +119,37 @@ impl NotifiedTable {
         notified: &Notified,
         expires_at: Timestamp,
     ) {
-        let row = self.lock().get(&**key.text()).map(|row| row.stamp);
+        let row = self.lock().get(key.text()).map(|row| row.stamp);
         let entry = self.log.get(key).map(|logged| logged.stamp);
         writer.put_after(draft(key, notified, expires_at), row.max(entry));
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Arc<str>, NotifiedRow>> {
+    fn lock(&self) -> MutexGuard<'_, KeyedRows<Notified>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Table for NotifiedTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        let rows = self.lock();
-        let row = rows.get(body::text(key).ok()?)?;
-        Some((row.stamp, row.expires_at_ms))
+        self.lock().stamp(key)
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
-        let key = body::text(&record.key)?;
-        let notified = decode(&record.body)?;
-        let Record { stamp, expires_at_ms, .. } = *record;
-        let row = NotifiedRow { stamp, expires_at_ms, notified };
-        self.lock().insert(self.log.shared_key(key), row);
+        let (key, notified) = (body::text(&record.key)?, decode(&record.body)?);
+        self.lock().put(key, record, notified);
         Ok(())
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        let rows = self.lock();
-        let row = rows.get(body::text(key).ok()?)?;
-        Some(Record {
-            kind: kind::NOTIFIED,
-            key: Bytes::copy_from_slice(key),
-            stamp: row.stamp,
-            expires_at_ms: row.expires_at_ms,
-            body: encode(&row.notified),
-        })
+        self.lock().record(kind::NOTIFIED, key, |_, notified| Some(encode(notified)))
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        for (key, row) in self.lock().iter() {
-            visit(key.as_bytes(), row.stamp, row.expires_at_ms);
-        }
+        self.lock().walk(visit);
     }
 
     fn remove(&self, key: &[u8]) {
-        if let Ok(key) = body::text(key) {
-            self.lock().remove(key);
-        }
+        self.lock().remove(key);
     }
 }
 

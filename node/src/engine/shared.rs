@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
 use tocsin_cluster::{Bag, Cluster, Need, Writer};
+use tocsin_core::group::GroupKeys;
 use tocsin_core::history::Attempt;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::nflog::{self, Entry, EntryKey};
@@ -59,6 +60,7 @@ pub(super) struct Shared {
     pub(super) cluster: Arc<Cluster>,
     pub(super) live: ArcSwap<Live>,
     pub(super) dispatch: Dispatch,
+    pub(super) group_keys: Arc<GroupKeys>,
     /// Whether the groups have been made.
     pub(super) dispatching: watch::Sender<bool>,
     pub(super) active: ActiveDeliveries,
@@ -199,6 +201,7 @@ impl Shared {
     pub(super) fn sweep(&self) {
         self.note_that_up();
         self.peer_waiters.sweep();
+        self.group_keys.sweep();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.alerts.take_expired(self.clock.now()) {
             self.silences.forget(alert);

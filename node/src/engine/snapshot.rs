@@ -155,10 +155,10 @@ pub(super) fn export(
     }
     let silences_size = replace(&directory.join("silences"), &bytes)?;
     bytes.clear();
-    for logged in log.all() {
+    for (key, logged) in log.all() {
         if now_ms < logged.expires_at_ms {
             let expires_at = Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default();
-            let entry = log::to_body(&logged.key, &logged.entry);
+            let entry = log::to_body(&key, &logged.entry);
             append(
                 &mut bytes,
                 &MeshEntry { entry: Some(entry), expires_at: Some(expires_at.into()) },

@@ -75,10 +75,8 @@ impl Shared {
 
     /// Something fires in a quiet group that is not muted from `at` on.
     fn wake_at(&self, group: GroupId, at: Timestamp, live: &Live) {
-        self.dispatch.wake(group, at, |key, receiver| {
-            let entries = dispatch::entries(key, receiver, live, &self.log);
-            entries.map(|logged| logged.entry.flush_at).max()
-        });
+        self.dispatch
+            .wake(group, at, |key, receiver| dispatch::notified_at(key, receiver, live, &self.log));
     }
 
     /// The earliest moment of a time at which an alert of a group fires that no silence and no interval mutes, if none of them changes.

@@ -190,7 +190,7 @@ fn integrations(
         let failing =
             || app.engine.history().latest(receiver, one)?.failing.map(|one| (one.since, one.why));
         let at = logged.as_ref().map(|logged| logged.entry.timestamp);
-        let hashes = logged.map(|logged| logged.entry.firing.clone()).unwrap_or_default();
+        let hashes = logged.map(|logged| logged.entry.firing).unwrap_or_default();
         let trouble = failed.or_else(|| at.is_none().then(failing).flatten());
         let integration = IntegrationState {
             name: integration_name(one.kind, index),

@@ -13,7 +13,7 @@ use tocsin_core::time::Offsets;
 
 use super::slots::AlertSlots;
 use crate::engine::body::AlertParts;
-use crate::engine::joined::Joined;
+use crate::engine::packed::{Joined, PackedTime};
 use crate::engine::pairs;
 use crate::message::{self, AlertStatus};
 
@@ -126,30 +126,6 @@ pub(super) const CHANGED: u8 = 8;
 pub(super) const GROUPED: u8 = 16;
 /// See [`Times::settled`].
 pub(super) const SETTLED: u8 = 32;
-
-/// A timestamp in 9 bytes instead of 16: its seconds have 40 bits.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-#[repr(C, packed)]
-pub(super) struct PackedTime {
-    high: i8,
-    low: u32,
-    nanos: i32,
-}
-
-#[expect(clippy::cast_possible_truncation, reason = "the two parts of 40 bits")]
-impl From<Timestamp> for PackedTime {
-    fn from(at: Timestamp) -> Self {
-        let seconds = at.as_second();
-        Self { high: (seconds >> 32) as i8, low: seconds as u32, nanos: at.subsec_nanosecond() }
-    }
-}
-
-impl PackedTime {
-    pub(super) fn get(self) -> Timestamp {
-        let seconds = i64::from(self.high) << 32 | i64::from(self.low);
-        Timestamp::new(seconds, self.nanos).unwrap_or_default()
-    }
-}
 
 /// Of two labels: whether each is absent, and its value.
 pub(super) type AlertRank<'a> = [(bool, &'a str); 2];
@@ -305,10 +281,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slot_is_small_and_holds_any_time() {
+    fn a_slot_is_small() {
         assert!(size_of::<Slot>() <= 96, "{} bytes", size_of::<Slot>());
-        for at in [Timestamp::MIN, Timestamp::new(-1, -1).unwrap(), Timestamp::MAX] {
-            assert_eq!(PackedTime::from(at).get(), at);
-        }
     }
 }

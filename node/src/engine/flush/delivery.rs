@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
-use tocsin_cluster::{Claim, ClaimRequest, Release, Stamp, kind};
+use tocsin_cluster::{Claim, ClaimRequest, Release, Stamp, Table as _, kind};
 use tocsin_core::history;
 use tocsin_core::nflog::{EntryKey, Reason};
 use tocsin_core::notification::{Content, MemberState, Notified};
@@ -66,7 +66,7 @@ enum Next {
 struct Decision {
     content: Content,
     group: Arc<GroupContent>,
-    logged: Option<Arc<Logged>>,
+    logged: Option<Logged>,
     notified: Notified,
     /// Stalls of the process until then.
     stalls: u64,
@@ -149,7 +149,7 @@ impl<'a> GroupDelivery<'a> {
             group_interval: route.group_interval,
             policy,
             members: &group.members,
-            logged: logged.as_deref(),
+            logged: logged.as_ref(),
             notified: &notified,
         };
         match facts.step(|| self.turn().is_none()) {
@@ -216,7 +216,8 @@ impl<'a> GroupDelivery<'a> {
     }
 
     fn logged_stamp(&self) -> Option<Stamp> {
-        self.flush.shared.log.get(self.key).map(|logged| logged.stamp)
+        let (stamp, _) = self.flush.shared.log.stamp(self.key.text().as_bytes())?;
+        Some(stamp)
     }
 
     fn try_permit(&mut self) -> bool {
@@ -260,8 +261,8 @@ impl<'a> GroupDelivery<'a> {
         let reason = content.reason;
         // An incident may be opened again; a chat begins a new thread for each outage.
         let goes_on = reason != Reason::First || self.integration.notifier.keeps_incidents();
-        let logged = known.logged.as_ref().filter(|_| goes_on);
-        let data = logged.map_or_else(ReceiverData::new, |logged| logged.entry.data.clone());
+        let logged = known.logged.filter(|_| goes_on);
+        let data = logged.map_or_else(ReceiverData::new, |logged| logged.entry.data);
         let GroupContent { members, alerts, .. } = Arc::unwrap_or_clone(known.group);
         let hashes: HashSet<u64> =
             content.firing.iter().chain(&content.resolved).copied().collect();

@@ -70,7 +70,7 @@ pub(super) fn is_done_by(
 #[cfg(test)]
 mod tests {
     use tocsin_cluster::Stamp;
-    use tocsin_core::nflog::{Entry, EntryKey, Reason};
+    use tocsin_core::nflog::{Entry, Reason};
 
     use super::*;
 
@@ -89,7 +89,6 @@ mod tests {
     /// The entry of a flush that arrived a second after its tick.
     fn logged(flush_at: i64, firing: &[u64], resolved: &[u64]) -> Logged {
         Logged {
-            key: EntryKey::new("{}:{}", "ops", "webhook", 0),
             entry: entry(flush_at, firing, resolved),
             arrived_at: at(flush_at + 1),
             stamp: Stamp::default(),

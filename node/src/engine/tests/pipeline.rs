@@ -190,11 +190,11 @@ async fn an_alert_that_a_peer_notified_as_resolved_does_not_fire_again_while_end
     node.handle.post_alerts(ApiVersion::V2, vec![alert]).await;
     world.run(&[&node], hms(0, 5, 10)).await;
     let shared = &node.shared;
-    let logged = node.handle.log().all().remove(0);
+    let (key, logged) = node.handle.log().all().next().unwrap();
     let (firing, resolved) = (Vec::new(), logged.entry.firing.clone());
-    let entry = Entry { timestamp: node.handle.now(), firing, resolved, ..logged.entry.clone() };
+    let entry = Entry { timestamp: node.handle.now(), firing, resolved, ..logged.entry };
     let expires_at = time::add(node.handle.now(), hms(8, 0, 0));
-    shared.cluster.put(|writer| writer.put(log::draft(&logged.key, &entry, expires_at)));
+    shared.cluster.put(|writer| writer.put(log::draft(&key, &entry, expires_at)));
     shared.cluster.clock_leaps(hms(0, 0, 0));
     world.run(&[&node], hms(0, 15, 0)).await;
     assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
@@ -708,7 +708,7 @@ async fn the_history_lists_attempts() {
     world.sink.answer([503]);
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(0, 1, 0)).await;
-    let all = node.handle.history().all();
+    let all = Vec::from_iter(node.handle.history().all());
     let (key, history) = &all[0];
     assert_eq!(&**key, "{}:{alertname=\"Down\"}:hook/webhook/0");
     let attempts: Vec<_> = history.iter().map(|one| (one.outcome, one.firing)).collect();
@@ -772,7 +772,7 @@ async fn a_test_notification_reaches_the_receiver_and_leaves_no_trace() {
     let heard = world.heard();
     assert!(heard.len() == 1 && heard[0].ends_with("firing TestNotification"), "{heard:?}");
     assert_eq!(node.handle.test_receiver("nobody").await, None);
-    assert!(node.handle.log().is_empty() && node.handle.history().all().is_empty());
+    assert!(node.handle.log().is_empty() && node.handle.history().all().next().is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,175 @@
+//! Records whose keys are those of the notification log, `<group key>:<receiver>/<integration>/<index>`. Knows neither
+//! lock nor what a record says.
+//!
+//! There may be several for each alert, so no row has a text of its own: rows are kept by integration, and share the key
+//! of their group.
+
+use std::borrow::Borrow;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hashbrown::{HashMap, HashSet};
+use tocsin_cluster::{Kind, Record, Stamp};
+use tocsin_core::group::GroupKeys;
+
+/// The rows of one kind of record. Keys are bytes, as in [`tocsin_cluster::Table`]; one that is no text has no row.
+pub(super) struct KeyedRows<V> {
+    /// By the second part of [`split`]; none is empty.
+    by_integration: HashMap<Arc<str>, HashSet<Box<KeyedRow<V>>>>,
+    group_keys: Arc<GroupKeys>,
+}
+
+/// A record whose body is `value`.
+pub(super) struct KeyedRow<V> {
+    group_key: Arc<str>,
+    pub(super) stamp: Stamp,
+    pub(super) expires_at_ms: i64,
+    pub(super) value: V,
+}
+
+impl<V> KeyedRows<V> {
+    pub(super) fn new(group_keys: Arc<GroupKeys>) -> Self {
+        Self { by_integration: HashMap::new(), group_keys }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_integration.values().map(HashSet::len).sum()
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&KeyedRow<V>> {
+        let (group_key, integration) = split(key);
+        self.by_integration.get(integration)?.get(group_key).map(Box::as_ref)
+    }
+
+    pub(super) fn values(&self) -> impl Iterator<Item = &V> {
+        self.by_integration.values().flatten().map(|row| &row.value)
+    }
+
+    /// All keys, for readers that give up the lock between rows. Each text is made when it is asked for.
+    pub(super) fn keys(&self) -> impl Iterator<Item = String> + use<V> {
+        let parts = self.by_integration.iter().flat_map(|(integration, rows)| {
+            rows.iter().map(|row| [Arc::clone(&row.group_key), Arc::clone(integration)])
+        });
+        Vec::from_iter(parts).into_iter().map(|parts| parts.concat())
+    }
+
+    /// Answers the value that is replaced.
+    pub(super) fn put(&mut self, key: &str, record: &Record, value: V) -> Option<V> {
+        let (group_key, integration) = split(key);
+        let Record { stamp, expires_at_ms, .. } = *record;
+        let row =
+            KeyedRow { group_key: self.group_keys.shared(group_key), stamp, expires_at_ms, value };
+        let rows = match self.by_integration.get_mut(integration) {
+            Some(rows) => rows,
+            None => self.by_integration.entry(integration.into()).or_default(),
+        };
+        rows.replace(Box::new(row)).map(|old| old.value)
+    }
+
+    pub(super) fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
+        let row = self.get(str::from_utf8(key).ok()?)?;
+        Some((row.stamp, row.expires_at_ms))
+    }
+
+    /// The whole record; `encode` makes its body of key and value.
+    pub(super) fn record(
+        &self,
+        kind: Kind,
+        key: &[u8],
+        encode: impl FnOnce(&str, &V) -> Option<Bytes>,
+    ) -> Option<Record> {
+        let text = str::from_utf8(key).ok()?;
+        let KeyedRow { stamp, expires_at_ms, ref value, .. } = *self.get(text)?;
+        let (key, body) = (Bytes::copy_from_slice(key), encode(text, value)?);
+        Some(Record { kind, key, stamp, expires_at_ms, body })
+    }
+
+    pub(super) fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
+        let mut key = String::new();
+        for (integration, rows) in &self.by_integration {
+            for row in rows {
+                key.clear();
+                key.extend([&*row.group_key, integration]);
+                visit(key.as_bytes(), row.stamp, row.expires_at_ms);
+            }
+        }
+    }
+
+    pub(super) fn remove(&mut self, key: &[u8]) {
+        let Ok((group_key, integration)) = str::from_utf8(key).map(split) else { return };
+        if let Some(rows) = self.by_integration.get_mut(integration)
+            && rows.remove(group_key)
+            && rows.is_empty()
+        {
+            self.by_integration.remove(integration);
+        }
+    }
+}
+
+/// The group key, which ends with the brace of its labels, and the rest from its colon on. A receiver with `}:` in its
+/// name is cut in the wrong place, but always in the same one.
+pub(super) fn split(key: &str) -> (&str, &str) {
+    let brace = key.as_bytes().windows(2).rposition(|pair| pair == b"}:");
+    key.split_at(brace.map_or(key.len(), |at| at + 1))
+}
+
+impl<V> Borrow<str> for Box<KeyedRow<V>> {
+    fn borrow(&self) -> &str {
+        &self.group_key
+    }
+}
+
+impl<V> Hash for KeyedRow<V> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.group_key.hash(state);
+    }
+}
+
+impl<V> PartialEq for KeyedRow<V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.group_key == other.group_key
+    }
+}
+
+impl<V> Eq for KeyedRow<V> {}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn rows_are_a_map_whatever_the_keys(
+            steps in prop::collection::vec(("[}:aé]{0,5}", any::<Option<u8>>()), 0..40)
+        ) {
+            let (mut rows, mut map) = (KeyedRows::new(Arc::default()), BTreeMap::new());
+            for (key, value) in steps {
+                let (bytes, stamp) = (Bytes::from(key.clone()), Stamp::default());
+                match value {
+                    Some(value) => {
+                        let body = Bytes::from(vec![value]);
+                        let record = Record { kind: 3, key: bytes.clone(), stamp, expires_at_ms: 7, body };
+                        prop_assert_eq!(rows.put(&key, &record, value), map.insert(key, value));
+                        prop_assert_eq!(rows.record(3, &bytes, |_, value| Some(vec![*value].into())), Some(record));
+                    }
+                    None => {
+                        rows.remove(&bytes);
+                        map.remove(&key);
+                    }
+                }
+                prop_assert_eq!(rows.stamp(&bytes), value.map(|_| (stamp, 7)));
+                let (mut walked, mut keys) = (Vec::new(), Vec::from_iter(rows.keys()));
+                rows.walk(&mut |key, _, _| walked.push(String::from_utf8(key.to_vec()).unwrap()));
+                prop_assert_eq!(&walked, &keys);
+                keys.sort();
+                prop_assert!(keys.iter().eq(map.keys()) && rows.len() == map.len());
+                prop_assert!(rows.by_integration.values().all(|rows| !rows.is_empty()));
+            }
+        }
+    }
+}
