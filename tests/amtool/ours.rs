@@ -90,12 +90,15 @@ fn explanation_shows_what_was_sent_and_what_was_not() {
         "\n    webhook: sent at ",
         ": first notification, 1 firing, 0 resolved\n",
         // Failures that are alike are one line.
-        "\n    webhook 2: failed ",
-        " times since ",
+        "\n    webhook 2: failed N times since ",
         ", will retry: post <redacted>: connection refused\n",
     ];
     eventually("both integrations are shown", Duration::from_secs(60), || {
         let shown = said(&server, &["alert", "explain", "Disk"]);
+        let (before, after) = shown.split_once(" times since ")?;
+        let (before, count) = before.rsplit_once(' ')?;
+        assert!(count.parse::<u32>().is_ok_and(|count| 2 <= count), "{shown}");
+        let shown = format!("{before} N times since {after}");
         parts.iter().all(|part| shown.contains(part)).then_some(())
     });
     let past = ["--start=2026-01-01T00:00:00Z", "--end=2026-01-01T00:01:00Z"];

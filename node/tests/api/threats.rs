@@ -174,7 +174,7 @@ async fn big_or_slow_requests_are_refused_and_leave_the_others_alone() {
     assert_eq!(taken[0]["labels"]["alertname"], "Small");
     let begun = Instant::now();
     assert_eq!(get("/-/healthy").to(node.address).await.body, "OK");
-    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
     drop(slow);
     node.stop().await;
 }

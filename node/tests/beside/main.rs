@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use jiff::Timestamp;
 use serde_json::json;
 use tocsin_testkit::Alertmanager;
@@ -39,6 +40,10 @@ const SCRIPTS: u64 = 100;
 const SEED: u64 = 1;
 /// A longer stall can move a step across a tick, or a delivery beyond the end.
 const STALL_MAX: Duration = Duration::from_millis(200);
+/// Scripts that begin together; the next ones begin [`STAGGER`] later. If all groups were due at one moment, the last would be late by the CPU time
+/// that a build without optimization needs for the others.
+const TOGETHER: usize = 10;
+const STAGGER: Duration = Duration::from_millis(50);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_hundred_scripts_are_told_alike() {
@@ -47,9 +52,9 @@ async fn a_hundred_scripts_are_told_alike() {
         let (told, stalled) = play_to_both(&scripts).await;
         let Err(differences) = verdict::compare(&scripts, &told, stalled) else { return };
         // One thread of a server can be held up while the one that watches is not.
-        let was_held_up = STALL_MAX < stalled || differences.contains(verdict::LATE);
-        assert!(was_held_up && 0 < plays_left, "{differences}");
-        println!("played again, since something was held up: {differences}");
+        let was_held_up = STALL_MAX < stalled || differences.are_of_time;
+        assert!(was_held_up && 0 < plays_left, "{}", differences.text);
+        println!("played again, since something was held up: {}", differences.text);
     }
 }
 
@@ -63,15 +68,21 @@ async fn play_to_both(scripts: &[Script]) -> ([Vec<Told>; 2], Duration) {
         get("/-/ready").until(server, |answer| answer.status == 200).await;
     }
     let stalls = Stalls::watch();
-    let start = Instant::now() + Duration::from_secs(1);
-    let epoch = Timestamp::now() + jiff::SignedDuration::from_secs(1);
-    tokio::join!(
-        play(debian.address, scripts, start, epoch),
-        play(node.address, scripts, start, epoch)
-    );
+    let (now, epoch) = (Instant::now(), Timestamp::now());
+    let delay =
+        |number| Duration::from_secs(1) + STAGGER * u32::try_from(number / TOGETHER).unwrap();
+    let plays =
+        (0..).step_by(TOGETHER).zip(scripts.chunks(TOGETHER)).flat_map(|(first, scripts)| {
+            let (start, epoch) = (now + delay(first), epoch + delay(first));
+            [debian.address, node.address].map(|server| play(server, scripts, start, epoch))
+        });
+    join_all(plays).await;
     // The last ticks: what could still be told is told.
-    tokio::time::sleep_until(start + Duration::from_millis(script::END)).await;
-    let told = sinks.map(|sink| sink.take(start));
+    tokio::time::sleep_until(now + delay(scripts.len() - 1) + script::END).await;
+    let start = |receiver: &str| {
+        now + delay(scripts.iter().position(|script| receiver.starts_with(&script.name)).unwrap())
+    };
+    let told = sinks.map(|sink| sink.take(start).filter(|told| told.at < script::END).collect());
     node.stop().await;
     (told, stalls.longest())
 }

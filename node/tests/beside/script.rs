@@ -4,14 +4,15 @@
 //! Steps fall on half seconds and ticks a half second beside them, so that no order depends on a race.
 
 use std::fmt::Write;
+use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 /// How many moments a script has.
 pub(crate) const HALF_SECONDS: u64 = 36;
-/// When everything has been told, in milliseconds: between two ticks.
-pub(crate) const END: u64 = 27_250;
+/// When everything has been told: between two ticks.
+pub(crate) const END: Duration = Duration::from_millis(27_250);
 
 /// A generator of numbers that are the same in every run (xorshift).
 struct Dice(u64);

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// A notification.
 #[derive(Debug, Clone)]
 pub(crate) struct Told {
-    /// Time since the scripts began.
+    /// Time since its script began.
     pub(crate) at: Duration,
     /// The receiver, with the number of its webhook.
     pub(crate) receiver: String,
@@ -29,14 +29,13 @@ impl Sink {
         self.0.url("/")
     }
 
-    /// All notifications, with times since `start`.
-    pub(crate) fn take(self, start: Instant) -> Vec<Told> {
-        let requests = self.0.seen().into_iter();
-        let told = requests.map(|seen| {
-            let path = seen.line.split(' ').nth(1).unwrap().to_lowercase();
-            told_of(Instant::from_std(seen.at).duration_since(start), &path, &seen.json())
-        });
-        told.collect()
+    /// All notifications; `start` answers when the script of a receiver began.
+    pub(crate) fn take(self, start: impl Fn(&str) -> Instant) -> impl Iterator<Item = Told> {
+        self.0.seen().into_iter().map(move |seen| {
+            let (path, body) = (seen.line.split(' ').nth(1).unwrap().to_lowercase(), seen.json());
+            let start = start(body["receiver"].as_str().unwrap());
+            told_of(Instant::from_std(seen.at).duration_since(start), &path, &body)
+        })
     }
 }
 

@@ -12,8 +12,22 @@ use super::sink::Told;
 
 /// How far the times of the same delivery may lie apart, on a machine that lets everybody run when he wants to.
 const APART: Duration = Duration::from_millis(300);
-/// How a difference is named where they lie further apart.
-pub(crate) const LATE: &str = "told too far apart";
+
+/// What differs without a known reason.
+pub(crate) struct Differences {
+    pub(crate) text: String,
+    /// Each is a delivery that came too late.
+    pub(crate) are_of_time: bool,
+}
+
+/// The first difference between the deliveries of a group.
+#[derive(Debug)]
+#[expect(dead_code, reason = "the fields are printed")]
+enum Difference {
+    Text { at: Duration },
+    Time { at: Duration, apart: Duration },
+    Count { theirs: usize, ours: usize },
+}
 
 /// What differs for a reason. One that no longer differs must go from this list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,11 +58,11 @@ pub(crate) fn compare(
     scripts: &[Script],
     told: &[Vec<Told>; 2],
     stalled: Duration,
-) -> Result<(), String> {
+) -> Result<(), Differences> {
     let groups = told.each_ref().map(|told| by_group(told));
     let emptied = emptied(scripts);
     let mut known: BTreeMap<Known, usize> = BTreeMap::new();
-    let mut different = Vec::new();
+    let (mut different, mut are_of_time) = (Vec::new(), true);
     let mut alike = 0;
     let mut apart = Duration::ZERO;
     let keys: BTreeSet<_> = groups.iter().flat_map(BTreeMap::keys).collect();
@@ -86,7 +100,10 @@ pub(crate) fn compare(
             continue;
         }
         match difference(before, &mut apart, APART + stalled) {
-            Some(what) => different.push(format!("{key:?}: {what}\n{}", show([theirs, ours]))),
+            Some(what) => {
+                are_of_time &= matches!(what, Difference::Time { .. });
+                different.push(format!("{key:?}: {what:?}\n{}", show([theirs, ours])));
+            }
             None => alike += parts[0],
         }
         let after = [&theirs[parts[0]..], &ours[parts[1]..]];
@@ -101,7 +118,8 @@ pub(crate) fn compare(
         told[0].len(),
     );
     if !different.is_empty() {
-        return Err(format!("{} differences:\n{}", different.len(), different.join("\n")));
+        let text = format!("{} differences:\n{}", different.len(), different.join("\n"));
+        return Err(Differences { text, are_of_time });
     }
     for one in Known::ALL {
         assert!(known.contains_key(&one), "{one:?} no longer differs: take it off the list");
@@ -148,18 +166,18 @@ fn by_group(told: &[Told]) -> BTreeMap<Key, Vec<Told>> {
     groups
 }
 
-fn difference([a, b]: [&[Told]; 2], apart: &mut Duration, allowed: Duration) -> Option<String> {
+fn difference([a, b]: [&[Told]; 2], apart: &mut Duration, allowed: Duration) -> Option<Difference> {
     for (a, b) in a.iter().zip(b) {
         if a.text != b.text {
-            return Some(format!("told differently at {:?}", a.at));
+            return Some(Difference::Text { at: a.at });
         }
         let between = a.at.abs_diff(b.at);
         if allowed < between {
-            return Some(format!("{LATE}: {between:?} at {:?}", a.at));
+            return Some(Difference::Time { at: a.at, apart: between });
         }
         *apart = between.max(*apart);
     }
-    (a.len() != b.len()).then(|| format!("{} and {} deliveries", a.len(), b.len()))
+    (a.len() != b.len()).then_some(Difference::Count { theirs: a.len(), ours: b.len() })
 }
 
 fn show([theirs, ours]: [&[Told]; 2]) -> String {
