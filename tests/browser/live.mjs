@@ -77,9 +77,19 @@ await test(async (t) => {
   }, 20_000);
   await t.close(storm);
 
+  // What changes before a page listens is not missed.
+  const late = await t.page();
+  await late.route(/\/events\?/, async (route) => {
+    await silence(base, [['alertname', 'Between']], { comment: 'between page and stream' });
+    await route.continue();
+  }, { times: 1 });
+  await late.goto(`${base}/silences`);
+  await eventually('it is listed', () => late.getByText('between page and stream').count(), 20_000);
+  await t.close(late);
+
   // A proxy that keeps the events back is no lost connection.
   const mute = await t.page();
-  await mute.route(/\/events$/, (route) => route.abort());
+  await mute.route(/\/events\?/, (route) => route.abort());
   await mute.goto(`${base}/alerts`);
   for (const _ of [1, 2]) await mute.waitForResponse(/-\/healthy$/);
   assert.equal(await mute.locator('#lost').count(), 0);

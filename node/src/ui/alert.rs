@@ -48,6 +48,7 @@ struct AlertPage {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Response<Body> {
+    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let Ok(fingerprint) = text.parse::<Fingerprint>() else { return not_found(app, request) };
     let engine = &app.engine;
     let mut found = None;
@@ -92,7 +93,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     answer(
         request,
         &AlertPage {
-            f: Frame::new(app, request, "alerts", "alerts silences log"),
+            f,
             labels: labels::chips(set.iter()),
             starts: When::moment(times.starts_at),
             updated: When::distance(times.updated_at, request.now),

@@ -158,6 +158,7 @@ impl ShownGroup {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
     let mut survey = Survey::take(app, &params);
     survey::sort(&mut survey.groups, params.sort);
@@ -167,7 +168,6 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let turned = |page| AlertsParams { page, ..params.clone() }.link();
     let mut hidden = params.pairs();
     hidden.retain(|(name, _)| *name != "page");
-    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let counts = LabelCounts::of(app, if params.brief { &[] } else { &survey.listed });
     let (severities, labels) = (survey.severities(), counts.shares());
     let is_many = OPEN_ALERTS_MAX < survey.listed.len() || OPEN_GROUPS_MAX < group_count;

@@ -12,6 +12,7 @@ use tocsin_service::web::Body;
 
 use super::assets::{SCRIPT, STYLE};
 use super::banners::{Banner, banners, called};
+use super::live::PageVersions;
 use super::when::When;
 use crate::app::{App, HttpRequest};
 
@@ -23,6 +24,8 @@ pub(super) struct Frame {
     pub(super) section: &'static str,
     /// The topics of [`super::live`] upon whose change the page loads again.
     pub(super) topics: &'static str,
+    /// Those of the moment when the frame was made: make it before the page's data is read.
+    pub(super) versions: String,
     pub(super) css: &'static str,
     pub(super) js: &'static str,
     /// `well`, `ill` or `alone`.
@@ -59,6 +62,7 @@ impl Frame {
             root,
             section,
             topics,
+            versions: if brief { String::new() } else { PageVersions::now(app).text() },
             css: &STYLE.name,
             js: &SCRIPT.name,
             health,

@@ -32,6 +32,7 @@ struct GroupsPage {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "groups", "alerts silences log");
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
     let alerts = AlertQuery {
         matchers: params.matchers.clone(),
@@ -64,7 +65,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     answer(
         request,
         &GroupsPage {
-            f: Frame::new(app, request, "groups", "alerts silences log"),
+            f,
             mistake: params.mistake(),
             count: found.len(),
             groups: worst_first(shown.map(|group| group_state(app, group, request.now)).collect()),

@@ -163,6 +163,7 @@ pub(super) fn lanes(attempts: &[ShownAttempt]) -> Vec<Draft> {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "history", "log");
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
     let (receiver, result) = (request.query.last("receiver"), request.query.last("result"));
     let mut attempts = attempts(app, request.now, |parts| {
@@ -181,7 +182,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     answer(
         request,
         &HistoryPage {
-            f: Frame::new(app, request, "history", "log"),
+            f,
             filter: params.filter(),
             text: params.words.join(" "),
             mistake: params.mistake(),

@@ -43,6 +43,7 @@ struct InhibitedPair {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "routes", "alerts");
     let engine = &app.engine;
     let query = AlertQuery { active: false, silenced: true, ..AlertQuery::default() };
     let found = engine.find_alerts(&query);
@@ -104,7 +105,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     answer(
         request,
         &InhibitionsPage {
-            f: Frame::new(app, request, "routes", "alerts"),
+            f,
             rules: rules.into_iter().map(|(rule, _)| rule).collect(),
             inhibited: pairs.len(),
         },

@@ -46,9 +46,9 @@ pub(super) fn ended(
     request: &HttpRequest<'_>,
     alert: Fingerprint,
 ) -> Option<Response<Body>> {
+    let f = Frame::new(app, request, "history", "log");
     let lives = app.engine.lives().of(alert);
     let labels = &lives.last()?.labels;
-    let f = Frame::new(app, request, "history", "log");
     let name = name(labels, alert);
     let page = EndedPage { f, name, labels: chips(labels.iter()), lives: shown(lives) };
     Some(answer(request, &page))

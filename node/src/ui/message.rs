@@ -20,13 +20,13 @@ const ALL: &str = "all";
 const CHUNK: usize = 256;
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Response<Body> {
+    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let Ok(message) = id.parse::<MessageId>() else { return not_found(app, request) };
     let alerts = alerts(app, &message);
     if alerts.is_empty() {
         let text = "What this message was about has ended. Nobody has to take it any more.";
         return error(app, request, StatusCode::OK, "These alerts are over", text);
     }
-    let f = Frame::new(app, request, "alerts", "alerts silences log");
     let asked = Asked { to: address(&message), take: ALL, seen: "", is_page: true };
     ask(app, request, f, asked, &alerts)
 }

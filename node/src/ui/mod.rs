@@ -40,7 +40,7 @@ use crate::api::ApiError;
 
 crate::api::routes! { |app, request, body|
     "/": [] => { GET => Ok(alerts::page(app, request)), }
-    "/ui/events": ["events"] => { GET => Ok(live::stream(app)), }
+    "/ui/events": ["events"] => { GET => Ok(live::stream(app, request.query.last("since"))), }
     "/ui/alerts": ["alerts"] => {
         GET => Ok(alerts::page(app, request)),
         POST => Ok(acknowledge::on_list(app, request, body).await),

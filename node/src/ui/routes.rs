@@ -106,6 +106,7 @@ fn show(
     tested_receiver: String,
     trials: Vec<(String, String)>,
 ) -> Response<Body> {
+    let f = Frame::new(app, request, "routes", "alerts log");
     let config = app.engine.config();
     let routes = &config.routes;
     let text = request.query.last("labels").trim().to_owned();
@@ -126,7 +127,6 @@ fn show(
     drawing.draw(routes.root());
     let nodes = drawing.nodes;
     let found = hits.iter().filter_map(|hit| Some((routes.get(*hit)?.receiver.to_string(), hit.0)));
-    let f = Frame::new(app, request, "routes", "alerts log");
     answer(
         request,
         &RoutesPage {

@@ -156,6 +156,7 @@ fn holds_text(silence: &Silence, text: &str) -> bool {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "silences", "silences alerts");
     let query = request.query;
     let params = AlertsParams::read(query, app.engine.matcher_mode());
     let text = params.words.join(" ");
@@ -199,7 +200,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     answer(
         request,
         &SilencesPage {
-            f: Frame::new(app, request, "silences", "silences alerts"),
+            f,
             tabs: tabs.into(),
             state: state.as_str(),
             filter: params.filter(),
@@ -266,12 +267,13 @@ struct SilencePage {
 }
 
 pub(super) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Response<Body> {
+    let f = Frame::new(app, request, "silences", "silences alerts");
     let Some(silence) = app.engine.silence(id) else { return gone(app, request) };
     let (affected, count) = affected(app, request.now, |view| silence.matches(&view.alert));
     answer(
         request,
         &SilencePage {
-            f: Frame::new(app, request, "silences", "silences alerts"),
+            f,
             s: shown(&silence, request.now, count),
             done: done(request.query),
             affected,

@@ -167,6 +167,7 @@ fn differing_files(cluster: &Cluster, view: &View) -> String {
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "status", "cluster log silences");
     let engine = &app.engine;
     let cluster = engine.cluster();
     let (view, facts) = (cluster.view(), cluster.facts());
@@ -175,12 +176,11 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let config = engine.config();
     let (numbers, failed) = (engine.numbers(), engine.failed_reloads());
     let heartbeats = heartbeats::list(app, request.now);
-    let topics =
-        if heartbeats.is_some() { "alerts cluster log silences" } else { "cluster log silences" };
+    let topics = if heartbeats.is_some() { "alerts cluster log silences" } else { f.topics };
     answer(
         request,
         &StatusPage {
-            f: Frame::new(app, request, "status", topics),
+            f: Frame { topics, ..f },
             verdict: verdict(&view, &failed),
             clustered: view.status != ClusterStatus::Disabled,
             authenticated: facts.authenticated,

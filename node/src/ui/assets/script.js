@@ -177,6 +177,7 @@
       const now = $('#foot time', page);
       if (now) ahead = Math.round((new Date(now.dateTime) - Date.now()) / 1000) * 1000;
       document.title = page.title || document.title;
+      document.body.dataset.versions = page.body.dataset.versions ?? '';
       const show = (some) => {
         for (const part of some) {
           const [from, to] = [$(part), $(part, page)];
@@ -265,7 +266,8 @@
     clearInterval(late);
     if (still() || document.hidden || !topics().join('')) return;
     alive();
-    stream = new EventSource(new URL(`${document.body.dataset.root}events`, document.baseURI));
+    const { root, versions } = document.body.dataset;
+    stream = new EventSource(new URL(`${root}events?since=${versions}`, document.baseURI));
     stream.addEventListener('hello', () => {
       alive();
       found();
@@ -552,7 +554,7 @@
         e: () => { const notes = at && $('details', at); if (notes) notes.open = !notes.open; },
         i: () => at && $('[name=take]', at)?.click(),
         s: () => { if ($$('.pick:checked').length && $('#pick')) $('#pick').requestSubmit(); else if (at) $('a.act', at)?.click(); },
-        g: () => { prefix = true; setTimeout(() => { prefix = false; }, 1000); },
+        g: () => { prefix = true; setTimeout(() => { prefix = false; }, 2000); },
       };
       const act = prefix && go[event.key] ? () => location.assign(root + go[event.key]) : acts[event.key];
       if (!act) return;
