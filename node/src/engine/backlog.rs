@@ -1,47 +1,91 @@
 //! Due groups whose flushes have not begun. Routes take turns, so that a storm in one delays no other.
+//!
+//! A group takes 32 bytes here, and kilobytes as a flush that waits for its receiver or for a peer. So while many flushes of a route run,
+//! further ones begin as those end, or at a fixed pace: a receiver that hangs must not hold up another one of the same group.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
 
+use jiff::Timestamp;
 use tocsin_core::group::Due;
 use tocsin_core::route::RouteIndex;
 
+/// Running flushes of a route from which on it is paced.
+const PACED_FROM: usize = 256;
+/// The pace, 2,000 a second: so many flushes begin in each period.
+const PERIOD_FLUSHES: usize = 50;
+const PERIOD_MS: i64 = 25;
+
 /// A queue for each route.
+#[derive(Default)]
 pub(super) struct Backlog {
     /// None is empty.
-    by_route: BTreeMap<RouteIndex, VecDeque<Due>>,
+    waiting: BTreeMap<RouteIndex, VecDeque<Due>>,
+    paces: BTreeMap<RouteIndex, Pace>,
     /// Whose turn it was last.
-    last: RouteIndex,
+    last: u32,
+}
+
+#[derive(Default)]
+struct Pace {
+    running: usize,
+    /// The period in which the last flush began, and how many did in it.
+    period: i64,
+    begun: usize,
 }
 
 impl Backlog {
-    pub(super) fn new() -> Self {
-        Self { by_route: BTreeMap::new(), last: RouteIndex(0) }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.by_route.is_empty()
-    }
-
     pub(super) fn push(&mut self, due: Due) {
-        self.by_route.entry(due.route).or_default().push_back(due);
+        self.waiting.entry(due.route).or_default().push_back(due);
     }
 
-    pub(super) fn pop(&mut self) -> Option<Due> {
-        let later = self.by_route.range((Excluded(self.last), Unbounded));
-        self.last = *later.chain(&self.by_route).next()?.0;
-        let queue = self.by_route.get_mut(&self.last)?;
+    /// When [`Backlog::pop`] has something at the latest.
+    pub(super) fn next_due(&self, now: Timestamp) -> Option<Timestamp> {
+        if self.next_route(|route| self.may_begin(route, now)).is_some() {
+            return Some(now);
+        }
+        let next_period = Timestamp::from_millisecond((period(now) + 1) * PERIOD_MS);
+        next_period.ok().filter(|_| !self.waiting.is_empty())
+    }
+
+    /// The next group that may begin its flush, which runs until [`Backlog::end`].
+    pub(super) fn pop(&mut self, now: Timestamp, is_paced: bool) -> Option<Due> {
+        let route = self.next_route(|route| !is_paced || self.may_begin(route, now))?;
+        self.last = route.0;
+        let pace = self.paces.entry(route).or_default();
+        let begun = if pace.period == period(now) { pace.begun } else { 0 };
+        *pace = Pace { running: pace.running + 1, period: period(now), begun: begun + 1 };
+        let queue = self.waiting.get_mut(&route)?;
         let due = queue.pop_front();
         if queue.is_empty() {
-            self.by_route.remove(&self.last);
+            self.waiting.remove(&route);
         }
         due
     }
+
+    /// A flush of the route has ended.
+    pub(super) fn end(&mut self, route: RouteIndex) {
+        self.paces.entry(route).and_modify(|pace| pace.running = pace.running.saturating_sub(1));
+    }
+
+    fn next_route(&self, is_ready: impl Fn(RouteIndex) -> bool) -> Option<RouteIndex> {
+        let later = self.waiting.range((Excluded(RouteIndex(self.last)), Unbounded));
+        later.chain(&self.waiting).map(|(route, _)| *route).find(|route| is_ready(*route))
+    }
+
+    fn may_begin(&self, route: RouteIndex, now: Timestamp) -> bool {
+        self.paces.get(&route).is_none_or(|pace| {
+            pace.running < PACED_FROM || pace.period != period(now) || pace.begun < PERIOD_FLUSHES
+        })
+    }
+}
+
+fn period(now: Timestamp) -> i64 {
+    now.as_millisecond().div_euclid(PERIOD_MS)
 }
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
     use tocsin_core::group::GroupId;
 
     use super::*;
@@ -51,16 +95,39 @@ mod tests {
         Due { id: GroupId(group.into()), route: RouteIndex(group / 10), tick: Timestamp::MIN }
     }
 
+    fn at(ms: i64) -> Timestamp {
+        Timestamp::from_millisecond(ms).unwrap()
+    }
+
+    fn pop_all(backlog: &mut Backlog, ms: i64) -> Vec<Due> {
+        std::iter::from_fn(|| backlog.pop(at(ms), true)).collect()
+    }
+
     #[test]
     fn routes_take_turns() {
-        let mut backlog = Backlog::new();
+        let mut backlog = Backlog::default();
         for group in [11, 12, 13, 14, 21, 22] {
             backlog.push(due(group));
         }
-        assert_eq!(backlog.pop(), Some(due(11)));
+        assert_eq!(backlog.pop(at(0), true), Some(due(11)));
         backlog.push(due(1));
-        let rest = Vec::from_iter(std::iter::from_fn(|| backlog.pop()));
-        assert_eq!(rest, [21, 1, 12, 22, 13, 14].map(due));
-        assert!(backlog.is_empty());
+        assert_eq!(pop_all(&mut backlog, 0), [21, 1, 12, 22, 13, 14].map(due));
+        assert_eq!(backlog.next_due(at(0)), None);
+    }
+
+    #[test]
+    fn a_route_whose_flushes_wait_is_paced_and_no_other() {
+        let mut backlog = Backlog::default();
+        (0..1_000).for_each(|_| backlog.push(due(11)));
+        assert_eq!(pop_all(&mut backlog, 1_010).len(), 256);
+        assert_eq!(backlog.next_due(at(1_010)), Some(at(1_025)));
+        backlog.push(due(21));
+        backlog.end(RouteIndex(1));
+        assert_eq!(backlog.next_due(at(1_011)), Some(at(1_011)));
+        assert_eq!(pop_all(&mut backlog, 1_011), [21, 11].map(due));
+        assert_eq!(pop_all(&mut backlog, 1_024).len(), 0);
+        assert_eq!(pop_all(&mut backlog, 1_025).len(), 50);
+        assert_eq!(pop_all(&mut backlog, 0).len(), 50, "the clock was set back");
+        assert_eq!(std::iter::from_fn(|| backlog.pop(at(0), false)).count(), 643);
     }
 }

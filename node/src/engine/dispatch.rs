@@ -37,7 +37,7 @@ struct DispatchedGroups {
 
 impl DispatchedGroups {
     fn new(groups: Groups) -> Self {
-        Self { groups, backlog: Backlog::new() }
+        Self { groups, backlog: Backlog::default() }
     }
 }
 
@@ -63,16 +63,17 @@ impl Dispatch {
         read(&self.lock().groups)
     }
 
-    pub(super) fn next_due(&self) -> Option<Timestamp> {
+    pub(super) fn next_due(&self, now: Timestamp) -> Option<Timestamp> {
         let inner = self.lock();
-        if inner.backlog.is_empty() { inner.groups.next_due() } else { Some(Timestamp::MIN) }
+        inner.backlog.next_due(now).into_iter().chain(inner.groups.next_due()).min()
     }
 
-    /// Moves the groups that are due into the backlog, and takes up to `max` from it, as they are now.
-    pub(super) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
+    /// Moves the groups that are due into the backlog, and takes those from it that may begin, as they are now: up to `max`, or else all.
+    pub(super) fn take_due(&self, now: Timestamp, max: Option<usize>) -> Vec<Batch> {
         let DispatchedGroups { groups, backlog } = &mut *self.lock();
         groups.take_due(now).into_iter().for_each(|due| backlog.push(due));
-        std::iter::from_fn(|| backlog.pop()).take(max).filter_map(|due| groups.batch(due)).collect()
+        let taken = std::iter::from_fn(|| backlog.pop(now, max.is_some()));
+        taken.take(max.unwrap_or(usize::MAX)).filter_map(|due| groups.batch(due)).collect()
     }
 
     pub(super) fn rearm(&self, key: &str, receiver: &str, flush_at: Timestamp) {
@@ -179,7 +180,7 @@ impl Dispatch {
 
     /// Ends a flush; see [`super::Flushed`].
     pub(super) fn finish(&self, alerts: &AlertTable, recorder: &Recorder, flushed: &Flushed) {
-        let Flushed { group, ref removed, is_quiet } = *flushed;
+        let Flushed { group, route, ref removed, is_quiet } = *flushed;
         let mut inner = self.lock();
         inner.groups.rest(group, is_quiet);
         let Some(held) = inner.groups.get(group) else { return };
@@ -194,6 +195,7 @@ impl Dispatch {
             .map(|(alert, _)| *alert)
             .collect();
         inner.groups.finish(group, &gone);
+        inner.backlog.end(route);
     }
 
     fn lock(&self) -> MutexGuard<'_, DispatchedGroups> {

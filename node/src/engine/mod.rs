@@ -49,6 +49,7 @@ use futures_util::FutureExt;
 use tocsin_cluster::{Bag, Cluster, Kind, Stamp, Table, kind};
 use tocsin_core::group::{GroupId, GroupKeys};
 use tocsin_core::label::Fingerprint;
+use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -96,7 +97,7 @@ const INSERT_MAX: usize = 256;
 /// Before a flush, at most this many alerts are put into groups, so that a flood of posts does not delay it.
 const FLUSH_INSERTS_MAX: usize = 100_000;
 /// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
-/// are then in memory at a time; one that waits holds up no other.
+/// are then in memory at a time. When they do not keep up: see [`backlog`].
 const FLUSHES_BEGUN_MAX: usize = 4;
 /// Events that the inbox holds; further senders wait.
 const INBOX_SIZE: usize = 1024;
@@ -181,6 +182,7 @@ enum LoopEvent {
 #[derive(Debug)]
 struct Flushed {
     group: GroupId,
+    route: RouteIndex,
     /// Resolved members, each with the stamp that the flush saw: they leave the group unless they have changed since.
     removed: Vec<(Fingerprint, Option<Stamp>)>,
     /// Nothing fires that is not muted.
@@ -407,9 +409,12 @@ impl Engine {
     fn due(&self) -> impl Future<Output = ()> + use<> {
         let shared = Arc::clone(&self.shared);
         async move {
-            let Some(due) = shared.dispatch.next_due() else { return std::future::pending().await };
+            let now = shared.clock.now();
+            let Some(due) = shared.dispatch.next_due(now) else {
+                return std::future::pending().await;
+            };
             let begin = shared.started + shared.options.dispatch_start_delay;
-            let wait = time::since(due, shared.clock.now());
+            let wait = time::since(due, now);
             let wait = wait.max(begin.saturating_duration_since(Instant::now()));
             // A timer takes a millisecond at least.
             if !wait.is_zero() {
@@ -484,7 +489,7 @@ impl Engine {
         let changed = self.shared.cluster.put(|_| self.shared.alerts.changed_len());
         self.insert(changed.min(FLUSH_INSERTS_MAX));
         // In a flood all flushes begin, or the next few would wait as long again.
-        let max = if changed < FLUSH_INSERTS_MAX { FLUSHES_BEGUN_MAX } else { usize::MAX };
+        let max = (changed < FLUSH_INSERTS_MAX).then_some(FLUSHES_BEGUN_MAX);
         self.follow_log();
         let live = self.shared.live.load_full();
         for batch in self.shared.dispatch.take_due(self.shared.clock.now(), max) {

@@ -71,7 +71,8 @@ impl Flush {
 
     /// The result of a flush that changes nothing.
     pub(super) fn unchanged(&self) -> Flushed {
-        Flushed { group: self.batch.id, removed: Vec::new(), is_quiet: false }
+        let Batch { id, route, .. } = self.batch;
+        Flushed { group: id, route, removed: Vec::new(), is_quiet: false }
     }
 
     pub(super) async fn run(&self) -> Flushed {

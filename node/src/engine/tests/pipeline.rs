@@ -895,6 +895,26 @@ receivers:
     assert_eq!(node.shared.tasks.len(), 200);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_storm_for_an_integration_that_hangs_is_paced_and_reaches_the_other_one() {
+    let world = World::new().await;
+    let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = deaf.local_addr().unwrap();
+    world.configure(&format!(
+        r#"
+route: {{receiver: both, group_by: ['...']}}
+receivers: [{{name: both, webhook_configs: [url: "http://{address}/", url: "URL/a"]}}]
+"#
+    ));
+    let node = world.node().await;
+    let storm: Vec<_> = (0..400).map(|host| format!("Down/{host}")).collect();
+    node.fire(&Vec::from_iter(storm.iter().map(String::as_str))).await;
+    world.run(&[&node], hms(0, 0, 30)).await;
+    assert_eq!(node.shared.tasks.len(), 256);
+    world.run(&[&node], hms(0, 0, 1)).await;
+    assert_eq!((node.shared.tasks.len(), world.heard().len()), (400, 400));
+}
+
 /// A storm of 100 groups and then a page on another route, all due at second 30.
 async fn storm_and_page(world: &World) -> TestNode {
     world.configure(
@@ -928,8 +948,8 @@ async fn a_page_does_not_wait_for_the_storm_of_another_route() {
 async fn groups_of_the_backlog_are_due_at_once_after_a_reload() {
     let world = World::new().await;
     let node = storm_and_page(&world).await;
-    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), 0);
-    assert_eq!(node.shared.dispatch.next_due(), Some(jiff::Timestamp::MIN));
+    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), Some(0));
+    assert_eq!(node.shared.dispatch.next_due(epoch()), Some(epoch()));
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 10)).await;
     let heard = world.heard();

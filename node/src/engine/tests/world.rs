@@ -319,7 +319,7 @@ impl World {
         self.settle(nodes).await;
         while self.clock.now() < end {
             let now = self.clock.now();
-            let next = nodes.iter().filter_map(|node| node.shared.dispatch.next_due()).min();
+            let next = nodes.iter().filter_map(|node| node.shared.dispatch.next_due(now)).min();
             let busy = nodes.iter().any(|node| !node.shared.tasks.is_empty());
             // What waits inside a flush, such as a back-off, is met to a tenth of a second.
             let step = if busy { time::add(now, Duration::from_millis(100)) } else { end };
