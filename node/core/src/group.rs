@@ -10,8 +10,8 @@ mod timer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use hashbrown::{HashMap, HashTable};
 use jiff::Timestamp;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -191,7 +191,7 @@ pub struct Groups {
     /// By route and the fingerprint of the group's labels.
     by_labels: HashMap<(RouteIndex, Fingerprint), GroupId>,
     /// By the hash of the key, which sibling routes with equal matchers share.
-    by_key: BTreeSet<(u64, GroupId)>,
+    by_key: HashTable<GroupId>,
     due: BTreeSet<(Timestamp, GroupId)>,
     /// Each with the member that was received first.
     unarmed: BTreeMap<GroupId, Member>,
@@ -209,7 +209,7 @@ impl Groups {
             keys,
             groups: HashMap::new(),
             by_labels: HashMap::new(),
-            by_key: BTreeSet::new(),
+            by_key: HashTable::new(),
             due: BTreeSet::new(),
             unarmed: BTreeMap::new(),
             former: HashMap::new(),
@@ -290,7 +290,7 @@ impl Groups {
         let is_of = |group: &&Group| {
             self.routes.get(group.route).is_some_and(|route| *route.receiver == *receiver)
         };
-        Some(self.with_key(key).find(is_of)?.id)
+        self.with_key(key).filter(is_of).map(|group| group.id).min()
     }
 
     /// Whether the alert's group in this route holds it.
@@ -317,11 +317,10 @@ impl Groups {
         self.groups.get_mut(&id)?.members.get_mut(alert)
     }
 
-    /// The groups that share the key.
+    /// The groups that share the key, in no order.
     pub fn with_key(&self, key: &str) -> impl Iterator<Item = &Group> {
-        let hash = key_hash(key);
-        let ids = self.by_key.range((hash, GroupId(0))..=(hash, GroupId(u64::MAX)));
-        ids.filter_map(|(_, id)| self.get(*id)).filter(move |group| *group.key == *key)
+        let found = self.by_key.iter_hash(key_hash(key)).filter_map(|id| self.get(*id));
+        found.filter(move |group| *group.key == *key)
     }
 
     /// All groups, in no order.
@@ -501,7 +500,8 @@ impl Groups {
         self.last_id += 1;
         let id = GroupId(self.last_id);
         let (members, timer) = (Members::of(member.fingerprint), Timer::UNARMED);
-        self.by_key.insert((key_hash(key), id));
+        let rehash = |id: &GroupId| self.groups.get(id).map_or(0, |group| key_hash(&group.key));
+        self.by_key.insert_unique(key_hash(key), id, rehash);
         let key = self.keys.shared(key);
         self.groups.insert(id, Box::new(Group { id, route, key, labels, members, timer }));
         self.unarmed.insert(id, *member);
@@ -517,7 +517,9 @@ impl Groups {
         }
         self.unarmed.remove(&id);
         group.due().map(|due| self.due.remove(&(due, id)));
-        self.by_key.remove(&(key_hash(&group.key), id));
+        if let Ok(place) = self.by_key.find_entry(key_hash(&group.key), |other| *other == id) {
+            place.remove();
+        }
     }
 }
 
