@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::group::Due;
@@ -12,7 +13,7 @@ use tocsin_core::route::RouteIndex;
 
 /// Running flushes of a route from which on it is paced.
 const PACED_FROM: usize = 256;
-/// The pace, 2,000 a second: so many flushes begin in each period.
+/// The pace, 2,000 a second: so many flushes begin in each period, and any number that take less than a period.
 const PERIOD_FLUSHES: usize = 50;
 const PERIOD_MS: i64 = 25;
 
@@ -48,13 +49,10 @@ impl Backlog {
         next_period.ok().filter(|_| !self.waiting.is_empty())
     }
 
-    /// The next group that may begin its flush, which runs until [`Backlog::end`].
+    /// The next group that may begin its flush.
     pub(super) fn pop(&mut self, now: Timestamp, is_paced: bool) -> Option<Due> {
         let route = self.next_route(|route| !is_paced || self.may_begin(route, now))?;
         self.last = route.0;
-        let pace = self.paces.entry(route).or_default();
-        let begun = if pace.period == period(now) { pace.begun } else { 0 };
-        *pace = Pace { running: pace.running + 1, period: period(now), begun: begun + 1 };
         let queue = self.waiting.get_mut(&route)?;
         let due = queue.pop_front();
         if queue.is_empty() {
@@ -63,9 +61,20 @@ impl Backlog {
         due
     }
 
-    /// A flush of the route has ended.
-    pub(super) fn end(&mut self, route: RouteIndex) {
-        self.paces.entry(route).and_modify(|pace| pace.running = pace.running.saturating_sub(1));
+    /// A flush begins. Its group may have changed its route while it waited here.
+    pub(super) fn begin(&mut self, route: RouteIndex, now: Timestamp) {
+        let pace = self.paces.entry(route).or_default();
+        let begun = if pace.period == period(now) { pace.begun } else { 0 };
+        *pace = Pace { running: pace.running + 1, period: period(now), begun: begun + 1 };
+    }
+
+    /// A flush has ended. Most have nothing to send: they are not slowed down by the few that wait.
+    pub(super) fn end(&mut self, route: RouteIndex, took: Duration) {
+        let Some(pace) = self.paces.get_mut(&route) else { return };
+        pace.running = pace.running.saturating_sub(1);
+        if took < Duration::from_millis(PERIOD_MS.unsigned_abs()) {
+            pace.begun = pace.begun.saturating_sub(1);
+        }
     }
 
     fn next_route(&self, is_ready: impl Fn(RouteIndex) -> bool) -> Option<RouteIndex> {
@@ -100,7 +109,8 @@ mod tests {
     }
 
     fn pop_all(backlog: &mut Backlog, ms: i64) -> Vec<Due> {
-        std::iter::from_fn(|| backlog.pop(at(ms), true)).collect()
+        let begin = || backlog.pop(at(ms), true).inspect(|due| backlog.begin(due.route, at(ms)));
+        std::iter::from_fn(begin).collect()
     }
 
     #[test]
@@ -122,12 +132,16 @@ mod tests {
         assert_eq!(pop_all(&mut backlog, 1_010).len(), 256);
         assert_eq!(backlog.next_due(at(1_010)), Some(at(1_025)));
         backlog.push(due(21));
-        backlog.end(RouteIndex(1));
+        backlog.end(RouteIndex(1), Duration::from_secs(1));
         assert_eq!(backlog.next_due(at(1_011)), Some(at(1_011)));
         assert_eq!(pop_all(&mut backlog, 1_011), [21, 11].map(due));
         assert_eq!(pop_all(&mut backlog, 1_024).len(), 0);
         assert_eq!(pop_all(&mut backlog, 1_025).len(), 50);
+        backlog.end(RouteIndex(1), Duration::from_millis(25));
+        assert_eq!(pop_all(&mut backlog, 1_026).len(), 0);
+        backlog.end(RouteIndex(1), Duration::from_millis(1));
+        assert_eq!(pop_all(&mut backlog, 1_026).len(), 1, "one that did not wait does not count");
         assert_eq!(pop_all(&mut backlog, 0).len(), 50, "the clock was set back");
-        assert_eq!(std::iter::from_fn(|| backlog.pop(at(0), false)).count(), 643);
+        assert_eq!(std::iter::from_fn(|| backlog.pop(at(0), false)).count(), 642);
     }
 }

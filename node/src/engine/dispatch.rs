@@ -72,8 +72,13 @@ impl Dispatch {
     pub(super) fn take_due(&self, now: Timestamp, max: Option<usize>) -> Vec<Batch> {
         let DispatchedGroups { groups, backlog } = &mut *self.lock();
         groups.take_due(now).into_iter().for_each(|due| backlog.push(due));
-        let taken = std::iter::from_fn(|| backlog.pop(now, max.is_some()));
-        taken.take(max.unwrap_or(usize::MAX)).filter_map(|due| groups.batch(due)).collect()
+        let mut batches = Vec::new();
+        while max.is_none_or(|max| batches.len() < max)
+            && let Some(due) = backlog.pop(now, max.is_some())
+        {
+            batches.extend(groups.batch(due).inspect(|batch| backlog.begin(batch.route, now)));
+        }
+        batches
     }
 
     pub(super) fn rearm(&self, key: &str, receiver: &str, flush_at: Timestamp) {
@@ -180,7 +185,7 @@ impl Dispatch {
 
     /// Ends a flush; see [`super::Flushed`].
     pub(super) fn finish(&self, alerts: &AlertTable, recorder: &Recorder, flushed: &Flushed) {
-        let Flushed { group, route, ref removed, is_quiet } = *flushed;
+        let Flushed { group, route, took, ref removed, is_quiet } = *flushed;
         let mut inner = self.lock();
         inner.groups.rest(group, is_quiet);
         let Some(held) = inner.groups.get(group) else { return };
@@ -195,7 +200,7 @@ impl Dispatch {
             .map(|(alert, _)| *alert)
             .collect();
         inner.groups.finish(group, &gone);
-        inner.backlog.end(route);
+        inner.backlog.end(route, took);
     }
 
     fn lock(&self) -> MutexGuard<'_, DispatchedGroups> {

@@ -19,7 +19,7 @@ use crate::message::{self, Kv};
 use crate::notify::{Notifier, Parts};
 use crate::trace::Sink;
 
-/// Requests to one integration that may be under way at once.
+/// Requests to one integration that may be under way, or answered and not yet in the log: a crash repeats no more than these.
 const PARALLEL: usize = 64;
 
 /// The configuration in effect. A reload replaces it and cancels its `stop`.

@@ -183,6 +183,7 @@ enum LoopEvent {
 struct Flushed {
     group: GroupId,
     route: RouteIndex,
+    took: Duration,
     /// Resolved members, each with the stamp that the flush saw: they leave the group unless they have changed since.
     removed: Vec<(Fingerprint, Option<Stamp>)>,
     /// Nothing fires that is not muted.

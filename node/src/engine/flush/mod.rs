@@ -72,7 +72,13 @@ impl Flush {
     /// The result of a flush that changes nothing.
     pub(super) fn unchanged(&self) -> Flushed {
         let Batch { id, route, .. } = self.batch;
-        Flushed { group: id, route, removed: Vec::new(), is_quiet: false }
+        Flushed {
+            group: id,
+            route,
+            took: self.began.elapsed(),
+            removed: Vec::new(),
+            is_quiet: false,
+        }
     }
 
     pub(super) async fn run(&self) -> Flushed {
