@@ -5,6 +5,7 @@
 
 mod keys;
 mod members;
+mod nanos;
 mod timer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,8 +23,8 @@ pub use timer::LastNotification;
 use crate::label::{Fingerprint, Labels, Lookup};
 use crate::log_key::{self, LogKey};
 use crate::route::{Route, RouteIndex, Routes};
-use crate::time;
 use members::Members;
+use nanos::Nanos;
 use timer::Timer;
 
 /// Identity of a group; never used again, not even after a reload.
@@ -127,7 +128,7 @@ impl Group {
     /// When its next flush is due; `None` before it is armed, and while a due flush waits for the one that runs.
     #[must_use]
     pub fn due(&self) -> Option<Timestamp> {
-        self.timer.due()
+        self.timer.due().map(Nanos::get)
     }
 
     /// The tick of the last flush, here or by another node.
@@ -192,7 +193,7 @@ pub struct Groups {
     by_labels: HashMap<(RouteIndex, Fingerprint), GroupId>,
     /// By the hash of the key, which sibling routes with equal matchers share.
     by_key: HashTable<GroupId>,
-    due: BTreeSet<(Timestamp, GroupId)>,
+    due: BTreeSet<(Nanos, GroupId)>,
     /// Each with the member that was received first.
     unarmed: BTreeMap<GroupId, Member>,
     /// The timers from before a reload, by key and receiver.
@@ -368,19 +369,17 @@ impl Groups {
     }
 
     /// Changes the timer of a group, unless that is gone, and its place among the due times with it.
-    fn retime<R>(
-        &mut self,
-        id: GroupId,
-        change: impl FnOnce(&mut Timer, &Route) -> R,
-    ) -> Option<R> {
-        let group = self.groups.get_mut(&id)?;
-        let before = group.due();
-        let result = change(&mut group.timer, self.routes.get(group.route)?);
-        if group.due() != before {
+    fn retime(&mut self, id: GroupId, change: impl FnOnce(&mut Timer, &Route)) {
+        let Some(Group { timer, route, .. }) = self.groups.get_mut(&id).map(Box::as_mut) else {
+            return;
+        };
+        let Some(route) = self.routes.get(*route) else { return };
+        let before = timer.due();
+        change(timer, route);
+        if timer.due() != before {
             before.map(|due| self.due.remove(&(due, id)));
-            self.due.extend(group.due().map(|due| (due, id)));
+            self.due.extend(timer.due().map(|due| (due, id)));
         }
-        Some(result)
     }
 
     /// Notes whether the last flush found nothing that fires and is not muted: such a group waits as a new one once that changes.
@@ -390,7 +389,8 @@ impl Groups {
 
     /// Nothing mutes an alert of a quiet group any more, or not from `at` on: the group is due `group_wait` later, but not before `earliest`.
     pub fn wake(&mut self, id: GroupId, at: Timestamp, earliest: Timestamp) {
-        self.retime(id, |timer, route| timer.wake(time::add(at, route.group_wait).max(earliest)));
+        let due = |route: &Route| Nanos::after(at, route.group_wait).max(earliest.into());
+        self.retime(id, |timer, route| timer.wake(due(route)));
     }
 
     /// After the clock was set back: makes groups due now that would wait for longer than their route allows.
@@ -403,21 +403,22 @@ impl Groups {
     /// When to call [`Groups::take_due`] next.
     #[must_use]
     pub fn next_due(&self) -> Option<Timestamp> {
-        self.due.first().map(|(due, _)| *due)
+        self.due.first().map(|(due, _)| due.get())
     }
 
     /// Starts a flush of each due group, the longest due first, and sets its next due time, which counts from the tick.
     /// A group whose flush still runs is taken once that ends.
     pub fn take_due(&mut self, now: Timestamp) -> Vec<Due> {
         let mut taken = Vec::new();
-        while let Some((tick, id)) = self.due.first().copied().filter(|(due, _)| *due <= now) {
+        while let Some((tick, id)) = self.due.first().copied().filter(|(due, _)| *due <= now.into())
+        {
             self.due.pop_first();
             let Some(group) = self.groups.get_mut(&id) else { continue };
             let Some(route) = self.routes.get(group.route) else { continue };
             if group.timer.begin(route.group_interval, now) {
-                taken.push(Due { id, route: group.route, tick });
+                taken.push(Due { id, route: group.route, tick: tick.get() });
             }
-            self.due.extend(group.due().map(|due| (due, id)));
+            self.due.extend(group.timer.due().map(|due| (due, id)));
         }
         taken
     }
@@ -516,7 +517,7 @@ impl Groups {
             place.remove();
         }
         self.unarmed.remove(&id);
-        group.due().map(|due| self.due.remove(&(due, id)));
+        group.timer.due().map(|due| self.due.remove(&(due, id)));
         if let Ok(place) = self.by_key.find_entry(key_hash(&group.key), |other| *other == id) {
             place.remove();
         }
@@ -861,7 +862,7 @@ mod tests {
 
     #[test]
     fn a_group_is_small() {
-        assert!(size_of::<Group>() <= 128, "{} bytes", size_of::<Group>());
+        assert!(size_of::<Group>() <= 96, "{} bytes", size_of::<Group>());
     }
 
     proptest! {
@@ -902,7 +903,7 @@ mod tests {
                     prop_assert!(group.members().count() > 0);
                     prop_assert!(group.due().is_some() || group.is_flushing());
                     prop_assert_eq!(world.0.due.iter().filter(|due| due.1 == group.id).count(), usize::from(group.due().is_some()));
-                    prop_assert!(group.due().is_none_or(|due| world.0.due.contains(&(due, group.id))));
+                    prop_assert!(group.due().is_none_or(|due| world.0.due.contains(&(due.into(), group.id))));
                     prop_assert!(world.0.with_key(&group.key).any(|other| other.id == group.id));
                 }
                 prop_assert!(world.0.due.iter().all(|due| world.0.get(due.1).is_some()));
@@ -925,7 +926,7 @@ mod tests {
             assert_eq!(world.0.take_due(due).len(), 200);
         }
         assert_eq!(last, at(129));
-        assert_eq!(world.0.next_due(), Some(time::add(at(30), Duration::from_secs(300))));
+        assert_eq!(world.0.next_due(), Some(crate::time::add(at(30), Duration::from_secs(300))));
     }
 
     #[test]

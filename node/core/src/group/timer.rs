@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Member, time};
+use super::Member;
+use super::nanos::Nanos;
 use crate::route::Route;
+use crate::time;
 
 /// The newest entry that the notification log has for a group, whichever of its integrations it is from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,26 +35,26 @@ enum Phase {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timer {
     phase: Phase,
-    due: Timestamp,
+    due: Nanos,
     /// The last tick if `has_ticked`, else when the first member was received.
-    since: Timestamp,
+    since: Nanos,
     has_ticked: bool,
     pub(super) flushes: u32,
     /// The last flush found nothing that fires and is not muted.
     pub(super) is_quiet: bool,
-    /// When the group is due because a mute ends, or something new fires, after such a flush.
-    woken: Option<Timestamp>,
+    /// When the group is due because a mute ends, or something new fires, after such a flush; else [`Nanos::LAST`].
+    woken: Nanos,
 }
 
 impl Timer {
     pub(super) const UNARMED: Self = Self {
         phase: Phase::Unarmed,
-        due: Timestamp::MIN,
-        since: Timestamp::MIN,
+        due: Nanos::LAST,
+        since: Nanos::LAST,
         has_ticked: false,
         flushes: 0,
         is_quiet: false,
-        woken: None,
+        woken: Nanos::LAST,
     };
 
     pub(super) fn is_armed(&self) -> bool {
@@ -63,12 +65,12 @@ impl Timer {
         matches!(self.phase, Phase::Flushing | Phase::Late)
     }
 
-    pub(super) fn due(&self) -> Option<Timestamp> {
+    pub(super) fn due(&self) -> Option<Nanos> {
         matches!(self.phase, Phase::Waiting | Phase::Flushing).then_some(self.due)
     }
 
     pub(super) fn last_tick(&self) -> Option<Timestamp> {
-        self.has_ticked.then_some(self.since)
+        self.has_ticked.then(|| self.since.get())
     }
 
     /// `first`: the member that was received first. `former`: the timer before a reload.
@@ -81,33 +83,33 @@ impl Timer {
         now: Timestamp,
     ) {
         let last = last.filter(|last| last.lists_member);
-        self.has_ticked = last.is_some();
-        self.since = last.map_or(first.received_at, |last| last.flush_at.min(now));
+        let since = last.map_or(first.received_at, |last| last.flush_at.min(now));
         let due = match (last, former) {
             (Some(_), Some(_)) => now, // After a reload, notified groups are due at once.
             (Some(last), None) if last.flush_now => now,
-            (Some(_), None) => time::next_step(self.since, route.group_interval, now),
+            (Some(_), None) => time::next_step(since, route.group_interval, now),
             // The last flush may not have notified: the reload interrupted it, or its receiver was another one or refused.
             (None, Some(former)) if former.flushes > 0 => now,
-            (None, Some(former)) => former.due,
+            (None, Some(former)) => former.due.get(),
             (None, None) => first_due(first, route.group_wait),
         };
-        (self.phase, self.due) = (Phase::Waiting, due.max(now));
+        (self.since, self.has_ticked) = (since.into(), last.is_some());
+        (self.phase, self.due) = (Phase::Waiting, due.max(now).into());
     }
 
     /// Another node has flushed.
     pub(super) fn rearm(&mut self, flush_at: Timestamp, group_interval: Duration) {
-        if self.due().is_some() && self.since < flush_at {
-            (self.since, self.has_ticked) = (flush_at, true);
-            self.due = time::add(flush_at, group_interval);
+        if self.due().is_some() && self.since < flush_at.into() {
+            (self.since, self.has_ticked) = (flush_at.into(), true);
+            self.due = Nanos::after(flush_at, group_interval);
         }
     }
 
     /// Makes the group due now if it would wait for longer than its route allows.
     pub(super) fn bring_forward(&mut self, route: &Route, now: Timestamp) {
         let interval = if self.has_ticked { route.group_interval } else { Duration::ZERO };
-        if Some(time::add(now, route.group_wait.max(interval))) < self.due() {
-            self.due = now;
+        if Some(Nanos::after(now, route.group_wait.max(interval))) < self.due() {
+            self.due = now.into();
         }
     }
 
@@ -118,7 +120,7 @@ impl Timer {
             return false;
         }
         (self.phase, self.since, self.has_ticked) = (Phase::Flushing, self.due, true);
-        self.due = time::next_step(self.since, group_interval, now);
+        self.due = time::next_step(self.since.get(), group_interval, now).into();
         self.flushes = self.flushes.saturating_add(1);
         true
     }
@@ -131,15 +133,13 @@ impl Timer {
 
     pub(super) fn rest(&mut self, is_quiet: bool) {
         self.is_quiet = is_quiet;
-        self.woken = None;
+        self.woken = Nanos::LAST;
     }
 
     /// Makes a quiet group due then, in place of its regular time. The earliest of several times counts.
-    pub(super) fn wake(&mut self, due: Timestamp) {
-        let is_first = self.woken.is_none_or(|woken| due < woken);
-        if self.is_quiet && self.due().is_some() && is_first {
-            self.due = due;
-            self.woken = Some(due);
+    pub(super) fn wake(&mut self, due: Nanos) {
+        if self.is_quiet && self.due().is_some() && due < self.woken {
+            (self.due, self.woken) = (due, due);
         }
     }
 }
