@@ -10,8 +10,10 @@ const look = async (page, name) => into && page.screenshot({ path: `${into}/${na
 const created = async (page) => {
   await page.waitForURL(/done=created/);
   const made = await api(`silence/${page.url().match(/silences\/([0-9a-f-]{36})/)[1]}`);
+  // Read first: the page follows the silence's end.
+  const shown = await page.locator('main').innerText();
   await expire(base, made.id);
-  return made;
+  return { ...made, shown };
 };
 
 async function causeIsOnTheFirstScreen(t) {
@@ -115,10 +117,10 @@ async function silencesCoverWhatWasChosen(t, script) {
   await page.keyboard.type('new switch');
   await page.locator('[name=length]').fill('tomorrow 9am to 11am');
   await page.keyboard.press('Enter');
-  const { startsAt, endsAt } = await created(page);
+  const { startsAt, endsAt, shown } = await created(page);
   const hour = (at) => new Date(at).toLocaleString('en-GB', { timeZone: script ? 'Europe/Berlin' : 'UTC', timeStyle: 'short' });
   assert.deepEqual([startsAt, endsAt].map(hour), ['09:00', '11:00']);
-  assert.match(await page.locator('main').innerText(), script ? /09:00:00 CES?T/ : /09:00:00 UTC/);
+  assert.match(shown, script ? /09:00:00 CES?T/ : /09:00:00 UTC/);
 
   // Enter does not store matchers that nobody has seen the preview of.
   await page.goto(`${base}/silences/new?creator=nina&comment=rack`);
