@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
 use crate::proxy::{Worker, connection};
@@ -75,7 +75,7 @@ async fn accept(worker: Arc<Worker>, accepting: ListeningSocket, peers: Workers)
     let lb = worker.lb.clone();
     // Each socket that it accepts has this from it.
     let _ = socket2::SockRef::from(&accepting.listener).set_tcp_nodelay(true);
-    let listener = match tokio::net::TcpListener::from_std(accepting.listener) {
+    let listener = match TcpListener::from_std(accepting.listener) {
         Ok(listener) => listener,
         Err(error) => {
             tracing::error!(error = %error, "listening socket cannot be watched");
@@ -84,19 +84,42 @@ async fn accept(worker: Arc<Worker>, accepting: ListeningSocket, peers: Workers)
     };
     let frontend = accepting.owner.frontend.unwrap_or_default();
     let bind: Arc<str> = accepting.owner.bind.into();
-    let mut is_short = false;
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            () = lb.process.closed.cancelled() => return,
-            () = accepting.closed.cancelled() => return,
-            accepted = next(&lb, &frontend, &listener) => accepted,
-        };
-        match accepted {
-            Ok((front, place, stream, peer)) => {
-                is_short = false;
+    let mut waiting = None;
+    let accept_all = async {
+        loop {
+            waiting = Some(next(&lb, &frontend, &listener).await);
+            // Another thread or frontend may have taken the last place meanwhile.
+            let (front, place) = room(&lb, &frontend, |front| admit(&lb, front?)).await;
+            if let Some((stream, peer)) = waiting.take() {
                 spread(&worker, &peers, front, place, &bind, stream, peer);
             }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = lb.process.closed.cancelled() => {}
+        () = accepting.closed.cancelled() => {}
+        () = accept_all => {}
+    }
+    drop(listener);
+    // No other process can take this client any more. It is served here, unless its frontend is paused or gone.
+    let Some((stream, peer)) = waiting else { return };
+    let last = room(&lb, &frontend, |front| match front.filter(|front| !front.is_paused()) {
+        Some(front) => admit(&lb, front).map(Some),
+        None => Some(None),
+    });
+    if let Some((front, place)) = last.await {
+        spread(&worker, &peers, front, place, &bind, stream, peer);
+    }
+}
+
+/// Accepts the next client. Clients wait in the kernel while there is no place.
+async fn next(lb: &Balancer, frontend: &str, listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    let mut is_short = false;
+    loop {
+        room(lb, frontend, |front| Place::is_free(lb, front?).then_some(())).await;
+        match listener.accept().await {
+            Ok(client) => return client,
             Err(error) if is_shortage(&error) => {
                 // Once, until there are some again.
                 if !std::mem::replace(&mut is_short, true) {
@@ -110,25 +133,21 @@ async fn accept(worker: Arc<Worker>, accepting: ListeningSocket, peers: Workers)
     }
 }
 
-/// Waits until a client is there and may be served. Another thread may have taken the last place meanwhile: then the client waits here.
-async fn next(
-    lb: &Arc<Balancer>,
-    frontend: &str,
-    listener: &tokio::net::TcpListener,
-) -> std::io::Result<(Arc<Frontend>, Place, TcpStream, SocketAddr)> {
-    // Clients wait in the kernel while there is no place.
-    room(lb, frontend, |front| Place::is_free(lb, front).then_some(())).await;
-    let (stream, peer) = listener.accept().await?;
-    let (front, place) =
-        room(lb, frontend, |front| Some((front.clone(), Place::take(lb, front)?))).await;
+/// Takes a place for a client, and counts it against the rate.
+fn admit(lb: &Arc<Balancer>, front: &Arc<Frontend>) -> Option<(Arc<Frontend>, Place)> {
+    let place = Place::take(lb, front)?;
     if lb.admission.rate.load(Relaxed) > 0 {
         lb.admission.tenths.fetch_sub(10, Relaxed);
     }
-    Ok((front, place, stream, peer))
+    Some((front.clone(), place))
 }
 
-/// Waits until another client may be served, and there is what `look` looks for.
-async fn room<T>(lb: &Balancer, frontend: &str, look: impl Fn(&Arc<Frontend>) -> Option<T>) -> T {
+/// Waits until another client may be served, and `look` finds something at the frontend, which a reload may have removed.
+async fn room<T>(
+    lb: &Balancer,
+    frontend: &str,
+    look: impl Fn(Option<&Arc<Frontend>>) -> Option<T>,
+) -> T {
     loop {
         let freed = lb.admission.freed.notified();
         if is_too_fast(lb) {
@@ -137,7 +156,7 @@ async fn room<T>(lb: &Balancer, frontend: &str, look: impl Fn(&Arc<Frontend>) ->
         }
         let topology = lb.topology.load();
         let front = topology.frontends.iter().find(|f| f.options.name == frontend);
-        if let Some(found) = front.and_then(&look) {
+        if let Some(found) = look(front) {
             return found;
         }
         // Where it is paused, room for more would not help.

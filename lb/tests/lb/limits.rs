@@ -179,6 +179,38 @@ fn a_client_over_the_limit_is_accepted_when_another_leaves() {
 }
 
 #[test]
+fn an_accepted_client_that_waits_for_a_place_is_served_before_the_end() {
+    let (fake, gate) = gated();
+    let mut config = config(&[fake.address]);
+    config.global.maxconn = 1;
+    let mut other = config.frontends[0].clone();
+    other.name = "other".into();
+    config.frontends.push(other);
+    let lb = Lb::start(config);
+    let get = "GET / HTTP/1.1\r\nHost: t\r\n\r\n";
+    // The other frontend has seen a free place before this client takes it, and so accepts the next one.
+    let mut first = lb.connect();
+    first.send(get);
+    eventually("it runs", || (lb.field("n1", "scur") == "1").then_some(()));
+    let mut second = Talk::to(lb.others[0]);
+    second.send(get);
+    eventually("it is accepted", || (unaccepted(lb.others[0]) == 0).then_some(()));
+    lb.stop();
+    eventually("no client is accepted", || Talk::try_to(lb.others[0]).err());
+    gate.store(1, SeqCst);
+    assert_eq!((first.reply(false).status, second.reply(false).status), (200, 200));
+    eventually("it ends", || lb.has_ended().then_some(()));
+}
+
+/// Clients that wait in the kernel at a port of 127.0.0.1: the `rx_queue` of its listening socket.
+fn unaccepted(address: std::net::SocketAddr) -> u32 {
+    let listening = format!("0100007F:{:04X} 00000000:0000 0A ", address.port());
+    let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+    let queues = sockets.split_once(&listening).unwrap().1;
+    u32::from_str_radix(&queues[9..17], 16).unwrap()
+}
+
+#[test]
 fn clients_who_come_at_once_do_not_pass_the_limit() {
     for of_the_process in [false, true] {
         let (fake, gate) = gated();
