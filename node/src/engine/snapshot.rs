@@ -3,7 +3,7 @@
 //! records of the cluster.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,14 +52,17 @@ fn count_file<M: Message + Default>(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         bytes => bytes?,
     };
-    let records = records(&bytes, |message| record(message).map(Some)).map_err(io::Error::other)?;
-    let now_ms = now.as_millisecond();
-    let expired = records.iter().filter(|(draft, _)| draft.expires_at_ms <= now_ms).count();
-    Ok(Some(Counted { entries: records.len(), expired }))
+    let mut counted = Counted { entries: 0, expired: 0 };
+    for message in messages(&bytes) {
+        let (draft, _) = message.and_then(&record).map_err(io::Error::other)?;
+        counted.entries += 1;
+        counted.expired += usize::from(draft.expires_at_ms <= now.as_millisecond());
+    }
+    Ok(Some(counted))
 }
 
-/// Reads both files, if they are there. A damaged one is renamed to `*.corrupt`. A silence whose matchers do not
-/// compile is left out, as upstream does.
+/// Reads both files, if they are there. A damaged one is read up to the damage and renamed to `*.corrupt`. A silence whose
+/// matchers do not compile is left out, as upstream does.
 pub(super) fn import(directory: &Path, cluster: &Cluster, silences: &SilenceTable) {
     import_file(directory, "silences", cluster, |mesh| match silence(mesh) {
         Ok(written) => Ok(Some(written)),
@@ -88,41 +91,35 @@ fn import_file<M: Message + Default>(
             return;
         }
     };
-    match records(&bytes, record) {
-        Ok(records) => {
-            let count = records.len();
-            let mut records = records.into_iter().peekable();
-            while records.peek().is_some() {
-                // In steps, since heartbeats and posts wait for the lock.
-                cluster.put(|writer| {
-                    for (draft, written_at_ms) in records.by_ref().take(IMPORT_STEP) {
-                        writer.import(draft, written_at_ms);
-                    }
-                });
-            }
-            info!(component, file = %path.display(), records = count, "snapshot of Alertmanager read");
+    let (mut count, mut damage) = (0, None);
+    let records = messages(&bytes).map(|message| message.and_then(&record));
+    let records = records.map_while(|record| record.map_err(|error| damage = Some(error)).ok());
+    let mut records = records.fuse().flatten();
+    // In steps: heartbeats and posts wait for the lock, and all records together are several times the size of the file.
+    loop {
+        let step = Vec::from_iter(records.by_ref().take(IMPORT_STEP));
+        if step.is_empty() {
+            break;
         }
-        Err(error) => {
-            let aside = path.with_extension("corrupt");
-            warn!(component, file = %path.display(), aside = %aside.display(), %error, "snapshot of Alertmanager is damaged, set aside");
-            if let Err(error) = std::fs::rename(&path, &aside) {
-                warn!(component, file = %path.display(), %error, "snapshot of Alertmanager cannot be set aside");
-            }
-        }
+        count += step.len();
+        cluster
+            .put(|writer| step.into_iter().for_each(|(draft, at_ms)| writer.import(draft, at_ms)));
+    }
+    info!(component, file = %path.display(), records = count, "snapshot of Alertmanager read");
+    let Some(error) = damage else { return };
+    let aside = path.with_extension("corrupt");
+    warn!(component, file = %path.display(), aside = %aside.display(), %error, "snapshot of Alertmanager is damaged, set aside");
+    if let Err(error) = std::fs::rename(&path, &aside) {
+        warn!(component, file = %path.display(), %error, "snapshot of Alertmanager cannot be set aside");
     }
 }
 
-fn records<M: Message + Default>(
-    mut bytes: &[u8],
-    record: impl Fn(M) -> Result<Option<DatedDraft>, Malformed>,
-) -> Result<Vec<DatedDraft>, Malformed> {
-    let mut records = Vec::new();
-    while !bytes.is_empty() {
-        let message =
-            M::decode_length_delimited(&mut bytes).map_err(|error| Malformed(error.to_string()))?;
-        records.extend(record(message)?);
-    }
-    Ok(records)
+/// The messages of a file. Nothing after an error can be read.
+fn messages<M: Message + Default>(mut bytes: &[u8]) -> impl Iterator<Item = Result<M, Malformed>> {
+    std::iter::from_fn(move || {
+        let message = (!bytes.is_empty()).then(|| M::decode_length_delimited(&mut bytes))?;
+        Some(message.map_err(|error| Malformed(error.to_string())))
+    })
 }
 
 fn silence(mesh: MeshSilence) -> Result<DatedDraft, Unusable> {
@@ -148,39 +145,31 @@ pub(super) fn export(
     now: Timestamp,
     retention: Duration,
 ) -> io::Result<[u64; 2]> {
-    let now_ms = now.as_millisecond();
-    let mut bytes = Vec::new();
-    for silence in silences.all(time::sub(now, retention)) {
-        append(&mut bytes, &silences::encode(&silence, silence.expires_at(retention)));
-    }
-    let silences_size = replace(&directory.join("silences"), &bytes)?;
-    bytes.clear();
-    for (key, logged) in log.all() {
-        if now_ms < logged.expires_at_ms {
-            let expires_at = Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default();
-            let entry = log::to_body(&key, &logged.entry);
-            append(
-                &mut bytes,
-                &MeshEntry { entry: Some(entry), expires_at: Some(expires_at.into()) },
-            );
-        }
-    }
-    Ok([silences_size, replace(&directory.join("nflog"), &bytes)?])
+    let silences = silences.all(time::sub(now, retention)).into_iter();
+    let silences = silences.map(|one| silences::encode(&one, one.expires_at(retention)));
+    let entries = log.all().filter(|(_, logged)| now.as_millisecond() < logged.expires_at_ms);
+    let entries = entries.map(|(key, logged)| {
+        let expires_at = Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default();
+        let entry = log::to_body(&key, &logged.entry);
+        MeshEntry { entry: Some(entry), expires_at: Some(expires_at.into()) }
+    });
+    Ok([
+        replace(&directory.join("silences"), silences)?,
+        replace(&directory.join("nflog"), entries)?,
+    ])
 }
 
-fn append(bytes: &mut Vec<u8>, message: &impl Message) {
-    // Fails only for want of room, and a vector grows.
-    let _ = message.encode_length_delimited(bytes);
-}
-
-/// Replaces a file as a whole: after a crash it has either the old content or the new one.
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<u64> {
+/// Replaces a file as a whole: after a crash it has either the old content or the new one. Answers its size.
+fn replace(path: &Path, messages: impl Iterator<Item = impl Message>) -> io::Result<u64> {
     let temporary = path.with_extension("tmp");
-    let mut file = File::create(&temporary)?;
-    file.write_all(bytes)?;
+    let mut file = BufWriter::new(File::create(&temporary)?);
+    for message in messages {
+        file.write_all(&message.encode_length_delimited_to_vec())?;
+    }
+    let file = file.into_inner()?;
     file.sync_all()?;
     std::fs::rename(&temporary, path)?;
-    Ok(bytes.len() as u64)
+    Ok(file.metadata()?.len())
 }
 
 #[cfg(test)]
@@ -213,13 +202,12 @@ mod tests {
     }
 
     fn read(bytes: &[u8]) -> Result<Vec<DatedDraft>, Malformed> {
-        records(bytes, |mesh| Ok(Some(silence(mesh)?)))
+        messages(bytes).map(|mesh| Ok(silence(mesh?)?)).collect()
     }
 
     #[test]
     fn a_silence_comes_back_as_written() {
-        let mut bytes = Vec::new();
-        append(&mut bytes, &silences::encode(&example(), at(7200)));
+        let bytes = silences::encode(&example(), at(7200)).encode_length_delimited_to_vec();
         let records = read(&bytes).unwrap();
         let [(draft, written_at)] = &records[..] else { panic!("{records:?}") };
         assert_eq!(silences::decode(&draft.body).unwrap(), example());
@@ -239,8 +227,7 @@ mod tests {
 
     #[test]
     fn damage_is_noticed() {
-        let mut bytes = Vec::new();
-        append(&mut bytes, &silences::encode(&example(), at(7200)));
+        let mut bytes = silences::encode(&example(), at(7200)).encode_length_delimited_to_vec();
         bytes.pop();
         assert!(read(&bytes).is_err());
         assert_eq!(read(&[]).unwrap(), []);

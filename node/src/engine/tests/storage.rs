@@ -3,7 +3,7 @@
 use tocsin_core::alert::{AlertInput, Times};
 use tocsin_core::label::Labels;
 
-use super::world::{TestNode, World};
+use super::world::{TestNode, World, hms};
 use crate::engine::{AlertQuery, ApiVersion};
 
 /// A segment of format 1 with one alert: `alertname="Down"`, the summary `old`, an end in 2200.
@@ -66,4 +66,21 @@ async fn a_log_of_format_1_is_read_and_continued() {
     node.stop().await;
     let node = world.node_with(world.options(), cluster).await;
     assert_eq!(alerts(&node)[0].2.ends_at.to_string(), "2200-01-03T00:00:00Z");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_of_alertmanager_is_read_up_to_its_damage_and_set_aside() {
+    let world = world().await;
+    let node = world.node().await;
+    for name in ["A", "B", "C"] {
+        node.silence(name, hms(1, 0, 0)).await;
+    }
+    node.stop().await;
+    let path = world.options().storage_path.join("silences");
+    let whole = std::fs::read(&path).unwrap();
+    let cut = &whole[..whole.len() - 1];
+    std::fs::write(&path, cut).unwrap();
+    let node = world.node().await;
+    assert_eq!(node.shared.silences.all(jiff::Timestamp::MIN).len(), 2);
+    assert_eq!(std::fs::read(path.with_extension("corrupt")).unwrap(), cut);
 }
