@@ -5,7 +5,6 @@
 
 mod keys;
 mod members;
-mod nanos;
 mod timer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +22,8 @@ pub use timer::LastNotification;
 use crate::label::{Fingerprint, Labels, Lookup};
 use crate::log_key::{self, LogKey};
 use crate::route::{Route, RouteIndex, Routes};
+use crate::time::Nanos;
 use members::Members;
-use nanos::Nanos;
 use timer::Timer;
 
 /// Identity of a group; never used again, not even after a reload.

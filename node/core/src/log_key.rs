@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use tocsin_go::quote::unquoted;
 
 use crate::label::Labels;
+use crate::nflog::split_integration;
 
 /// A key of the notification log: `<route key>:<group labels>:<receiver>/<integration>/<index>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,15 +28,9 @@ impl<'a> LogKey<'a> {
     pub fn read(key: &'a str) -> Option<Self> {
         let route = colon(key)?;
         let group = route + 1 + colon(&key[route + 1..])?;
-        let (rest, index) = key[group + 1..].rsplit_once('/')?;
-        let (receiver, integration) = rest.rsplit_once('/')?;
-        Some(Self {
-            group_key: &key[..group],
-            labels: labels(&key[route + 1..group])?,
-            receiver,
-            integration,
-            index: index.parse().ok()?,
-        })
+        let (receiver, integration, index) = split_integration(&key[group..])?;
+        let labels = labels(&key[route + 1..group])?;
+        Some(Self { group_key: &key[..group], labels, receiver, integration, index })
     }
 }
 

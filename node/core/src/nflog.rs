@@ -31,9 +31,8 @@ impl EntryKey {
     #[must_use]
     pub fn read(text: &str, group_key_len: usize) -> Option<Self> {
         let (group_key, rest) = text.split_at_checked(group_key_len)?;
-        let (rest, index) = rest.strip_prefix(':')?.rsplit_once('/')?;
-        let (receiver, integration) = rest.rsplit_once('/')?;
-        Some(Self::new(group_key, receiver, integration, index.parse().ok()?))
+        let (receiver, integration, index) = split_integration(rest)?;
+        Some(Self::new(group_key, receiver, integration, index))
     }
 
     /// All of it.
@@ -66,6 +65,13 @@ impl EntryKey {
         // A number was printed there.
         self.text[self.ends[2] + 1..].parse().unwrap_or_default()
     }
+}
+
+/// The parts of `:<receiver>/<integration>/<index>`, the end of a key.
+pub(crate) fn split_integration(text: &str) -> Option<(&str, &str, u32)> {
+    let (rest, index) = text.strip_prefix(':')?.rsplit_once('/')?;
+    let (receiver, integration) = rest.rsplit_once('/')?;
+    Some((receiver, integration, index.parse().ok()?))
 }
 
 /// An integration among those of its receiver, for people: `webhook`, and `webhook 2` for the second of its kind.

@@ -2,12 +2,15 @@
 
 pub mod natural;
 mod offset;
+mod packed;
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 pub use offset::{Offset, OffsetTime, Offsets};
+pub(crate) use packed::Nanos;
+pub use packed::PackedTime;
 
 /// The text is none of the forms that [`parse_api_time`] or [`parse_rfc3339`] understand.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

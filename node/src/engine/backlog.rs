@@ -24,7 +24,7 @@ pub(super) struct Backlog {
     waiting: BTreeMap<RouteIndex, VecDeque<Due>>,
     paces: BTreeMap<RouteIndex, Pace>,
     /// Whose turn it was last.
-    last: u32,
+    last: Option<RouteIndex>,
 }
 
 #[derive(Default)]
@@ -52,7 +52,7 @@ impl Backlog {
     /// The next group that may begin its flush.
     pub(super) fn pop(&mut self, now: Timestamp, is_paced: bool) -> Option<Due> {
         let route = self.next_route(|route| !is_paced || self.may_begin(route, now))?;
-        self.last = route.0;
+        self.last = Some(route);
         let queue = self.waiting.get_mut(&route)?;
         let due = queue.pop_front();
         if queue.is_empty() {
@@ -78,7 +78,7 @@ impl Backlog {
     }
 
     fn next_route(&self, is_ready: impl Fn(RouteIndex) -> bool) -> Option<RouteIndex> {
-        let later = self.waiting.range((Excluded(RouteIndex(self.last)), Unbounded));
+        let later = self.waiting.range((self.last.map_or(Unbounded, Excluded), Unbounded));
         later.chain(&self.waiting).map(|(route, _)| *route).find(|route| is_ready(*route))
     }
 

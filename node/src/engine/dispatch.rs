@@ -41,6 +41,16 @@ impl DispatchedGroups {
     }
 }
 
+/// Which flushes of the backlog begin.
+#[derive(Clone, Copy)]
+pub(super) enum Begin {
+    All,
+    /// Those that the pace of their routes allows.
+    Paced {
+        max: usize,
+    },
+}
+
 /// What decides which groups alerts join, and when these are due.
 pub(super) struct GroupingContext<'a> {
     pub(super) alerts: &'a AlertTable,
@@ -68,13 +78,17 @@ impl Dispatch {
         inner.backlog.next_due(now).into_iter().chain(inner.groups.next_due()).min()
     }
 
-    /// Moves the groups that are due into the backlog, and takes those from it that may begin, as they are now: up to `max`, or else all.
-    pub(super) fn take_due(&self, now: Timestamp, max: Option<usize>) -> Vec<Batch> {
+    /// Moves the groups that are due into the backlog, and takes those from it that may begin, as they are now.
+    pub(super) fn take_due(&self, now: Timestamp, begin: Begin) -> Vec<Batch> {
         let DispatchedGroups { groups, backlog } = &mut *self.lock();
         groups.take_due(now).into_iter().for_each(|due| backlog.push(due));
+        let (max, is_paced) = match begin {
+            Begin::All => (usize::MAX, false),
+            Begin::Paced { max } => (max, true),
+        };
         let mut batches = Vec::new();
-        while max.is_none_or(|max| batches.len() < max)
-            && let Some(due) = backlog.pop(now, max.is_some())
+        while batches.len() < max
+            && let Some(due) = backlog.pop(now, is_paced)
         {
             batches.extend(groups.batch(due).inspect(|batch| backlog.begin(batch.route, now)));
         }
@@ -315,8 +329,7 @@ pub(super) fn notified_at(
     live: &Live,
     log: &LogTable,
 ) -> Option<Timestamp> {
-    let entries = entry_keys(group_key, receiver, live).filter_map(|key| log.get(&key));
-    entries.map(|logged| logged.entry.flush_at).max()
+    entry_keys(group_key, receiver, live).filter_map(|key| log.flush_at(&key)).max()
 }
 
 /// The key of each integration of a group's receiver.

@@ -10,12 +10,12 @@ use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
+use tocsin_core::time::PackedTime;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
 use super::body::{self, DataBody, DataValueBody, LogBody, ReceiverBody};
 use super::keyed::{KeyedRow, KeyedRows};
-use super::packed::PackedTime;
 
 /// The entries by key. The `flush_at` of an entry is never later than its arrival here.
 pub struct LogTable {
@@ -53,6 +53,11 @@ impl LogTable {
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<Logged> {
         self.lock().rows.get(key.text()).map(logged)
+    }
+
+    /// The tick that led to that notification.
+    pub(super) fn flush_at(&self, key: &EntryKey) -> Option<Timestamp> {
+        Some(self.lock().rows.get(key.text())?.value.flush_at.get())
     }
 
     /// How many entries there are.

@@ -17,13 +17,13 @@ mod handle;
 mod heartbeats;
 mod history;
 mod ingest;
+mod joined;
 mod keyed;
 mod life;
 mod listed;
 mod live;
 mod log;
 mod notified;
-mod packed;
 mod pairs;
 mod query;
 mod record;
@@ -80,7 +80,7 @@ pub use snapshot::{Counted, counted};
 pub use trial::Trial;
 pub use upcoming::UpcomingNotification;
 
-use dispatch::{Dispatch, GroupingContext};
+use dispatch::{Begin, Dispatch, GroupingContext};
 use flush::{ActiveDeliveries, Flush, PeerWaiters};
 use heartbeats::Heartbeats;
 use listed::ListedSilences;
@@ -217,18 +217,7 @@ impl Engine {
         stop: CancellationToken,
     ) -> (Self, Handle) {
         let (sender, inbox) = mpsc::channel(INBOX_SIZE);
-        let Tables {
-            alerts,
-            silences,
-            log,
-            history,
-            notified,
-            lives,
-            heartbeats,
-            reloads,
-            group_keys,
-        } = tables;
-        alerts.set_limit(options.alerts_per_alertname_limit);
+        tables.alerts.set_limit(options.alerts_per_alertname_limit);
         let shared = Arc::new(Shared {
             up_until_ms: AtomicI64::new(i64::MIN),
             swept_ms: AtomicI64::new(i64::MIN),
@@ -236,22 +225,22 @@ impl Engine {
             started_at: clock.now(),
             started: Instant::now(),
             recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),
-            counts: Counts::new(cluster.registry(), options.features, &silences),
+            counts: Counts::new(cluster.registry(), options.features, &tables.silences),
             options,
             clock,
             external_url,
-            dispatch: Dispatch::new(Arc::clone(live.routes()), Arc::clone(&group_keys)),
-            group_keys,
+            dispatch: Dispatch::new(Arc::clone(live.routes()), Arc::clone(&tables.group_keys)),
+            group_keys: tables.group_keys,
             stop,
             live: ArcSwap::from_pointee(live),
-            alerts,
-            silences,
-            log,
-            history,
-            notified,
-            lives,
-            heartbeats,
-            reloads,
+            alerts: tables.alerts,
+            silences: tables.silences,
+            log: tables.log,
+            history: tables.history,
+            notified: tables.notified,
+            lives: tables.lives,
+            heartbeats: tables.heartbeats,
+            reloads: tables.reloads,
             cluster,
             dispatching: watch::Sender::new(false),
             active: ActiveDeliveries::default(),
@@ -263,15 +252,8 @@ impl Engine {
         });
         shared.take_effect(&shared.live.load_full());
         let handle = Handle::new(Arc::clone(&shared));
-        (
-            Self {
-                shared,
-                inbox,
-                listed: ListedSilences::default(),
-                heartbeats: Heartbeats::default(),
-            },
-            handle,
-        )
+        let (listed, heartbeats) = Default::default();
+        (Self { shared, inbox, listed, heartbeats }, handle)
     }
 
     /// Waits until this node may notify, makes the groups, and flushes those that are due until `stop`; beside that it wakes
@@ -490,10 +472,11 @@ impl Engine {
         let changed = self.shared.cluster.put(|_| self.shared.alerts.changed_len());
         self.insert(changed.min(FLUSH_INSERTS_MAX));
         // In a flood all flushes begin, or the next few would wait as long again.
-        let max = (changed < FLUSH_INSERTS_MAX).then_some(FLUSHES_BEGUN_MAX);
+        let is_flood = FLUSH_INSERTS_MAX <= changed;
+        let begin = if is_flood { Begin::All } else { Begin::Paced { max: FLUSHES_BEGUN_MAX } };
         self.follow_log();
         let live = self.shared.live.load_full();
-        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), max) {
+        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), begin) {
             let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) else {
                 continue;
             };

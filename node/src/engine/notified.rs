@@ -120,7 +120,7 @@ impl NotifiedTable {
         expires_at: Timestamp,
     ) {
         let row = self.lock().get(key.text()).map(|row| row.stamp);
-        let entry = self.log.get(key).map(|logged| logged.stamp);
+        let entry = self.log.stamp(key.text().as_bytes()).map(|(stamp, _)| stamp);
         writer.put_after(draft(key, notified, expires_at), row.max(entry));
     }
 

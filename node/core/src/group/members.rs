@@ -81,15 +81,18 @@ impl Members {
 
     /// Answers whether it is new.
     pub(super) fn insert(&mut self, alert: Fingerprint) -> bool {
-        if self.get(alert).is_some() {
-            return false;
-        }
-        let new = (alert, Mark::default());
         match self {
-            Self::One(only, mark) => *self = Self::Many(Box::new([(*only, *mark), new].into())),
-            Self::Many(all) => all.extend([new]),
+            Self::One(only, _) if *only == alert => false,
+            Self::One(only, mark) => {
+                *self = Self::Many(Box::new([(*only, *mark), (alert, Mark::default())].into()));
+                true
+            }
+            Self::Many(all) => {
+                let before = all.len();
+                all.entry(alert).or_default();
+                before < all.len()
+            }
         }
-        true
     }
 
     pub(super) fn remove(&mut self, alert: Fingerprint) {

@@ -5,9 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::Member;
-use super::nanos::Nanos;
 use crate::route::Route;
-use crate::time;
+use crate::time::{self, Nanos};
 
 /// The newest entry that the notification log has for a group, whichever of its integrations it is from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,11 +9,11 @@ use tocsin_core::alert::Times;
 use tocsin_core::ends::Evidence;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
-use tocsin_core::time::Offsets;
+use tocsin_core::time::{Offsets, PackedTime};
 
 use super::slots::AlertSlots;
 use crate::engine::body::AlertParts;
-use crate::engine::packed::{Joined, PackedTime};
+use crate::engine::joined::Joined;
 use crate::engine::pairs;
 use crate::message::{self, AlertStatus};
 

@@ -14,7 +14,7 @@ use tocsin_core::label::Fingerprint;
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
 use crate::engine::body::{AlertParts, PairRef};
-use crate::engine::packed::Joined;
+use crate::engine::joined::Joined;
 use crate::engine::pairs::PairInterner;
 
 /// Slots of a chunk: as many are read under one lock.

@@ -15,7 +15,7 @@ use tocsin_core::life::{Event, LIVES_MAX, Life, MutedBy, What};
 use tocsin_core::report::{Days, Tally};
 
 use super::body::{self, DayBody, LifeBody, LifeEventBody, LifeStory};
-use super::packed::Joined;
+use super::joined::Joined;
 use super::pairs::PairInterner;
 
 pub(super) use note::{LookedAt, LookedGroup, MuteSource, SentMessage};

@@ -948,7 +948,9 @@ async fn a_page_does_not_wait_for_the_storm_of_another_route() {
 async fn groups_of_the_backlog_are_due_at_once_after_a_reload() {
     let world = World::new().await;
     let node = storm_and_page(&world).await;
-    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), Some(0));
+    node.shared
+        .dispatch
+        .take_due(time::add(epoch(), hms(0, 1, 0)), crate::engine::Begin::Paced { max: 0 });
     assert_eq!(node.shared.dispatch.next_due(epoch()), Some(epoch()));
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 10)).await;
