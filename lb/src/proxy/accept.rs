@@ -102,12 +102,13 @@ async fn accept(worker: Arc<Worker>, accepting: ListeningSocket, peers: Workers)
         () = accept_all => {}
     }
     drop(listener);
-    // No other process can take this client any more. It is served here, unless its frontend is paused or gone.
+    // No other process can take this client any more. It is served here, unless its frontend takes nobody or is gone.
     let Some((stream, peer)) = waiting else { return };
-    let last = room(&lb, &frontend, |front| match front.filter(|front| !front.is_paused()) {
-        Some(front) => admit(&lb, front).map(Some),
-        None => Some(None),
-    });
+    let last =
+        room(&lb, &frontend, |front| match front.filter(|front| Place::exists(&lb, front)) {
+            Some(front) => admit(&lb, front).map(Some),
+            None => Some(None),
+        });
     if let Some((front, place)) = last.await {
         spread(&worker, &peers, front, place, &bind, stream, peer);
     }

@@ -50,6 +50,11 @@ pub(crate) struct Place {
 }
 
 impl Place {
+    /// Whether a place could be had once other clients have left.
+    pub(crate) fn exists(lb: &Balancer, frontend: &Frontend) -> bool {
+        !frontend.is_paused() && lb.admission.maxconn.load(Relaxed) > 0 && frontend.maxconn() > 0
+    }
+
     /// Whether a place could be had just now.
     pub(crate) fn is_free(lb: &Balancer, frontend: &Frontend) -> bool {
         !frontend.is_paused()

@@ -31,9 +31,9 @@ impl Bind {
     }
 }
 
-/// The address called `text` in the configuration, else the first.
+/// The address called `text` in the configuration, unless a reload has removed it: no other one stands in, whose rules may be weaker.
 pub(crate) fn bind_called<'a>(binds: &'a [Bind], text: &str) -> Option<&'a Bind> {
-    binds.iter().find(|b| b.options.address == text).or(binds.first())
+    binds.iter().find(|b| b.options.address == text)
 }
 
 /// A place where clients connect, with its numbers.

@@ -1,5 +1,7 @@
 //! Limits: a queue before full servers, clients that wait to be accepted.
 
+use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
@@ -178,36 +180,76 @@ fn a_client_over_the_limit_is_accepted_when_another_leaves() {
     assert_eq!(second.reply(false).status, 200);
 }
 
-#[test]
-fn an_accepted_client_that_waits_for_a_place_is_served_before_the_end() {
-    let (fake, gate) = gated();
-    let mut config = config(&[fake.address]);
-    config.global.maxconn = 1;
-    let mut other = config.frontends[0].clone();
-    other.name = "other".into();
-    config.frontends.push(other);
-    let lb = Lb::start(config);
-    let get = "GET / HTTP/1.1\r\nHost: t\r\n\r\n";
-    // The other frontend has seen a free place before this client takes it, and so accepts the next one.
+/// A balancer with one place, which the first client holds until the gate opens. The second has been accepted by another frontend, which
+/// saw a free place before, and waits. The file is `lb.yml` in `directory`, the admin socket `s`. A drain may outlast [`PATIENCE`].
+fn full(directory: &Path, server: &Fake) -> (Lb, [Talk; 2]) {
+    let (place, server) = (directory.display(), server.address);
+    let text = format!(
+        "global: {{threads: 1, maxconn: 1, hard_stop_after: 90s, log: [{{to: {place}/log}}]}}\n\
+         admin_socket: {{path: {place}/s}}\n\
+         frontends: [{{name: one, bind: ['127.0.0.1:1']}}, {{name: other, bind: ['127.0.0.1:2']}}]\n\
+         backends: [{{name: b, servers: [{{name: n1, address: '{server}'}}]}}]\n"
+    );
+    std::fs::write(directory.join("lb.yml"), text).unwrap();
+    let lb = Lb::from_file(&directory.join("lb.yml"));
+    let get = "GET / HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n";
     let mut first = lb.connect();
     first.send(get);
     eventually("it runs", || (lb.field("n1", "scur") == "1").then_some(()));
     let mut second = Talk::to(lb.others[0]);
     second.send(get);
-    eventually("it is accepted", || (unaccepted(lb.others[0]) == 0).then_some(()));
+    eventually("it is accepted", || unaccepted(lb.others[0]).filter(|clients| *clients == 0));
+    (lb, [first, second])
+}
+
+/// Clients that wait in the kernel at a port of 127.0.0.1: the `rx_queue` of its listening socket. The list may skip a line while it changes.
+fn unaccepted(address: SocketAddr) -> Option<u32> {
+    let listening = format!("0100007F:{:04X} 00000000:0000 0A ", address.port());
+    let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+    u32::from_str_radix(&sockets.split_once(&listening)?.1[9..17], 16).ok()
+}
+
+#[test]
+fn an_accepted_client_that_waits_for_a_place_is_served_before_the_end() {
+    let ((fake, gate), directory) = (gated(), tempfile::tempdir().unwrap());
+    let (lb, clients) = full(directory.path(), &fake);
     lb.stop();
     eventually("no client is accepted", || Talk::try_to(lb.others[0]).err());
     gate.store(1, SeqCst);
-    assert_eq!((first.reply(false).status, second.reply(false).status), (200, 200));
+    assert_eq!(clients.map(|mut client| client.reply(false).status), [200, 200]);
     eventually("it ends", || lb.has_ended().then_some(()));
 }
 
-/// Clients that wait in the kernel at a port of 127.0.0.1: the `rx_queue` of its listening socket.
-fn unaccepted(address: std::net::SocketAddr) -> u32 {
-    let listening = format!("0100007F:{:04X} 00000000:0000 0A ", address.port());
-    let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
-    let queues = sockets.split_once(&listening).unwrap().1;
-    u32::from_str_radix(&queues[9..17], 16).unwrap()
+#[test]
+fn the_end_waits_for_no_client_that_cannot_get_a_place() {
+    for command in
+        ["disable frontend other", "set maxconn frontend other 0", "set maxconn global 0"]
+    {
+        let ((fake, gate), directory) = (gated(), tempfile::tempdir().unwrap());
+        let (lb, [mut first, _second]) = full(directory.path(), &fake);
+        assert_eq!(say(&directory.path().join("s"), command).trim(), "");
+        lb.stop();
+        gate.store(1, SeqCst);
+        assert_eq!(first.reply(false).status, 200);
+        drop(first);
+        eventually(command, || lb.has_ended().then_some(()));
+    }
+}
+
+#[test]
+fn a_waiting_client_of_a_removed_address_is_not_served_by_the_rules_of_another() {
+    let ((fake, gate), directory) = (gated(), tempfile::tempdir().unwrap());
+    let (_lb, [mut first, mut second]) = full(directory.path(), &fake);
+    let path = directory.path().join("lb.yml");
+    let text = std::fs::read_to_string(&path).unwrap();
+    let port = Port::reserve();
+    std::fs::write(&path, text.replace("'127.0.0.1:2'", &format!("'{}'", port.address))).unwrap();
+    assert_eq!(say(&directory.path().join("s"), "reload"), "Success=1\n\n");
+    gate.store(1, SeqCst);
+    assert_eq!(first.reply(false).status, 200);
+    drop(first);
+    assert_eq!(second.rest(), "");
+    assert_eq!(fake.seen().len(), 1);
 }
 
 #[test]

@@ -76,8 +76,8 @@ async fn serve(lb: Arc<Balancer>, bind: Arc<str>, stream: TcpStream, peer: Socke
             Wire::other(stream, watch.clone())
         }
         // Without its certificates, an address for TLS must not serve plain HTTP.
-        Some(Bind { needs_tls: true, .. }) => return,
-        _ => Wire::tcp(stream, watch.clone()),
+        Some(Bind { needs_tls: true, .. }) | None => return,
+        Some(_) => Wire::tcp(stream, watch.clone()),
     };
     let limits = Limits::default();
     let mut head = Head::default();
