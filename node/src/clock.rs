@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use rustix::time::{ClockId, clock_gettime};
 use tocsin_cluster::{Cluster, View};
 use tocsin_service::clock::Clock;
@@ -48,13 +48,10 @@ pub(crate) struct ClusterClock {
 impl Clock for ClusterClock {
     fn now(&self) -> Timestamp {
         let now = self.read();
-        let correction = Duration::from_millis(self.correction_ms().unsigned_abs());
-        let moved = if self.correction_ms() < 0 {
-            now.checked_sub(correction)
-        } else {
-            now.checked_add(correction)
-        };
-        moved.unwrap_or(now)
+        match self.correction_ms() {
+            0 => now,
+            ms => now.checked_add(SignedDuration::from_millis(ms)).unwrap_or(now),
+        }
     }
 }
 
@@ -167,11 +164,7 @@ impl ClusterClock {
 
 /// How long the machine has been suspended since its boot: that time is no step of its clock.
 fn slept() -> Duration {
-    let read = |clock| {
-        let time = clock_gettime(clock);
-        let secs = u64::try_from(time.tv_sec).unwrap_or(0);
-        Duration::new(secs, u32::try_from(time.tv_nsec).unwrap_or(0))
-    };
+    let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
     read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic))
 }
 

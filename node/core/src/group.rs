@@ -466,8 +466,8 @@ impl Groups {
         let route = self.routes.get(index);
         let labels = route.map(|route| route.group_labels(labels)).unwrap_or_default();
         let key = route.map(|route| route.group_key(&labels)).unwrap_or_default();
-        let receiver = route.map(|route| route.receiver.clone()).unwrap_or_default();
-        let adopting = self.with_receiver(&key, &receiver).filter(|id| !self.has_route(*id));
+        let receiver = route.map_or("", |route| &route.receiver);
+        let adopting = self.with_receiver(&key, receiver).filter(|id| !self.has_route(*id));
         if let Some((id, group)) = adopting.and_then(|id| Some((id, self.groups.get_mut(&id)?))) {
             group.route = index;
             group.members.insert(member.fingerprint);

@@ -51,7 +51,7 @@ impl Labels {
     /// A copy of any label set.
     #[must_use]
     pub fn copy(set: &dyn Lookup) -> Self {
-        let mut builder = Builder::default();
+        let mut builder = Builder::with_room(16, 256);
         set.each(&mut |name, value| builder.push(name, value));
         builder.finish()
     }
@@ -244,7 +244,6 @@ impl<'a> Iterator for Iter<'a> {
 impl ExactSizeIterator for Iter<'_> {}
 
 /// Builds [`Labels`] from pairs that come in order.
-#[derive(Default)]
 struct Builder {
     text: String,
     lengths: Vec<(u32, u32)>,

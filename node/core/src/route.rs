@@ -1,5 +1,6 @@
 //! The routing tree: which routes an alert takes, and what each of them waits for. Knows no receiver.
 
+use std::fmt::Write as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -136,7 +137,10 @@ impl Route {
     /// The key of the group with these labels, byte for byte upstream's: `<route key>:<labels>`.
     #[must_use]
     pub fn group_key(&self, group_labels: &Labels) -> String {
-        format!("{}:{group_labels}", self.key)
+        let mut key = String::with_capacity(256);
+        // Writing to a string never fails.
+        let _ = write!(key, "{}:{group_labels}", self.key);
+        key
     }
 }
 

@@ -86,6 +86,7 @@ fn push_special(out: &mut Vec<u8>, bytes: &[u8]) -> usize {
             out.push(0xe2);
             return 1;
         }
+        [b'&', ..] => (1, "\\u0026".into()),
         [other, ..] => (1, format!("\\u{other:04x}").into()),
         [] => return 0,
     };

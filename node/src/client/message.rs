@@ -82,7 +82,7 @@ impl Request {
         let place = &self.url[Position::BeforeHost..Position::AfterQuery];
         let mut message = http::Request::new(Full::new(self.body.clone()));
         *message.method_mut() = self.method.clone();
-        *message.uri_mut() = format!("{}://{place}", self.url.scheme()).parse::<Uri>()?;
+        *message.uri_mut() = Uri::try_from([self.url.scheme(), "://", place].concat())?;
         *message.headers_mut() = self.headers.clone();
         Ok(message)
     }

@@ -1,11 +1,11 @@
 //! Claims: a node asks its peers before each attempt to notify, so that connected nodes never send the same notification at once.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use hashbrown::HashMap;
 use tokio::sync::{broadcast, watch};
 
 use crate::base::lock::lock;
