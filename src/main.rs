@@ -6,7 +6,6 @@ mod complete;
 mod demo;
 mod logging;
 mod man;
-mod memory;
 mod migrate;
 mod node;
 mod secret;
@@ -15,7 +14,12 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use tocsin_service::memory::Allocator;
+
 use cli::{Mode, Refusal};
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
 
 fn main() -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();

@@ -9,12 +9,13 @@ use tocsin_node::engine::ReloadError;
 use tocsin_node::options::Options;
 use tocsin_service::clock::SystemClock;
 use tocsin_service::listen::{listen, listen_everywhere};
+use tocsin_service::memory;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use crate::cli::NodeFlags;
-use crate::{causes, fail, logging, memory, say};
+use crate::{causes, fail, logging, say};
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(flags: &NodeFlags) -> ExitCode {

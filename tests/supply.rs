@@ -22,8 +22,8 @@ const UNSAFE: [(&str, usize); 3] = [
     ("lb/src/sockets/inherit.rs", 1),
     // A descriptor that systemd passes has no owner yet, and only this makes it a socket.
     ("node/service/src/systemd.rs", 1),
-    // The allocator's crate has no function that gives memory back.
-    ("src/memory.rs", 1),
+    // The allocator: the four functions of its trait, each a call into mimalloc, one that gives memory back, and their tests.
+    ("node/service/src/memory.rs", 18),
 ];
 
 #[test]

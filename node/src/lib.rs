@@ -46,6 +46,7 @@ use std::sync::Arc;
 
 use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode, Trust};
 use tocsin_service::clock::Clock;
+use tocsin_service::memory;
 use tocsin_service::systemd::Notifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -197,6 +198,7 @@ fn on_own_thread(
         .map_err(NodeError::Thread)?;
     let (ended, end) = tokio::sync::oneshot::channel::<()>();
     let work = move || {
+        runtime.spawn(memory::keep_returning());
         // On the engine's thread, so that the watchdog notices when it hangs.
         runtime.block_on(async {
             tokio::select! {

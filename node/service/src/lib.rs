@@ -1,9 +1,10 @@
-//! What any long-running service needs: YAML, web server, metrics, clock, systemd.
+//! What any long-running service needs: YAML, web server, metrics, clock, systemd, the allocator.
 
 pub mod certificate;
 pub mod clock;
 pub mod duration;
 pub mod listen;
+pub mod memory;
 pub mod metrics;
 pub mod mistake;
 pub mod network;

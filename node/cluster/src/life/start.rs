@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use tocsin_service::clock::Clock;
+use tocsin_service::memory;
 use tocsin_service::metrics::Registry;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -159,7 +160,10 @@ impl Core {
             .spawn(move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
                 match runtime {
-                    Ok(runtime) => runtime.block_on(crate::life::ready::run(&core, started)),
+                    Ok(runtime) => {
+                        runtime.spawn(memory::keep_returning());
+                        runtime.block_on(crate::life::ready::run(&core, started));
+                    }
                     Err(error) => {
                         // Fails only when the caller was dropped.
                         let _ = started.send(Err(ClusterError::Thread(error)));

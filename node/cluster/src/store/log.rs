@@ -8,6 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use tocsin_service::memory;
 use tracing::{debug, error, info, warn};
 
 use super::load::{self, Found};
@@ -270,6 +271,8 @@ struct LogWriter {
     sync_time: Duration,
     /// Since when something written has waited for a sync.
     unsynced_since: Option<Duration>,
+    /// The last write, until the memory of writes has been given back.
+    written_at: Option<Duration>,
     snapshotting: bool,
     snapshot_at: Duration,
     snapshot_bytes: u64,
@@ -299,6 +302,7 @@ impl LogWriter {
             group: 1,
             sync_time: Duration::ZERO,
             unsynced_since: None,
+            written_at: None,
             snapshotting: false,
             snapshot_at: mono::now(),
             snapshot_bytes: found.snapshot_bytes,
@@ -329,6 +333,9 @@ impl LogWriter {
                 return;
             }
             self.compact();
+            if self.written_at.take_if(|at| *at + memory::RETURN_AFTER <= mono::now()).is_some() {
+                memory::return_unused();
+            }
         }
     }
 
@@ -347,7 +354,8 @@ impl LogWriter {
         }
         queue.wake_at = 1;
         let sync_at = self.unsynced_since.map_or(Duration::MAX, |since| since + SYNC_WITHIN);
-        let until = sync_at.min(mono::now() + self.until_maintenance());
+        let return_at = self.written_at.map_or(Duration::MAX, |at| at + memory::RETURN_AFTER);
+        let until = sync_at.min(return_at).min(mono::now() + self.until_maintenance());
         while queue.writes.is_empty() && !queue.is_urgent() {
             let rest = until.saturating_sub(mono::now());
             if rest.is_zero() {
@@ -407,7 +415,9 @@ impl LogWriter {
         let (early, late): (Vec<_>, Vec<_>) =
             round.notices.into_iter().partition(|notice| notice.stage == Stage::Written);
         early.into_iter().for_each(|notice| (notice.call)(written.is_ok()));
-        self.unsynced_since.get_or_insert_with(mono::now);
+        let now = mono::now();
+        self.unsynced_since.get_or_insert(now);
+        self.written_at = Some(now);
         let synced = written.and_then(|()| if late.is_empty() { Ok(()) } else { self.sync() });
         let done = synced.is_ok();
         late.into_iter().for_each(|notice| (notice.call)(done));
