@@ -121,7 +121,12 @@ impl Group {
 
     /// Its alerts without those that a reload has moved to other groups.
     pub fn own_members(&self) -> impl Iterator<Item = Fingerprint> {
-        self.members.iter().filter(|(_, mark)| !mark.is_moved).map(|(alert, _)| alert)
+        self.own_marks().map(|(alert, _)| alert)
+    }
+
+    /// The same, each with what it knows of the alert.
+    pub fn own_marks(&self) -> impl Iterator<Item = (Fingerprint, Mark)> {
+        self.members.iter().filter(|(_, mark)| !mark.is_moved)
     }
 
     /// When its next flush is due; `None` before it is armed, and while a due flush waits for the one that runs.
@@ -226,8 +231,12 @@ impl Groups {
             let receiver = self.routes.get(group.route)?.receiver.clone();
             Some(((group.key.clone(), receiver), group.timer))
         });
-        let former = former.collect();
-        Self { former, last_id: self.last_id, ..Self::new(routes, Arc::clone(&self.keys)) }
+        let mut next = Self { last_id: self.last_id, ..Self::new(routes, Arc::clone(&self.keys)) };
+        next.former.reserve(self.len());
+        next.former.extend(former);
+        // Growing would read the key of every group again.
+        next.by_key = HashTable::with_capacity(self.len());
+        next
     }
 
     /// Drops the timers from before the reload.

@@ -7,8 +7,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tocsin_cluster::Cluster;
 use tocsin_core::alert::{AlertInput, Times};
-use tocsin_core::ends;
-use tocsin_core::group::Found;
 use tocsin_core::heartbeat::HeartbeatSource;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
@@ -22,6 +20,7 @@ use super::history::HistoryTable;
 use super::ingest::{self, Posted};
 use super::life::{AlertLife, LifeKey, LifeTable};
 use super::log::LogTable;
+use super::numbers::Numbers;
 use super::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 use super::reload::{self, ReloadError};
 use super::reload_all::{self, ClusterReload};
@@ -39,46 +38,6 @@ const GROUPS_WAIT: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,
-}
-
-/// Alerts in groups by state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct AlertStates {
-    /// Neither silenced nor inhibited.
-    pub active: u64,
-    /// Silenced or inhibited.
-    pub suppressed: u64,
-    /// No flush has seen them yet.
-    pub unprocessed: u64,
-}
-
-/// What there is at one moment.
-#[derive(Debug, Clone, Default)]
-pub struct Numbers {
-    /// Firing alerts in groups; `None` until the groups are made.
-    pub alerts: Option<AlertStates>,
-    /// The same for each group, by key, when `group-key-in-metrics` is on.
-    pub alerts_by_group: Vec<(Arc<str>, AlertStates)>,
-    /// How many groups there are.
-    pub groups: u64,
-    /// Groups that this node owns.
-    pub owned_groups: u64,
-    /// Alerts past their end that count as firing, since posts of their sources may have been missed.
-    pub held_expiries: u64,
-    /// Silences: active, pending, expired.
-    pub silences: [u64; 3],
-    /// Silences in the index of matchers.
-    pub silences_indexed: u64,
-    /// Entries of the notification log.
-    pub log_entries: u64,
-    /// Stored alerts, resolved ones included.
-    pub stored_alerts: u64,
-    /// Receivers that routes name.
-    pub receivers: u64,
-    /// Integrations of these receivers.
-    pub integrations: u64,
-    /// Rules of inhibition.
-    pub inhibition_rules: u64,
 }
 
 impl Handle {
@@ -386,83 +345,6 @@ impl Shared {
             Mode::Utf8
         } else {
             Mode::Fallback
-        }
-    }
-
-    fn numbers(&self) -> Numbers {
-        let live = self.live.load_full();
-        let (receivers, integrations) = live.counts();
-        let made = *self.dispatching.borrow();
-        let seen = if made { self.alert_states() } else { GroupNumbers::default() };
-        Numbers {
-            alerts: made.then_some(seen.all),
-            alerts_by_group: seen.by_group,
-            owned_groups: seen.owned_groups,
-            held_expiries: seen.held,
-            groups: self.dispatch.read(|groups| groups.len() as u64),
-            silences: self
-                .silences
-                .counts(self.clock.now(), self.silences_since())
-                .map(|n| n as u64),
-            silences_indexed: self.silences.indexed() as u64,
-            log_entries: self.log.len() as u64,
-            stored_alerts: self.alerts.len() as u64,
-            receivers: receivers as u64,
-            integrations: integrations as u64,
-            inhibition_rules: live.config.inhibit.len() as u64,
-        }
-    }
-
-    /// Counts each firing alert once: as suppressed if one of its groups says so, else as active if one does.
-    fn alert_states(&self) -> GroupNumbers {
-        let by_key = self.options.features.group_key_in_metrics;
-        let (now, evidence) = (self.clock.now(), self.evidence());
-        self.dispatch.read(|groups| {
-            let mut alerts: HashMap<Fingerprint, Found> = HashMap::new();
-            let mut seen = GroupNumbers::default();
-            for group in groups.iter() {
-                let mut states = AlertStates::default();
-                let members: Vec<_> = group.own_members().collect();
-                seen.owned_groups += u64::from(self.cluster.rank(group.key.as_bytes()).is_owner());
-                self.alerts.each(&members, |alert| {
-                    if ends::has_ended(&alert.times(), &evidence, now) {
-                        return;
-                    }
-                    let is_held = alert.times().is_past_end(now);
-                    let alert = alert.fingerprint();
-                    let found = group.mark(alert).found;
-                    states.add(found);
-                    let known = alerts.entry(alert).or_insert_with(|| {
-                        seen.held += u64::from(is_held);
-                        found
-                    });
-                    *known = found.max(*known);
-                });
-                if by_key {
-                    seen.by_group.push((Arc::clone(&group.key), states));
-                }
-            }
-            alerts.into_values().for_each(|found| seen.all.add(found));
-            seen
-        })
-    }
-}
-
-/// Numbers from one walk over the groups.
-#[derive(Default)]
-struct GroupNumbers {
-    all: AlertStates,
-    by_group: Vec<(Arc<str>, AlertStates)>,
-    owned_groups: u64,
-    held: u64,
-}
-
-impl AlertStates {
-    fn add(&mut self, found: Found) {
-        match found {
-            Found::Unprocessed => self.unprocessed += 1,
-            Found::Active => self.active += 1,
-            Found::Suppressed => self.suppressed += 1,
         }
     }
 }

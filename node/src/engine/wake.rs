@@ -43,14 +43,14 @@ impl Shared {
         let quiet: Vec<_> = self.dispatch.read(|groups| {
             let was_quiet = |group: &Group| {
                 let route = live.routes().get(group.route)?;
-                let was_due = group.last_tick().is_some() || group.due() <= Some(now);
                 let from = time::sub(now, route.group_wait);
                 let from = group.last_tick().map_or(from, |tick| from.max(tick));
                 let at = self.unmuted_at(group, &live, (from, now));
-                let was_quiet = was_due && at != Some(from) && self.fires(group);
+                let was_quiet = at != Some(from) && self.fires(group);
                 was_quiet.then_some((group.id, at))
             };
-            groups.iter().filter_map(was_quiet).collect()
+            let was_due = |group: &&Group| group.last_tick().is_some() || group.due() <= Some(now);
+            groups.iter().filter(was_due).filter_map(was_quiet).collect()
         });
         for (group, at) in quiet {
             self.dispatch.rest(group);

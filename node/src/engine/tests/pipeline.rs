@@ -847,6 +847,28 @@ async fn the_states_of_alerts_are_counted() {
     assert_eq!(node.handle.numbers().silences, [1, 0, 0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_alert_counts_once_in_all_and_once_in_each_of_its_groups() {
+    let world = World::new().await;
+    world.configure(
+        "route: {receiver: r, routes: [{continue: true, group_wait: 1s}, {matchers: [alertname=Down], group_wait: 1h}]}\n\
+         receivers: [{name: r}]",
+    );
+    let mut options = world.options();
+    options.features.group_key_in_metrics = true;
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+    node.fire(&["Down/a", "Down/b", "Up/a"]).await;
+    world.run(&[&node], hms(0, 0, 2)).await;
+    node.resolve(&["Down/b"]).await;
+    let mut numbers = node.handle.numbers();
+    let states =
+        |active, unprocessed| crate::engine::AlertStates { active, unprocessed, suppressed: 0 };
+    assert_eq!((numbers.alerts, numbers.groups, numbers.owned_groups), (Some(states(2, 0)), 2, 2));
+    numbers.alerts_by_group.sort_by_key(|(key, _)| key.len());
+    let by_group = Vec::from_iter(numbers.alerts_by_group.iter().map(|(_, states)| *states));
+    assert_eq!(by_group, [states(2, 0), states(0, 1)]);
+}
+
 /// The record of a silence that was meant to last stays, so that no older copy brings it back; users do not see it.
 #[tokio::test(start_paused = true)]
 async fn an_ended_silence_is_forgotten_the_retention_after_its_end() {
