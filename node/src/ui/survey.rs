@@ -13,6 +13,7 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::labels::{label, severity_rank};
 use super::params::{Age, AlertsParams, Sort};
@@ -66,7 +67,8 @@ pub(super) struct SurveyGroup {
     pub(super) facts: Vec<Fact>,
     /// Whether these are all its alerts.
     pub(super) is_whole: bool,
-    pub(super) key: String,
+    /// Of its first key and receiver, or else of its labels.
+    hash: u64,
 }
 
 /// Alerts with the time intervals that mute them.
@@ -78,9 +80,9 @@ impl SurveyGroup {
         self.muted.get(&alert).unwrap_or(&self.muted_by)
     }
 
-    /// The key as a short word.
+    /// Names it in links.
     pub(super) fn id(&self) -> String {
-        format!("{:x}", xxhash_rust::xxh3::xxh3_64(self.key.as_bytes()))
+        format!("{:x}", self.hash)
     }
 }
 
@@ -172,7 +174,9 @@ impl Survey {
 
     fn by_routes(&mut self, app: &App, params: &AlertsParams, alerts: AlertQuery) {
         let query = GroupQuery { alerts, muted: true };
-        for group in app.engine.groups_unread(&query) {
+        let groups = app.engine.groups_unread(&query);
+        self.groups.reserve_exact(groups.len());
+        for group in groups {
             let mut facts = Vec::with_capacity(group.alerts.len());
             let is_muted = !group.muted_by.is_empty();
             app.engine.each_wanted(&query.alerts, &group.alerts, |view| {
@@ -181,7 +185,7 @@ impl Survey {
             if !facts.is_empty() {
                 facts.sort_unstable_by_key(|fact| fact.alert);
                 let is_whole = facts.len() == group.alerts.len();
-                let key = group.key.to_string() + &group.receiver;
+                let hash = xxh3_64([&*group.key, &group.receiver].concat().as_bytes());
                 let (muted_by, labels) = (why_muted(app, &group), group.labels);
                 let (receivers, routes) = (vec![(group.key, group.receiver)], vec![group.route]);
                 let muted = Muted::default();
@@ -193,7 +197,7 @@ impl Survey {
                     muted,
                     facts,
                     is_whole,
-                    key,
+                    hash,
                 });
             }
         }
@@ -217,7 +221,7 @@ impl Survey {
         for (values, facts) in groups {
             let pairs = params.group.iter().zip(&values).filter(|(_, value)| !value.is_empty());
             let labels = Labels::new(pairs);
-            let key = labels.to_string();
+            let hash = xxh3_64(labels.to_string().as_bytes());
             let muted = facts.iter().filter_map(|fact| muted.remove_entry(&fact.alert)).collect();
             let (receivers, routes, muted_by) = (Vec::new(), Vec::new(), String::new());
             let labels = Arc::new(labels);
@@ -229,7 +233,7 @@ impl Survey {
                 muted,
                 facts,
                 is_whole: false,
-                key,
+                hash,
             });
         }
     }
