@@ -1,7 +1,6 @@
 //! JSON as Go's `encoding/json` writes it. Every API answer and notification is written here, so texts are scanned sixteen bytes at
 //! a time.
 
-use std::borrow::Cow;
 use std::io;
 
 use serde::Serialize;
@@ -72,25 +71,22 @@ pub fn push_bytes(out: &mut Vec<u8>, text: &[u8]) {
 
 /// Appends the escape of a special byte. Returns how many bytes it stands for.
 fn push_special(out: &mut Vec<u8>, bytes: &[u8]) -> usize {
-    let (taken, escape): (usize, Cow<'_, str>) = match bytes {
-        [b'"', ..] => (1, "\\\"".into()),
-        [b'\\', ..] => (1, "\\\\".into()),
-        [b'\n', ..] => (1, "\\n".into()),
-        [b'\r', ..] => (1, "\\r".into()),
-        [b'\t', ..] => (1, "\\t".into()),
-        [8, ..] => (1, "\\b".into()),
-        [12, ..] => (1, "\\f".into()),
-        [0xe2, 0x80, 0xa8, ..] => (3, "\\u2028".into()),
-        [0xe2, 0x80, 0xa9, ..] => (3, "\\u2029".into()),
-        [0xe2, ..] => {
-            out.push(0xe2);
-            return 1;
-        }
-        [b'&', ..] => (1, "\\u0026".into()),
-        [other, ..] => (1, format!("\\u{other:04x}").into()),
+    let hex = |digit: u8| b"0123456789abcdef"[usize::from(digit)];
+    let (taken, escape): (usize, &[u8]) = match bytes {
+        [b'"', ..] => (1, b"\\\""),
+        [b'\\', ..] => (1, b"\\\\"),
+        [b'\n', ..] => (1, b"\\n"),
+        [b'\r', ..] => (1, b"\\r"),
+        [b'\t', ..] => (1, b"\\t"),
+        [8, ..] => (1, b"\\b"),
+        [12, ..] => (1, b"\\f"),
+        [0xe2, 0x80, 0xa8, ..] => (3, b"\\u2028"),
+        [0xe2, 0x80, 0xa9, ..] => (3, b"\\u2029"),
+        [0xe2, ..] => (1, &[0xe2]),
+        [other, ..] => (1, &[b'\\', b'u', b'0', b'0', hex(other >> 4), hex(other & 15)]),
         [] => return 0,
     };
-    push(out, &escape);
+    out.extend_from_slice(escape);
     taken
 }
 
