@@ -9,9 +9,7 @@ pub(crate) fn now() -> Duration {
         return now;
     }
     let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-    let secs = u64::try_from(time.tv_sec).unwrap_or(0);
-    let nanos = u32::try_from(time.tv_nsec).unwrap_or(0);
-    Duration::new(secs, nanos)
+    Duration::try_from(time).unwrap_or_default()
 }
 
 #[cfg(test)]
