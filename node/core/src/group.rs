@@ -69,7 +69,7 @@ pub struct Group {
 }
 
 /// The labels of a group. With `group_by: [...]` a copy would be a quarter of its memory.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupLabels {
     /// Printed in the key, from this byte on.
     InKey(usize),
@@ -175,7 +175,7 @@ pub struct Batch {
     /// Its key in the log.
     pub key: Arc<str>,
     /// Its labels.
-    pub labels: Arc<Labels>,
+    pub labels: GroupLabels,
     /// The moment this flush stands for: the due time, not the time the timer ran.
     pub tick: Timestamp,
     /// 1 for the first flush of the group.
@@ -440,7 +440,7 @@ impl Groups {
             id,
             route: group.route,
             key: group.key.clone(),
-            labels: group.read_labels(),
+            labels: group.labels.clone(),
             tick,
             number: group.timer.flushes.into(),
             members: group.members().collect(),

@@ -1,6 +1,6 @@
 //! Due groups whose flushes have not begun. Routes take turns, so that a storm in one delays no other.
 //!
-//! A group takes 32 bytes here, and kilobytes as a flush that waits for its receiver or for a peer. So while many flushes of a route run,
+//! A group takes 32 bytes here, and some 700 as a flush that waits for its receiver or for a peer. So while many flushes of a route run,
 //! further ones begin as those end, or at a fixed pace: a receiver that hangs must not hold up another one of the same group.
 
 use std::collections::{BTreeMap, VecDeque};

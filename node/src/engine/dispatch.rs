@@ -338,7 +338,5 @@ pub(super) fn entry_keys<'a>(
     receiver: &'a str,
     live: &'a Live,
 ) -> impl Iterator<Item = EntryKey> + 'a {
-    live.integrations(receiver).iter().map(move |integration| {
-        EntryKey::new(group_key, receiver, integration.kind, integration.index)
-    })
+    live.integrations(receiver).iter().map(move |one| one.entry_key(group_key, receiver))
 }

@@ -52,11 +52,16 @@ impl Shared {
     }
 
     /// Settles the ends of these alerts that the integrations of `keys` were notified of: posts that this node may have missed do not undo them.
-    pub(super) fn settle_ends(&self, members: &[Fingerprint], keys: &[EntryKey]) {
+    pub(super) fn settle_ends(
+        &self,
+        members: &[Fingerprint],
+        keys: impl FnOnce() -> Vec<EntryKey>,
+    ) {
         let (evidence, now) = (self.evidence(), self.clock.now());
         if evidence.is_complete() {
             return;
         }
+        let keys = keys();
         self.alerts.settle_ends(members, |alert| {
             let times = alert.times();
             times.is_past_end(now) && !times.settled && {

@@ -1,17 +1,17 @@
 //! The configuration in effect, with the integrations that were built from it.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use tocsin_core::label::Labels;
+use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::Policy;
 use tocsin_core::route::{Route, Routes};
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::flush::Unreachable;
+use super::flush::{Delivery, Topic, WaitTable};
 use crate::client::{BuildError, report};
 use crate::config::Config;
 use crate::exporter;
@@ -19,15 +19,13 @@ use crate::message::{self, Kv};
 use crate::notify::{Notifier, Parts};
 use crate::trace::Sink;
 
-/// Requests to one integration that may be under way, or answered and not yet in the log: a crash repeats no more than these.
-const PARALLEL: usize = 64;
-
 /// The configuration in effect. A reload replaces it and cancels its `stop`.
 pub(crate) struct Live {
     pub(super) config: Arc<Config>,
     pub(super) largest_group_interval: Duration,
     /// Ends its deliveries; requests already written may finish.
     pub(super) stop: CancellationToken,
+    pub(super) waiting: WaitTable<Delivery>,
     receivers: HashMap<Box<str>, Vec<LiveIntegration>>,
     parts: Parts,
     /// The exporter of spans, if tracing is configured.
@@ -43,8 +41,8 @@ pub(super) struct LiveIntegration {
     pub(super) send_resolved: bool,
     keeps_incidents: bool,
     pub(super) notifier: Notifier,
-    pub(super) permits: Semaphore,
-    pub(super) unreachable: Unreachable,
+    /// What a delivery needs to make a request.
+    pub(super) permit: Topic,
 }
 
 impl Live {
@@ -81,7 +79,8 @@ impl Live {
         if !failures.is_empty() {
             return Err(failures);
         }
-        Ok(Self { largest_group_interval, stop, receivers, parts, spans, config })
+        let waiting = WaitTable::new();
+        Ok(Self { largest_group_interval, stop, waiting, receivers, parts, spans, config })
     }
 
     pub(super) fn routes(&self) -> &Arc<Routes> {
@@ -135,6 +134,11 @@ impl Live {
 }
 
 impl LiveIntegration {
+    /// The key of its entry for a group in the notification log.
+    pub(super) fn entry_key(&self, group_key: &str, receiver: &str) -> EntryKey {
+        EntryKey::new(group_key, receiver, self.kind, self.index)
+    }
+
     pub(super) fn policy(&self, route: &Route, muted_ends_now: bool) -> Policy {
         Policy {
             keeps_incidents: self.keeps_incidents,
@@ -156,8 +160,7 @@ impl LiveIntegration {
             index: u32::try_from(notifier.index()).unwrap_or(u32::MAX),
             send_resolved: notifier.send_resolved(),
             keeps_incidents: notifier.keeps_incidents(),
-            permits: Semaphore::new(PARALLEL),
-            unreachable: Unreachable::default(),
+            permit: Topic::request(notifier.name()),
             notifier,
         })
     }

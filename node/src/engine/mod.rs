@@ -2,7 +2,7 @@
 //! groups when they are due.
 //!
 //! Records change only inside [`Cluster::write`], which calls the tables. `LoopEvent` lists all that wakes the loop.
-//! Each flush is a task of its own and ends with `LoopEvent::Flushed`. Everybody else uses [`Handle`].
+//! A flush runs beside the loop and ends with `LoopEvent::Flushed`. Everybody else uses [`Handle`].
 
 mod alerts;
 mod auto_reload;
@@ -39,14 +39,11 @@ mod trial;
 mod upcoming;
 mod wake;
 
-use std::panic::AssertUnwindSafe;
-use std::slice::from_ref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use futures_util::FutureExt;
 use tocsin_cluster::{Bag, Cluster, Kind, Stamp, Table, kind};
 use tocsin_core::group::{GroupId, GroupKeys};
 use tocsin_core::label::Fingerprint;
@@ -54,10 +51,11 @@ use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{debug, error, info, warn};
+use tracing::{debug, info, warn};
 
 pub use alerts::{AlertRef, AlertTable};
 pub(crate) use auto_reload::watched_files;
@@ -83,7 +81,7 @@ pub use trial::Trial;
 pub use upcoming::UpcomingNotification;
 
 use dispatch::{Begin, Dispatch, GroupingContext};
-use flush::{ActiveDeliveries, Flush, PeerWaiters};
+use flush::{ActiveDeliveries, Flush, Topic, UnnotedFlushes};
 use heartbeats::Heartbeats;
 use listed::ListedSilences;
 use live::Live;
@@ -198,6 +196,10 @@ pub struct Engine {
     inbox: mpsc::Receiver<LoopEvent>,
     listed: ListedSilences,
     heartbeats: Heartbeats,
+    /// See [`Engine::resume_deliveries`].
+    resuming: Option<JoinHandle<()>>,
+    /// The same of former configurations. No flush begins before theirs have ended their waits, and noted what they had found.
+    retiring: TaskTracker,
 }
 
 /// The timers of the loop.
@@ -246,7 +248,7 @@ impl Engine {
             cluster,
             dispatching: watch::Sender::new(false),
             active: ActiveDeliveries::default(),
-            peer_waiters: PeerWaiters::default(),
+            unnoted: UnnotedFlushes::default(),
             reloading: Semaphore::new(1),
             files_tried: AtomicU64::default(),
             inbox: sender,
@@ -255,7 +257,9 @@ impl Engine {
         shared.take_effect(&shared.live.load_full());
         let handle = Handle::new(Arc::clone(&shared));
         let (listed, heartbeats) = Default::default();
-        (Self { shared, inbox, listed, heartbeats }, handle)
+        let retiring = TaskTracker::new();
+        retiring.close();
+        (Self { shared, inbox, listed, heartbeats, resuming: None, retiring }, handle)
     }
 
     /// Waits until this node may notify, makes the groups, and flushes those that are due until `stop`; beside that it wakes
@@ -268,9 +272,11 @@ impl Engine {
         if self.wait_ready(&stop).await {
             self.update_listed();
             self.make_groups();
+            self.resume_deliveries();
             tokio::select! {
                 () = self.apply_all(&stop) => {}
-                () = shared.peer_waiters.follow(cluster) => {}
+                () = flush::follow_turns(&shared) => {}
+                () = shared.unnoted.keep_noting() => {}
             }
         }
         shared.stop.cancel();
@@ -357,6 +363,14 @@ impl Engine {
         self.shared.wake_restored();
     }
 
+    /// Starts the task that resumes deliveries of the configuration in effect.
+    fn resume_deliveries(&mut self) {
+        let task = flush::resume_deliveries(self.shared.live.load_full());
+        if let Some(former) = self.resuming.replace(tokio::spawn(task)) {
+            self.retiring.spawn(former);
+        }
+    }
+
     fn grouping<'a>(&'a self, live: &'a Live, cold: bool) -> GroupingContext<'a> {
         let shared = &self.shared;
         GroupingContext {
@@ -392,8 +406,9 @@ impl Engine {
 
     /// Ends when a group is due and this node has heard what it missed.
     fn due(&self) -> impl Future<Output = ()> + use<> {
-        let shared = Arc::clone(&self.shared);
+        let (shared, retiring) = (Arc::clone(&self.shared), self.retiring.clone());
         async move {
+            retiring.wait().await;
             let now = shared.clock.now();
             let Some(due) = shared.dispatch.next_due(now) else {
                 return std::future::pending().await;
@@ -427,6 +442,7 @@ impl Engine {
                 self.update_listed();
                 self.rebuild(false);
                 old.stop.cancel();
+                self.resume_deliveries();
                 // The request for the reload may be gone.
                 let _ = done.send(());
             }
@@ -453,7 +469,7 @@ impl Engine {
     /// Peers have notified: the groups here take over their times, and deliveries that wait for them go on.
     fn follow_log(&self) {
         let live = self.shared.live.load_full();
-        let Shared { log, dispatch, peer_waiters, .. } = &*self.shared;
+        let Shared { log, dispatch, .. } = &*self.shared;
         let changed = log.take_changed();
         let may_settle = !changed.is_empty() && !self.shared.evidence().is_complete();
         for key in changed {
@@ -462,10 +478,11 @@ impl Engine {
                 dispatch.rearm(group_key, receiver, flush_at);
                 if may_settle {
                     // Its other entries have been here before.
-                    self.shared.settle_ends(&dispatch.members_by_key(group_key), from_ref(&key));
+                    self.shared
+                        .settle_ends(&dispatch.members_by_key(group_key), || vec![key.clone()]);
                 }
             }
-            peer_waiters.wake(key.text());
+            live.waiting.wake(Topic::entry(key.text()));
         }
     }
 
@@ -479,23 +496,9 @@ impl Engine {
         self.follow_log();
         let live = self.shared.live.load_full();
         for batch in self.shared.dispatch.take_due(self.shared.clock.now(), begin) {
-            let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) else {
-                continue;
-            };
-            let inbox = self.shared.inbox.clone();
-            self.shared.tasks.spawn(async move {
-                let flushed = AssertUnwindSafe(flush.run()).catch_unwind().await;
-                let flushed = flushed.unwrap_or_else(|_| {
-                    let unchanged = flush.unchanged();
-                    error!(
-                        group = unchanged.group.0,
-                        "flush panicked, the group goes on at its next interval"
-                    );
-                    unchanged
-                });
-                // The loop is gone when the node stops.
-                let _ = inbox.send(LoopEvent::Flushed(flushed)).await;
-            });
+            if let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) {
+                tokio::spawn(flush.run());
+            }
         }
     }
 

@@ -24,7 +24,7 @@ use tracing::{debug, warn};
 use super::alerts::AlertTable;
 use super::counts::Counts;
 use super::dispatch::Dispatch;
-use super::flush::{ActiveDeliveries, PeerWaiters};
+use super::flush::{ActiveDeliveries, UnnotedFlushes};
 use super::history::HistoryTable;
 use super::life::LifeTable;
 use super::live::Live;
@@ -64,7 +64,7 @@ pub(super) struct Shared {
     /// Whether the groups have been made.
     pub(super) dispatching: watch::Sender<bool>,
     pub(super) active: ActiveDeliveries,
-    pub(super) peer_waiters: PeerWaiters,
+    pub(super) unnoted: UnnotedFlushes,
     pub(super) counts: Counts,
     pub(super) recorder: Recorder,
     pub(super) last_post_ms: AtomicI64,
@@ -73,7 +73,7 @@ pub(super) struct Shared {
     /// The hash of the watched files at the last reload, good or bad.
     pub(super) files_tried: AtomicU64,
     pub(super) inbox: mpsc::Sender<LoopEvent>,
-    /// The running flushes.
+    /// The running flushes and postponed mails.
     pub(super) tasks: TaskTracker,
     /// Ends all deliveries.
     pub(super) stop: CancellationToken,
@@ -200,7 +200,6 @@ impl Shared {
     /// Forgets what is no longer needed.
     pub(super) fn sweep(&self) {
         self.note_that_up();
-        self.peer_waiters.sweep();
         self.group_keys.sweep();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.alerts.take_expired(self.clock.now()) {

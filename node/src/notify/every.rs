@@ -5,11 +5,9 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use super::testing::*;
-use super::{Attempt, Attempts, Batch, Notifier, Outcome, SAMPLES, SendError, Sent, deliver};
+use super::{Notifier, SAMPLES};
 
 /// Longer than any attempt that ends.
 const LONG: Duration = Duration::from_secs(20);
@@ -71,19 +69,15 @@ impl Sample {
 
     /// How one attempt ends; its error shows no secret and no address.
     async fn delivered(&self, notifier: &Notifier, limit: Duration) -> String {
-        let mut once = Once { notifier, error: None };
-        let deadline = Instant::now() + limit;
-        let outcome = deliver("x", &mut once, deadline, &CancellationToken::new()).await;
-        let (last, text) = match (outcome, once.error) {
-            (Outcome::Sent(_), _) => ("sent".to_owned(), String::new()),
-            (_, Some(error)) => error,
-            (Outcome::Failed(failure), None) => {
-                (format!("late {}", failure.reason.as_str()), failure.to_string())
-            }
-            (Outcome::Nothing, None) => ("nothing".to_owned(), String::new()),
+        let result = tokio::time::timeout(limit, notifier.send(&context(), firing())).await;
+        let error = match result {
+            Ok(Ok(_)) => return "sent".to_owned(),
+            Ok(Err(error)) => error,
+            Err(_) => return "late".to_owned(),
         };
+        let text = super::report(&error);
         assert!(!text.contains("SECRET") && !text.contains("http://"), "{}: {text}", self.name);
-        last
+        format!("{} {}", if error.retry() { "retry" } else { "final" }, error.reason().as_str())
     }
 
     /// How an attempt ends when nobody listens at the service's address.
@@ -166,30 +160,6 @@ impl Sample {
             let _ = writeln!(text, "  {case:20}{result}");
         }
         text
-    }
-}
-
-/// One attempt, whose error is kept.
-struct Once<'a> {
-    notifier: &'a Notifier,
-    error: Option<(String, String)>,
-}
-
-impl Attempts for Once<'_> {
-    async fn next(&mut self, attempt: u32) -> Option<Batch> {
-        (attempt == 1).then(firing)
-    }
-
-    async fn send(&mut self, batch: Batch) -> Result<Sent, SendError> {
-        self.notifier.send(&context(), batch).await
-    }
-
-    async fn done(&mut self, attempt: &Attempt<'_>) {
-        if let Some(Err(error)) = attempt.result {
-            let class = if error.retry() { "retry" } else { "final" };
-            let words = format!("{class} {}", error.reason().as_str());
-            self.error = Some((words, super::report(error)));
-        }
     }
 }
 

@@ -1,10 +1,7 @@
 //! Notifications: one [`Notifier`] per configured integration, one file per kind of receiver.
 //!
-//! The engine builds the notifiers of a configuration with [`Notifier::build`], and for each due
-//! group and integration runs [`deliver`], which retries until the receiver accepts or refuses the
-//! notification or its deadline passes. Before each attempt it asks the engine's [`Attempts`], because
-//! another node may have sent the notification meanwhile. Nothing here knows routes, the notification
-//! log or peers.
+//! The engine builds the notifiers of a configuration with [`Notifier::build`], and makes each attempt with [`Notifier::send`]. Nothing here
+//! knows routes, retries, the notification log or peers.
 
 pub mod discord;
 pub mod email;
@@ -38,7 +35,6 @@ mod mail;
 mod markup;
 mod postponed;
 pub(crate) mod receiver;
-mod retry;
 mod smtp;
 mod teams;
 #[cfg(test)]
@@ -61,8 +57,8 @@ pub use accounts::SmtpAccounts;
 pub(crate) use call::hash as group_id;
 pub use postponed::PostponedMail;
 pub use receiver::{Integration, Receiver};
-pub use retry::{Attempt, Attempts, Failure, Outcome, deliver};
 pub(crate) use smtp::converse_with;
+pub(crate) use waits::WAIT_MAX;
 pub use waits::Waits;
 
 use crate::block::Block;
@@ -274,7 +270,7 @@ impl Context {
     }
 
     /// What an attempt before has kept.
-    fn kept(&self) -> Option<ReceiverData> {
+    pub(crate) fn kept(&self) -> Option<ReceiverData> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -1,149 +1,202 @@
-//! The delivery of a group to one integration: waits for its turn among the nodes, asks the peers before each attempt,
-//! and logs the result.
+//! The delivery of a group to one integration. It is a task while it works or asks the peers. While it waits for its turn among the nodes,
+//! for a permit or for the next attempt, it is a row of [`super::waiting`].
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
-use hashbrown::HashSet;
-use jiff::Timestamp;
-use tocsin_cluster::{Claim, ClaimRequest, Release, Stamp, Table as _, kind};
-use tocsin_core::history;
-use tocsin_core::nflog::{EntryKey, Reason};
-use tocsin_core::notification::{Content, MemberState, Notified};
-use tocsin_core::time;
-use tokio::sync::SemaphorePermit;
+use tocsin_core::nflog::EntryKey;
+use tocsin_core::notification::{Content, Notified};
 use tokio::time::Instant;
+use tracing::{debug, error};
 
 use super::Flush;
 use super::attempt::PendingAttempt;
+use super::due::DueFacts;
 use super::evaluation::GroupContent;
-use super::step::{FlushOutcome, Step, StepFacts, is_done_by};
-use super::unreachable::RetryPermit;
-use crate::client::{SendError, report};
+use super::retry::{GiveUp, Retries, random_unit};
+use super::waiting::{Topic, Wait};
+use crate::client::{FailureReason, SendError};
 use crate::engine::live::LiveIntegration;
 use crate::engine::log::Logged;
-use crate::notify::{self, Attempt, Attempts, Context, ReceiverData, Sent};
+use crate::notify::{self, Context, PostponedMail};
 use crate::trace::{Kind, Span};
+
+/// Requests to one integration that may be under way, or answered and not yet in the log: a crash repeats no more than these.
+pub(super) const REQUESTS_MAX: usize = 64;
 
 /// An address that takes no connection is tried at least this often.
 const RETRY_UNREACHABLE_EVERY: Duration = Duration::from_secs(10);
 
-/// The delivery of one flush to one integration.
-pub(super) struct GroupDelivery<'a> {
-    flush: &'a Flush,
-    integration: &'a LiveIntegration,
-    key: &'a EntryKey,
-    /// Made for the first attempt: most deliveries only wait until the group's owner has notified.
-    context: Option<Context>,
-    /// The content at the start of the flush, as long as nothing can have changed since.
-    first: Option<Arc<GroupContent>>,
-    /// The group at the start of the flush.
-    members: &'a [MemberState],
-    permit: Option<SemaphorePermit<'a>>,
-    pending: Option<Box<PendingAttempt<'a>>>,
-    claim_backoff: ClaimBackoff,
-    outcome: FlushOutcome,
+/// The delivery of one flush to one integration. Small: it holds nothing that can be read again after a wait.
+pub(in crate::engine) struct Delivery {
+    pub(super) flush: Arc<Flush>,
+    /// Which of the receiver's integrations.
+    place: usize,
+    retries: Retries,
+    /// How often a peer has answered that it is sending.
+    pub(super) busy_answers: u8,
+    /// That of the last attempt, if it holds more than the group.
+    pub(super) context: Option<Box<Context>>,
+    /// It has one of the [`REQUESTS_MAX`] permits; never while it waits.
+    has_permit: bool,
+    /// It tries an address that takes no connection, for all deliveries that have something to send there: an hour of outage costs one
+    /// attempt at a time, and a receiver that is back gets everything at once.
+    retry_permit: Option<Topic>,
     /// Why this node notifies in place of the group's owner, if it does.
     takeover: Option<&'static str>,
-    /// An attempt has been made; the notification is counted.
-    has_begun: bool,
-    retry_permit: Option<RetryPermit>,
     /// From the first attempt to the last.
-    span: Span,
+    pub(super) span: Span,
 }
 
-/// What a delivery does next. Small, since thousands may wait with it.
-enum Next {
-    Stop(FlushOutcome),
-    /// With the stamp of the entry that the log has so far.
-    WaitForTurn(Option<Stamp>),
-    WaitForPermit,
-    Claim(Box<Decision>),
+/// What a delivery does next.
+enum Next<T> {
+    End,
+    Wait(Wait),
+    Send(T),
 }
 
 /// What is to be sent, and what that was decided on.
-struct Decision {
-    content: Content,
-    group: Arc<GroupContent>,
-    logged: Option<Logged>,
-    notified: Notified,
+pub(super) struct Decision {
+    pub(super) content: Content,
+    pub(super) group: Arc<GroupContent>,
+    pub(super) logged: Option<Logged>,
+    pub(super) notified: Notified,
     /// Stalls of the process until then.
-    stalls: u64,
+    pub(super) stalls: u64,
 }
 
-impl<'a> GroupDelivery<'a> {
-    pub(super) fn new(
-        flush: &'a Flush,
-        (integration, key): (&'a LiveIntegration, &'a EntryKey),
-        content: Arc<GroupContent>,
-        members: &'a [MemberState],
-    ) -> Self {
+impl Delivery {
+    pub(super) fn new(flush: Arc<Flush>, place: usize) -> Self {
+        let (retries, busy_answers, context, has_permit, retry_permit, takeover, span) =
+            Default::default();
         Self {
             flush,
-            integration,
-            key,
-            context: None,
-            first: Some(content),
-            members,
-            permit: None,
-            pending: None,
-            claim_backoff: ClaimBackoff::default(),
-            outcome: FlushOutcome::UpToDate,
-            takeover: None,
-            has_begun: false,
-            retry_permit: None,
-            span: Span::default(),
+            place,
+            retries,
+            busy_answers,
+            context,
+            has_permit,
+            retry_permit,
+            takeover,
+            span,
         }
     }
 
-    /// How a delivery ended that had nothing to send.
-    pub(super) fn outcome(&self) -> FlushOutcome {
-        self.outcome
+    /// Goes on after a wait.
+    pub(super) fn resume(self) {
+        tokio::spawn(self.run(None));
     }
 
-    /// Counts the notification, once.
-    pub(super) fn begin(&mut self) {
-        if self.has_begun {
-            return;
+    /// Works until it ends or has to wait. `first`: the group, if the flush has just evaluated it.
+    pub(super) async fn run(mut self, first: Option<Arc<GroupContent>>) {
+        let flush = Arc::clone(&self.flush);
+        let wait = flush.unless_panic(flush.span.scope(self.work(first))).await;
+        self.release_permit();
+        match wait.flatten() {
+            Some(wait) => self.wait(wait),
+            None => self.end(),
         }
-        self.has_begun = true;
-        let receiver = &*self.flush.route.receiver;
-        let (kind, alerts) = (self.integration.kind, self.flush.batch.members.len());
-        self.span = Span::child("notify.RetryStage.Exec", Kind::Internal)
-            .with("alerting.group.name", receiver)
-            .with("alerting.integration.name", kind)
-            .with("alerting.label.values", [kind, receiver].as_slice())
-            .with("alerting.alerts.count", alerts);
-        self.flush.shared.counts.integration(kind, receiver).begun();
-        if let Some(why) = self.takeover {
-            self.flush.shared.counts.takeover(why);
+        flush.leave().await;
+    }
+
+    fn wait(self, wait: Wait) {
+        let live = Arc::clone(&self.flush.live);
+        if live.stop.is_cancelled() {
+            return self.resume();
+        }
+        let until = wait.until.min(self.flush.deadline);
+        live.waiting.add(self, Wait { until, ..wait });
+    }
+
+    /// Lets go of the flush.
+    fn end(mut self) {
+        self.release_retry_permit();
+    }
+
+    pub(super) fn integration(&self) -> &LiveIntegration {
+        &self.flush.integrations()[self.place]
+    }
+
+    /// `None`: the delivery has ended.
+    async fn work(&mut self, first: Option<Arc<GroupContent>>) -> Option<Wait> {
+        self.try_once(first).await.map_err(|why| self.give_up(why)).ok()?
+    }
+
+    /// Makes at most one attempt.
+    async fn try_once(&mut self, first: Option<Arc<GroupContent>>) -> Result<Option<Wait>, GiveUp> {
+        let flush = Arc::clone(&self.flush);
+        let key = flush.entry_key(self.integration());
+        let (pending, batch) = match flush.in_time(self.next(&key, first)).await? {
+            Next::End => return Ok(None),
+            Next::Wait(wait) => return Ok(Some(wait)),
+            Next::Send(attempt) => attempt,
+        };
+        self.begin();
+        let result = Box::pin(self.attempt(&key, *pending, batch)).await;
+        self.retries.note(&flush.integrations()[self.place].name, result.as_ref());
+        let result = result.ok_or_else(|| flush.is_over().unwrap_or(GiveUp::Deadline))?;
+        let unreachable = result.as_ref().err().and_then(SendError::unreachable);
+        let unreachable = unreachable.map(|address| self.integration().permit.retry(address));
+        self.note_reached(unreachable);
+        match result {
+            Ok(sent) => {
+                self.note_partly_sent(sent.missed, sent.postponed);
+                Ok(None)
+            }
+            Err(error) if error.retry() => Ok(Some(self.pause(&key, &error, unreachable))),
+            Err(_) => Err(GiveUp::Refused),
         }
     }
 
-    /// Waits until this node has heard what it missed in a start or a stall. Answers the number of stalls until then.
-    async fn catch_up(&mut self) -> u64 {
-        let cluster = &self.flush.shared.cluster;
-        let has_waited = cluster.wait_caught_up().await;
-        let stalls = cluster.stalls();
-        if has_waited || stalls != self.flush.stalls {
-            self.first = None;
+    /// Decides until there is nothing to send now, or the peers have granted an attempt.
+    async fn next(
+        &mut self,
+        key: &EntryKey,
+        mut first: Option<Arc<GroupContent>>,
+    ) -> Next<(Box<PendingAttempt>, notify::Batch)> {
+        loop {
+            let cluster = &self.flush.shared.cluster;
+            // This node may have missed something in a start or a stall.
+            let has_waited = cluster.wait_caught_up().await;
+            let stalls = cluster.stalls();
+            let first = first.take().filter(|_| !has_waited && stalls == self.flush.stalls);
+            let decision = match self.decide(key, first, stalls) {
+                Next::End => return Next::End,
+                Next::Wait(wait) => return Next::Wait(wait),
+                Next::Send(decision) => decision,
+            };
+            // In a box: most deliveries never get here.
+            if let Some(attempt) = Box::pin(self.claim(key, decision)).await {
+                return Next::Send(attempt);
+            }
         }
-        stalls
     }
 
-    /// Decides on the group as it is now; with texts if this delivery has a permit.
-    fn decide(&mut self, stalls: u64) -> Next {
-        let Flush { shared, route, batch, .. } = self.flush;
-        let group = self.group();
+    /// Decides on `group` or else on the group as it is now.
+    fn decide(
+        &mut self,
+        key: &EntryKey,
+        group: Option<Arc<GroupContent>>,
+        stalls: u64,
+    ) -> Next<Decision> {
+        // A retry will most likely send: with a permit, the texts are read at once.
+        if 0 < self.retries.attempts() && !self.try_permit() {
+            return self.wait_for_permit();
+        }
+        let flush = Arc::clone(&self.flush);
+        let Flush { shared, route, batch, members, .. } = &*flush;
+        let group = group.unwrap_or_else(|| {
+            Arc::new(flush.evaluate(&shared.dispatch.members(batch.id), self.has_permit).content)
+        });
         let _span = Span::child("notify.DedupStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)
             .with("alerting.alerts.count", group.members.len());
-        let logged = shared.counts.log_query(|| shared.log.get(self.key));
-        let policy = self.flush.policy(self.integration);
+        let logged = shared.counts.log_query(|| shared.log.get(key));
+        let policy = flush.policy(self.integration());
         // An alert that was over when the flush began, and fires again, is a new outage.
-        let notified = shared.notified.get(self.key).after_flush(self.members, &policy, batch.tick);
-        let facts = StepFacts {
+        let notified = shared.notified.get(key).after_flush(members, &policy, batch.tick);
+        let facts = DueFacts {
             now: shared.clock.now(),
             tick: batch.tick,
             group_interval: route.group_interval,
@@ -152,288 +205,140 @@ impl<'a> GroupDelivery<'a> {
             logged: logged.as_ref(),
             notified: &notified,
         };
-        match facts.step(|| self.turn().is_none()) {
-            Step::Stop(outcome) => Next::Stop(outcome),
-            Step::WaitForPeers => Next::WaitForTurn(logged.map(|logged| logged.stamp)),
-            Step::Send(_) if !self.try_permit() => Next::WaitForPermit,
-            // Now that there is a permit, the texts are read, too.
-            Step::Send(_) if !group.has_texts => self.decide(stalls),
-            Step::Send(content) => {
-                Next::Claim(Box::new(Decision { content, group, logged, notified, stalls }))
-            }
+        let Some(content) = facts.due() else { return Next::End };
+        if let Some(wait) = self.wait_for_turn(key) {
+            return Next::Wait(wait);
         }
+        if !self.try_permit() {
+            return self.wait_for_permit();
+        }
+        if !group.has_texts {
+            // Now that there is a permit, the texts are read, too.
+            return self.decide(key, None, stalls);
+        }
+        Next::Send(Decision { content, group, logged, notified, stalls })
     }
 
-    /// The group now; with texts if this delivery may send at once.
-    fn group(&mut self) -> Arc<GroupContent> {
-        let with_texts = self.permit.is_some();
-        let first = self.first.take().filter(|first| first.has_texts || !with_texts);
-        first.unwrap_or_else(|| {
-            let members = self.flush.shared.dispatch.members(self.flush.batch.id);
-            Arc::new(self.flush.evaluate(&members, with_texts).content)
-        })
-    }
-
-    /// When it will be this node's turn at the latest. `None` if it is now: the node owns the group, has waited as long as its rank says, or all
-    /// nodes before it have failed.
-    fn turn(&mut self) -> Option<Instant> {
-        let Flush { shared, batch, began, .. } = self.flush;
-        let rank = shared.cluster.rank(batch.key.as_bytes());
-        let turn_at = *began + shared.cluster.rank_wait(rank.own);
+    /// `None` if it is this node's turn: it owns the group, has waited as long as its rank says, or all nodes before it have failed.
+    fn wait_for_turn(&mut self, key: &EntryKey) -> Option<Wait> {
+        let Flush { shared, batch, began, .. } = &*self.flush;
+        let (rank, key) = (shared.cluster.rank(batch.key.as_bytes()), key.text());
+        let until = *began + shared.cluster.rank_wait(rank.own);
         self.takeover = if rank.is_owner() {
             None
-        } else if turn_at <= Instant::now() {
+        } else if until <= Instant::now() {
             Some("waited")
         } else {
-            shared.cluster.all_better_failed(self.key.text().as_bytes(), &rank).then_some("failed")
+            shared.cluster.all_better_failed(key.as_bytes(), &rank).then_some("failed")
         };
-        (!rank.is_owner() && self.takeover.is_none()).then_some(turn_at)
-    }
-
-    /// Waits until it may be this node's turn, or the log has another entry than `known`.
-    async fn wait_for_turn(&mut self, known: Option<Stamp>) {
-        // Before anything is read, so that nothing is missed.
-        let waiters = &self.flush.shared.peer_waiters;
-        let (news, ranks_changed) = (waiters.news(self.key), waiters.ranks_changed());
-        let Some(turn_at) = self.turn().filter(|_| self.logged_stamp() == known) else { return };
-        tokio::select! {
-            () = news => {}
-            () = ranks_changed => {}
-            () = tokio::time::sleep_until(turn_at) => {}
-        }
-    }
-
-    /// Waits until a peer has notified.
-    async fn wait_for_entry(&self) {
-        let known = self.logged_stamp();
-        loop {
-            let news = self.flush.shared.peer_waiters.news(self.key);
-            if self.logged_stamp() != known || self.is_done_by_peer() {
-                return;
-            }
-            news.await;
-        }
-    }
-
-    fn logged_stamp(&self) -> Option<Stamp> {
-        let (stamp, _) = self.flush.shared.log.stamp(self.key.text().as_bytes())?;
-        Some(stamp)
+        (!rank.is_owner() && self.takeover.is_none()).then(|| Wait {
+            topics: [Topic::entry(key), Topic::failure(key.as_bytes()), Topic::RANKS].into(),
+            until,
+        })
     }
 
     fn try_permit(&mut self) -> bool {
-        if self.permit.is_none() {
-            self.permit = self.integration.permits.try_acquire().ok();
+        let waiting = &self.flush.live.waiting;
+        self.has_permit =
+            self.has_permit || waiting.try_permit(self.integration().permit, REQUESTS_MAX);
+        self.has_permit
+    }
+
+    fn wait_for_permit(&self) -> Next<Decision> {
+        Next::Wait(Wait { topics: [self.integration().permit].into(), until: self.flush.deadline })
+    }
+
+    pub(super) fn release_permit(&mut self) {
+        if std::mem::take(&mut self.has_permit)
+            && let Some(next) = self.flush.live.waiting.release(self.integration().permit)
+        {
+            Self { has_permit: true, ..next }.resume();
         }
-        self.permit.is_some()
     }
 
-    async fn wait_for_permit(&mut self) {
-        // Never closed: the semaphore lives as long as the integration.
-        self.permit = self.integration.permits.acquire().await.ok();
+    fn release_retry_permit(&mut self) {
+        if let Some(permit) = self.retry_permit.take()
+            && let Some(next) = self.flush.live.waiting.release(permit)
+        {
+            let pause = next.pause_for_all();
+            Self { retry_permit: Some(permit), ..next }.wait(pause);
+        }
     }
 
-    /// Makes an attempt ready if no peer objects. `None`: something may have changed, all is to be decided anew.
-    async fn claim(&mut self, known: Decision) -> Option<notify::Batch> {
-        let Flush { shared, batch, .. } = self.flush;
-        let active = shared.active.begin(self.key).await?;
-        let request = ClaimRequest {
-            kind: kind::LOG,
-            key: Bytes::copy_from_slice(self.key.text().as_bytes()),
-            group_key: batch.key.as_bytes().to_vec().into(),
-            known: known.logged.as_ref().map(|logged| logged.stamp),
-            hold: self.claim_hold(),
+    /// The wait after a failed attempt. `unreachable`: the permit for the address that took no connection.
+    fn pause(&mut self, key: &EntryKey, error: &SendError, unreachable: Option<Topic>) -> Wait {
+        let Some(permit) = unreachable else {
+            return Wait::pause(self.retries.pause(error.retry_after(), random_unit()));
         };
-        let grant = match shared.cluster.claim(request).await {
-            Claim::Granted(grant) => {
-                let is_current = known.group.silences_version == shared.silences.version()
-                    && known.stalls == shared.cluster.stalls();
-                Some(grant).filter(|grant| is_current && grant.begin())?
-            }
-            Claim::Busy(busy) => {
-                drop((known, active, self.permit.take()));
-                busy.wait(self.claim_backoff.next()).await;
-                return None;
-            }
-            Claim::Done => return None,
-        };
+        if self.flush.is_notified(key) {
+            Wait::pause(Duration::ZERO)
+        } else if self.retry_permit.is_some() || self.flush.live.waiting.try_permit(permit, 1) {
+            self.retry_permit = Some(permit);
+            self.pause_for_all()
+        } else {
+            Wait { topics: [permit, Topic::entry(key.text())].into(), until: self.flush.deadline }
+        }
+    }
+
+    /// The wait of the delivery that has a `retry_permit`.
+    fn pause_for_all(&self) -> Wait {
+        Wait::pause(self.retries.pause(Duration::ZERO, random_unit()).min(RETRY_UNREACHABLE_EVERY))
+    }
+
+    /// Wakes the deliveries for which this one has tried an address, unless that is still `unreachable`.
+    fn note_reached(&mut self, unreachable: Option<Topic>) {
+        if let Some(permit) = self.retry_permit.filter(|permit| unreachable != Some(*permit)) {
+            self.flush.live.waiting.wake(permit);
+            self.release_retry_permit();
+        }
+    }
+
+    /// Counts the notification, unless an attempt has been made.
+    fn begin(&mut self) {
+        if 0 < self.retries.attempts() {
+            return;
+        }
+        let Flush { shared, route, batch, .. } = &*self.flush;
+        let (kind, receiver) = (self.integration().kind, &*route.receiver);
+        self.span = Span::child("notify.RetryStage.Exec", Kind::Internal)
+            .with("alerting.group.name", receiver)
+            .with("alerting.integration.name", kind)
+            .with("alerting.label.values", [kind, receiver].as_slice())
+            .with("alerting.alerts.count", batch.members.len());
+        shared.counts.integration(kind, receiver).begun();
+        if let Some(why) = self.takeover {
+            shared.counts.takeover(why);
+        }
+    }
+
+    fn give_up(&mut self, why: GiveUp) {
         self.begin();
-        let content = known.content;
-        let reason = content.reason;
-        // An incident may be opened again; a chat begins a new thread for each outage.
-        let goes_on = reason != Reason::First || self.integration.notifier.keeps_incidents();
-        let logged = known.logged.filter(|_| goes_on);
-        let data = logged.map_or_else(ReceiverData::new, |logged| logged.entry.data);
-        let GroupContent { members, alerts, .. } = Arc::unwrap_or_clone(known.group);
-        let hashes: HashSet<u64> =
-            content.firing.iter().chain(&content.resolved).copied().collect();
-        let recorded = match shared.recorder.is_on() {
-            true => self.flush.recorded(&members, &hashes),
-            false => Vec::new(),
-        };
-        let alerts = alerts.into_iter().filter(|alert| hashes.contains(&alert.hash));
-        let alerts: Vec<_> = alerts.map(|alert| alert.text).collect();
-        self.context.get_or_insert_with(|| self.flush.context(&alerts));
-        self.pending = Some(Box::new(PendingAttempt {
-            notified: known.notified.after(&content, shared.clock.now(), batch.tick),
-            content,
-            members,
-            data: data.clone(),
-            moment: 0,
-            recorded,
-            grant,
-            _active: active,
-            _permit: self.permit.take(),
-        }));
-        Some(notify::Batch { alerts, reason: reason.as_str(), receiver_data: data })
+        let Flush { shared, live, route, batch, has_failed, .. } = &*self.flush;
+        let (reason, error) = self.retries.failure(&self.integration().name, why);
+        let (receiver, group_key) = (&route.receiver, &batch.key);
+        shared.counts.integration(self.integration().kind, receiver).failure(reason);
+        if live.stop.is_cancelled() {
+            debug!(%receiver, %group_key, %error, "Notify for alerts failed");
+        } else {
+            error!(%receiver, %group_key, %error, "Notify for alerts failed");
+        }
+        has_failed.store(true, Ordering::Relaxed);
     }
 
-    /// How long peers believe this node to be sending.
-    fn claim_hold(&self) -> Duration {
-        let twice = self.flush.shared.options.cluster.peer_timeout * 2;
-        twice.max(self.integration.notifier.timeout().unwrap_or_default())
-    }
-
-    fn is_done_by_peer(&self) -> bool {
-        let Flush { shared, route, batch, .. } = self.flush;
-        let logged = shared.log.get(self.key);
-        logged.is_some_and(|logged| {
-            is_done_by(&logged, shared.clock.now(), batch.tick, route.group_interval)
-        })
-    }
-
-    /// Writes a successful attempt to the log.
-    async fn log(
-        &self,
-        pending: PendingAttempt<'_>,
-        sent: &Sent,
-        at: Timestamp,
-        attempt: history::Attempt,
-    ) {
-        let Flush { shared, route, batch, .. } = self.flush;
-        let entry = pending.entry(batch.tick, at, sent.receiver_data.clone());
-        let _span = Span::child("notify.SetNotifiesStage.Exec", Kind::Internal)
-            .with("alerting.group.key", &*batch.key)
-            .with("alerting.alerts.count", entry.firing.len() + entry.resolved.len());
-        let mut notified = pending.notified;
-        notified.at = Some(at);
-        let expires_at = shared.log_expiry(route);
-        shared.write_log(self.key, &entry, &notified, pending.moment, expires_at, attempt).await;
-        pending.grant.release(Release::Ok);
-    }
-}
-
-impl Attempts for GroupDelivery<'_> {
-    async fn next(&mut self, _attempt: u32) -> Option<notify::Batch> {
-        loop {
-            let stalls = self.catch_up().await;
-            // A retry will most likely send: with a permit, the texts are read at once.
-            if self.has_begun && self.permit.is_none() {
-                self.wait_for_permit().await;
+    /// Goes on with a postponed mail beyond this flush and any reload. A notification counts as failed at most once.
+    fn note_partly_sent(&self, has_missed: bool, postponed: Option<Box<PostponedMail>>) {
+        let Flush { shared, route, .. } = &*self.flush;
+        let counts = || shared.counts.integration(self.integration().kind, &route.receiver);
+        if has_missed {
+            counts().failure(FailureReason::Other);
+        }
+        let Some(mail) = postponed else { return };
+        let (counts, stop) = (counts(), shared.stop.clone());
+        shared.tasks.spawn(async move {
+            let has_arrived = stop.run_until_cancelled(Box::pin(mail.deliver())).await;
+            if has_arrived == Some(false) && !has_missed {
+                counts.failure(FailureReason::Other);
             }
-            match self.decide(stalls) {
-                Next::Stop(outcome) => {
-                    self.outcome = outcome;
-                    return None;
-                }
-                Next::WaitForTurn(known) => {
-                    self.permit = None;
-                    self.wait_for_turn(known).await;
-                }
-                Next::WaitForPermit => self.wait_for_permit().await,
-                Next::Claim(decision) => {
-                    // In a box: a delivery that waits is as large as its largest part.
-                    let claim = Box::pin(self.claim(*decision));
-                    if let Some(batch) = claim.await {
-                        return Some(batch);
-                    }
-                }
-            }
-        }
-    }
-
-    async fn send(&mut self, batch: notify::Batch) -> Result<Sent, SendError> {
-        if let Some(pending) = &mut self.pending {
-            pending.moment = self.flush.shared.cluster.put(|writer| writer.moment());
-            pending.grant.sending();
-        }
-        let kind = self.integration.kind;
-        let mut span = self
-            .span
-            .inner("notify.Integration.Notify", Kind::Client)
-            .with("alerting.notify.integration.name", kind)
-            .with("alerting.alerts.count", batch.alerts.len())
-            .telling(kind);
-        let context = self.context.get_or_insert_default();
-        let result = span.scope(self.integration.notifier.send(context, batch)).await;
-        let retry = result.as_ref().is_err_and(SendError::retry);
-        span.set("alerting.notify.error.recoverable", retry);
-        if let Err(error) = &result {
-            span.fail(report(error));
-        }
-        result
-    }
-
-    async fn pause(&mut self, failure: &SendError, wait: Duration) {
-        let Some(address) = failure.unreachable() else { return tokio::time::sleep(wait).await };
-        if self.retry_permit.is_none() {
-            self.retry_permit = tokio::select! {
-                biased;
-                () = self.wait_for_entry() => None,
-                permit = self.integration.unreachable.retry_permit(address) => permit,
-            };
-        }
-        if self.retry_permit.is_some() {
-            tokio::time::sleep(wait.min(RETRY_UNREACHABLE_EVERY)).await;
-        }
-    }
-
-    async fn done(&mut self, attempt: &Attempt<'_>) {
-        self.note_reached(attempt);
-        let Some(mut pending) = self.pending.take() else { return };
-        let Flush { shared, route, .. } = self.flush;
-        let at = time::sub(shared.clock.now(), attempt.began.elapsed());
-        let has_failed = !matches!(attempt.result, Some(Ok(_)));
-        let counts = shared.counts.integration(self.integration.kind, &route.receiver);
-        if !matches!(attempt.result, Some(Err(SendError::Waiting(_)))) {
-            counts.attempt(attempt.took, has_failed);
-        }
-        let made = pending.for_history(shared.cluster.name(), attempt, at);
-        if let Some(Ok(sent)) = attempt.result {
-            shared.recorder.record(|| pending.event(self.flush, self.integration));
-            return self.log(*pending, sent, at, made).await;
-        }
-        let may_have_arrived =
-            attempt.result.is_none_or(|result| result.as_ref().is_err_and(SendError::is_uncertain));
-        let unconfirmed = may_have_arrived.then(|| pending.entry(self.flush.batch.tick, at, None));
-        shared.write_history(self.key, made, unconfirmed);
-        pending.grant.release(Release::Failed);
-    }
-}
-
-impl GroupDelivery<'_> {
-    /// Wakes the deliveries that wait for an address which takes connections again.
-    fn note_reached(&mut self, attempt: &Attempt<'_>) {
-        let Some(result) = attempt.result else { return };
-        let unreachable = result.as_ref().err().and_then(SendError::unreachable);
-        let is_reached =
-            |permit: &mut RetryPermit| unreachable.is_none_or(|address| !permit.is_for(address));
-        if let Some(permit) = self.retry_permit.take_if(is_reached) {
-            permit.reached();
-        }
-    }
-}
-
-/// Pauses after a peer has said that it is sending: 200 ms, doubling to 5 s, ± 25 %.
-#[derive(Debug, Default)]
-struct ClaimBackoff {
-    waits: u32,
-}
-
-impl ClaimBackoff {
-    fn next(&mut self) -> Duration {
-        let wait = Duration::from_millis(200 << self.waits.min(5)).min(Duration::from_secs(5));
-        self.waits += 1;
-        let part = getrandom::u32().map_or(0.5, |bits| f64::from(bits) / f64::from(u32::MAX));
-        wait.mul_f64(0.75 + part / 2.0)
+        });
     }
 }

@@ -106,7 +106,7 @@ impl Flush {
     /// Evaluates these members of the group.
     pub(super) fn evaluate(&self, members: &[Fingerprint], with_texts: bool) -> Evaluation {
         let Self { shared, batch, .. } = self;
-        shared.settle_ends(members, &self.keys);
+        shared.settle_ends(members, || self.entry_keys());
         let mut evaluation = Evaluation::default();
         evaluation.content.has_texts = with_texts;
         evaluation.content.silences_version = shared.silences.version();

@@ -4,124 +4,127 @@
 mod active;
 mod attempt;
 mod delivery;
+mod due;
 mod evaluation;
+mod lives;
 mod mutes;
 mod remember;
-mod step;
-mod unreachable;
-mod waiters;
+mod retry;
+mod turns;
+mod waiting;
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use tocsin_core::group::Batch;
+use tocsin_core::label::Labels;
 use tocsin_core::mute::Suppression;
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::{MemberState, Policy};
 use tocsin_core::route::Route;
 use tokio::time::Instant;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{debug, error};
 
-use super::dispatch::entry_keys;
-use super::life::LookedGroup;
 use super::live::{Live, LiveIntegration};
-use super::{Flushed, Shared};
-use crate::client::FailureReason;
+use super::{Flushed, LoopEvent, Shared};
 use crate::message;
-use crate::notify::{self, Context, Outcome, PostponedMail};
+use crate::notify::Context;
 use crate::trace::{Kind, Span};
 
-use delivery::GroupDelivery;
+use delivery::REQUESTS_MAX;
 use evaluation::{Findings, GroupContent};
-use step::FlushOutcome;
+use retry::GiveUp;
 
 pub(super) use active::ActiveDeliveries;
-pub(super) use unreachable::Unreachable;
-pub(super) use waiters::PeerWaiters;
+pub(super) use delivery::Delivery;
+pub(super) use lives::UnnotedFlushes;
+pub(super) use turns::follow_turns;
+pub(super) use waiting::{Topic, WaitTable};
 
 /// The least time that a flush has for its deliveries.
 const DEADLINE_MIN: Duration = Duration::from_secs(10);
 
-/// What a flush has found is written into the lives of its alerts when it ends, but no later than this: a receiver may
-/// be down for long.
-const NOTE_LIVES_AFTER: Duration = Duration::from_secs(5);
-
-/// One flush of one group.
+/// One flush of one group. Its deliveries share it, and the last of them ends it. Small, since each group may have one: neither the texts
+/// of alerts, nor the group's labels, nor keys of the log.
 pub(super) struct Flush {
     shared: Arc<Shared>,
     live: Arc<Live>,
     route: Arc<Route>,
     batch: Batch,
-    /// Those of the receiver's integrations.
-    keys: Vec<EntryKey>,
     began: Instant,
     /// Stalls of the process until then.
     stalls: u64,
+    deadline: Instant,
+    /// The group when the flush began.
+    members: Box<[MemberState]>,
+    found: Findings,
+    /// An integration could not be notified.
+    has_failed: AtomicBool,
+    span: Span,
+    /// A node that stops waits for it.
+    _running: TaskTrackerToken,
+}
+
+/// Lets the deliveries of a configuration go on after their waits. Ends when that is stopped and none waits.
+pub(super) async fn resume_deliveries(live: Arc<Live>) {
+    let stop = &live.stop;
+    let resume = |delivery: Delivery| async move {
+        // Otherwise each would wait for that as a task.
+        stop.run_until_cancelled(delivery.flush.shared.cluster.wait_caught_up()).await;
+        delivery.resume();
+    };
+    live.waiting.run(stop, resume).await;
 }
 
 impl Flush {
     /// `None` when the route of the batch is gone.
     pub(super) fn new(shared: Arc<Shared>, live: Arc<Live>, batch: Batch) -> Option<Self> {
+        let (cluster, began) = (&shared.cluster, Instant::now());
         let route = live.routes().get(batch.route)?.clone();
-        let stalls = shared.cluster.stalls();
-        let keys = entry_keys(&batch.key, &route.receiver, &live).collect();
-        Some(Self { shared, live, route, batch, keys, began: Instant::now(), stalls })
-    }
-
-    /// The result of a flush that changes nothing.
-    pub(super) fn unchanged(&self) -> Flushed {
-        let Batch { id, route, .. } = self.batch;
-        Flushed {
-            group: id,
+        let peers_first = cluster.rank_wait(cluster.rank(batch.key.as_bytes()).own);
+        Some(Self {
+            began,
+            stalls: cluster.stalls(),
+            deadline: began + route.group_interval.max(DEADLINE_MIN) + peers_first,
+            members: Box::default(),
+            found: Findings::default(),
+            has_failed: AtomicBool::new(false),
+            span: Span::root(live.spans(), "dispatch.AggregationGroup.flush")
+                .with("alerting.aggregation_group.key", &*batch.key)
+                .with("alerting.alerts.count", batch.members.len()),
+            _running: shared.tasks.token(),
+            shared,
+            live,
             route,
-            took: self.began.elapsed(),
-            removed: Vec::new(),
-            is_quiet: false,
-        }
+            batch,
+        })
     }
 
-    pub(super) async fn run(&self) -> Flushed {
-        let mut span = Span::root(self.live.spans(), "dispatch.AggregationGroup.flush")
-            .with("alerting.aggregation_group.key", &*self.batch.key)
-            .with("alerting.alerts.count", self.batch.members.len());
-        let (flushed, has_failed) = span.scope(self.stages()).await;
-        if has_failed {
-            span.fail("notification failed");
-        }
-        flushed
-    }
-
-    /// Answers also whether an integration could not be notified.
-    async fn stages(&self) -> (Flushed, bool) {
+    /// Evaluates the group and begins its deliveries.
+    pub(super) async fn run(mut self) {
         // A stall that is about to be found may hold alerts that seem to have ended.
         self.shared.cluster.wait_caught_up().await;
-        let (content, found) = self.look();
-        let members = content.members.clone();
-        let outcomes = {
-            let mut deliveries = std::pin::pin!(self.notify_all(content, &members));
-            tokio::select! {
-                biased;
-                outcomes = &mut deliveries => outcomes,
-                () = tokio::time::sleep(NOTE_LIVES_AFTER) => {
-                    self.note_lives(&found);
-                    deliveries.await
-                }
-            }
-        };
-        let has_failed = outcomes.contains(&FlushOutcome::Failed);
-        self.note_lives(&found);
-        self.remember(&members, &found.ended);
-        if !found.acknowledgements_over.is_empty() {
-            Box::pin(self.end_acknowledgements(&found.acknowledgements_over)).await;
-        }
-        let fires = |member: &MemberState| !member.has_ended && member.mute.is_none();
-        let is_quiet = !members.iter().any(fires);
-        (Flushed { removed: self.removed(&found.ended), is_quiet, ..self.unchanged() }, has_failed)
+        let look = self.unless_panic(self.span.scope(async { self.look() })).await;
+        let Some((content, found)) = look else { return self.report(self.unchanged()).await };
+        (self.members, self.found) = (content.members.as_slice().into(), found);
+        let count = if content.is_silent() { 0 } else { self.integrations().len() };
+        let flush = Arc::new(self);
+        flush.shared.unnoted.add(&flush);
+        // Only the deliveries hold the content, and none while it waits: the texts of alerts may be large.
+        let contents = std::iter::repeat_n(Arc::new(content), count).enumerate();
+        let deliver =
+            |(place, content)| Delivery::new(Arc::clone(&flush), place).run(Some(content));
+        join_all(contents.map(deliver)).await;
+        flush.leave().await;
     }
 
     /// Evaluates the group, and tells the API, the metrics and the event recorder what is muted.
-    fn look(&self) -> (Arc<GroupContent>, Findings) {
+    fn look(&self) -> (GroupContent, Findings) {
         let Self { shared, batch, .. } = self;
         let _span = Span::child("notify.MuteStage.Exec", Kind::Internal)
             .with("alerting.alerts.count", batch.members.len());
@@ -135,38 +138,102 @@ impl Flush {
             shared.recorder.record(|| event);
         }
         debug!(group_key = %batch.key, alerts = evaluation.content.members.len(), "flushing group");
-        (Arc::new(evaluation.content), evaluation.found)
+        (evaluation.content, evaluation.found)
     }
 
-    /// Only the deliveries hold `content`, and none while it waits: the texts of alerts may be large.
-    fn notify_all(
-        &self,
-        content: Arc<GroupContent>,
-        members: &[MemberState],
-    ) -> impl Future<Output = Vec<FlushOutcome>> {
-        let may_list = !content.is_silent();
-        let integrations = self.integrations().filter(|_| may_list);
-        join_all(integrations.map(|one| self.notify(one, Arc::clone(&content), members)))
-    }
-
-    /// Only the owner writes them.
-    fn note_lives(&self, found: &Findings) {
-        if !self.is_owner() {
-            return;
+    /// Ends the flush, unless a delivery still holds it.
+    async fn leave(self: Arc<Self>) {
+        let Some(mut flush) = Arc::into_inner(self) else { return };
+        flush.shared.unnoted.remove(&flush);
+        if *flush.has_failed.get_mut() {
+            flush.span.fail("notification failed");
         }
-        let group = LookedGroup {
-            key: &self.batch.key,
-            labels: &self.batch.labels,
-            route: &self.route,
-            at: found.at,
-            closed: found.closed.as_ref(),
-        };
-        self.shared.note_lives(&group, &found.looked_at, &self.messages());
+        let flushed = flush.unless_panic(flush.span.scope(flush.end())).await;
+        flush.report(flushed.unwrap_or_else(|| flush.unchanged())).await;
     }
 
-    /// The integrations of the receiver, each with the key of its entry in the notification log.
-    fn integrations(&self) -> impl Iterator<Item = (&LiveIntegration, &EntryKey)> {
-        self.live.integrations(&self.route.receiver).iter().zip(&self.keys)
+    async fn end(&self) -> Flushed {
+        let keys = self.entry_keys();
+        self.note_lives(&keys);
+        self.remember(&keys);
+        if !self.found.acknowledgements_over.is_empty() {
+            Box::pin(self.end_acknowledgements()).await;
+        }
+        let fires = |member: &MemberState| !member.has_ended && member.mute.is_none();
+        let is_quiet = !self.members.iter().any(fires);
+        Flushed { removed: self.removed(&keys), is_quiet, ..self.unchanged() }
+    }
+
+    /// The result of a flush that changes nothing.
+    fn unchanged(&self) -> Flushed {
+        let (Batch { id, route, .. }, took) = (&self.batch, self.began.elapsed());
+        Flushed { group: *id, route: *route, took, removed: Vec::new(), is_quiet: false }
+    }
+
+    async fn report(&self, flushed: Flushed) {
+        // The loop is gone when the node stops.
+        let _ = self.shared.inbox.send(LoopEvent::Flushed(flushed)).await;
+    }
+
+    fn unless_panic<T>(&self, work: impl Future<Output = T>) -> impl Future<Output = Option<T>> {
+        AssertUnwindSafe(work).catch_unwind().map(|result| {
+            if result.is_err() {
+                self.has_failed.store(true, Ordering::Relaxed);
+                let group = self.batch.id.0;
+                error!(group, "flush panicked, the group goes on at its next interval");
+            }
+            result.ok()
+        })
+    }
+
+    /// Why no further attempt may begin.
+    fn is_over(&self) -> Option<GiveUp> {
+        let late = || (self.deadline <= Instant::now()).then_some(GiveUp::Deadline);
+        self.live.stop.is_cancelled().then_some(GiveUp::Stopped).or_else(late)
+    }
+
+    /// The result of `work`, unless the flush is over first.
+    async fn in_time<T>(&self, work: impl Future<Output = T>) -> Result<T, GiveUp> {
+        self.is_over().map_or(Ok(()), Err)?;
+        tokio::select! {
+            biased;
+            () = self.live.stop.cancelled() => Err(GiveUp::Stopped),
+            () = tokio::time::sleep_until(self.deadline) => Err(GiveUp::Deadline),
+            result = work => Ok(result),
+        }
+    }
+
+    fn labels(&self) -> Arc<Labels> {
+        self.batch.labels.read(&self.batch.key)
+    }
+
+    fn context(&self, alerts: &[message::Alert]) -> Context {
+        let labels = self.labels();
+        let route_labels = self.live.route_labels(&self.route, &labels, alerts);
+        Context::new(Arc::clone(&self.batch.key), labels, route_labels)
+    }
+
+    /// Those of the receiver.
+    fn integrations(&self) -> &[LiveIntegration] {
+        self.live.integrations(&self.route.receiver)
+    }
+
+    /// The key of an integration's entry in the notification log.
+    fn entry_key(&self, integration: &LiveIntegration) -> EntryKey {
+        integration.entry_key(&self.batch.key, &self.route.receiver)
+    }
+
+    /// In the order of the integrations.
+    fn entry_keys(&self) -> Vec<EntryKey> {
+        self.integrations().iter().map(|one| self.entry_key(one)).collect()
+    }
+
+    /// Whether a node has notified for this tick.
+    fn is_notified(&self, key: &EntryKey) -> bool {
+        let Self { shared, route, batch, .. } = self;
+        shared.log.get(key).is_some_and(|logged| {
+            due::is_done_by(&logged, shared.clock.now(), batch.tick, route.group_interval)
+        })
     }
 
     fn is_owner(&self) -> bool {
@@ -179,66 +246,9 @@ impl Flush {
 
     /// Whether an integration could send at once, and so needs the texts of the alerts.
     fn may_send_at_once(&self) -> bool {
-        self.integrations().any(|(one, _)| one.permits.available_permits() > 0) && self.is_owner()
-    }
-
-    async fn notify(
-        &self,
-        (integration, key): (&LiveIntegration, &EntryKey),
-        content: Arc<GroupContent>,
-        members: &[MemberState],
-    ) -> FlushOutcome {
-        let receiver = &*self.route.receiver;
-        let counts = &self.shared.counts;
-        let (name, stop) = (&integration.name, &self.live.stop);
-        let mut delivery = GroupDelivery::new(self, (integration, key), content, members);
-        match notify::deliver(name, &mut delivery, self.deadline(), stop).await {
-            Outcome::Nothing => delivery.outcome(),
-            Outcome::Sent(sent) => {
-                if sent.missed {
-                    counts.integration(integration.kind, receiver).failure(FailureReason::Other);
-                }
-                if let Some(mail) = sent.postponed {
-                    self.deliver_later(integration, *mail, sent.missed);
-                }
-                FlushOutcome::UpToDate
-            }
-            Outcome::Failed(failure) => {
-                delivery.begin();
-                counts.integration(integration.kind, receiver).failure(failure.reason);
-                if stop.is_cancelled() {
-                    debug!(receiver = %receiver, group_key = %self.batch.key, error = %failure, "Notify for alerts failed");
-                } else {
-                    error!(receiver = %receiver, group_key = %self.batch.key, error = %failure, "Notify for alerts failed");
-                }
-                FlushOutcome::Failed
-            }
-        }
-    }
-
-    /// Goes on with a mail beyond this flush and any reload. A notification counts as failed at most once.
-    fn deliver_later(&self, integration: &LiveIntegration, mail: PostponedMail, has_failed: bool) {
-        let counts = self.shared.counts.integration(integration.kind, &self.route.receiver);
-        let stop = self.shared.stop.clone();
-        self.shared.tasks.spawn(async move {
-            if stop.run_until_cancelled(Box::pin(mail.deliver())).await == Some(false)
-                && !has_failed
-            {
-                counts.failure(FailureReason::Other);
-            }
-        });
-    }
-
-    fn context(&self, alerts: &[message::Alert]) -> Context {
-        let Batch { key, labels, .. } = &self.batch;
-        let route_labels = self.live.route_labels(&self.route, labels, alerts);
-        Context::new(Arc::clone(key), Arc::clone(labels), route_labels)
-    }
-
-    fn deadline(&self) -> Instant {
-        let cluster = &self.shared.cluster;
-        let peers_first = cluster.rank_wait(cluster.rank(self.batch.key.as_bytes()).own);
-        self.began + self.route.group_interval.max(DEADLINE_MIN) + peers_first
+        let has_permit =
+            |one: &LiveIntegration| self.live.waiting.permits(one.permit) < REQUESTS_MAX;
+        self.integrations().iter().any(has_permit) && self.is_owner()
     }
 }
 
@@ -246,17 +256,10 @@ impl Flush {
 mod tests {
     use super::*;
 
-    fn size_of_future<'a, F: Future>(_: impl FnOnce(&'a Flush) -> F) -> usize {
-        size_of::<F>()
-    }
-
     /// In a storm, and while a receiver is down, there is one for each group.
     #[test]
     fn a_flush_that_waits_is_small() {
-        let flush = size_of::<Flush>() + size_of_future(Flush::run);
-        let delivery = size_of_future(|flush| {
-            flush.notify(flush.integrations().next().unwrap(), Arc::default(), &[])
-        });
-        assert!(flush + delivery <= 2_000, "{flush} and {delivery} bytes");
+        let (flush, delivery) = (size_of::<Flush>(), size_of::<Delivery>());
+        assert!(flush + delivery <= 500, "{flush} and {delivery} bytes");
     }
 }

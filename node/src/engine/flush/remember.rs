@@ -3,29 +3,24 @@
 use jiff::Timestamp;
 use tocsin_cluster::{Stamp, kind};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::nflog::{Entry, EntryKey};
-use tocsin_core::notification::MemberState;
+use tocsin_core::nflog::EntryKey;
 use tocsin_core::time;
 use tracing::warn;
 
 use super::Flush;
 use super::evaluation::EndedMember;
-use super::step::is_done_by;
 use crate::client::report;
 use crate::engine::alerts::tombstone;
 use crate::engine::edit;
-use crate::engine::life::SentMessage;
-use crate::engine::live::LiveIntegration;
 
 impl Flush {
     /// Remembers for each integration which alerts were over at this flush although no notification says so, and keeps what mutes hold back.
-    pub(super) fn remember(&self, members: &[MemberState], ended: &[EndedMember]) {
-        let Self { shared, route, batch, .. } = self;
+    pub(super) fn remember(&self, keys: &[EntryKey]) {
+        let Self { shared, route, batch, members, .. } = self;
         let (now, tick) = (shared.clock.now(), batch.tick);
         let expires_at = shared.log_expiry(route);
-        for (integration, key) in self.integrations() {
-            let logged = shared.log.get(key);
-            if logged.is_some_and(|logged| is_done_by(&logged, now, tick, route.group_interval)) {
+        for (integration, key) in self.integrations().iter().zip(keys) {
+            if self.is_notified(key) {
                 continue;
             }
             let (policy, before) = (self.policy(integration), shared.notified.get(key));
@@ -39,31 +34,17 @@ impl Flush {
             let is_recent = Some(time::sub(now, shared.options.data_retention)) < after.at;
             let is_needed = is_recent || after.due(members, &policy, tick).is_none();
             if is_needed && !after.unresolved.is_empty() && self.is_owner() {
-                self.keep(key, ended, expires_at);
+                self.keep(key, expires_at);
             }
         }
     }
 
-    /// The messages of this flush, by any node, for the lives of the alerts.
-    pub(super) fn messages(&self) -> Vec<SentMessage> {
-        // The tick of another node may differ a little; what is known is not written twice.
-        let since = time::sub(self.batch.tick, self.route.group_interval / 2);
-        let message = |(one, key): (&LiveIntegration, _)| {
-            let logged = self.shared.log.get(key)?;
-            let Entry { timestamp, flush_at, firing, resolved, .. } = &logged.entry;
-            let resolved = if one.send_resolved { &resolved[..] } else { &[] };
-            (since < *flush_at)
-                .then(|| SentMessage::new(*timestamp, (one.kind, one.index), firing, resolved))
-        };
-        self.integrations().filter_map(message).collect()
-    }
-
     /// Ends acknowledgements that have ended with their alerts, so that a new outage is notified.
-    pub(super) async fn end_acknowledgements(&self, silences: &[Box<str>]) {
+    pub(super) async fn end_acknowledgements(&self) {
         if !self.is_owner() {
             return;
         }
-        for id in silences {
+        for id in &self.found.acknowledgements_over {
             if let Err(error) = edit::expire(&self.shared, id).await {
                 // The next flush tries again.
                 warn!(silence = %id, error = %report(&error), "acknowledgement cannot be ended");
@@ -72,25 +53,27 @@ impl Flush {
     }
 
     /// Keeps the records for as long as a mute holds back what they say.
-    fn keep(&self, key: &EntryKey, members: &[EndedMember], expires_at: Timestamp) {
+    fn keep(&self, key: &EntryKey, expires_at: Timestamp) {
         let Self { shared, live, .. } = self;
         let log = time::since(expires_at, shared.clock.now());
         let alerts = tombstone(live.largest_group_interval, shared.options.data_retention);
         shared.cluster.put(|writer| {
             writer.renew(kind::LOG, key.text().as_bytes(), log);
             writer.renew(kind::NOTIFIED, key.text().as_bytes(), log);
-            for member in members {
+            for member in &self.found.ended {
                 writer.renew(kind::ALERT, &member.alert.0.to_be_bytes(), alerts);
             }
         });
     }
 
     /// The members that leave the group: nobody is to be notified of their end any more.
-    pub(super) fn removed(&self, ended: &[EndedMember]) -> Vec<(Fingerprint, Option<Stamp>)> {
+    pub(super) fn removed(&self, keys: &[EntryKey]) -> Vec<(Fingerprint, Option<Stamp>)> {
+        let ended = &self.found.ended;
         if ended.is_empty() {
             return Vec::new();
         }
-        let integrations = self.integrations().filter(|(one, _)| one.send_resolved);
+        let integrations =
+            self.integrations().iter().zip(keys).filter(|(one, _)| one.send_resolved);
         let notified: Vec<_> = integrations.map(|(_, key)| self.shared.notified.get(key)).collect();
         let leaves = |member: &&EndedMember| {
             !notified.iter().any(|notified| notified.is_unresolved(member.hash))

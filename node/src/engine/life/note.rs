@@ -6,6 +6,7 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
+use tocsin_core::group::GroupLabels;
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::life::{self, Event, Life, Look, MuteSign, MutedBy, What};
 use tocsin_core::message_id::group_sum;
@@ -23,7 +24,7 @@ use crate::engine::body::{LifeBody, LifeStory};
 /// A group that its owner has looked at.
 pub(in crate::engine) struct LookedGroup<'a> {
     pub(in crate::engine) key: &'a str,
-    pub(in crate::engine) labels: &'a Labels,
+    pub(in crate::engine) labels: &'a GroupLabels,
     pub(in crate::engine) route: &'a Route,
     pub(in crate::engine) at: Timestamp,
     /// The time intervals that mute it.
@@ -121,6 +122,7 @@ impl Shared {
             return;
         }
         let expires_at = time::add(self.clock.now(), life::kept_for(self.lives.len()));
+        let labels = group.labels.read(group.key);
         let mut drafts = Vec::with_capacity(outdated.len());
         for (Seen { member, key, .. }, mut life, is_old) in outdated {
             let inhibitor = member.muted_by.as_ref().and_then(|by| self.inhibitor(by));
@@ -137,7 +139,7 @@ impl Shared {
                 };
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
                 if life.note(look, notified) || is_old {
-                    let body = group.encode(&alert, &life);
+                    let body = group.encode(&labels, &alert, &life);
                     let (key, expires_at_ms) =
                         (Bytes::copy_from_slice(&key), expires_at.as_millisecond());
                     drafts.push(Draft { kind: kind::LIFE, key, rank: 0, expires_at_ms, body });
@@ -217,8 +219,8 @@ fn named(source: &Labels, target: &AlertRef<'_>) -> Box<str> {
 }
 
 impl LookedGroup<'_> {
-    fn encode(&self, alert: &AlertRef<'_>, life: &Life) -> Bytes {
-        let of_group = (0..).zip(alert.labels()).filter(|(_, (name, _))| self.labels.has(name));
+    fn encode(&self, labels: &Labels, alert: &AlertRef<'_>, life: &Life) -> Bytes {
+        let of_group = (0..).zip(alert.labels()).filter(|(_, (name, _))| labels.has(name));
         let story = LifeStory {
             group: of_group.map(|(place, _)| place).collect(),
             events: events(life),

@@ -15,4 +15,5 @@ mod outages;
 mod pipeline;
 mod storage;
 mod traps;
+mod waits;
 mod world;

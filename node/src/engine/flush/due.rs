@@ -1,4 +1,4 @@
-//! What a flush does next for one integration. Pure: every fact is an argument.
+//! What is due for one integration in a flush. Pure: every fact is an argument.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use tocsin_core::notification::{Content, MemberState, Notified, Policy};
 
 use crate::engine::log::Logged;
 
-/// What the next step depends on.
+/// What that depends on.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct StepFacts<'a> {
+pub(super) struct DueFacts<'a> {
     pub(super) now: Timestamp,
     /// When the group was due.
     pub(super) tick: Timestamp,
@@ -21,38 +21,14 @@ pub(super) struct StepFacts<'a> {
     pub(super) notified: &'a Notified,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
-    /// This flush has nothing to send.
-    Stop(FlushOutcome),
-    /// Nodes of a better rank notify first.
-    WaitForPeers,
-    Send(Content),
-}
-
-/// How a flush ended for one integration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FlushOutcome {
-    /// The receiver knows all there is to know.
-    UpToDate,
-    /// Another node has notified for this tick; what it did not know yet follows at the next one.
-    ByPeer,
-    /// The receiver could not be notified.
-    Failed,
-}
-
-impl StepFacts<'_> {
-    /// `is_own_turn` is asked only if there is something to send.
-    pub(super) fn step(&self, is_own_turn: impl FnOnce() -> bool) -> Step {
+impl DueFacts<'_> {
+    /// `None` if the receiver knows all, or another node has notified for this tick: what that did not know yet follows at the next one.
+    pub(super) fn due(&self) -> Option<Content> {
         let is_done = |logged| is_done_by(logged, self.now, self.tick, self.group_interval);
         if self.logged.is_some_and(is_done) {
-            return Step::Stop(FlushOutcome::ByPeer);
+            return None;
         }
-        match self.notified.due(self.members, &self.policy, self.tick) {
-            None => Step::Stop(FlushOutcome::UpToDate),
-            Some(content) if is_own_turn() => Step::Send(content),
-            Some(_) => Step::WaitForPeers,
-        }
+        self.notified.due(self.members, &self.policy, self.tick)
     }
 }
 
@@ -96,20 +72,18 @@ mod tests {
         }
     }
 
-    /// The step two seconds after the tick, with a group interval of 5 minutes and a repeat interval of 4 hours. The reason of a notification, or
-    /// how the flush ends, or nothing while others notify.
-    fn step(
+    /// The reason of a notification two seconds after the tick, with a group interval of 5 minutes and a repeat interval of 4 hours.
+    fn due(
         (firing, resolved): (&[u64], &[u64]),
         logged: Option<&Logged>,
         unconfirmed: &[Entry],
-        is_own_turn: bool,
-    ) -> Result<Reason, Option<FlushOutcome>> {
+    ) -> Option<Reason> {
         let member = |hash: &u64, has_ended| MemberState { hash: *hash, has_ended, mute: None };
         let firing = firing.iter().map(|hash| member(hash, false));
         let members: Vec<_> =
             firing.chain(resolved.iter().map(|hash| member(hash, true))).collect();
         let notified = Notified::new(logged.map(|logged| &logged.entry), None);
-        let facts = StepFacts {
+        let facts = DueFacts {
             now: at(TICK + 2),
             tick: at(TICK),
             group_interval: Duration::from_secs(300),
@@ -123,15 +97,11 @@ mod tests {
             logged,
             notified: &notified.with_unconfirmed(unconfirmed),
         };
-        match facts.step(|| is_own_turn) {
-            Step::Stop(outcome) => Err(Some(outcome)),
-            Step::WaitForPeers => Err(None),
-            Step::Send(content) => Ok(content.reason),
-        }
+        facts.due().map(|content| content.reason)
     }
 
     #[test]
-    fn news_are_sent_by_the_node_whose_turn_it_is() {
+    fn news_are_due() {
         let before = logged(700, &[1], &[]);
         for (alerts, logged, expected) in [
             ((&[1][..], &[][..]), None, Some(Reason::First)),
@@ -141,32 +111,27 @@ mod tests {
             ((&[], &[]), Some(&before), None),
             ((&[], &[1]), None, None),
         ] {
-            let own = expected.ok_or(Some(FlushOutcome::UpToDate));
-            assert_eq!(step(alerts, logged, &[], true), own, "{alerts:?}");
-            let other = own.and(Err(None));
-            assert_eq!(step(alerts, logged, &[], false), other, "{alerts:?}");
+            assert_eq!(due(alerts, logged, &[]), expected, "{alerts:?}");
         }
     }
 
     #[test]
     fn an_entry_of_the_same_tick_ends_the_flush() {
         let news = (&[1, 2][..], &[][..]);
-        let by_peer = Err(Some(FlushOutcome::ByPeer));
-        assert_eq!(step(news, Some(&logged(TICK, &[1], &[])), &[], true), by_peer);
+        assert_eq!(due(news, Some(&logged(TICK, &[1], &[])), &[]), None);
         let before_the_clock_was_set_back =
             Logged { arrived_at: at(TICK + 3), ..logged(TICK, &[1], &[]) };
-        let step = step(news, Some(&before_the_clock_was_set_back), &[], true);
-        assert_eq!(step, Ok(Reason::NewAlerts));
+        assert_eq!(due(news, Some(&before_the_clock_was_set_back), &[]), Some(Reason::NewAlerts));
     }
 
     #[test]
     fn what_changed_since_an_unconfirmed_attempt_is_sent() {
         let resolved = (&[][..], &[1][..]);
         let unconfirmed = [entry(990, &[1], &[])];
-        assert_eq!(step(resolved, None, &unconfirmed, true), Ok(Reason::AllResolved));
+        assert_eq!(due(resolved, None, &unconfirmed), Some(Reason::AllResolved));
         let firing = (&[1][..], &[][..]);
         let known = logged(700, &[1], &[]);
         let unconfirmed = [entry(990, &[], &[1])];
-        assert_eq!(step(firing, Some(&known), &unconfirmed, true), Ok(Reason::First));
+        assert_eq!(due(firing, Some(&known), &unconfirmed), Some(Reason::First));
     }
 }

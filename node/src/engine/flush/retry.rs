@@ -1,0 +1,119 @@
+//! The failed attempts of one delivery: how long to pause before the next, and what is said when it gives up.
+//! Source: upstream's `notify.RetryStage`.
+
+use std::time::Duration;
+
+use tracing::{debug, info, warn};
+
+use crate::client::{FailureReason, SendError, report};
+use crate::notify::WAIT_MAX;
+
+/// The attempts so far.
+#[derive(Debug, Default)]
+pub(super) struct Retries {
+    attempts: u32,
+    last_error: Option<(FailureReason, Box<str>)>,
+}
+
+/// Why a delivery gives up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum GiveUp {
+    /// The last error forbids a retry.
+    Refused,
+    Deadline,
+    /// The node stops, or has another configuration.
+    Stopped,
+}
+
+impl Retries {
+    pub(super) fn attempts(&self) -> u32 {
+        self.attempts
+    }
+
+    /// Counts an attempt; `result` is `None` if it had no answer in time. An error is logged if it differs from the last one, so that a
+    /// receiver that is down for an hour fills no disk.
+    pub(super) fn note<T>(&mut self, integration: &str, result: Option<&Result<T, SendError>>) {
+        self.attempts += 1;
+        let attempt = self.attempts;
+        match result {
+            Some(Ok(_)) if attempt == 1 => debug!(integration, attempt, "Notify success"),
+            Some(Ok(_)) => info!(integration, attempt, "Notify success"),
+            Some(Err(error)) => {
+                let text = report(error);
+                let is_new = self.last_error.as_ref().is_none_or(|(_, last)| **last != text);
+                if is_new && error.retry() {
+                    warn!(integration, attempt, error = %text, "Notify attempt failed, will retry later");
+                }
+                self.last_error = Some((error.reason(), text.as_str().into()));
+            }
+            None => {}
+        }
+    }
+
+    /// 500 ms after the first attempt, then each time 1.5 times as long up to 60 s, all ±50 % by `random` in 0..1. No less than the
+    /// service has `asked` for.
+    pub(super) fn pause(&self, asked: Duration, random: f64) -> Duration {
+        let seconds = 0.5 * 1.5_f64.powf(f64::from(self.attempts) - 1.0);
+        Duration::from_secs_f64(seconds.min(60.0) * (0.5 + random)).max(asked.min(WAIT_MAX))
+    }
+
+    /// The label of the metric, and upstream's text.
+    pub(super) fn failure(&self, integration: &str, why: GiveUp) -> (FailureReason, String) {
+        let (reason, error) = match (&self.last_error, why) {
+            (Some((reason, text)), _) => (*reason, &**text),
+            (None, GiveUp::Stopped) => (FailureReason::ContextCanceled, "canceled"),
+            (None, _) => (FailureReason::ContextDeadlineExceeded, "deadline exceeded"),
+        };
+        let due_to = if why == GiveUp::Refused { " due to unrecoverable error" } else { "" };
+        let attempts = self.attempts;
+        let text = format!(
+            "{integration}: notify retry canceled{due_to} after {attempts} attempts: {error}"
+        );
+        (reason, text)
+    }
+}
+
+/// A number in 0..1; without a source of randomness the middle.
+pub(super) fn random_unit() -> f64 {
+    getrandom::u32().map_or(0.5, |bits| f64::from(bits) / (f64::from(u32::MAX) + 1.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_names_the_last_error_and_its_class() {
+        use FailureReason::{ClientError, ContextCanceled, ContextDeadlineExceeded, ServerError};
+        let later = || Some(Err::<(), _>(SendError::unavailable("status 503", ServerError)));
+        let never = || Some(Err(SendError::refused("status 404", ClientError)));
+        let refused = "due to unrecoverable error after 2 attempts: status 404";
+        for (results, why, reason, text) in [
+            (vec![later(), never()], GiveUp::Refused, ClientError, refused),
+            (vec![later(), None], GiveUp::Deadline, ServerError, "after 2 attempts: status 503"),
+            (
+                vec![None],
+                GiveUp::Deadline,
+                ContextDeadlineExceeded,
+                "after 1 attempts: deadline exceeded",
+            ),
+            (vec![], GiveUp::Stopped, ContextCanceled, "after 0 attempts: canceled"),
+        ] {
+            let mut retries = Retries::default();
+            results.iter().for_each(|result| retries.note("ops/webhook[0]", result.as_ref()));
+            let text = format!("ops/webhook[0]: notify retry canceled {text}");
+            assert_eq!(retries.failure("ops/webhook[0]", why), (reason, text));
+        }
+    }
+
+    #[test]
+    fn pauses_grow_to_a_minute_unless_the_service_asks_for_more() {
+        let pause = |attempts, asked, random| {
+            let retries = Retries { attempts, last_error: None };
+            retries.pause(Duration::from_secs(asked), random).as_millis()
+        };
+        assert_eq!([1, 2, 3].map(|attempts| pause(attempts, 0, 0.5)), [500, 750, 1125]);
+        assert_eq!([pause(20, 0, 0.0), pause(u32::MAX, 0, 0.75)], [30_000, 75_000]);
+        assert_eq!([pause(1, 7, 0.5), pause(1, u64::MAX, 0.5)], [7_000, 3_600_000]);
+    }
+}

@@ -1,0 +1,108 @@
+//! Deliveries that wait for a receiver: what they cost, and how their waits end.
+
+use tokio::net::TcpSocket;
+
+use super::world::{TestNode, TestReceiver, World, hms};
+
+/// A socket that takes no connection, and a node with that many groups for it. They are due at second 30 and then each minute.
+async fn refused(world: &World, groups: usize) -> (TcpSocket, TestNode) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    configure(world, &format!("http://{}/a", socket.local_addr().unwrap()));
+    let node = world.node().await;
+    fire(&node, groups).await;
+    (socket, node)
+}
+
+fn configure(world: &World, url: &str) {
+    world.configure(&format!(
+        "route: {{receiver: hook, group_by: ['...'], group_interval: 1m}}\n\
+         receivers: [{{name: hook, webhook_configs: [url: '{url}']}}]"
+    ));
+}
+
+async fn fire(node: &TestNode, groups: usize) {
+    let alerts = Vec::from_iter((0..groups).map(|host| format!("Down/{host}")));
+    node.fire(&Vec::from_iter(alerts.iter().map(String::as_str))).await;
+}
+
+/// Notifications begun, and those that failed for that reason.
+fn counts(node: &TestNode, reason: &str) -> (u64, u64) {
+    let failed =
+        format!("notifications_failed_total{{integration=\"webhook\",reason=\"{reason}\"}}");
+    let count = |name: &str| node.count(&format!("alertmanager_{name}")).unwrap();
+    (count("notifications_total{integration=\"webhook\"}"), count(&failed))
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_that_wait_are_no_tasks_and_write_their_lives() {
+    let world = World::new().await;
+    let (_socket, node) = refused(&world, 100).await;
+    world.run(&[&node], hms(0, 0, 29)).await;
+    let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    let before = tasks();
+    world.run(&[&node], hms(0, 0, 7)).await;
+    assert_eq!((node.shared.tasks.len(), node.handle.lives().len()), (100, 100));
+    world.until(&[&node], |_| tasks() <= before).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_group_tries_for_all_when_the_first_has_given_up() {
+    let mut world = World::new().await;
+    let (socket, node) = refused(&world, 1).await;
+    world.run(&[&node], hms(0, 0, 50)).await;
+    node.fire(&["Later/a", "Later/b"]).await;
+    // The first is over at second 90 and has nothing to send then; the others wait from 80 to 140.
+    world.run(&[&node], hms(0, 0, 39)).await;
+    node.resolve(&["Down/0"]).await;
+    world.run(&[&node], hms(0, 0, 11)).await;
+    world.sink = TestReceiver::on(socket.listen(64).unwrap(), world.clock.clone());
+    world.run(&[&node], hms(0, 0, 12)).await;
+    assert_eq!(world.heard().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_whose_receiver_hangs_fail_at_their_deadline_with_or_without_a_request() {
+    let world = World::new().await;
+    let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    configure(&world, &format!("http://{}/a", deaf.local_addr().unwrap()));
+    let node = world.node().await;
+    fire(&node, 100).await;
+    world.run(&[&node], hms(0, 1, 29)).await;
+    assert_eq!(counts(&node, "contextDeadlineExceeded"), (64, 0));
+    world.run(&[&node], hms(0, 0, 2)).await;
+    assert_eq!(counts(&node, "contextDeadlineExceeded"), (100 + 64, 100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_and_a_stop_end_all_waits_at_once() {
+    let world = World::new().await;
+    let (_socket, node) = refused(&world, 100).await;
+    world.run(&[&node], hms(0, 0, 31)).await;
+    world.until(&[&node], |node| counts(node, "other") == (100, 0)).await;
+    node.handle.reload().await.unwrap();
+    world.until(&[&node], |node| counts(node, "other") == (200, 100)).await;
+    let shared = node.shared.clone();
+    // The clock stands still: a wait that only its time ends would hang this.
+    node.stop().await;
+    assert!(shared.tasks.is_empty());
+}
+
+/// Only the flush that waits knows that the alert was over.
+#[tokio::test(start_paused = true)]
+async fn a_new_outage_during_a_wait_is_notified_at_once_after_a_reload() {
+    let world = World::new().await;
+    configure(&world, "URL/a");
+    let node = world.node().await;
+    fire(&node, 1).await;
+    world.run(&[&node], hms(0, 0, 40)).await;
+    node.resolve(&["Down/0"]).await;
+    world.sink.answer([503]);
+    world.run(&[&node], hms(0, 0, 50)).await;
+    let failed = "alertmanager_notification_requests_failed_total{integration=\"webhook\"}";
+    world.until(&[&node], |node| node.count(failed) == Some(1)).await;
+    fire(&node, 1).await;
+    node.handle.reload().await.unwrap();
+    world.until(&[&node], |_| world.sink.heard().len() == 2).await;
+    assert_eq!(world.heard(), ["30 /a: firing Down/0", "90 /a: firing Down/0"]);
+}
