@@ -113,6 +113,7 @@ impl<'a> JsonReader<'a> {
     }
 
     /// Reads a string; `null` is `None`.
+    #[inline]
     pub(super) fn string(&mut self, want: &'static str) -> Result<Option<Cow<'a, str>>, JsonError> {
         match self.need()? {
             b'"' => self.text_literal().map(Some),
@@ -230,37 +231,33 @@ impl<'a> JsonReader<'a> {
     }
 
     /// A string literal; the position is at its first quote.
+    #[inline]
     fn text_literal(&mut self) -> Result<Cow<'a, str>, JsonError> {
-        self.at += 1;
-        let start = self.at;
-        self.plain()?;
-        if self.byte() == Some(b'"') {
-            let text = &self.text[start..self.at];
-            self.at += 1;
-            return Ok(Cow::Borrowed(text));
+        let rest = &self.text[self.at + 1..];
+        let length = first_special(rest.as_bytes(), is_no_literal);
+        if rest.as_bytes().get(length) != Some(&b'"') {
+            return self.escaped_literal().map(Cow::Owned);
         }
-        let mut text = self.text[start..self.at].to_owned();
+        self.at += length + 2;
+        Ok(Cow::Borrowed(&rest[..length]))
+    }
+
+    fn escaped_literal(&mut self) -> Result<String, JsonError> {
+        self.at += 1;
+        let mut text = String::new();
         loop {
+            let rest = &self.text[self.at..];
+            let plain = &rest[..first_special(rest.as_bytes(), is_no_literal)];
+            text.push_str(plain);
+            self.at += plain.len();
             match self.byte() {
                 Some(b'"') => {
                     self.at += 1;
-                    return Ok(Cow::Owned(text));
+                    return Ok(text);
                 }
-                Some(_) => self.escape(&mut text)?,
-                None => return Err(JsonError::Eof),
+                Some(b'\\') => self.escape(&mut text)?,
+                _ => return Err(self.unexpected("in string literal")),
             }
-            let start = self.at;
-            self.plain()?;
-            text.push_str(&self.text[start..self.at]);
-        }
-    }
-
-    /// Moves to the next quote or backslash.
-    fn plain(&mut self) -> Result<(), JsonError> {
-        self.at += first_special(&self.text.as_bytes()[self.at..], is_no_literal);
-        match self.byte() {
-            Some(b' '..) => Ok(()),
-            _ => Err(self.unexpected("in string literal")),
         }
     }
 

@@ -59,7 +59,8 @@ pub(crate) fn unescape(text: &str, plus: bool) -> Option<Cow<'_, str>> {
 /// Whether two hexadecimal digits follow each percent sign.
 pub(crate) fn escapes_are_right(text: &str) -> bool {
     let is_right = |digits: &[u8]| digits.iter().all(u8::is_ascii_hexdigit);
-    text.split('%').skip(1).all(|after| after.as_bytes().get(..2).is_some_and(is_right))
+    let mut parts = text.as_bytes().split(|byte| *byte == b'%').skip(1);
+    parts.all(|after| after.get(..2).is_some_and(is_right))
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! The bytes of the records: one protobuf message for each kind. Numbers are never reused; an older reader skips what
 //! it does not know.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 use jiff::Timestamp;
 use prost::Message;
 use prost::encoding::{self, DecodeContext, WireType, encode_varint, message};
@@ -111,11 +112,14 @@ impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
 
 impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
     pub(super) fn encode(self) -> Bytes {
-        let mut out = Vec::with_capacity(512);
-        put_pairs(&mut out, LABELS, self.labels);
-        put_pairs(&mut out, ANNOTATIONS, self.annotations);
+        short_lived(|out| self.put(out))
+    }
+
+    fn put(self, out: &mut BytesMut) {
+        put_pairs(out, LABELS, self.labels);
+        put_pairs(out, ANNOTATIONS, self.annotations);
         if !self.generator_url.is_empty() {
-            put_text(&mut out, GENERATOR_URL, self.generator_url);
+            put_text(out, GENERATOR_URL, self.generator_url);
         }
         let Times {
             starts_at,
@@ -128,24 +132,36 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             settled: _,
         } = self.times;
         for (tag, at) in [(4, starts_at), (7, received_at)] {
-            message::encode(tag, &Time::from(at), &mut out);
+            message::encode(tag, &Time::from(at), out);
         }
         for (tag, flag) in [(8, timeout), (9, explicit_end)] {
             if flag {
-                encoding::bool::encode(tag, &flag, &mut out);
+                encoding::bool::encode(tag, &flag, out);
             }
         }
         for (tag, offset) in [(10, offsets.start), (11, offsets.end)] {
             if offset != Offset::default() {
-                encoding::sint32::encode(tag, &offset.minutes(), &mut out);
+                encoding::sint32::encode(tag, &offset.minutes(), out);
             }
         }
         // Last, since a repeat moves them: see [`alert_renewal`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
-            message::encode(tag, &Time::from(at), &mut out);
+            message::encode(tag, &Time::from(at), out);
         }
-        out.into()
     }
+}
+
+/// Bytes that are cut from a block which they share with the next ones, so keep only copies. The log's thread then reads the records of a post
+/// in a row, and frees one block.
+pub(super) fn short_lived(write: impl FnOnce(&mut BytesMut)) -> Bytes {
+    thread_local!(static BLOCK: RefCell<BytesMut> = RefCell::default());
+    BLOCK.with_borrow_mut(|block| {
+        if block.capacity() < 1024 {
+            *block = BytesMut::with_capacity(16 * 1024);
+        }
+        write(block);
+        block.split().freeze()
+    })
 }
 
 /// A repeated alert differs from its end on.
@@ -163,6 +179,7 @@ pub(super) fn alert_renewal(body: &[u8]) -> Option<Renewal> {
 }
 
 /// Takes a field from the front of a message: its number, and its bytes if it is a text or a message.
+#[inline(always)]
 fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost::DecodeError> {
     // Nearly every field is a short text, whose key and length are a byte each.
     if let [key @ 8..0x80, length @ ..0x80, after @ ..] = *rest
@@ -172,6 +189,10 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost:
         *rest = after;
         return Ok((u32::from(key >> 3), Some(field)));
     }
+    any_field(rest)
+}
+
+fn any_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost::DecodeError> {
     let (tag, kind) = encoding::decode_key(rest)?;
     let mut field = *rest;
     encoding::skip_field(kind, tag, rest, DecodeContext::default())?;
@@ -183,27 +204,27 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Result<(u32, Option<&'a [u8]>), prost:
 }
 
 /// Appends what [`take_pairs`] reads.
-fn put_pairs<'a>(out: &mut Vec<u8>, field: u8, pairs: impl Iterator<Item = PairRef<'a>>) {
+fn put_pairs<'a>(out: &mut impl BufMut, field: u8, pairs: impl Iterator<Item = PairRef<'a>>) {
     for (name, value) in pairs {
         put_text(out, field, name);
         put_text(out, field, value);
     }
 }
 
-fn put_text(out: &mut Vec<u8>, tag: u8, text: &str) {
+fn put_text(out: &mut impl BufMut, tag: u8, text: &str) {
     put_bytes(out, tag, text.as_bytes());
 }
 
-fn put_bytes(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
+fn put_bytes(out: &mut impl BufMut, tag: u8, bytes: &[u8]) {
     let key = tag << 3 | WireType::LengthDelimited as u8;
     match u8::try_from(bytes.len()) {
-        Ok(length @ ..0x80) => out.extend_from_slice(&[key, length]),
+        Ok(length @ ..0x80) => out.put_slice(&[key, length]),
         _ => {
-            out.push(key);
+            out.put_u8(key);
             encode_varint(bytes.len() as u64, out);
         }
     }
-    out.extend_from_slice(bytes);
+    out.put_slice(bytes);
 }
 
 /// Reads a body.

@@ -100,7 +100,8 @@ impl Shared {
         let listed = keys.into_iter().filter(|_| self.options.features.group_key_in_metrics);
         let mut alerts_by_group = Vec::from_iter(listed.map(|key| (key, AlertStates::default())));
         let mut all = AlertStates::default();
-        for same in by_alert().filter(|same| firing.binary_search(&same[0].0).is_ok()) {
+        let mut firing = firing.into_iter().peekable();
+        for same in by_alert().filter(|same| firing.next_if_eq(&same[0].0).is_some()) {
             all.add(same[same.len() - 1].1);
             for (_, found, group) in same {
                 if let Some((_, states)) = alerts_by_group.get_mut(*group) {

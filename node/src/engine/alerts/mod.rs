@@ -9,7 +9,7 @@ mod slots;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::BufMut as _;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
@@ -308,7 +308,7 @@ fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
     let expires_at = time::add(alert.ends_at.max(alert.updated_at), keep);
     Draft {
         kind: kind::ALERT,
-        key: Bytes::copy_from_slice(&fingerprint.0.to_be_bytes()),
+        key: body::short_lived(|out| out.put_u64(fingerprint.0)),
         rank: 0,
         expires_at_ms: expires_at.as_millisecond(),
         body: AlertParts::of(alert).encode(),
