@@ -266,6 +266,10 @@ fn pages_of_a_large_group_show_each_alert_once_and_in_order() {
         shown.extend(page.split("<li class=\"alert ").skip(1).filter_map(host));
     }
     assert_eq!(shown, hosts);
+    for list in ["alerts", "groups", "silences"] {
+        let beyond = node.page(&format!("/{list}?page={}", usize::MAX));
+        assert!(!beyond.contains("rel=\"next\""), "{list}");
+    }
 }
 
 #[test]

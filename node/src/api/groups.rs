@@ -40,7 +40,7 @@ fn push_group(out: &mut Vec<u8>, engine: &Handle, found: &GroupsView, at: usize)
         return;
     }
     push(out, "],\"labels\":");
-    push_labels(out, group.labels.iter());
+    push_labels(out, group.labels().iter());
     push(out, ",\"receiver\":");
     push_receiver(out, &group.receiver);
     push(out, ",\"routeLabels\":");

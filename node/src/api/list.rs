@@ -12,13 +12,11 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// An array of at most `count` elements: `element` appends the one at an index, or nothing if it is gone.
 pub(super) fn array(
     count: usize,
-    mut element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
+    element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
 ) -> Response<Body> {
-    let (mut at, mut empty, mut closed) = (0, true, false);
+    let (mut at, mut empty, mut source) = (0, true, Some(element));
     streamed(move || {
-        if closed {
-            return None;
-        }
+        let element = source.as_mut()?;
         let mut out = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 8);
         if at == 0 {
             out.push(b'[');
@@ -39,7 +37,9 @@ pub(super) fn array(
         }
         if at == count {
             push(&mut out, "]\n");
-            closed = true;
+            // Freeing a million groups takes a second.
+            let source = source.take();
+            tokio::task::spawn_blocking(|| drop(source));
         }
         Some(out.into())
     })

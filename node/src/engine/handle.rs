@@ -12,7 +12,6 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
 use tocsin_core::report::Report;
 use tocsin_core::silence::{Silence, SilenceInput};
-use tokio::runtime::RuntimeFlavor;
 
 use super::counts::ApiVersion;
 use super::edit::{self, SilenceError, SilenceSet, SilenceWritten};
@@ -59,7 +58,7 @@ impl Handle {
     /// The alerts that a query wants, by fingerprint. Read them with [`Handle::each_alert`], not too many at a time.
     #[must_use]
     pub fn find_alerts(&self, query: &AlertQuery) -> Vec<Fingerprint> {
-        apart(|| query::alerts(&self.shared, query))
+        query::alerts(&self.shared, query)
     }
 
     /// Reads alerts with their status under one lock; resolved ones are left out.
@@ -79,11 +78,11 @@ impl Handle {
     /// As [`Handle::groups`], without waiting.
     #[must_use]
     pub fn groups_now(&self, query: &GroupQuery) -> GroupsView {
-        apart(|| query::groups(&self.shared, query))
+        query::groups(&self.shared, query)
     }
 
-    /// The groups whose receivers a query wants, by labels, with all their members, resolved ones included, in no
-    /// order: read them with [`Handle::each_wanted`].
+    /// The groups whose receivers a query wants, with all their members, resolved ones included; both in no
+    /// order. Read the members with [`Handle::each_wanted`].
     #[must_use]
     pub fn groups_unread(&self, query: &GroupQuery) -> Vec<GroupView> {
         query::members(&self.shared, query)
@@ -128,7 +127,7 @@ impl Handle {
         let shared = &self.shared;
         let since = shared.silences_since();
         let all = || shared.silences.all(since);
-        apart(|| shared.counts.silence_query(all, |silence| wanted(silence)))
+        shared.counts.silence_query(all, |silence| wanted(silence))
     }
 
     /// The silence with that identity.
@@ -163,7 +162,7 @@ impl Handle {
     /// The sources of heartbeats that this node watches, forgotten ones too.
     #[must_use]
     pub fn heartbeats(&self) -> Vec<HeartbeatSource> {
-        apart(|| heartbeats::sources(&self.shared, self.now()))
+        heartbeats::sources(&self.shared, self.now())
     }
 
     /// Expects a heartbeat no longer, until it is posted again; false if it is not known.
@@ -174,7 +173,7 @@ impl Handle {
     /// Notifications of these alerts that are still to come.
     #[must_use]
     pub fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
-        apart(|| self.shared.upcoming(alerts))
+        self.shared.upcoming(alerts)
     }
 
     /// The configuration in effect.
@@ -248,7 +247,7 @@ impl Handle {
     /// See [`LifeTable::find`].
     #[must_use]
     pub fn find_lives(&self, max: usize, wanted: impl Fn(&Labels, &str) -> bool) -> Vec<LifeKey> {
-        apart(|| self.shared.lives.find(max, wanted))
+        self.shared.lives.find(max, wanted)
     }
 
     /// The last week of the alerts that `wanted` accepts, summed by the labels that `by` names.
@@ -265,7 +264,7 @@ impl Handle {
                 lives.iter().map(|one| (&*one.receiver, one.life.week(now, fires))),
             );
         };
-        apart(|| self.shared.lives.each_alert(add));
+        self.shared.lives.each_alert(add);
         report
     }
 
@@ -324,16 +323,7 @@ impl Handle {
     /// What there is now.
     #[must_use]
     pub fn numbers(&self) -> Numbers {
-        apart(|| self.shared.numbers())
-    }
-}
-
-/// Runs a walk over a table, which may take long, so that another thread serves the posts and probes of this one
-/// meanwhile.
-fn apart<R>(work: impl FnOnce() -> R) -> R {
-    match tokio::runtime::Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        _ => work(),
+        self.shared.numbers()
     }
 }
 

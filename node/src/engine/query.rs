@@ -1,7 +1,8 @@
 //! Queries of the API and the pages: alerts and groups, filtered, with their status now.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use tocsin_core::ends::{self, Evidence};
@@ -87,8 +88,8 @@ impl AlertView<'_> {
 /// A group.
 #[derive(Debug, Clone)]
 pub struct GroupView {
-    /// Its labels.
-    pub labels: Arc<Labels>,
+    labels: GroupLabels,
+    read_labels: OnceLock<Arc<Labels>>,
     /// The name of its receiver.
     pub receiver: Box<str>,
     /// Its route.
@@ -106,6 +107,16 @@ pub struct GroupView {
 }
 
 impl GroupView {
+    /// Its labels, which are read on first use.
+    pub fn labels(&self) -> &Arc<Labels> {
+        self.read_labels.get_or_init(|| self.labels.read(&self.key))
+    }
+
+    /// By labels, then by receiver.
+    pub fn order(&self, other: &Self) -> Ordering {
+        self.labels().order(other.labels()).then_with(|| self.receiver.cmp(&other.receiver))
+    }
+
     /// See [`group_sum`].
     #[must_use]
     pub fn sum(&self) -> u64 {
@@ -259,20 +270,13 @@ pub(super) fn each_wanted(
 /// See [`super::Handle::groups_unread`].
 pub(super) fn members(shared: &Shared, query: &GroupQuery) -> Vec<GroupView> {
     let live = shared.live.load_full();
-    let all = all_groups(shared, &QueryContext::new(shared, &live), query).into_iter();
-    let wanted = all.filter(|(group, _)| query.muted || group.muted_by.is_empty());
-    let mut groups = Vec::from_iter(wanted.map(with_labels));
-    groups.sort_by(by_labels);
+    let mut groups = all_groups(shared, &QueryContext::new(shared, &live), query);
+    groups.retain(|group| query.muted || group.muted_by.is_empty());
     groups
 }
 
-/// The groups whose receivers are wanted, with all their members; both in no order. Their labels are still to be read: flushes
-/// wait for the lock.
-fn all_groups(
-    shared: &Shared,
-    context: &QueryContext<'_>,
-    query: &GroupQuery,
-) -> Vec<(GroupView, GroupLabels)> {
+/// The groups whose receivers are wanted, with all their members; both in no order. It only copies: flushes wait for the lock.
+fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -> Vec<GroupView> {
     let wanted = context.wanted_routes(&query.alerts);
     let is_wanted = |group: &Group| {
         wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
@@ -286,20 +290,10 @@ fn all_groups(
                 let closed = out_of_hours(route, &context.live.config.intervals, context.now);
                 closed.map(|closed| closed.by).unwrap_or_default()
             });
-            let mut view = view(group, route, muted_by.clone());
-            view.alerts.extend(group.own_members());
-            views.push((view, group.labels.clone()));
+            views.push(view(group, route, muted_by.clone()));
         }
         views
     })
-}
-
-fn with_labels((group, labels): (GroupView, GroupLabels)) -> GroupView {
-    GroupView { labels: labels.read(&group.key), ..group }
-}
-
-fn by_labels(a: &GroupView, b: &GroupView) -> std::cmp::Ordering {
-    a.labels.order(&b.labels).then_with(|| a.receiver.cmp(&b.receiver))
 }
 
 /// See [`super::Handle::groups`].
@@ -309,7 +303,7 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
     let mut groups = Vec::new();
     let mut receivers: HashMap<Fingerprint, Vec<Box<str>>> = HashMap::new();
     let several = live.routes().iter().any(|(_, route)| route.continues);
-    for (mut group, labels) in all_groups(shared, &context, query) {
+    for mut group in all_groups(shared, &context, query) {
         let members = std::mem::take(&mut group.alerts);
         for &member in members.iter().filter(|_| several) {
             receivers.entry(member).or_default().push(group.receiver.clone());
@@ -319,26 +313,24 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
         }
         group.alerts = ordered(&context, &query.alerts, &members);
         if !group.alerts.is_empty() {
-            let group = with_labels((group, labels));
-            groups.push(GroupView {
-                route_labels: route_labels(&context, &group, &members),
-                ..group
-            });
+            group.route_labels = route_labels(&context, &group, &members);
+            groups.push(group);
         }
     }
     receivers.values_mut().for_each(|names| names.sort());
-    groups.sort_by(by_labels);
+    groups.sort_by(GroupView::order);
     GroupsView { groups, receivers }
 }
 
 fn view(group: &Group, route: &Route, muted_by: Vec<String>) -> GroupView {
     GroupView {
-        labels: Arc::default(),
+        labels: group.labels.clone(),
+        read_labels: OnceLock::new(),
         receiver: route.receiver.clone(),
         route_labels: Kv::default(),
         route: group.route,
         muted_by,
-        alerts: Vec::new(),
+        alerts: group.own_members().collect(),
         key: Arc::clone(&group.key),
         due: group.due(),
     }
@@ -366,5 +358,5 @@ fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Finger
     context.shared.alerts.each_ordered(members, |alert| {
         alerts.push(alert.message(!context.fires(&alert)));
     });
-    context.live.route_labels(route, &group.labels, &alerts)
+    context.live.route_labels(route, group.labels(), &alerts)
 }

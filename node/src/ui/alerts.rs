@@ -248,17 +248,14 @@ fn shown(
 ) -> (Vec<ShownGroup>, bool) {
     let room = if params.brief { BRIEF } else { ROOM };
     let is_alone = groups.len() == 1;
-    let (first, rows_from) = if is_alone {
-        (0, params.page.saturating_mul(room.rows))
-    } else {
-        (params.page.saturating_mul(room.groups), 0)
-    };
+    let (first, rows_from) =
+        if is_alone { (0, params.page * room.rows) } else { (params.page * room.groups, 0) };
     let share = room.rows / groups.len().saturating_sub(first).clamp(1, room.groups);
     let most = if is_alone { room.rows } else { room.rows_of_many.min(share) };
     let mut out = Vec::new();
     let mut has_next = false;
     for group in groups.iter().skip(first).take(room.groups) {
-        let until = rows_from.saturating_add(most);
+        let until = rows_from + most;
         let ordered = survey::first(app, group, params.sort, until);
         let wanted = ordered.get(rows_from..).unwrap_or_default();
         let after = group.facts.len().saturating_sub(until);

@@ -118,9 +118,9 @@ pub(super) fn group_state(app: &App, group: &GroupView, now: Timestamp) -> Group
     };
     let (kind, verdict) = facts.of_group(firing > 0 && suppressed == firing);
     GroupState {
-        chips: chips(group.labels.iter()),
+        chips: chips(group.labels().iter()),
         receiver: group.receiver.to_string(),
-        to: view_of(&group.labels, &group.receiver),
+        to: view_of(group.labels(), &group.receiver),
         route: group.route.0,
         route_text: match route.map(|route| route.key.trim_start_matches("{}/")) {
             None | Some("{}") => "default".to_owned(),

@@ -41,7 +41,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     };
     let mut found = app.engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
     found.retain(|group| {
-        let mut holds = params.holds_group(&group.labels);
+        let mut holds = params.holds_group(group.labels());
         if !holds {
             app.engine.each_alert(&group.alerts, |view| {
                 holds |= params.holds_words(view.alert.labels(), view.alert.annotations());

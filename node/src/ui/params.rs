@@ -11,6 +11,9 @@ use tocsin_go::regex::Regex;
 use super::link;
 use crate::app::Query;
 
+/// Beyond any list, and small enough to be multiplied by the rows of a page.
+const PAGE_MAX: usize = 1_000_000;
+
 /// The order of groups, and of alerts in a group.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Sort {
@@ -135,7 +138,7 @@ impl AlertsParams {
                 _ => Age::Recent,
             },
             of: query.last("of").to_owned(),
-            page: query.last("page").parse().unwrap_or(0),
+            page: query.last("page").parse().unwrap_or(0).min(PAGE_MAX),
             brief: query.last("part") == "list",
             ..Self::default()
         };

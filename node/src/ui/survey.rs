@@ -174,7 +174,8 @@ impl Survey {
 
     fn by_routes(&mut self, app: &App, params: &AlertsParams, alerts: AlertQuery) {
         let query = GroupQuery { alerts, muted: true };
-        let groups = app.engine.groups_unread(&query);
+        let mut groups = app.engine.groups_unread(&query);
+        groups.sort_by(GroupView::order);
         self.groups.reserve_exact(groups.len());
         for group in groups {
             let mut facts = Vec::with_capacity(group.alerts.len());
@@ -186,7 +187,7 @@ impl Survey {
                 facts.sort_unstable_by_key(|fact| fact.alert);
                 let is_whole = facts.len() == group.alerts.len();
                 let hash = xxh3_64([&*group.key, &group.receiver].concat().as_bytes());
-                let (muted_by, labels) = (why_muted(app, &group), group.labels);
+                let (muted_by, labels) = (why_muted(app, &group), Arc::clone(group.labels()));
                 let (receivers, routes) = (vec![(group.key, group.receiver)], vec![group.route]);
                 let muted = Muted::default();
                 self.add(SurveyGroup {
@@ -377,7 +378,9 @@ fn why_muted(app: &App, group: &GroupView) -> String {
 fn muted(app: &App, alerts: &AlertQuery) -> Muted {
     let query = GroupQuery { alerts: alerts.clone(), muted: true };
     let groups = app.engine.groups_unread(&query).into_iter();
-    let (silent, heard): (Vec<_>, Vec<_>) = groups.partition(|group| !group.muted_by.is_empty());
+    let (mut silent, heard): (Vec<_>, Vec<_>) =
+        groups.partition(|group| !group.muted_by.is_empty());
+    silent.sort_by(GroupView::order);
     let mut muted = Muted::new();
     for group in &silent {
         let why = why_muted(app, group);

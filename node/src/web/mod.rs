@@ -1,6 +1,7 @@
 //! The web server of the node: what all requests have in common, before and after their handler: prefix, redirects, limits,
 //! origins, metrics. Knows no alert.
 
+mod apart;
 mod gets;
 mod origin;
 mod redirect;
@@ -26,6 +27,7 @@ use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::trace::Span;
 use crate::ui;
+use apart::apart;
 use gets::GetLimit;
 
 /// Why the web configuration or a listener cannot be used.
@@ -59,8 +61,11 @@ async fn route(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
+    let is_long = request.method == Method::GET && !matches!(request.path, ["-", ..]);
+    // In boxes: a post of alerts is as large as the largest of these.
     match ui::endpoint(request.path) {
-        Some(_) => ui::answer(app, request, body).await,
+        Some(_) => Box::pin(apart(ui::answer(app, request, body))).await,
+        None if is_long => Box::pin(apart(api::answer(app, request, body))).await,
         None => api::answer(app, request, body).await,
     }
 }
@@ -94,7 +99,7 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
     };
     let parts: Vec<&str> = below.split('/').filter(|part| !part.is_empty()).collect();
     let Some(endpoint) = endpoint(&parts) else {
-        return unknown(web, below, &parts, &head, peer);
+        return unknown(web, below, &parts, &head, peer).await;
     };
     if let Some(answer) = redirect::to_canonical(&app.prefix, below, &parts, &endpoint, &head) {
         return answer;
@@ -126,7 +131,7 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
 }
 
 /// The answer for an unknown path; browsers get a page.
-fn unknown(
+async fn unknown(
     web: &Web,
     below: &str,
     parts: &[&str],
@@ -143,7 +148,7 @@ fn unknown(
     }
     let (query, now) = (Query::default(), web.app.engine.now());
     let request = HttpRequest { method: &head.method, path: parts, query: &query, head, peer, now };
-    ui::not_found(&web.app, &request)
+    apart(async { ui::not_found(&web.app, &request) }).await
 }
 
 /// Answers within the limit of concurrent GETs and within `--web.timeout`.
