@@ -12,11 +12,13 @@ const CHUNK_BYTES: usize = 64 * 1024;
 /// An array of at most `count` elements: `element` appends the one at an index, or nothing if it is gone.
 pub(super) fn array(
     count: usize,
-    element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
+    mut element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
 ) -> Response<Body> {
-    let (mut at, mut empty, mut source) = (0, true, Some(element));
+    let (mut at, mut empty, mut closed) = (0, true, false);
     streamed(move || {
-        let element = source.as_mut()?;
+        if closed {
+            return None;
+        }
         let mut out = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 8);
         if at == 0 {
             out.push(b'[');
@@ -37,9 +39,7 @@ pub(super) fn array(
         }
         if at == count {
             push(&mut out, "]\n");
-            // Freeing a million groups takes a second.
-            let source = source.take();
-            tokio::task::spawn_blocking(|| drop(source));
+            closed = true;
         }
         Some(out.into())
     })

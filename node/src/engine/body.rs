@@ -111,6 +111,7 @@ impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
 }
 
 impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
+    /// See [`short_lived`].
     pub(super) fn encode(self) -> Bytes {
         short_lived(|out| self.put(out))
     }
@@ -154,10 +155,14 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
 /// Bytes that are cut from a block which they share with the next ones, so keep only copies. The log's thread then reads the records of a post
 /// in a row, and frees one block.
 pub(super) fn short_lived(write: impl FnOnce(&mut BytesMut)) -> Bytes {
+    const BLOCK_BYTES: usize = 16 * 1024;
+    const ROOM_MIN: usize = 1024;
     thread_local!(static BLOCK: RefCell<BytesMut> = RefCell::default());
     BLOCK.with_borrow_mut(|block| {
-        if block.capacity() < 1024 {
-            *block = BytesMut::with_capacity(16 * 1024);
+        // In case the last `write` has panicked.
+        block.clear();
+        if block.capacity() < ROOM_MIN {
+            *block = BytesMut::with_capacity(BLOCK_BYTES);
         }
         write(block);
         block.split().freeze()

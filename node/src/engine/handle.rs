@@ -33,7 +33,7 @@ use crate::trace::Sink;
 /// How long readers wait for the groups of a node that has just started.
 const GROUPS_WAIT: Duration = Duration::from_secs(10);
 
-/// A reference to the engine; cheap to clone.
+/// A reference to the engine; cheap to clone. Its queries walk over whole tables: only pages and GETs, which have threads of their own, call them.
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,

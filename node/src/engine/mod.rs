@@ -198,7 +198,8 @@ pub struct Engine {
     heartbeats: Heartbeats,
     /// See [`Engine::resume_deliveries`].
     resuming: Option<JoinHandle<()>>,
-    /// The same of former configurations. No flush begins before theirs have ended their waits, and noted what they had found.
+    /// The same of former configurations. No flush begins before theirs have ended their waits, and noted what they had found;
+    /// requests under way are not waited for.
     retiring: TaskTracker,
 }
 
@@ -258,6 +259,7 @@ impl Engine {
         let handle = Handle::new(Arc::clone(&shared));
         let (listed, heartbeats) = Default::default();
         let retiring = TaskTracker::new();
+        // Only then does its `wait` end when it is empty.
         retiring.close();
         (Self { shared, inbox, listed, heartbeats, resuming: None, retiring }, handle)
     }

@@ -2,36 +2,65 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
+use std::task::ready;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
 
-/// Does `work`, which may walk over whole tables, while another thread takes over all else of this one.
-pub(super) async fn apart<R>(work: impl Future<Output = R>) -> R {
-    let mut work = pin!(work);
-    poll_fn(|context| match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(|| work.as_mut().poll(context)),
-        _ => work.as_mut().poll(context),
-    })
-    .await
+/// Pages and GETs that are worked on at a time: each may copy all groups. Further ones wait; it is below the default limit of GETs, so that
+/// a burst of them is not refused.
+const THREADS_MAX: usize = 4;
+
+pub(super) struct Apart(Semaphore);
+
+impl Apart {
+    pub(super) fn new() -> Self {
+        Self(Semaphore::new(THREADS_MAX))
+    }
+
+    /// Does `work`, which may walk over whole tables, while another thread takes over all else of this one. Work that waits, as for a
+    /// client's form, counts for no thread.
+    pub(super) async fn run<R>(&self, work: impl Future<Output = R>) -> R {
+        let (mut work, mut turn) = (pin!(work), pin!(self.0.acquire()));
+        poll_fn(|context| {
+            let _permit = ready!(turn.as_mut().poll(context));
+            turn.set(self.0.acquire());
+            let mut poll = || work.as_mut().poll(context);
+            match Handle::current().runtime_flavor() {
+                RuntimeFlavor::MultiThread => tokio::task::block_in_place(poll),
+                _ => poll(),
+            }
+        })
+        .await
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
+    use std::sync::{Arc, Barrier};
     use std::time::Duration;
+
+    use futures_util::FutureExt as _;
 
     use super::*;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn other_tasks_go_on_meanwhile() {
-        let work = async {
-            tokio::task::yield_now().await;
-            let (sender, other) = mpsc::channel();
-            // Not from this thread: it would keep the task for itself.
-            let runtime = Handle::current();
-            std::thread::spawn(move || runtime.spawn(async move { sender.send(()) }));
-            other.recv_timeout(Duration::from_secs(30))
-        };
-        assert_eq!(tokio::spawn(apart(work)).await.unwrap(), Ok(()));
+    async fn a_few_work_at_a_time_and_hold_up_no_other_task() {
+        let (apart, end) = (Arc::new(Apart::new()), Arc::new(Barrier::new(THREADS_MAX + 1)));
+        let mut waiting = pin!(apart.run(std::future::pending::<()>()));
+        assert_eq!(waiting.as_mut().now_or_never(), None);
+        let (sender, mut begun) = tokio::sync::mpsc::channel(THREADS_MAX);
+        for _ in 0..THREADS_MAX {
+            let (apart, end, sender) = (Arc::clone(&apart), Arc::clone(&end), sender.clone());
+            tokio::spawn(
+                async move { apart.run(async { (sender.try_send(()), end.wait()) }).await },
+            );
+            tokio::time::timeout(Duration::from_secs(30), begun.recv()).await.unwrap();
+        }
+        let other = tokio::spawn(async {}).await;
+        let further = apart.run(async {}).now_or_never();
+        end.wait();
+        assert!(other.is_ok() && further.is_none());
+        apart.run(async {}).await;
     }
 }

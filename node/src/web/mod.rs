@@ -27,7 +27,7 @@ use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::trace::Span;
 use crate::ui;
-use apart::apart;
+use apart::Apart;
 use gets::GetLimit;
 
 /// Why the web configuration or a listener cannot be used.
@@ -38,6 +38,7 @@ struct Web {
     app: Arc<App>,
     /// The limit of concurrent GETs.
     gets: Arc<GetLimit>,
+    apart: Arc<Apart>,
 }
 
 impl Web {
@@ -47,7 +48,7 @@ impl Web {
             0 => std::thread::available_parallelism().map_or(8, |count| count.get().max(8)),
             max => max,
         };
-        Self { gets: GetLimit::new(gets_max), app: Arc::new(app) }
+        Self { gets: GetLimit::new(gets_max), apart: Arc::new(Apart::new()), app: Arc::new(app) }
     }
 }
 
@@ -61,13 +62,15 @@ async fn route(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
-    let is_long = request.method == Method::GET && !matches!(request.path, ["-", ..]);
-    // In boxes: a post of alerts is as large as the largest of these.
     match ui::endpoint(request.path) {
-        Some(_) => Box::pin(apart(ui::answer(app, request, body))).await,
-        None if is_long => Box::pin(apart(api::answer(app, request, body))).await,
+        Some(_) => ui::answer(app, request, body).await,
         None => api::answer(app, request, body).await,
     }
+}
+
+/// Health checks and event streams, which no limit holds up: eight open pages would make a node look dead.
+fn is_probe(path: &[&str]) -> bool {
+    matches!(path, ["-", "healthy" | "ready"] | ["events"])
 }
 
 impl web::Handler for Web {
@@ -115,7 +118,10 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
         peer,
         now: app.engine.now(),
     };
-    let mut answer = span.scope(limited(web, &request, &endpoint, body)).await;
+    let is_long =
+        !is_probe(&parts) && (head.method == Method::GET || ui::endpoint(&parts).is_some());
+    let work = span.scope(limited(web, &request, &endpoint, body));
+    let mut answer = if is_long { Box::pin(web.apart.run(work)).await } else { work.await };
     finish(web, &request, &mut answer);
     let (status, size) = (answer.status(), answer.body().size_hint().exact());
     app.metrics.answered(endpoint.name, &head.method, status, size, begun.elapsed());
@@ -148,7 +154,7 @@ async fn unknown(
     }
     let (query, now) = (Query::default(), web.app.engine.now());
     let request = HttpRequest { method: &head.method, path: parts, query: &query, head, peer, now };
-    apart(async { ui::not_found(&web.app, &request) }).await
+    web.apart.run(async { ui::not_found(&web.app, &request) }).await
 }
 
 /// Answers within the limit of concurrent GETs and within `--web.timeout`.
@@ -159,10 +165,8 @@ async fn limited(
     body: Incoming,
 ) -> Response<Body> {
     let app = &web.app;
-    // Health checks and event streams are outside of the limit: eight open pages would make a node look dead.
-    let is_probe = matches!(request.path, ["-", "healthy" | "ready"] | ["events"]);
-    if is_probe || request.method != Method::GET {
-        return in_time(app, is_probe, request, endpoint, body).await;
+    if is_probe(request.path) || request.method != Method::GET {
+        return in_time(app, request, endpoint, body).await;
     }
     let connection = request.peer.clone();
     let Some(permit) = web.gets.enter(Instant::now(), move || connection.close()) else {
@@ -175,7 +179,7 @@ async fn limited(
     };
     app.metrics.gets_in_flight.add(1.0);
     let in_flight = InFlight { metrics: Arc::clone(&app.metrics), permit };
-    let answer = in_time(app, false, request, endpoint, body).await;
+    let answer = in_time(app, request, endpoint, body).await;
     in_flight.permit.send(Instant::now());
     answer.map(|body| body.holding(in_flight))
 }
@@ -194,14 +198,13 @@ impl Drop for InFlight {
 
 async fn in_time(
     app: &Arc<App>,
-    is_probe: bool,
     request: &HttpRequest<'_>,
     endpoint: &Endpoint,
     body: Incoming,
 ) -> Response<Body> {
     let answer = checked(app, request, endpoint, body);
     let timeout = app.engine.options().web_timeout;
-    if timeout.is_zero() || is_probe {
+    if timeout.is_zero() || is_probe(request.path) {
         return answer.await;
     }
     match tokio::time::timeout(timeout, answer).await {

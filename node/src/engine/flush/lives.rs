@@ -38,7 +38,8 @@ impl UnnotedFlushes {
             tokio::time::sleep_until(first.unwrap_or_else(Instant::now) + NOTE_AFTER).await;
             while let Some(flush) = self.take_old() {
                 flush.unless_panic(async { flush.note_lives(&flush.entry_keys()) }).await;
-                flush.leave().await;
+                // Not held over a pause: its last delivery must be the last that has it.
+                drop(flush);
                 tokio::task::coop::consume_budget().await;
             }
         }
