@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use http::{HeaderValue, Response, StatusCode, header};
+use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use tocsin_core::{alert::AlertInput, label::Fingerprint};
 use tocsin_go::json::{push, push_array, push_string};
@@ -16,7 +15,7 @@ use tracing::info;
 use super::{
     error::ApiError,
     filter::{alert_query, matchers},
-    list::array,
+    list::{array, streamed},
     times,
     wire::read_alerts,
 };
@@ -26,8 +25,8 @@ use crate::engine::{AlertQuery, AlertView, ApiVersion, UpcomingNotification};
 /// Bodies above this are answered 413.
 pub(super) const BODY_MAX_BYTES: usize = 64 << 20;
 
-/// Alerts written under one lock of the table.
-const CHUNK: usize = 128;
+/// Alerts in one part of a long answer.
+pub(super) const PART_ALERTS: usize = 16;
 
 /// Stores posted alerts. Valid ones are stored although invalid ones in the same post are refused.
 pub(super) async fn post(
@@ -136,45 +135,16 @@ pub(super) fn listed(
     push_one: impl Fn(&mut Vec<u8>, &AlertView<'_>) + Send + 'static,
 ) -> Response<Body> {
     let engine = app.engine.clone();
-    let (mut done, mut written, mut closed) = (0, 0_usize, false);
-    streamed(move || {
-        if closed {
-            return None;
-        }
-        let end = found.len().min(done + CHUNK);
-        let mut out = Vec::with_capacity((end - done) * 640 + 16);
-        if done == 0 {
-            push(&mut out, opening);
-        }
+    let (mut done, mut before) = (0, "");
+    streamed(opening, closing, move |out| {
+        let end = found.len().min(done + PART_ALERTS);
         engine.each_alert(&found[done..end], |view| {
-            if written > 0 {
-                out.push(b',');
-            }
-            push_one(&mut out, view);
-            written += 1;
+            push(out, std::mem::replace(&mut before, ","));
+            push_one(out, view);
         });
         done = end;
-        if done == found.len() {
-            push(&mut out, closing);
-            closed = true;
-        }
-        Some(out.into())
+        done < found.len()
     })
-}
-
-/// A JSON answer made in chunks. A single chunk is sent with its length.
-pub(super) fn streamed(mut next: impl FnMut() -> Option<Bytes> + Send + 'static) -> Response<Body> {
-    let first = next().unwrap_or_default();
-    let mut answer = Response::new(match next() {
-        None => Body::full(first),
-        second => {
-            let mut ready = [Some(first), second].into_iter().flatten();
-            Body::made(move || ready.next().or_else(&mut next))
-        }
-    });
-    let json = HeaderValue::from_static("application/json");
-    answer.headers_mut().insert(header::CONTENT_TYPE, json);
-    answer
 }
 
 /// Appends a gettableAlert.

@@ -1,12 +1,10 @@
-//! A long JSON array that is written while it is sent, whatever its elements are.
+//! Long JSON answers, which are written while they are sent.
 
-use http::Response;
+use http::{HeaderValue, Response, header};
 use tocsin_go::json::push;
 use tocsin_service::web::Body;
 
-use super::alerts::streamed;
-
-/// A chunk ends with the element that makes it this large, in bytes.
+/// A chunk ends with the part that makes it this large, in bytes.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// An array of at most `count` elements: `element` appends the one at an index, or nothing if it is gone.
@@ -14,33 +12,51 @@ pub(super) fn array(
     count: usize,
     mut element: impl FnMut(&mut Vec<u8>, usize) + Send + 'static,
 ) -> Response<Body> {
-    let (mut at, mut empty, mut closed) = (0, true, false);
-    streamed(move || {
-        if closed {
-            return None;
+    let (mut indexes, mut is_empty) = (0..count, true);
+    streamed("[", "]\n", move |out| {
+        let Some(at) = indexes.next() else { return false };
+        let before = out.len();
+        push(out, if is_empty { "" } else { "," });
+        let start = out.len();
+        element(out, at);
+        if out.len() == start {
+            out.truncate(before);
+        } else {
+            is_empty = false;
         }
-        let mut out = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 8);
-        if at == 0 {
-            out.push(b'[');
-        }
-        while out.len() < CHUNK_BYTES && at < count {
-            let before = out.len();
-            if !empty {
-                out.push(b',');
-            }
-            let start = out.len();
-            element(&mut out, at);
-            if out.len() == start {
-                out.truncate(before);
-            } else {
-                empty = false;
-            }
-            at += 1;
-        }
-        if at == count {
-            push(&mut out, "]\n");
-            closed = true;
-        }
-        Some(out.into())
+        true
     })
+}
+
+/// An answer of which `part` appends a small part at a time, until it answers false. One of a single chunk is sent with its length.
+pub(super) fn streamed(
+    mut opening: &'static str,
+    closing: &'static str,
+    mut part: impl FnMut(&mut Vec<u8>) -> bool + Send + 'static,
+) -> Response<Body> {
+    let mut chunk = move || {
+        let mut out = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 4);
+        push(&mut out, std::mem::take(&mut opening));
+        while out.len() < CHUNK_BYTES {
+            if !part(&mut out) {
+                push(&mut out, closing);
+                return (out, true);
+            }
+        }
+        (out, false)
+    };
+    let mut answer = Response::new(match chunk() {
+        (whole, true) => Body::full(whole),
+        first => {
+            let (mut first, mut is_sent) = (Some(first), false);
+            Body::made(move || {
+                let (out, is_last) = (!is_sent).then(|| first.take().unwrap_or_else(&mut chunk))?;
+                is_sent = is_last;
+                Some(out.into())
+            })
+        }
+    });
+    let json = HeaderValue::from_static("application/json");
+    answer.headers_mut().insert(header::CONTENT_TYPE, json);
+    answer
 }

@@ -55,13 +55,13 @@ impl Handle {
         self.shared.alerts.with(alert, |alert| alert.times())
     }
 
-    /// The alerts that a query wants, by fingerprint. Read them with [`Handle::each_alert`], not too many at a time.
+    /// The alerts that a query wants, by fingerprint. Read them with [`Handle::each_alert`].
     #[must_use]
     pub fn find_alerts(&self, query: &AlertQuery) -> Vec<Fingerprint> {
         query::alerts(&self.shared, query)
     }
 
-    /// Reads alerts with their status under one lock; resolved ones are left out.
+    /// Reads alerts with their status; resolved ones are left out.
     pub fn each_alert(&self, alerts: &[Fingerprint], mut visit: impl FnMut(&AlertView<'_>)) {
         query::each(&self.shared, alerts, None, &mut visit);
     }
@@ -88,7 +88,7 @@ impl Handle {
         query::members(&self.shared, query)
     }
 
-    /// Reads those of the alerts that a query wants, in the order given, under one lock and without their receivers.
+    /// Reads those of the alerts that a query wants, in the order given and without their receivers.
     pub fn each_wanted(
         &self,
         query: &AlertQuery,
@@ -101,9 +101,7 @@ impl Handle {
     /// The first `max` of the alerts in the order of notifications; those that no longer exist are left out.
     #[must_use]
     pub fn in_order(&self, alerts: &[Fingerprint], max: usize) -> Vec<Fingerprint> {
-        let mut found = Vec::new();
-        self.shared.alerts.first_ordered(alerts, max, |alert| found.push(alert.fingerprint()));
-        found
+        self.shared.alerts.ordered(alerts, max)
     }
 
     /// As [`Handle::each_alert`], with the receivers that [`GroupsView::receivers`] has.

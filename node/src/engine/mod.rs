@@ -25,6 +25,7 @@ mod live;
 mod log;
 mod notified;
 mod numbers;
+mod order;
 mod pairs;
 mod query;
 mod record;

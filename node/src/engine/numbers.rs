@@ -8,9 +8,6 @@ use tocsin_core::label::Fingerprint;
 
 use super::Shared;
 
-/// Alerts that are read under one lock.
-const CHUNK: usize = 1024;
-
 /// Alerts in groups by state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AlertStates {
@@ -124,15 +121,13 @@ impl Shared {
     fn firing(&self, alerts: &[Fingerprint]) -> (Vec<Fingerprint>, u64) {
         let (now, evidence) = (self.clock.now(), self.evidence());
         let (mut firing, mut held) = (Vec::new(), 0);
-        for chunk in alerts.chunks(CHUNK) {
-            self.alerts.each(chunk, |alert| {
-                let times = alert.times();
-                if !ends::has_ended(&times, &evidence, now) {
-                    firing.push(alert.fingerprint());
-                    held += u64::from(times.is_past_end(now));
-                }
-            });
-        }
+        self.alerts.each(alerts, |alert| {
+            let times = alert.times();
+            if !ends::has_ended(&times, &evidence, now) {
+                firing.push(alert.fingerprint());
+                held += u64::from(times.is_past_end(now));
+            }
+        });
         (firing, held)
     }
 }

@@ -22,7 +22,7 @@ use crate::message::Kv;
 /// Which firing alerts are wanted; by default all.
 #[derive(Debug, Clone)]
 pub struct AlertQuery {
-    /// All must context, see [`Matcher::filters`].
+    /// All must hold, see [`Matcher::filters`].
     pub matchers: Vec<Matcher>,
     /// The name of a receiver of the alert.
     pub receiver: Option<Regex>,
@@ -343,12 +343,12 @@ fn ordered(
     members: &[Fingerprint],
 ) -> Vec<Fingerprint> {
     let mut found = Vec::new();
-    context.shared.alerts.each_ordered(members, |alert| {
+    context.shared.alerts.each(members, |alert| {
         if context.wants(query, &alert) {
             found.push(alert.fingerprint());
         }
     });
-    found
+    if found.len() < 2 { found } else { context.shared.alerts.ordered(&found, usize::MAX) }
 }
 
 fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Fingerprint]) -> Kv {

@@ -14,7 +14,7 @@ use super::alerts::AlertRef;
 use super::dispatch::entry_keys;
 use super::live::Live;
 
-/// Alerts that are read under one lock.
+/// Alerts that are read under one lock of the groups.
 const CHUNK: usize = 1024;
 
 /// A receiver that will be notified of an alert for the first time in an outage.

@@ -16,8 +16,6 @@ use super::survey::{Survey, SurveyGroup};
 use crate::app::{App, Query};
 use crate::engine::{AlertQuery, AlertView};
 
-/// Alerts that are read under one lock.
-const CHUNK: usize = 256;
 /// Values in a matcher that keeps other alerts out.
 const VALUES_MAX: usize = 50;
 /// Lines of each list of a preview.
@@ -75,7 +73,7 @@ impl ChosenAlerts {
     /// Matchers for those that still fire, `alertname` first, and the labels of these; both empty if none does.
     pub(super) fn matchers(&self, app: &App) -> (Vec<Matcher>, Vec<Labels>) {
         let mut own = Vec::new();
-        each(app, &Vec::from_iter(self.alerts.iter().copied()), |view| {
+        app.engine.each_alert(&Vec::from_iter(self.alerts.iter().copied()), |view| {
             own.push(Labels::new(view.alert.labels()));
         });
         let mut matchers = match &self.known {
@@ -256,16 +254,12 @@ impl Coverage {
 /// Visits the firing alerts that a silence with these matchers would cover; returns the number of all that fire.
 fn each_covered(app: &App, matchers: &Matchers, mut visit: impl FnMut(&AlertView<'_>)) -> usize {
     let firing = app.engine.find_alerts(&AlertQuery::default());
-    each(app, &firing, |view| {
+    app.engine.each_alert(&firing, |view| {
         if matchers.matches(&view.alert) {
             visit(view);
         }
     });
     firing.len()
-}
-
-fn each(app: &App, alerts: &[Fingerprint], mut visit: impl FnMut(&AlertView<'_>)) {
-    alerts.chunks(CHUNK).for_each(|part| app.engine.each_alert(part, &mut visit));
 }
 
 #[cfg(test)]

@@ -645,20 +645,18 @@ fn offer(app: &App, form: &mut SilenceForm) -> Vec<String> {
     let found = app.engine.find_alerts(&crate::engine::AlertQuery::default());
     let mut names = BTreeSet::new();
     let mut values: Vec<BTreeSet<String>> = vec![BTreeSet::new(); form.rows.len()];
-    for part in found.get(..2000).unwrap_or(&found).chunks(256) {
-        app.engine.each_alert(part, |view| {
-            for (name, value) in view.alert.labels() {
-                if !names.contains(name) && names.len() < OFFERED_MAX {
-                    names.insert(name.to_owned());
-                }
-                for (row, values) in form.rows.iter().zip(&mut values) {
-                    if row.name == name && values.len() < OFFERED_MAX && value.len() < 200 {
-                        values.insert(value.to_owned());
-                    }
+    app.engine.each_alert(found.get(..2000).unwrap_or(&found), |view| {
+        for (name, value) in view.alert.labels() {
+            if !names.contains(name) && names.len() < OFFERED_MAX {
+                names.insert(name.to_owned());
+            }
+            for (row, values) in form.rows.iter().zip(&mut values) {
+                if row.name == name && values.len() < OFFERED_MAX && value.len() < 200 {
+                    values.insert(value.to_owned());
                 }
             }
-        });
-    }
+        }
+    });
     for (row, values) in form.rows.iter_mut().zip(values) {
         row.values = values.into_iter().collect();
     }

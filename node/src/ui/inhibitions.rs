@@ -48,13 +48,11 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let query = AlertQuery { active: false, silenced: true, ..AlertQuery::default() };
     let found = engine.find_alerts(&query);
     let mut pairs: Vec<(Fingerprint, Fingerprint, Labels)> = Vec::new();
-    for part in found.chunks(256) {
-        engine.each_alert(part, |view| {
-            if let Some(source) = view.inhibited_by {
-                pairs.push((source, view.alert.fingerprint(), Labels::new(view.alert.labels())));
-            }
-        });
-    }
+    engine.each_alert(&found, |view| {
+        if let Some(source) = view.inhibited_by {
+            pairs.push((source, view.alert.fingerprint(), Labels::new(view.alert.labels())));
+        }
+    });
     let mut sources: HashMap<Fingerprint, Labels> = HashMap::new();
     let wanted: Vec<Fingerprint> = pairs.iter().map(|(source, ..)| *source).collect();
     engine.each_alert(&wanted, |view| {

@@ -16,9 +16,6 @@ use crate::engine::GroupQuery;
 /// The value of the button that takes all alerts of the message.
 const ALL: &str = "all";
 
-/// Alerts that are read under one lock.
-const CHUNK: usize = 256;
-
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Response<Body> {
     let f = Frame::new(app, request, "alerts", "alerts silences log");
     let Ok(message) = id.parse::<MessageId>() else { return not_found(app, request) };
@@ -58,18 +55,16 @@ fn alerts(app: &App, message: &MessageId) -> Vec<Fingerprint> {
     let known: Vec<Fingerprint> = members.chain(lives.keys()).copied().collect();
     let acknowledgements = engine.acknowledgements();
     let mut found = Vec::new();
-    for part in known.chunks(CHUNK) {
-        engine.each_alert(part, |view| {
-            let alert = view.alert.fingerprint();
-            let life = lives.get(&alert);
-            let is_muted = view.inhibited_by.is_some()
-                || !view.silenced_by.iter().all(|id| acknowledgements.contains_key(id));
-            // What was muted then, and is still, was in no message.
-            let is_known = !is_muted || life.is_some_and(|life| life.notified_at().is_some());
-            if is_known && message.lists(view.alert.times().received_at, life) {
-                found.push(alert);
-            }
-        });
-    }
+    engine.each_alert(&known, |view| {
+        let alert = view.alert.fingerprint();
+        let life = lives.get(&alert);
+        let is_muted = view.inhibited_by.is_some()
+            || !view.silenced_by.iter().all(|id| acknowledgements.contains_key(id));
+        // What was muted then, and is still, was in no message.
+        let is_known = !is_muted || life.is_some_and(|life| life.notified_at().is_some());
+        if is_known && message.lists(view.alert.times().received_at, life) {
+            found.push(alert);
+        }
+    });
     engine.in_order(&found, usize::MAX)
 }

@@ -130,16 +130,14 @@ fn affected_counts(app: &App, silences: &[&Arc<Silence>]) -> Vec<usize> {
     let asleep: Vec<usize> =
         (0..silences.len()).filter(|at| silences[*at].state(now) != State::Active).collect();
     let found = app.engine.find_alerts(&AlertQuery::default());
-    for part in found.chunks(256) {
-        app.engine.each_alert(part, |view| {
-            for at in view.silenced_by.iter().filter_map(|id| active.get(&**id)) {
-                counts[*at] += 1;
-            }
-            for at in &asleep {
-                counts[*at] += usize::from(silences[*at].matches(&view.alert));
-            }
-        });
-    }
+    app.engine.each_alert(&found, |view| {
+        for at in view.silenced_by.iter().filter_map(|id| active.get(&**id)) {
+            counts[*at] += 1;
+        }
+        for at in &asleep {
+            counts[*at] += usize::from(silences[*at].matches(&view.alert));
+        }
+    });
     counts
 }
 
@@ -290,16 +288,14 @@ fn affected(
 ) -> (Vec<AlertRow>, usize) {
     let (mut rows, mut count) = (Vec::new(), 0);
     let found = app.engine.find_alerts(&AlertQuery::default());
-    for part in found.chunks(256) {
-        app.engine.each_alert(part, |view| {
-            if wanted(view) {
-                count += 1;
-                if rows.len() < AFFECTED_MAX {
-                    rows.push(labels::row(&app.engine, view, "", now));
-                }
+    app.engine.each_alert(&found, |view| {
+        if wanted(view) {
+            count += 1;
+            if rows.len() < AFFECTED_MAX {
+                rows.push(labels::row(&app.engine, view, "", now));
             }
-        });
-    }
+        }
+    });
     rows.sort_by(|a, b| a.name.cmp(&b.name).then_with(|| a.chips.cmp(&b.chips)));
     (rows, count)
 }

@@ -209,16 +209,13 @@ impl Survey {
         let found = app.engine.find_alerts(alerts);
         let mut muted = muted(app, alerts);
         let mut groups: BTreeMap<Vec<String>, Vec<Fact>> = BTreeMap::new();
-        for part in found.chunks(256) {
-            app.engine.each_wanted(&AlertQuery::default(), part, |view| {
-                let is_muted = muted.contains_key(&view.alert.fingerprint());
-                if let Some(fact) = self.look(params, view, is_muted) {
-                    let key =
-                        params.group.iter().map(|name| label(view, name).to_owned()).collect();
-                    groups.entry(key).or_default().push(fact);
-                }
-            });
-        }
+        app.engine.each_wanted(&AlertQuery::default(), &found, |view| {
+            let is_muted = muted.contains_key(&view.alert.fingerprint());
+            if let Some(fact) = self.look(params, view, is_muted) {
+                let key = params.group.iter().map(|name| label(view, name).to_owned()).collect();
+                groups.entry(key).or_default().push(fact);
+            }
+        });
         for (values, facts) in groups {
             let pairs = params.group.iter().zip(&values).filter(|(_, value)| !value.is_empty());
             let labels = Labels::new(pairs);

@@ -724,3 +724,27 @@ receivers: [{name: quiet}]
     assert_eq!(get("/api/v2/history/alerts?limit=-1").to(node.address).await.status, 400);
     node.stop().await;
 }
+
+#[tokio::test]
+async fn large_groups_are_sent_whole_in_order_and_in_small_chunks() {
+    let node = Node::plain().await;
+    let groups = [("A", 1), ("B", 16), ("C", 17), ("D", 2_000)].map(|(name, count)| {
+        Vec::from_iter((0..count).map(|at| json!({"alertname": name, "pod": format!("{at:04}")})))
+    });
+    let alerts = Value::from_iter(groups.concat().iter().map(|labels| json!({"labels": labels})));
+    let posted = post("/api/v2/alerts", alerts).to(node.address).await;
+    check(&posted, 200, "");
+    let is_last_whole = |answer: &Answer| !answer.json()[3]["alerts"][1_999].is_null();
+    let answer = get("/api/v2/alerts/groups").until(node.address, is_last_whole).await.json();
+    let labels = |group: &Value| {
+        Vec::from_iter(group["alerts"].as_array().unwrap().iter().map(|one| one["labels"].clone()))
+    };
+    assert_eq!(Vec::from_iter(answer.as_array().unwrap().iter().map(labels)), groups);
+    for path in ["/api/v2/alerts/groups", "/api/v2/alerts", "/api/v1/alerts"] {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+        let sent = String::from_utf8(talk(node.address, request.as_bytes()).await).unwrap();
+        assert_eq!(sent.matches("\"fingerprint\"").count(), 2_034);
+        assert!(sent.split("\r\n").all(|chunk| chunk.len() < 100_000), "{path}");
+    }
+    node.stop().await;
+}

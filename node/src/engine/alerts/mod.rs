@@ -2,16 +2,20 @@
 //!
 //! It also lists the alerts that have changed since the loop put them into groups. An alert is on that list once, so
 //! the list never outgrows the table.
+//!
+//! Posts wait for its lock, on the thread that also answers health checks. So whoever reads many alerts gives the lock up after a few, and a reader
+//! may see later alerts as they are after a post.
 
 mod slot;
 mod slots;
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BufMut as _;
 use hashbrown::HashSet;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit};
 use tocsin_core::inhibit::{Inhibitor, Rule};
@@ -22,17 +26,21 @@ use tokio::sync::Notify;
 
 use super::body::{self, AlertParts, PairRef};
 use super::notified::NotifiedTable;
+use super::order::{self, SortKeys};
 
 pub use slot::AlertRef;
 
-use slot::AlertRank;
 use slots::AlertSlots;
 
 /// The least time for which a resolved alert is remembered, so that no older copy of it fires again.
 const TOMBSTONE_MIN: Duration = Duration::from_secs(90 * 60);
 
+/// Alerts of a list that are read under one lock.
+const READ_TOGETHER: usize = 256;
+
 /// All alerts that this node knows: firing ones, and resolved ones until their record expires.
 pub struct AlertTable {
+    /// Fair, unlike that of `std`, which a reader would take again before those that wait.
     slots: Mutex<AlertSlots>,
     clock: Arc<dyn Clock>,
     changed: Notify,
@@ -50,7 +58,7 @@ impl AlertTable {
     /// How many records there are, resolved ones included.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.lock().len()
+        self.slots.lock().len()
     }
 
     /// Whether there are none.
@@ -61,45 +69,54 @@ impl AlertTable {
 
     /// Reads one alert.
     pub fn with<R>(&self, alert: Fingerprint, read: impl FnOnce(AlertRef<'_>) -> R) -> Option<R> {
-        Some(read(self.lock().get(alert)?))
+        Some(read(self.slots.lock().get(alert)?))
     }
 
-    /// Reads many alerts under one lock, in the order given; those that are gone are left out.
-    pub fn each(&self, alerts: &[Fingerprint], read: impl FnMut(AlertRef<'_>)) {
-        self.lock().get_all(alerts).for_each(read);
+    /// Reads many alerts, in the order given; those that are gone are left out.
+    pub fn each(&self, alerts: &[Fingerprint], mut read: impl FnMut(AlertRef<'_>)) {
+        for few in alerts.chunks(READ_TOGETHER) {
+            self.slots.lock().get_all(few).for_each(&mut read);
+        }
     }
 
     /// As [`AlertTable::each`], in the order of notifications.
     pub fn each_ordered(&self, alerts: &[Fingerprint], read: impl FnMut(AlertRef<'_>)) {
-        self.first_ordered(alerts, usize::MAX, read);
+        match alerts {
+            [_] => self.each(alerts, read),
+            _ => self.each(&self.ordered(alerts, usize::MAX), read),
+        }
     }
 
-    /// As [`AlertTable::each_ordered`], no more than `max`: the others are not sorted.
-    pub fn first_ordered(
+    /// The first `max` of the alerts in the order of notifications, [`tocsin_core::label::alert_order`]. Those that are gone are left out.
+    #[must_use]
+    pub fn ordered(&self, alerts: &[Fingerprint], max: usize) -> Vec<Fingerprint> {
+        let mut ordered = Vec::with_capacity(alerts.len().min(max));
+        // Two labels decide between most alerts; all are copied only of the others.
+        for equal in self.sort_keys(alerts, |key, alert| alert.push_rank(key)).first(max) {
+            if equal.len() == 1 {
+                ordered.extend(equal);
+            } else if ordered.len() < max {
+                let labels =
+                    |key: &mut _, alert: AlertRef<'_>| order::push_labels(key, alert.labels());
+                let mut keys = self.sort_keys(&Vec::from_iter(equal), labels);
+                ordered.extend(keys.first(max - ordered.len()).flatten());
+            }
+        }
+        ordered.truncate(max);
+        ordered
+    }
+
+    fn sort_keys(
         &self,
         alerts: &[Fingerprint],
-        max: usize,
-        mut read: impl FnMut(AlertRef<'_>),
-    ) {
-        let slots = self.lock();
-        let found = slots.get_all(alerts);
-        if alerts.len() == 1 {
-            return found.take(max).for_each(read);
-        }
-        let mut found: Vec<_> = found.map(|alert| (alert.rank(), alert)).collect();
-        let order = |(rank, a): &(AlertRank<'_>, AlertRef<'_>),
-                     (other, b): &(AlertRank<'_>, AlertRef<'_>)| {
-            rank.cmp(other).then_with(|| a.order(b))
-        };
-        if max < found.len() {
-            found.select_nth_unstable_by(max, order);
-            found.truncate(max);
-        }
-        found.sort_unstable_by(order);
-        found.into_iter().for_each(|(_, alert)| read(alert));
+        push_key: impl Fn(&mut Vec<u8>, AlertRef<'_>),
+    ) -> SortKeys<Fingerprint> {
+        let mut keys = SortKeys::with_capacity(alerts.len());
+        self.each(alerts, |alert| keys.push(alert.fingerprint(), |key| push_key(key, alert)));
+        keys
     }
 
-    /// Reads every record. The lock is taken for a thousand at a time.
+    /// Reads every record.
     pub fn scan(&self, read: impl FnMut(AlertRef<'_>)) {
         self.scan_having(&[], read);
     }
@@ -107,7 +124,7 @@ impl AlertTable {
     /// As [`AlertTable::scan`], only alerts with all of these labels, whose values are not empty.
     pub(super) fn scan_having(&self, labels: &[(&str, &str)], mut read: impl FnMut(AlertRef<'_>)) {
         for chunk in 0.. {
-            if !self.lock().read_chunk(chunk, labels, &mut read) {
+            if !self.slots.lock().read_chunk(chunk, labels, &mut read) {
                 return;
             }
         }
@@ -115,7 +132,7 @@ impl AlertTable {
 
     /// Changes with every alert, but not with a post that only prolongs one.
     pub(super) fn version(&self) -> u64 {
-        self.lock().version()
+        self.slots.lock().version()
     }
 
     /// The last post of any alert before that moment.
@@ -130,7 +147,7 @@ impl AlertTable {
     /// Replaces the rules of inhibition.
     pub(super) fn set_rules(&self, rules: Vec<Rule>) {
         let mut inhibitor = Inhibitor::new(rules);
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         for alert in slots.live() {
             inhibitor.update(alert.fingerprint(), &alert, &alert.times());
         }
@@ -140,7 +157,7 @@ impl AlertTable {
     /// Sets how many alerts may have the same alertname, those in the table included; 0 is no limit.
     pub(super) fn set_limit(&self, most: usize) {
         let mut limit = NameLimit::new(most);
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         for alert in slots.live() {
             limit.track(alert.get("alertname"), alert.fingerprint(), alert.times().ends_at);
         }
@@ -149,7 +166,7 @@ impl AlertTable {
 
     /// Whether the limit of its name lets a posted alert in.
     pub(super) fn admits(&self, alertname: &str, alert: Fingerprint, now: Timestamp) -> bool {
-        self.lock().limit.admits(alertname, alert, now)
+        self.slots.lock().limit.admits(alertname, alert, now)
     }
 
     /// Writes an alert of this node: its record goes to the disk and to the peers, itself into the table. The record
@@ -178,7 +195,7 @@ impl AlertTable {
         record: &Record,
         alert: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
     ) {
-        if self.lock().store(fingerprint, record, alert) {
+        if self.slots.lock().store(fingerprint, record, alert) {
             self.changed.notify_one();
         }
     }
@@ -190,39 +207,36 @@ impl AlertTable {
 
     /// How many alerts are on the list of changed ones.
     pub(super) fn changed_len(&self) -> usize {
-        self.lock().changed_len()
+        self.slots.lock().changed_len()
     }
 
     /// Takes up to `max` alerts off the list of changed ones, the oldest first. `join` puts an alert into all its groups
     /// and answers how many of them did not hold it before.
     pub(super) fn take_changed(&self, max: usize, join: impl FnMut(&AlertRef<'_>) -> u16) {
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         slots.take_changed(max, join);
         if slots.changed_len() != 0 {
             self.changed.notify_one();
         }
     }
 
-    /// Puts every alert into new groups, by `join` as in [`AlertTable::take_changed`]. The lock is given up now and
-    /// then, since posts and the cluster wait for it; what changes meanwhile is on the list again.
+    /// Puts every alert into new groups, by `join` as in [`AlertTable::take_changed`]. What changes meanwhile is on the list again.
     pub(super) fn regroup(&self, mut join: impl FnMut(&AlertRef<'_>) -> u16) {
-        let chunks = self.lock().forget_groups();
+        let chunks = self.slots.lock().forget_groups();
         for chunk in 0..chunks {
-            self.lock().regroup_chunk(chunk, &mut join);
-            // The lock is not fair: without a pause this thread would take it again before those that wait.
-            std::thread::park_timeout(Duration::from_micros(50));
+            self.slots.lock().regroup_chunk(chunk, &mut join);
         }
     }
 
     /// Notes that a group holds an alert which does not belong to it.
     pub(super) fn hold(&self, alert: Fingerprint) {
-        self.lock().hold(alert);
+        self.slots.lock().hold(alert);
     }
 
     /// Notes that a group has let an ended alert go, which settles its end. Refused if its stamp is no longer `stamp`
     /// (`None`: the record is gone).
     pub(super) fn ungroup(&self, alert: Fingerprint, stamp: Option<Stamp>) -> bool {
-        self.lock().ungroup(alert, stamp)
+        self.slots.lock().ungroup(alert, stamp)
     }
 
     /// Settles the ends of those alerts for which `is_settled` says so; see [`tocsin_core::alert::Times::settled`].
@@ -231,22 +245,20 @@ impl AlertTable {
         alerts: &[Fingerprint],
         is_settled: impl Fn(&AlertRef<'_>) -> bool,
     ) {
-        self.lock().settle_ends(alerts, is_settled);
+        for few in alerts.chunks(READ_TOGETHER) {
+            self.slots.lock().settle_ends(few, &is_settled);
+        }
     }
 
     /// The alerts whose records have expired since the last call.
     pub(super) fn take_expired(&self, now: Timestamp) -> Vec<Fingerprint> {
-        self.lock().take_expired(now)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, AlertSlots> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock().take_expired(now)
     }
 }
 
 impl Table for AlertTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        self.lock().stamp(fingerprint(key).ok()?)
+        self.slots.lock().stamp(fingerprint(key).ok()?)
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
@@ -262,11 +274,13 @@ impl Table for AlertTable {
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        self.lock().record(fingerprint(key).ok()?)
+        self.slots.lock().record(fingerprint(key).ok()?)
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        self.lock().walk(visit);
+        self.scan(|AlertRef { slot, .. }| {
+            visit(&slot.fingerprint.0.to_be_bytes(), slot.stamp, slot.expires_at_ms);
+        });
     }
 
     /// An alert that receivers still believe to fire is kept until its end has been notified.
@@ -283,13 +297,13 @@ impl Table for AlertTable {
 
     /// Expired alerts that a group still holds: not every receiver has been notified of their end.
     fn remains(&self, visit: &mut dyn FnMut(Record)) {
-        let remains = self.lock().expired_in_groups();
+        let remains = self.slots.lock().expired_in_groups();
         remains.into_iter().for_each(visit);
     }
 
     fn remove(&self, key: &[u8]) {
         if let Ok(alert) = fingerprint(key) {
-            self.lock().remove(alert);
+            self.slots.lock().remove(alert);
         }
     }
 }
@@ -488,7 +502,7 @@ mod tests {
         #[test]
         fn the_order_is_that_of_the_core(
             sets in proptest::collection::vec(
-                proptest::collection::btree_map("a|b|instance|job|z", "[xy]{1,2}", 1..5), 1..12)
+                proptest::collection::btree_map("a|ab|b|instance|job", "[\0x\u{10ffff}]{1,2}", 1..5), 1..12)
         ) {
             let mut table = Fixture::new();
             let mut sets: Vec<_> = sets.into_iter().map(Labels::new).collect();
@@ -501,11 +515,28 @@ mod tests {
             sets.sort_by(tocsin_core::label::alert_order);
             proptest::prop_assert_eq!(&seen, &sets);
             for max in 0..=sets.len() {
-                seen.clear();
-                table.alerts.first_ordered(&members, max, |alert| seen.push(Labels::new(alert.labels())));
-                proptest::prop_assert_eq!(&seen[..], &sets[..max]);
+                let first = sets[..max].iter().map(Labels::fingerprint);
+                proptest::prop_assert_eq!(table.alerts.ordered(&members, max), Vec::from_iter(first));
             }
         }
+    }
+
+    #[test]
+    fn a_reader_of_many_alerts_lets_others_have_the_lock() {
+        let mut table = Fixture::new();
+        let many = vec![table.put(&alert(&[("alertname", "Down")], 300)); 100 * READ_TOGETHER];
+        let mut was_let_in = false;
+        std::thread::scope(|threads| {
+            let mut other = None;
+            table.alerts.each(&many, |_| {
+                was_let_in =
+                    other.get_or_insert_with(|| threads.spawn(|| table.alerts.len())).is_finished();
+                if !was_let_in {
+                    std::thread::park_timeout(Duration::from_millis(1));
+                }
+            });
+        });
+        assert!(was_let_in);
     }
 
     #[test]

@@ -1,7 +1,5 @@
 //! One alert of the table: packed in its slot, and the view through which others read it.
 
-use std::cmp::Ordering;
-
 use bytes::Bytes;
 use jiff::Timestamp;
 use tocsin_cluster::Stamp;
@@ -14,7 +12,7 @@ use tocsin_core::time::{Offsets, PackedTime};
 use super::slots::AlertSlots;
 use crate::engine::body::AlertParts;
 use crate::engine::joined::Joined;
-use crate::engine::pairs;
+use crate::engine::{order, pairs};
 use crate::message::{self, AlertStatus};
 
 /// One place of the table; small, since there may be a million.
@@ -127,9 +125,6 @@ pub(super) const GROUPED: u8 = 16;
 /// See [`Times::settled`].
 pub(super) const SETTLED: u8 = 32;
 
-/// Of two labels: whether each is absent, and its value.
-pub(super) type AlertRank<'a> = [(bool, &'a str); 2];
-
 /// An alert of the table, for as long as the table is locked.
 #[derive(Clone, Copy)]
 pub struct AlertRef<'a> {
@@ -232,26 +227,11 @@ impl<'a> AlertRef<'a> {
         hash_xx(self.labels())
     }
 
-    /// The first part of [`tocsin_core::label::alert_order`]: `job`, then `instance`, absent ones last. Equal ranks are
-    /// in [`AlertRef::order`].
-    pub(super) fn rank(&self) -> AlertRank<'a> {
-        ["job", "instance"].map(|name| {
-            let value = self.table.pairs.get(self.slot.labels(), name);
-            (value.is_none(), value.unwrap_or_default())
-        })
-    }
-
-    /// The order of alerts of equal rank.
-    pub(super) fn order(&self, other: &Self) -> Ordering {
-        let by_pairs = || {
-            // The smaller name is missing in the other set, which therefore comes first.
-            let order = |(a, b): ((&str, &str), (&str, &str))| {
-                a.0.cmp(b.0).reverse().then_with(|| a.1.cmp(b.1))
-            };
-            let mut orders = self.labels().zip(other.labels()).map(order);
-            orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
-        };
-        self.labels().count().cmp(&other.labels().count()).then_with(by_pairs)
+    /// Appends what decides first in [`tocsin_core::label::alert_order`].
+    pub(super) fn push_rank(&self, key: &mut Vec<u8>) {
+        for name in ["job", "instance"] {
+            order::push_text(key, self.table.pairs.get(self.slot.labels(), name));
+        }
     }
 
     /// The body of its record.

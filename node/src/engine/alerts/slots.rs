@@ -119,12 +119,6 @@ impl AlertSlots {
         Some(self.record_of(self.slot(self.find_live(alert)?)))
     }
 
-    pub(super) fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        for slot in self.chunks.iter().flatten().filter(|slot| slot.is_live()) {
-            visit(&slot.fingerprint.0.to_be_bytes(), slot.stamp, slot.expires_at_ms);
-        }
-    }
-
     /// Records of the alerts that only a group still holds.
     pub(super) fn expired_in_groups(&self) -> Vec<Record> {
         let slots = self.chunks.iter().flatten().filter(|slot| slot.used && !slot.is_live());
