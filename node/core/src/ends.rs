@@ -91,12 +91,18 @@ pub fn has_ended(alert: &Times, evidence: &Evidence, now: Timestamp) -> bool {
 #[must_use]
 pub fn end(alert: &Times, evidence: &Evidence) -> Timestamp {
     let end = alert.ends_at;
-    if alert.explicit_end || alert.settled {
+    if !may_be_held(alert) {
         return end;
     }
     let outage = evidence.outage.filter(|outage| outage.may_hide_posts_of(alert));
     let after_outage = outage.map_or(end, |outage| outage.grace_until);
     evidence.end_while_split(end).max(after_outage)
+}
+
+/// Whether posts that were missed may put off the alert's end.
+#[must_use]
+pub fn may_be_held(alert: &Times) -> bool {
+    !alert.explicit_end && !alert.settled
 }
 
 /// Whether the acknowledgement of an alert, made at `since`, has ended with it: it has been over for a while, or was when it was acknowledged. An end that

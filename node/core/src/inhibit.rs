@@ -355,33 +355,37 @@ mod tests {
         #[test]
         fn index_agrees_with_a_search_through_all_sources(
             rules in proptest::collection::vec(any_rule(), 1..4),
-            changes in proptest::collection::vec((alert(), 0..50_i64), 1..12),
+            changes in proptest::collection::vec((alert(), 0..50_i64, 0..20_i64, any::<bool>()), 1..12),
+            (split, grace, outage) in (any::<bool>(), 0..15_u64, proptest::option::of((0..20_i64, 0..20_i64, 15..25_i64))),
             target in alert(),
         ) {
             let mut inhibitor = Inhibitor::new(rules.clone());
             let mut all = std::collections::BTreeMap::new();
-            for (alert, end) in &changes {
+            for (alert, end, updated, is_sent) in &changes {
                 let labels = labels(alert);
                 if *end == 0 {
                     inhibitor.remove(labels.fingerprint());
                     all.remove(&labels.fingerprint());
                 } else {
-                    inhibitor.update(labels.fingerprint(), &labels, &times(*end, false));
-                    all.insert(labels.fingerprint(), (labels, *end));
+                    let times = Times { updated_at: at(*updated), ..times(*end, *is_sent) };
+                    inhibitor.update(labels.fingerprint(), &labels, &times);
+                    all.insert(labels.fingerprint(), (labels, times));
                 }
             }
             let target = labels(&target);
+            let outage = outage.map(|(began, over, until)| Outage { began_at: at(began), over_at: at(over), grace_until: at(until) });
+            let evidence = Evidence { split, outage, grace: Duration::from_secs(grace), ..Evidence::COMPLETE };
             let expected = rules.iter().find_map(|rule| {
                 let two_sided = rule.source.matches(&target);
                 all.iter()
                     .filter(|_| rule.target.matches(&target))
-                    .filter(|(_, (source, end))| *end > 20 && rule.source.matches(source))
+                    .filter(|(_, (source, times))| !crate::ends::has_ended(times, &evidence, at(20)) && rule.source.matches(source))
                     .filter(|(_, (source, _))| rule.equal.iter().all(|name| source.get(name) == target.get(name)))
                     .filter(|(_, (source, _))| !(two_sided && rule.target.matches(source)))
-                    .max_by_key(|(fingerprint, (_, end))| (*end, std::cmp::Reverse(**fingerprint)))
+                    .max_by_key(|(fingerprint, (_, times))| (times.ends_at, std::cmp::Reverse(**fingerprint)))
                     .map(|(fingerprint, _)| *fingerprint)
             });
-            prop_assert_eq!(inhibitor.inhibited_by(&target, at(20), &Evidence::COMPLETE), expected);
+            prop_assert_eq!(inhibitor.inhibited_by(&target, at(20), &evidence), expected);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The sources of inhibition rules, found by the values of the labels that must be equal.
 
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 
 use jiff::Timestamp;
@@ -8,6 +9,7 @@ use jiff::Timestamp;
 use crate::alert::Times;
 use crate::ends::{self, Evidence};
 use crate::label::Fingerprint;
+use crate::time::Nanos;
 
 /// The bucket of a source: a rule and the values of its `equal` labels.
 pub(super) struct BucketKey {
@@ -25,9 +27,14 @@ pub(super) struct Sources {
     rules: Vec<HashMap<u64, Vec<BucketId>, BuildHasherDefault<Identity>>>,
     buckets: Vec<Bucket>,
     free: Vec<BucketId>,
+    /// The sources of all buckets, by whether they are two-sided, and then by whether their end may be held back.
+    by_end: [[BTreeSet<(BucketId, SourceEnd)>; 2]; 2],
 }
 
 type BucketId = usize;
+
+/// The greatest is the source that ends last; among equals, the one with the smallest fingerprint.
+type SourceEnd = (Nanos, Reverse<Fingerprint>);
 
 #[derive(Debug)]
 struct Source {
@@ -42,15 +49,7 @@ struct Bucket {
     rule: usize,
     hash: u64,
     values: Box<[u8]>,
-    one_sided: Side,
-    two_sided: Side,
-}
-
-#[derive(Debug, Default)]
-struct Side {
-    sources: Vec<Fingerprint>,
-    /// The source that ends last; among equals, the smallest fingerprint.
-    last: Option<(Timestamp, Fingerprint)>,
+    sources: usize,
 }
 
 impl Sources {
@@ -64,14 +63,21 @@ impl Sources {
 
     /// Gives a known source new times; false when it is unknown.
     pub(super) fn update(&mut self, fingerprint: Fingerprint, times: &Times) -> bool {
+        self.change(fingerprint, |known| *known = *times)
+    }
+
+    pub(super) fn settle(&mut self, fingerprint: Fingerprint) {
+        self.change(fingerprint, |times| times.settled = true);
+    }
+
+    fn change(&mut self, fingerprint: Fingerprint, change: impl FnOnce(&mut Times)) -> bool {
         let Some(source) = self.alerts.get_mut(&fingerprint) else { return false };
-        let same_end = source.times.ends_at == times.ends_at;
-        source.times = *times;
-        if !same_end {
-            let buckets = source.buckets.clone();
-            for &(id, two_sided) in &buckets {
-                self.buckets[id].side(two_sided).update(fingerprint, &self.alerts);
-            }
+        for (side, hold, place) in source.places(fingerprint) {
+            self.by_end[side][hold].remove(&place);
+        }
+        change(&mut source.times);
+        for (side, hold, place) in source.places(fingerprint) {
+            self.by_end[side][hold].insert(place);
         }
         true
     }
@@ -82,32 +88,22 @@ impl Sources {
             return;
         }
         let buckets = keys.into_iter().map(|key| (key.two_sided, self.bucket(key)));
-        let buckets: Box<[_]> = buckets.map(|(two_sided, id)| (id, two_sided)).collect();
-        self.alerts.insert(fingerprint, Source { times: *times, buckets: buckets.clone() });
-        for &(id, two_sided) in &buckets {
-            let side = self.buckets[id].side(two_sided);
-            side.sources.push(fingerprint);
-            side.update(fingerprint, &self.alerts);
+        let buckets = buckets.map(|(two_sided, id)| (id, two_sided)).collect();
+        let source = Source { times: *times, buckets };
+        for (side, hold, place) in source.places(fingerprint) {
+            self.by_end[side][hold].insert(place);
+            self.buckets[place.0].sources += 1;
         }
-    }
-
-    pub(super) fn settle(&mut self, fingerprint: Fingerprint) {
-        if let Some(source) = self.alerts.get_mut(&fingerprint) {
-            source.times.settled = true;
-        }
+        self.alerts.insert(fingerprint, source);
     }
 
     pub(super) fn remove(&mut self, fingerprint: Fingerprint) {
         let Some(source) = self.alerts.remove(&fingerprint) else { return };
-        for &(id, two_sided) in &source.buckets {
-            let bucket = &mut self.buckets[id];
-            let side = bucket.side(two_sided);
-            side.sources.retain(|other| *other != fingerprint);
-            if side.last.is_some_and(|last| last.1 == fingerprint) {
-                side.search(&self.alerts);
-            }
-            if bucket.one_sided.sources.is_empty() && bucket.two_sided.sources.is_empty() {
-                self.drop_bucket(id);
+        for (side, hold, place) in source.places(fingerprint) {
+            self.by_end[side][hold].remove(&place);
+            self.buckets[place.0].sources -= 1;
+            if self.buckets[place.0].sources == 0 {
+                self.drop_bucket(place.0);
             }
         }
     }
@@ -126,22 +122,24 @@ impl Sources {
         now: Timestamp,
         evidence: &Evidence,
     ) -> Option<Fingerprint> {
-        let mut buckets = found.iter().map(|id| &self.buckets[*id]);
-        let bucket = buckets.find(|bucket| *bucket.values == *values)?;
-        let two_sided = (!target_is_two_sided).then_some(&bucket.two_sided);
-        let sides = || std::iter::once(&bucket.one_sided).chain(two_sided);
-        let last = sides().filter_map(|side| side.last).reduce(later)?;
-        if now < last.0 {
-            return Some(last.1);
+        let id = *found.iter().find(|id| *self.buckets[**id].values == *values)?;
+        let sides = &self.by_end[..if target_is_two_sided { 1 } else { 2 }];
+        let last = sides.iter().flatten().filter_map(|set| latest_first(set, id).next()).max()?;
+        if now < last.0.get() {
+            return Some(last.1.0);
         }
         if evidence.is_complete() {
             return None;
         }
-        let held = sides().flat_map(|side| &side.sources).filter_map(|fingerprint| {
-            let end = ends::end(&self.alerts.get(fingerprint)?.times, evidence);
-            (now < end).then_some((end, *fingerprint))
+        let fires = |times: &Times| !ends::has_ended(times, evidence, now);
+        let held = sides.iter().filter_map(|[_, may_be_held]| {
+            let sources = latest_first(may_be_held, id);
+            let sources = sources.filter_map(|end| Some((end, self.alerts.get(&end.1.0)?.times)));
+            // An earlier end is held back for longer only by an earlier post.
+            let may_fire = |times: Times| fires(&Times { updated_at: Timestamp::MIN, ..times });
+            sources.take_while(|(_, times)| may_fire(*times)).find(|(_, times)| fires(times))
         });
-        held.reduce(later).map(|held| held.1)
+        held.map(|(end, _)| end).max().map(|(_, Reverse(source))| source)
     }
 
     fn bucket(&mut self, key: BucketKey) -> BucketId {
@@ -150,8 +148,7 @@ impl Sources {
         if let Some(&id) = found.iter().find(|id| self.buckets[**id].values == values) {
             return id;
         }
-        let bucket =
-            Bucket { rule, hash, values, one_sided: Side::default(), two_sided: Side::default() };
+        let bucket = Bucket { rule, hash, values, sources: 0 };
         let id = match self.free.pop() {
             Some(id) => {
                 self.buckets[id] = bucket;
@@ -178,35 +175,26 @@ impl Sources {
     }
 }
 
-impl Bucket {
-    fn side(&mut self, two_sided: bool) -> &mut Side {
-        if two_sided { &mut self.two_sided } else { &mut self.one_sided }
+impl Source {
+    /// Where it stands in [`Sources::by_end`].
+    fn places(
+        &self,
+        fingerprint: Fingerprint,
+    ) -> impl Iterator<Item = (usize, usize, (BucketId, SourceEnd))> {
+        let (hold, end) = (
+            usize::from(ends::may_be_held(&self.times)),
+            (self.times.ends_at.into(), Reverse(fingerprint)),
+        );
+        self.buckets.iter().map(move |&(id, two_sided)| (usize::from(two_sided), hold, (id, end)))
     }
 }
 
-impl Side {
-    /// Updates `last` for a source that is new or has another end.
-    fn update(&mut self, fingerprint: Fingerprint, alerts: &HashMap<Fingerprint, Source>) {
-        let Some(source) = alerts.get(&fingerprint) else { return };
-        let updated = (source.times.ends_at, fingerprint);
-        match self.last {
-            Some(last) if last.1 == fingerprint && updated.0 < last.0 => self.search(alerts),
-            Some(last) if last.1 != fingerprint => self.last = Some(later(last, updated)),
-            _ => self.last = Some(updated),
-        }
-    }
-
-    fn search(&mut self, alerts: &HashMap<Fingerprint, Source>) {
-        let ends = self.sources.iter().filter_map(|fingerprint| {
-            alerts.get(fingerprint).map(|source| (source.times.ends_at, *fingerprint))
-        });
-        self.last = ends.reduce(later);
-    }
-}
-
-/// The one that ends later, of equals the smaller fingerprint.
-fn later(a: (Timestamp, Fingerprint), b: (Timestamp, Fingerprint)) -> (Timestamp, Fingerprint) {
-    if (a.0, b.1) >= (b.0, a.1) { a } else { b }
+fn latest_first(
+    sources: &BTreeSet<(BucketId, SourceEnd)>,
+    bucket: BucketId,
+) -> impl Iterator<Item = SourceEnd> {
+    let before = sources.range(..=(bucket, (Nanos::LAST, Reverse(Fingerprint(0))))).rev();
+    before.map_while(move |&(id, end)| (id == bucket).then_some(end))
 }
 
 /// For keys that are hashes already.
