@@ -6,10 +6,12 @@
 
 use std::time::Duration;
 
+use hashbrown::HashSet;
 use jiff::Timestamp;
 
 use crate::alert::Times;
 use crate::nflog::Entry;
+use crate::notification::Notified;
 use crate::time;
 
 /// A node alone that took no post for this long may be cut off from the sources.
@@ -119,16 +121,40 @@ pub fn ends_acknowledgement(
     is_known && end <= now && (end <= since || time::add(end, ACKNOWLEDGED_AFTER_END) <= now)
 }
 
-/// Whether the last notification of a group, as the log has it, settles the end of the alert with this hash.
-///
-/// Only the first entry after the end lists it. Later ones count if they are from before the outage: those after it may
-/// be of nodes that do not know the alert yet.
-#[must_use]
-pub fn is_settled_by(entry: &Entry, hash: u64, alert: &Times, evidence: &Evidence) -> bool {
-    let is_from_before = |outage: Outage| entry.timestamp <= outage.over_at;
-    alert.ends_at <= entry.timestamp
-        && (entry.resolved.contains(&hash)
-            || (evidence.outage.is_some_and(is_from_before) && !entry.lists_firing(hash)))
+/// What an integration has heard of the ends of a group's alerts.
+#[derive(Debug)]
+pub struct NotifiedEnds {
+    at: Timestamp,
+    firing: HashSet<u64>,
+    resolved: HashSet<u64>,
+    since: Notified,
+}
+
+impl NotifiedEnds {
+    /// By the last notification, as the log has it, and by what flushes have found `since`.
+    #[must_use]
+    pub fn new(entry: &Entry, since: Notified) -> Self {
+        let set = |hashes: &[u64]| hashes.iter().copied().collect();
+        Self {
+            at: entry.timestamp,
+            firing: set(&entry.firing),
+            resolved: set(&entry.resolved),
+            since,
+        }
+    }
+
+    /// Whether the end of the alert with this hash was notified, or a flush has found it: posts that this node may have missed do not undo it.
+    ///
+    /// Only the first entry after the end lists it. Later ones count if they are from before the outage: those after it may
+    /// be of nodes that do not know the alert yet.
+    #[must_use]
+    pub fn settles(&self, hash: u64, alert: &Times, evidence: &Evidence) -> bool {
+        let is_listed = self.firing.contains(&hash);
+        let is_from_before = evidence.outage.is_some_and(|outage| self.at <= outage.over_at);
+        let is_notified = self.resolved.contains(&hash) || (is_from_before && !is_listed);
+        (is_notified && alert.ends_at <= self.at)
+            || (is_listed && self.since.knows_end(hash, alert))
+    }
 }
 
 #[cfg(test)]
@@ -370,7 +396,7 @@ mod tests {
                 resolved: list(resolved && !firing),
                 data: BTreeMap::new(),
             };
-            let is_settled = is_settled_by(&entry, 7, &alert, &evidence);
+            let is_settled = NotifiedEnds::new(&entry, Notified::new(Some(&entry), None)).settles(7, &alert, &evidence);
             prop_assert!(!is_settled || (alert.ends_at <= notified_at && !firing));
             if resolved && !firing {
                 prop_assert_eq!(is_settled, alert.ends_at <= notified_at);

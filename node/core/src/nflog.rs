@@ -110,12 +110,6 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Whether the alert with this hash was notified as firing.
-    #[must_use]
-    pub fn lists_firing(&self, hash: u64) -> bool {
-        self.firing.contains(&hash)
-    }
-
     /// Whether another node has sent the notification for the flush of `tick`: the entry belongs to that tick and was merged after it,
     /// at `arrived_at` by the local clock.
     #[must_use]
@@ -187,12 +181,6 @@ mod tests {
             resolved: resolved.to_vec(),
             data: BTreeMap::new(),
         }
-    }
-
-    #[test]
-    fn entry_lists_what_was_notified_as_firing() {
-        let entry = entry(0, &[1], &[2]);
-        assert!(entry.lists_firing(1) && !entry.lists_firing(2));
     }
 
     #[test]

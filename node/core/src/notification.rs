@@ -137,14 +137,11 @@ impl Notified {
         policy: &Policy,
         tick: Timestamp,
     ) -> Option<Content> {
-        let hashes = |is_wanted: &dyn Fn(&MemberState) -> bool| -> Vec<u64> {
-            members.iter().filter(|member| is_wanted(member)).map(|member| member.hash).collect()
-        };
         let is_open =
             |member: &MemberState| policy.send_resolved && self.is_unresolved(member.hash);
         let ends = |member: &MemberState| member.has_ended && policy.sends_end(member.mute);
-        let firing = hashes(&|member| !member.has_ended && member.mute.is_none());
-        let mut resolved = hashes(&|member| is_open(member) && ends(member));
+        let firing = hashes(members, |member| !member.has_ended && member.mute.is_none());
+        let mut resolved = hashes(members, |member| is_open(member) && ends(member));
         let is_all_over = members.iter().all(|member| !is_open(member) || ends(member));
         if policy.keeps_incidents && firing.is_empty() && !is_all_over {
             resolved.clear();
@@ -186,14 +183,12 @@ impl Notified {
         policy: &Policy,
         tick: Timestamp,
     ) -> Self {
-        for member in members {
-            if member.has_ended || member.mute == Some(MuteCause::Acknowledged) {
-                remove(&mut self.firing, member.hash);
-            }
-            if member.has_ended && !policy.send_resolved {
-                remove(&mut self.unresolved, member.hash);
-            }
-        }
+        let over = sorted(hashes(members, |member| {
+            member.has_ended || member.mute == Some(MuteCause::Acknowledged)
+        }));
+        let unsent = sorted(hashes(members, |member| member.has_ended && !policy.send_resolved));
+        self.firing.retain(|hash| !has(&over, *hash));
+        self.unresolved.retain(|hash| !has(&unsent, *hash));
         Self { flushed_at: Some(tick), ..self }
     }
 }
@@ -220,10 +215,8 @@ fn has(sorted: &[u64], hash: u64) -> bool {
     sorted.binary_search(&hash).is_ok()
 }
 
-fn remove(sorted: &mut Vec<u64>, hash: u64) {
-    if let Ok(place) = sorted.binary_search(&hash) {
-        sorted.remove(place);
-    }
+fn hashes(members: &[MemberState], is_wanted: impl Fn(&MemberState) -> bool) -> Vec<u64> {
+    members.iter().filter(|member| is_wanted(member)).map(|member| member.hash).collect()
 }
 
 fn without(sorted: &[u64], others: &[u64]) -> Vec<u64> {

@@ -257,13 +257,14 @@ impl Limits {
     /// Whether there is room for the edit beside `stored` silences; an update needs none.
     /// # Errors
     /// [`InvalidSilence::TooMany`].
-    pub fn check_count(&self, edit: &Edit, stored: usize) -> Result<(), InvalidSilence> {
-        match (edit, self.count) {
-            (Edit::Create { .. }, Some(limit)) if stored >= limit => {
-                Err(InvalidSilence::TooMany { count: stored, limit })
-            }
-            _ => Ok(()),
-        }
+    pub fn check_count(
+        &self,
+        edit: &Edit,
+        stored: impl FnOnce() -> usize,
+    ) -> Result<(), InvalidSilence> {
+        let (Edit::Create { .. }, Some(limit)) = (edit, self.count) else { return Ok(()) };
+        let count = stored();
+        if count < limit { Ok(()) } else { Err(InvalidSilence::TooMany { count, limit }) }
     }
 
     /// Whether the stored form is small enough.
@@ -584,13 +585,13 @@ mod tests {
         let limits = Limits { count: Some(2), size_bytes: Some(10) };
         let create = post(input("", (10, 20)), None, 0).unwrap();
         let update = Edit::Update(create.silence().clone());
-        assert!(limits.check_count(&create, 1).is_ok());
-        assert!(limits.check_count(&update, 2).is_ok());
-        let text = limits.check_count(&create, 2).unwrap_err().to_string();
+        assert!(limits.check_count(&create, || 1).is_ok());
+        assert!(limits.check_count(&update, || 2).is_ok());
+        let text = limits.check_count(&create, || 2).unwrap_err().to_string();
         assert_eq!(text, "exceeded maximum number of silences: 2 (limit: 2)");
         assert!(limits.check_size(10).is_ok());
         let text = limits.check_size(11).unwrap_err().to_string();
         assert_eq!(text, "silence exceeded maximum size: 11 bytes (limit: 10 bytes)");
-        assert!(Limits::default().check_count(&create, usize::MAX).is_ok());
+        assert!(Limits::default().check_count(&create, || usize::MAX).is_ok());
     }
 }

@@ -20,7 +20,7 @@ use super::alerts::{AlertRef, AlertTable};
 use super::backlog::Backlog;
 use super::live::Live;
 use super::log::LogTable;
-use super::notified::NotifiedTable;
+use super::notified::{NotifiedReader, NotifiedTable};
 use super::{Flushed, record};
 use crate::events::Recorder;
 
@@ -145,9 +145,13 @@ impl Dispatch {
         groups.wake(group, at, earliest);
     }
 
-    /// Puts up to `max` changed alerts into their groups and starts the timers of new groups. Answers the quiet groups
-    /// among them.
-    pub(super) fn insert_changed(&self, known: &GroupingContext<'_>, max: usize) -> Vec<GroupId> {
+    /// Puts up to `max` changed alerts into their groups and starts the timers of new groups. Answers those that
+    /// may wake a quiet group, each after that group.
+    pub(super) fn insert_changed(
+        &self,
+        known: &GroupingContext<'_>,
+        max: usize,
+    ) -> Vec<(GroupId, Fingerprint)> {
         let groups = &mut self.lock().groups;
         let mut quiet = Vec::new();
         known.alerts.take_changed(max, |alert| {
@@ -163,8 +167,8 @@ impl Dispatch {
                     if let Some(mark) = groups.mark_mut(id, alert.fingerprint()) {
                         mark.was_inhibited = true;
                     }
-                } else if quiet.last() != Some(&id) {
-                    quiet.push(id);
+                } else {
+                    quiet.push((id, alert.fingerprint()));
                 }
             })
         });
@@ -177,14 +181,14 @@ impl Dispatch {
         let mut inner = self.lock();
         let mut groups = inner.groups.reloaded(Arc::clone(known.live.routes()));
         let unresolved = known.notified.unresolved_by_hash(known.live);
-        let mut notified = Vec::new();
+        let (mut notified, mut reader) = (Vec::new(), known.notified.reader());
         known.alerts.regroup(|alert| {
             if !unresolved.is_empty()
                 && let Some(keys) = unresolved.get(&alert.hash_xx())
             {
                 notified.push((member(alert), keys));
             }
-            if !joins(&groups, alert, known) {
+            if !joins(&groups, alert, known, &mut reader) {
                 return 0;
             }
             insert(&mut groups, alert, |_, _| {})
@@ -223,16 +227,21 @@ impl Dispatch {
 }
 
 /// Whether an alert joins new groups. One that has ended does only if a receiver is still to be notified of its end.
-fn joins(groups: &Groups, alert: &AlertRef<'_>, known: &GroupingContext<'_>) -> bool {
+fn joins(
+    groups: &Groups,
+    alert: &AlertRef<'_>,
+    known: &GroupingContext<'_>,
+    notified: &mut NotifiedReader<'_>,
+) -> bool {
     let (mut times, evidence) = (alert.times(), &known.evidence);
     if !times.is_past_end(known.now) {
         return true;
     }
     let (keys, hash) = (keys_of(groups, alert, known.live), alert.hash_xx());
-    let settles = |key: &EntryKey| known.notified.settles(key, hash, &times, evidence);
+    let settles = |key: &EntryKey| notified.settles(key, hash, &times, evidence);
     times.settled |= !evidence.is_complete() && keys.iter().any(settles);
     !ends::has_ended(&times, evidence, known.now)
-        || keys.iter().any(|key| known.notified.get(key).is_unresolved(hash))
+        || keys.iter().any(|key| notified.get(key).is_unresolved(hash))
 }
 
 /// Puts an alert into its groups; answers how many of them did not hold it before.

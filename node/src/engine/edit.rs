@@ -71,7 +71,7 @@ pub(super) async fn set(shared: &Shared, input: SilenceInput) -> Result<SilenceS
         {
             return Err(InvalidSilence::Rule(rule));
         }
-        limits.check_count(&edit, shared.silences.len(since))?;
+        limits.check_count(&edit, || shared.silences.len(since))?;
         let expires_at = edit.silence().expires_at(retention);
         limits.check_size(silences::size(edit.silence(), expires_at))?;
         if let Edit::Create { ended: Some(ended), .. } = &edit {
@@ -91,25 +91,31 @@ pub(super) async fn set(shared: &Shared, input: SilenceInput) -> Result<SilenceS
     Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
 }
 
-/// See [`super::Handle::expire_silence`].
-pub(super) async fn expire(shared: &Shared, id: &str) -> Result<SilenceWritten, SilenceError> {
+/// Ends silences in one write. [`SilenceError::NotFound`] only if none of them is known.
+pub(super) async fn expire(
+    shared: &Shared,
+    ids: &[impl AsRef<str>],
+) -> Result<SilenceWritten, SilenceError> {
     wait_ready(shared).await;
     let now = shared.clock.now();
     let (retention, since) = (shared.options.data_retention, shared.silences_since());
+    let mut is_any_known = false;
     let write = |writer: &mut tocsin_cluster::Writer<'_>| {
-        let current = shared.silences.get(id, since).ok_or(SilenceError::NotFound)?;
-        let Some(ended) = current.expired(now) else { return Ok(None) };
-        writer.put(silences::draft(&ended, ended.expires_at(retention), true));
-        Ok::<_, SilenceError>(Some(ended))
+        let expire = |id: &str| {
+            let current = shared.silences.get(id, since)?;
+            is_any_known = true;
+            let ended = current.expired(now)?;
+            writer.put(silences::draft(&ended, ended.expires_at(retention), true));
+            Some(ended)
+        };
+        Vec::from_iter(ids.iter().map(AsRef::as_ref).filter_map(expire))
     };
     let (ended, outcome) = shared.cluster.write(Need::Silences, write).await;
-    match ended? {
-        None => Ok(SilenceWritten { degraded: false }),
-        Some(ended) => {
-            report_end(shared, &ended);
-            Ok(SilenceWritten { degraded: degraded(outcome)? })
-        }
+    if !is_any_known {
+        return Err(SilenceError::NotFound);
     }
+    ended.iter().for_each(|ended| report_end(shared, ended));
+    Ok(SilenceWritten { degraded: !ended.is_empty() && degraded(outcome)? })
 }
 
 /// `migrate` posts each state of an original once. People who extend or recreate a copy post a known one.

@@ -61,12 +61,12 @@ impl Shared {
         if evidence.is_complete() {
             return;
         }
-        let keys = keys();
+        let (keys, mut notified) = (keys(), self.notified.reader());
         self.alerts.settle_ends(members, |alert| {
             let times = alert.times();
             times.is_past_end(now) && !times.settled && {
                 let hash = alert.hash_xx();
-                keys.iter().any(|key| self.notified.settles(key, hash, &times, &evidence))
+                keys.iter().any(|key| notified.settles(key, hash, &times, &evidence))
             }
         });
     }

@@ -154,7 +154,17 @@ impl Handle {
     /// # Errors
     /// [`SilenceError`].
     pub async fn expire_silence(&self, id: &str) -> Result<SilenceWritten, SilenceError> {
-        edit::expire(&self.shared, id).await
+        self.expire_silences(&[id]).await
+    }
+
+    /// The same for several, in one write.
+    /// # Errors
+    /// [`SilenceError`]; not found only if none of them is.
+    pub async fn expire_silences(
+        &self,
+        ids: &[impl AsRef<str>],
+    ) -> Result<SilenceWritten, SilenceError> {
+        edit::expire(&self.shared, ids).await
     }
 
     /// The sources of heartbeats that this node watches, forgotten ones too.

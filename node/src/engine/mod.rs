@@ -464,7 +464,7 @@ impl Engine {
             let (begun, live) = (Instant::now(), self.shared.live.load_full());
             let known = self.grouping(&live, false);
             let quiet = self.shared.dispatch.insert_changed(&known, INSERT_MAX.min(count - done));
-            self.shared.wake(&quiet);
+            self.shared.wake_changed(quiet);
             self.shared.counts.processed(begun.elapsed());
         }
     }

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::alert::Times;
-use tocsin_core::ends::{self, Evidence};
+use tocsin_core::ends::{Evidence, NotifiedEnds};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{Entry, EntryKey};
 use tocsin_core::notification::Notified;
@@ -19,6 +19,9 @@ use super::history::HistoryTable;
 use super::keyed::{KeyedRow, KeyedRows};
 use super::live::{Live, LiveIntegration};
 use super::log::LogTable;
+
+/// Records that a [`NotifiedReader`] keeps. So many groups cannot all be large.
+const READ_KEPT_MAX: usize = 16 * 1024;
 
 /// What flushes have found since the last notification, where the log's entry does not say it. Most groups have none.
 pub(super) struct NotifiedTable {
@@ -55,19 +58,9 @@ impl NotifiedTable {
         Notified::new(entry, rows.get(key.text()).map(|row| &row.value))
     }
 
-    /// Whether the integration was notified of the end of an alert with this hash, or a flush has found it: posts that this node may have missed do
-    /// not undo it.
-    pub(super) fn settles(
-        &self,
-        key: &EntryKey,
-        hash: u64,
-        alert: &Times,
-        evidence: &Evidence,
-    ) -> bool {
-        let Some(logged) = self.log.get(key) else { return false };
-        ends::is_settled_by(&logged.entry, hash, alert, evidence)
-            || (logged.entry.lists_firing(hash)
-                && self.since(Some(&logged.entry), key).knows_end(hash, alert))
+    /// For questions about many alerts.
+    pub(super) fn reader(&self) -> NotifiedReader<'_> {
+        NotifiedReader { table: self, notified: HashMap::new(), ends: HashMap::new() }
     }
 
     /// The hashes of all alerts whose end some integration is still to be notified of.
@@ -127,6 +120,46 @@ impl NotifiedTable {
     fn lock(&self) -> MutexGuard<'_, KeyedRows<Notified>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Answers questions about one alert after the other. Reading a record costs as much as its group is large, so each is read once.
+pub(super) struct NotifiedReader<'a> {
+    table: &'a NotifiedTable,
+    notified: HashMap<EntryKey, Notified>,
+    ends: HashMap<EntryKey, Option<NotifiedEnds>>,
+}
+
+impl NotifiedReader<'_> {
+    /// See [`NotifiedTable::get`].
+    pub(super) fn get(&mut self, key: &EntryKey) -> &Notified {
+        read_once(&mut self.notified, key, || self.table.get(key))
+    }
+
+    /// See [`NotifiedEnds::settles`].
+    pub(super) fn settles(
+        &mut self,
+        key: &EntryKey,
+        hash: u64,
+        alert: &Times,
+        evidence: &Evidence,
+    ) -> bool {
+        let ends = read_once(&mut self.ends, key, || {
+            let entry = self.table.log.get(key)?.entry;
+            Some(NotifiedEnds::new(&entry, self.table.since(Some(&entry), key)))
+        });
+        ends.as_ref().is_some_and(|ends| ends.settles(hash, alert, evidence))
+    }
+}
+
+fn read_once<'a, T>(
+    kept: &'a mut HashMap<EntryKey, T>,
+    key: &EntryKey,
+    read: impl FnOnce() -> T,
+) -> &'a T {
+    if kept.len() == READ_KEPT_MAX {
+        kept.clear();
+    }
+    kept.entry(key.clone()).or_insert_with(read)
 }
 
 impl Table for NotifiedTable {

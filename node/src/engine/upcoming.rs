@@ -13,6 +13,7 @@ use super::Shared;
 use super::alerts::AlertRef;
 use super::dispatch::entry_keys;
 use super::live::Live;
+use super::notified::NotifiedReader;
 
 /// Alerts that are read under one lock of the groups.
 const CHUNK: usize = 1024;
@@ -35,7 +36,7 @@ impl Shared {
     pub(super) fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
         let live = self.live.load_full();
         let (now, evidence) = (self.clock.now(), self.evidence());
-        let mut found = Vec::new();
+        let (mut found, mut notified) = (Vec::new(), self.notified.reader());
         for chunk in alerts.chunks(CHUNK) {
             self.dispatch.read(|groups| {
                 self.alerts.each(chunk, |alert| {
@@ -47,7 +48,8 @@ impl Shared {
                     let routes = groups.routes().matching(&alert).into_iter();
                     let groups = routes.filter_map(|route| groups.find(route, &alert));
                     found.extend(groups.filter_map(|group| {
-                        let (at, receiver) = self.notifies_at(group, &alert, &live)?;
+                        let (at, receiver) =
+                            self.notifies_at(group, &alert, &live, &mut notified)?;
                         let (alert, group_key) = (alert.fingerprint(), Arc::clone(&group.key));
                         Some(UpcomingNotification { alert, receiver, group_key, at: at.max(now) })
                     }));
@@ -63,6 +65,7 @@ impl Shared {
         group: &Group,
         alert: &AlertRef<'_>,
         live: &Live,
+        notified: &mut NotifiedReader<'_>,
     ) -> Option<(Timestamp, Box<str>)> {
         let due = group.due().filter(|_| !group.is_flushing())?;
         let route = live.routes().get(group.route)?;
@@ -70,7 +73,7 @@ impl Shared {
         integrations.peek()?;
         let is_muted = out_of_hours(route, &live.config.intervals, due).is_some()
             || !self.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
-        let is_known = integrations.any(|key| self.notified.get(&key).lists(alert.hash_xx()));
+        let is_known = integrations.any(|key| notified.get(&key).lists(alert.hash_xx()));
         (!is_muted && !is_known).then(|| (due, route.receiver.clone()))
     }
 }

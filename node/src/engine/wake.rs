@@ -6,6 +6,7 @@
 use jiff::Timestamp;
 use tocsin_core::ends;
 use tocsin_core::group::{Group, GroupId};
+use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::opens_at;
 use tocsin_core::time;
 
@@ -15,17 +16,29 @@ use super::dispatch;
 use super::live::Live;
 
 impl Shared {
-    /// Sets when quiet groups are due, after their flush, after a post or after a change of silences.
+    /// Sets when quiet groups are due, after their flush or after a change of silences.
     pub(super) fn wake(&self, quiet: &[GroupId]) {
-        let (live, now) = (self.live.load_full(), self.clock.now());
         for id in quiet {
-            let at = self.dispatch.read(|groups| {
-                let group = groups.get(*id).filter(|group| group.is_quiet())?;
-                self.unmuted_at(group, &live, (now, group.due()?))
-            });
-            if let Some(at) = at {
-                self.wake_at(*id, at, &live);
-            }
+            self.wake_by(*id, |group| group.own_members().collect());
+        }
+    }
+
+    /// The same after a post. Only these alerts of the groups have changed.
+    pub(super) fn wake_changed(&self, mut changed: Vec<(GroupId, Fingerprint)>) {
+        changed.sort_unstable();
+        for same in changed.chunk_by(|one, next| one.0 == next.0) {
+            self.wake_by(same[0].0, |_| same.iter().map(|(_, alert)| *alert).collect());
+        }
+    }
+
+    fn wake_by(&self, id: GroupId, members: impl FnOnce(&Group) -> Vec<Fingerprint>) {
+        let (live, now) = (self.live.load(), self.clock.now());
+        let at = self.dispatch.read(|groups| {
+            let group = groups.get(id).filter(|group| group.is_quiet())?;
+            self.unmuted_at(group, &members(group), &live, (now, group.due()?))
+        });
+        if let Some(at) = at {
+            self.wake_at(id, at, &live);
         }
     }
 
@@ -45,8 +58,9 @@ impl Shared {
                 let route = live.routes().get(group.route)?;
                 let from = time::sub(now, route.group_wait);
                 let from = group.last_tick().map_or(from, |tick| from.max(tick));
-                let at = self.unmuted_at(group, &live, (from, now));
-                let was_quiet = at != Some(from) && self.fires(group);
+                let members = Vec::from_iter(group.own_members());
+                let at = self.unmuted_at(group, &members, &live, (from, now));
+                let was_quiet = at != Some(from) && self.fires(&members);
                 was_quiet.then_some((group.id, at))
             };
             let was_due = |group: &&Group| group.last_tick().is_some() || group.due() <= Some(now);
@@ -61,12 +75,11 @@ impl Shared {
         }
     }
 
-    /// Whether an alert of the group fires that no other one inhibits.
-    fn fires(&self, group: &Group) -> bool {
+    /// Whether one of the alerts fires that no other one inhibits.
+    fn fires(&self, members: &[Fingerprint]) -> bool {
         let (now, evidence) = (self.clock.now(), self.evidence());
-        let members: Vec<_> = group.own_members().collect();
         let mut fires = false;
-        self.alerts.each(&members, |alert| {
+        self.alerts.each(members, |alert| {
             fires |= !ends::has_ended(&alert.times(), &evidence, now)
                 && alert.inhibited_by(now, &evidence).is_none();
         });
@@ -79,19 +92,19 @@ impl Shared {
             .wake(group, at, |key, receiver| dispatch::notified_at(key, receiver, live, &self.log));
     }
 
-    /// The earliest moment of a time at which an alert of a group fires that no silence and no interval mutes, if none of them changes.
+    /// The earliest moment of a time at which one of these members of a group fires that no silence and no interval mutes, if none of them changes.
     fn unmuted_at(
         &self,
         group: &Group,
+        members: &[Fingerprint],
         live: &Live,
         (from, until): (Timestamp, Timestamp),
     ) -> Option<Timestamp> {
         let route = live.routes().get(group.route)?;
         let opens_at = opens_at(route, &live.config.intervals, from, until)?;
         let (now, evidence) = (self.clock.now(), self.evidence());
-        let members: Vec<_> = group.own_members().collect();
         let mut earliest = None;
-        self.alerts.each(&members, |alert| {
+        self.alerts.each(members, |alert| {
             let fires = !ends::has_ended(&alert.times(), &evidence, now);
             let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
             if fires && !was_inhibited && alert.inhibited_by(now, &evidence).is_none() {

@@ -193,12 +193,9 @@ async fn withdraw(app: &App, alerts: &[Fingerprint]) -> Vec<Result<(), SilenceEr
     app.engine.each_alert(alerts, |view| {
         ids.extend(view.silenced_by.iter().filter(|id| taken.contains_key(*id)).cloned());
     });
-    ids.sort();
-    ids.dedup();
-    let writes = ids.into_iter().map(async |id| match app.engine.expire_silence(&id).await {
-        // Somebody else has ended it.
-        Ok(_) | Err(SilenceError::NotFound) => Ok(()),
-        Err(error) => Err(error),
-    });
-    stream::iter(writes).buffer_unordered(WRITES_MAX).collect().await
+    match app.engine.expire_silences(&ids).await {
+        // Somebody else has ended them.
+        Ok(_) | Err(SilenceError::NotFound) => Vec::new(),
+        Err(error) => vec![Err(error)],
+    }
 }

@@ -1,5 +1,6 @@
 //! Finds the silences that match an alert, with an index over their matchers and a cache of the matches of each alert.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -21,8 +22,8 @@ pub struct Silencer {
     index: MatcherIndex,
     lists: Vec<Slot>,
     free_lists: Vec<ListId>,
-    /// The slots in the order in which their silences were added, with the version of each.
-    arrivals: Vec<(u64, Slot)>,
+    /// The slots by the version that added their silences.
+    arrivals: BTreeMap<u64, Slot>,
     /// Rises with each new identity.
     version: u64,
     cache: HashMap<Fingerprint, Matches>,
@@ -74,7 +75,7 @@ impl Silencer {
         });
         let keys = keys.collect();
         self.by_id.insert(silence.id.clone(), slot);
-        self.arrivals.push((self.version, slot));
+        self.arrivals.insert(self.version, slot);
         self.slots[slot as usize] = Some(Indexed { silence, version: self.version, keys });
     }
 
@@ -86,9 +87,7 @@ impl Silencer {
             self.index.remove(*list, key);
             self.free_lists.push(*list);
         }
-        if let Ok(at) = self.arrivals.binary_search(&(indexed.version, slot)) {
-            self.arrivals.remove(at);
-        }
+        self.arrivals.remove(&indexed.version);
         self.free.push(slot);
     }
 
@@ -161,13 +160,15 @@ impl Silencer {
     /// Adds silences that are newer and drops those that were removed. Expired ones stay: an update may still prolong them.
     /// `None` if too many are newer.
     fn updated(&self, cached: &Matches, labels: &dyn Lookup) -> Option<Vec<(u64, Slot)>> {
-        let from = self.arrivals.partition_point(|(version, _)| *version <= cached.version);
-        let new = Some(&self.arrivals[from..]).filter(|new| new.len() <= TRIED_SINGLY_MAX)?;
-        let matches = |at: &&(u64, Slot)| {
-            self.indexed(**at).is_some_and(|indexed| indexed.silence.matches(labels))
-        };
-        let kept = cached.matching.iter().filter(|at| self.indexed(**at).is_some());
-        Some(kept.chain(new.iter().filter(matches)).copied().collect())
+        let new =
+            self.arrivals.range(cached.version + 1..).map(|(version, slot)| (*version, *slot));
+        if new.clone().nth(TRIED_SINGLY_MAX).is_some() {
+            return None;
+        }
+        let matches =
+            |at: &_| self.indexed(*at).is_some_and(|indexed| indexed.silence.matches(labels));
+        let kept = cached.matching.iter().copied().filter(|at| self.indexed(*at).is_some());
+        Some(kept.chain(new.filter(matches)).collect())
     }
 
     /// All that match, whatever their state. `None` if the index has no candidate.

@@ -243,10 +243,10 @@ impl AlertTable {
     pub(super) fn settle_ends(
         &self,
         alerts: &[Fingerprint],
-        is_settled: impl Fn(&AlertRef<'_>) -> bool,
+        mut is_settled: impl FnMut(&AlertRef<'_>) -> bool,
     ) {
         for few in alerts.chunks(READ_TOGETHER) {
-            self.slots.lock().settle_ends(few, &is_settled);
+            self.slots.lock().settle_ends(few, &mut is_settled);
         }
     }
 

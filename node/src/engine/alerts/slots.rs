@@ -193,6 +193,7 @@ impl AlertSlots {
             if self.slot(place).is_live() {
                 self.join(place, &mut join);
             }
+            self.free_unused(place);
         }
     }
 
@@ -253,7 +254,7 @@ impl AlertSlots {
     pub(super) fn settle_ends(
         &mut self,
         alerts: &[Fingerprint],
-        is_settled: impl Fn(&AlertRef<'_>) -> bool,
+        mut is_settled: impl FnMut(&AlertRef<'_>) -> bool,
     ) {
         for alert in alerts {
             if let Some(place) = self.find(*alert)
@@ -338,14 +339,11 @@ impl AlertSlots {
         u32::try_from(place).expect("fewer than 2^32 alerts fit in memory")
     }
 
-    /// Frees the slot if there is neither a record nor a group that holds the alert.
+    /// Frees the slot if there is no record, and neither a group nor the list of changed ones holds the alert.
     fn free_unused(&mut self, place: u32) {
         let slot = self.slot(place);
-        if slot.is_live() || slot.holders != 0 {
+        if slot.is_live() || slot.holders != 0 || slot.flags & CHANGED != 0 {
             return;
-        }
-        if slot.flags & CHANGED != 0 {
-            self.changed.retain(|&other| other != place);
         }
         let hash = self.hasher.hash_one(self.slot(place).fingerprint);
         if let Ok(found) = self.index.find_entry(hash, |&other| other == place) {

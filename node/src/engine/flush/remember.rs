@@ -41,14 +41,13 @@ impl Flush {
 
     /// Ends acknowledgements that have ended with their alerts, so that a new outage is notified.
     pub(super) async fn end_acknowledgements(&self) {
-        if !self.is_owner() {
-            return;
-        }
-        for id in &self.found.acknowledgements_over {
-            if let Err(error) = edit::expire(&self.shared, id).await {
-                // The next flush tries again.
-                warn!(silence = %id, error = %report(&error), "acknowledgement cannot be ended");
-            }
+        let over = &self.found.acknowledgements_over;
+        if !over.is_empty()
+            && self.is_owner()
+            && let Err(error) = edit::expire(&self.shared, over).await
+        {
+            // The next flush tries again.
+            warn!(group_key = %self.batch.key, error = %report(&error), "acknowledgement cannot be ended");
         }
     }
 

@@ -5,6 +5,7 @@ mod day;
 mod ends;
 mod escalation;
 mod events;
+mod growth;
 mod heartbeats;
 #[cfg(feature = "kafka")]
 mod kafka;
