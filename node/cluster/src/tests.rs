@@ -264,6 +264,18 @@ async fn three_nodes_find_each_other_and_a_write_reaches_all() {
     assert_eq!(owners.iter().sum::<usize>(), 3, "{owners:?}");
 }
 
+/// As that of a notification of half a million alerts.
+#[tokio::test]
+async fn a_large_record_is_pushed_and_synced() {
+    let a = start(options("a", &[])).await;
+    let b = start(options("b", &[&a])).await;
+    b.ready().await;
+    let large = Draft { body: vec![1; 5 << 20].into(), ..draft("large") };
+    a.cluster.write(Need::Log, |writer| writer.put(large)).await;
+    b.gets("large").await;
+    start(options("c", &[&a])).await.gets("large").await;
+}
+
 #[tokio::test]
 async fn a_killed_node_is_dead_soon_and_the_ranks_move() {
     let [a, b, c] = three().await;

@@ -19,6 +19,8 @@ use crate::notify::Integration;
 
 /// Unconfirmed attempts with different alerts that are kept; the oldest go first.
 const UNCONFIRMED_KEPT: usize = 4;
+/// Their alerts together, unless the last alone has more: the record is written anew at every attempt.
+const UNCONFIRMED_ALERTS_MAX: usize = 400_000;
 
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct HistoryTable {
@@ -171,7 +173,14 @@ pub(super) fn draft(
     if let Some(entry) = unconfirmed {
         all.retain(|old| (&old.firing, &old.resolved) != (&entry.firing, &entry.resolved));
         all.push(entry);
-        all.drain(..all.len().saturating_sub(UNCONFIRMED_KEPT));
+        let alerts = |all: &[Entry]| {
+            all.iter().map(|one| one.firing.len() + one.resolved.len()).sum::<usize>()
+        };
+        while UNCONFIRMED_KEPT < all.len()
+            || (1 < all.len() && UNCONFIRMED_ALERTS_MAX < alerts(&all))
+        {
+            all.remove(0);
+        }
     }
     let mut history = histories.get(key).unwrap_or_default();
     history.push(attempt);
@@ -246,7 +255,16 @@ mod tests {
     /// An attempt by the second webhook of `ops`, for a group of that name.
     fn attempt(histories: &HistoryTable, group: &str, second: i64, outcome: Outcome) {
         let group_key = format!("{{}}:{{alertname=\"{group}\"}}");
-        let key = EntryKey::new(&group_key, "ops", "webhook", 1);
+        write(histories, &EntryKey::new(&group_key, "ops", "webhook", 1), second, outcome, None);
+    }
+
+    fn write(
+        histories: &HistoryTable,
+        key: &EntryKey,
+        second: i64,
+        outcome: Outcome,
+        unconfirmed: Option<Entry>,
+    ) {
         let attempt = Attempt {
             at: Timestamp::from_second(second).unwrap(),
             node: "a".into(),
@@ -256,10 +274,26 @@ mod tests {
             firing: 1,
             resolved: 0,
         };
-        let draft = draft(histories, &key, attempt, None).unwrap();
+        let draft = draft(histories, key, attempt, unconfirmed).unwrap();
         let Draft { kind, key, expires_at_ms, body, .. } = draft;
         let record = Record { kind, key, stamp: Stamp::default(), expires_at_ms, body };
         histories.put(&record, true).unwrap();
+    }
+
+    #[test]
+    fn unconfirmed_attempts_are_bounded_by_number_and_by_alerts() {
+        let (histories, key) =
+            (HistoryTable::new(&Arc::default()), EntryKey::new("{}:{}", "ops", "webhook", 0));
+        let kept_after = |alerts: u64| {
+            let (timestamp, flush_at, resolved, data) = Default::default();
+            let entry =
+                Entry { timestamp, flush_at, firing: (0..alerts).collect(), resolved, data };
+            write(&histories, &key, 1, Outcome::Retried, Some(entry));
+            Vec::from_iter(histories.unconfirmed(&key, None).iter().map(|one| one.firing.len()))
+        };
+        assert_eq!([1, 2, 3, 4, 5].map(kept_after)[4], [2, 3, 4, 5]);
+        assert_eq!(kept_after(399_991), [4, 5, 399_991]);
+        assert_eq!(kept_after(400_001), [400_001]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::base::lock::lock;
 use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::member;
-use crate::wire::frame::{self, FRAME_MAX, FrameReader, Packer};
+use crate::wire::frame::{self, FRAME_MAX, FRAME_MAX_UNTOLD, FrameReader, Packer};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Welcome, WireStatus};
 use crate::wire::network::Io;
 
@@ -21,10 +21,24 @@ const WRITE_BYTES: usize = 256 * 1024;
 
 pub(crate) type Reader = FrameReader<ReadHalf<Io>>;
 
+/// The half of a connection that is written to.
+pub(crate) struct FrameWriter {
+    io: WriteHalf<Io>,
+    frame_max: usize,
+}
+
+impl FrameWriter {
+    /// `frame_max` is that of the peer's first message.
+    pub(crate) fn new(io: WriteHalf<Io>, frame_max: u64) -> Self {
+        let frame_max = usize::try_from(frame_max).unwrap_or(FRAME_MAX).max(FRAME_MAX_UNTOLD);
+        Self { io, frame_max }
+    }
+}
+
 /// A connection whose handshake is done.
 pub(crate) struct Opened {
     pub(crate) reader: Reader,
-    pub(crate) writer: WriteHalf<Io>,
+    pub(crate) writer: FrameWriter,
     pub(crate) peer: member::PeerInfo,
     pub(crate) status: Option<WireStatus>,
 }
@@ -42,6 +56,7 @@ pub(crate) fn hello(core: &Core, data: bool) -> Hello {
         version: core.options.version.clone(),
         wall_ms: core.machine_ms(),
         status: Some(WireStatus::from(&core.status())),
+        frame_max: FRAME_MAX as u64,
     }
 }
 
@@ -55,6 +70,7 @@ pub(crate) fn welcome(core: &Core, proto_max: u32) -> Welcome {
         address: address(core),
         version: core.options.version.clone(),
         status: Some(WireStatus::from(&core.status())),
+        frame_max: FRAME_MAX as u64,
     }
 }
 
@@ -89,17 +105,17 @@ pub(crate) fn closed<T>(_: T) -> io::Error {
 /// Writes what comes through the channel until it is closed or the connection is gone.
 pub(crate) async fn write_all(
     core: Arc<Core>,
-    mut io: WriteHalf<Io>,
+    FrameWriter { mut io, frame_max }: FrameWriter,
     mut messages: mpsc::Receiver<Message>,
 ) {
     let mut buffer = BytesMut::new();
     let mut packer = Packer::new();
     while let Some(message) = messages.recv().await {
-        put(&core, &message, &mut packer, &mut buffer);
+        put(&core, &message, frame_max, &mut packer, &mut buffer);
         while buffer.len() < WRITE_BYTES
             && let Ok(message) = messages.try_recv()
         {
-            put(&core, &message, &mut packer, &mut buffer);
+            put(&core, &message, frame_max, &mut packer, &mut buffer);
         }
         if io.write_all(&buffer).await.is_err() || io.flush().await.is_err() {
             core.counts.write_errors.inc();
@@ -111,9 +127,15 @@ pub(crate) async fn write_all(
     let _ = io.shutdown().await;
 }
 
-fn put(core: &Core, message: &Message, packer: &mut Packer, buffer: &mut BytesMut) {
+fn put(
+    core: &Core,
+    message: &Message,
+    frame_max: usize,
+    packer: &mut Packer,
+    buffer: &mut BytesMut,
+) {
     let (kind, payload) = message.encode();
-    if FRAME_MAX < payload.len() {
+    if frame_max < payload.len() {
         if core.net.may_log("frame") {
             error!(bytes = payload.len(), "record is too large to be replicated");
         }

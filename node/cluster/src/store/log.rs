@@ -643,6 +643,16 @@ mod tests {
         assert!(errors <= 1 + pauses, "{errors} in {took:?}");
     }
 
+    #[test]
+    fn a_record_that_no_entry_holds_costs_no_other_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let huge = Record { body: vec![0; segment::ENTRY_MAX].into(), ..record(9) };
+        let source: Source =
+            Arc::new(move |visit| [record(0), huge.clone(), record(1)].into_iter().for_each(visit));
+        snapshot(dir.path(), 1, &source).unwrap();
+        assert_eq!(loaded(dir.path()), (vec![record(0), record(1)], Loaded::default()));
+    }
+
     fn is_prefix(records: &[Record]) -> bool {
         records.iter().zip(0..).all(|(found, n)| *found == record(n))
     }

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use tracing::error;
+
 use super::segment::{self, MAGIC};
 use super::{Source, dir};
 use crate::base::record::{self, Record};
@@ -46,6 +48,10 @@ fn write(path: &Path, source: &Source) -> io::Result<u64> {
         Ok(frames.len() as u64)
     };
     source(&mut |record| {
+        if segment::ENTRY_MAX < record.size() {
+            // Its entry would be read as damage, and all after it lost.
+            return error!(bytes = record.size(), "record is too large to be stored");
+        }
         count += 1;
         pending.push(record);
         if pending.len() == 256 && failure.is_none() {

@@ -7,9 +7,11 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use zstd::bulk::{Compressor, Decompressor};
 
-/// Size limit of a payload.
-pub(crate) const FRAME_MAX: usize = 4 * 1024 * 1024;
-/// The same before the handshake is done.
+/// Size limit of a payload. The record of a notification has up to 16 bytes for each of its alerts.
+pub(crate) const FRAME_MAX: usize = 64 * 1024 * 1024;
+/// That of older peers, which do not tell theirs.
+pub(crate) const FRAME_MAX_UNTOLD: usize = 4 * 1024 * 1024;
+/// The limit before the handshake is done.
 pub(crate) const HELLO_MAX: usize = 16 * 1024;
 const HEAD: usize = 5;
 /// Set in the type of a packed frame.

@@ -61,6 +61,9 @@ pub(crate) struct Hello {
     pub(crate) wall_ms: i64,
     #[prost(message, optional, tag = "10")]
     pub(crate) status: Option<WireStatus>,
+    /// The longest payload that the sender reads.
+    #[prost(uint64, tag = "11")]
+    pub(crate) frame_max: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -79,6 +82,9 @@ pub(crate) struct Welcome {
     pub(crate) version: String,
     #[prost(message, optional, tag = "7")]
     pub(crate) status: Option<WireStatus>,
+    /// See [`Hello::frame_max`].
+    #[prost(uint64, tag = "8")]
+    pub(crate) frame_max: u64,
 }
 
 /// Why a handshake is refused.
