@@ -15,6 +15,8 @@ use crate::engine::life::{LookedGroup, SentMessage};
 use crate::engine::live::LiveIntegration;
 
 const NOTE_AFTER: Duration = Duration::from_secs(5);
+/// Lives in one write, for which posts wait.
+const NOTED_TOGETHER: usize = 1024;
 
 type FlushesByStart = BTreeMap<(Instant, GroupId), Weak<Flush>>;
 
@@ -63,7 +65,10 @@ impl Flush {
         if self.is_owner() {
             let (key, labels, closed) = (&*batch.key, &batch.labels, found.closed.as_ref());
             let group = LookedGroup { key, labels, route, at: found.at, closed };
-            shared.note_lives(&group, &found.looked_at, &self.messages(keys));
+            let messages = self.messages(keys);
+            for members in found.looked_at.chunks(NOTED_TOGETHER) {
+                shared.note_lives(&group, members, &messages);
+            }
         }
     }
 

@@ -1,6 +1,11 @@
 //! Work for large groups grows with the number of their alerts, and no faster. It is counted in allocated bytes: what is too slow copies a list
 //! of all alerts for each of them.
 
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use tocsin_cluster::Table as _;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
 use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, SilenceInput};
@@ -148,4 +153,19 @@ fn the_end_of_acknowledgements() {
         scene.run(5, 0).await;
         assert_eq!(scene.node.handle.numbers().silences, [0, 0, scene.alerts.len() as u64]);
     });
+}
+
+#[tokio::test(start_paused = true)]
+async fn silences_that_change_all_the_time_do_not_stop_a_notification() {
+    let scene = Scene::new(2_048).await;
+    let (silences, (running, ended)) =
+        (Arc::clone(&scene.node.shared.silences), mpsc::channel::<()>());
+    std::thread::spawn(move || {
+        while ended.recv_timeout(Duration::from_micros(100)) == Err(RecvTimeoutError::Timeout) {
+            silences.remove(b"any");
+        }
+    });
+    scene.run(5, 0).await;
+    scene.heard(2);
+    drop(running);
 }
