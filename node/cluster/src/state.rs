@@ -18,6 +18,8 @@ use crate::base::record::{Draft, Kind, Record, Renewal, Stamp, fingerprint, key_
 pub(crate) const BUCKETS: usize = 4096;
 /// Minimum interval between searches for expired records.
 const EXPIRY_STEP_MS: i64 = 1_000;
+/// Records of a kind that one search removes; writes and pings wait for it.
+const EXPIRED_TOGETHER: usize = 100_000;
 /// Stamps further ahead of the local clock are counted.
 const AHEAD_MS: i64 = 60_000;
 /// A node that was away for longer may bring back replaced records.
@@ -424,7 +426,7 @@ impl Slot {
         let mut gone = Vec::new();
         let mut next = i64::MAX;
         self.table.walk(&mut |key, stamp, expires| {
-            if expires <= now_ms {
+            if expires <= now_ms && gone.len() < EXPIRED_TOGETHER {
                 gone.push((Bytes::copy_from_slice(key), stamp));
             } else {
                 next = next.min(expires);
@@ -548,6 +550,22 @@ mod tests {
             state.merge_all(records, 0);
             state.expire(2_000_000);
             prop_assert!(state.roots().iter().all(|(_, root)| *root == 0));
+        }
+    }
+
+    #[test]
+    fn very_many_records_expire_in_steps() {
+        let state = state();
+        state.write(0, |writer| {
+            for key in 0..=EXPIRED_TOGETHER {
+                writer.put(Draft { key: key.to_string().into(), ..draft("", 0, 10) });
+            }
+        });
+        for (now_ms, expired) in
+            [(10, EXPIRED_TOGETHER), (10 + EXPIRY_STEP_MS, EXPIRED_TOGETHER + 1)]
+        {
+            state.expire(now_ms);
+            assert_eq!(state.counts.expired.get(), expired as u64);
         }
     }
 
