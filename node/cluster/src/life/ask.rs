@@ -12,10 +12,8 @@ use crate::base::{mono, record};
 use crate::core::{Core, Replica};
 use crate::members::owner;
 use crate::wire::message::{self, ClaimAnswer, KeyStamp, Message};
-use crate::writes::claim::{Claim, ClaimRequest, EndedClaim, Grant, Release};
+use crate::writes::claim::{self, Claim, ClaimRequest, EndedClaim, Grant, Release};
 
-/// A larger record is left out of a release: it would hold up pings, and peers get it on the data connection.
-const RELEASED_MAX_BYTES: usize = 256 * 1024;
 /// Slow peers get this fraction of the time to answer a claim. Never none: one of them may be sending.
 const SLOW_SHARE: u32 = 5;
 /// How long a leaving node waits until peers have all records.
@@ -141,7 +139,7 @@ impl Core {
         let record = (ended.how == Release::Ok)
             .then(|| self.state.read(ended.kind, &ended.key))
             .flatten()
-            .filter(|record| record.size() <= RELEASED_MAX_BYTES)
+            .filter(claim::is_small)
             .and_then(|record| record::encode(&[record]).into_iter().next());
         self.net.send_to_all(&Message::Release(message::WireRelease {
             kind: ended.kind,

@@ -1,4 +1,4 @@
-//! Control connections: heartbeats, gossip, claims, goodbyes. Small messages, but for the answer to a claim that comes too late.
+//! Control connections: heartbeats, gossip, claims, goodbyes. Small messages only.
 
 use std::io;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use crate::base::lock::lock;
 use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::member;
-use crate::wire::frame::{self, FRAME_MAX, FRAME_MAX_UNTOLD, FrameReader, Packer};
+use crate::wire::frame::{self, FRAME_MAX, FrameReader, Packer, SMALL_FRAME_MAX};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Welcome, WireStatus};
 use crate::wire::network::Io;
 
@@ -30,7 +30,7 @@ pub(crate) struct FrameWriter {
 impl FrameWriter {
     /// `frame_max` is that of the peer's first message.
     pub(crate) fn new(io: WriteHalf<Io>, frame_max: u64) -> Self {
-        let frame_max = usize::try_from(frame_max).unwrap_or(FRAME_MAX).max(FRAME_MAX_UNTOLD);
+        let frame_max = usize::try_from(frame_max).unwrap_or(FRAME_MAX).max(SMALL_FRAME_MAX);
         Self { io, frame_max }
     }
 }

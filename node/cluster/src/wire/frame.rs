@@ -9,8 +9,8 @@ use zstd::bulk::{Compressor, Decompressor};
 
 /// Size limit of a payload. The record of a notification has up to 16 bytes for each of its alerts.
 pub(crate) const FRAME_MAX: usize = 64 * 1024 * 1024;
-/// That of older peers, which do not tell theirs.
-pub(crate) const FRAME_MAX_UNTOLD: usize = 4 * 1024 * 1024;
+/// That of a payload which is packed, and of older peers, which do not tell theirs.
+pub(crate) const SMALL_FRAME_MAX: usize = 4 * 1024 * 1024;
 /// The limit before the handshake is done.
 pub(crate) const HELLO_MAX: usize = 16 * 1024;
 const HEAD: usize = 5;
@@ -78,7 +78,7 @@ impl Frame {
         let (length, packed) =
             self.payload.split_first_chunk::<PACKED_HEAD>().ok_or_else(invalid)?;
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-        if max < length {
+        if max.min(SMALL_FRAME_MAX) < length {
             return Err(invalid());
         }
         let payload = UNPACKER.with_borrow_mut(|zstd| zstd.decompress(packed, length))?;
@@ -106,7 +106,8 @@ impl Packer {
     }
 
     fn pack(&mut self, payload: &[u8]) -> Option<Vec<u8>> {
-        let zstd = self.zstd.as_mut().filter(|_| PACK_MIN <= payload.len())?;
+        let zstd =
+            self.zstd.as_mut().filter(|_| (PACK_MIN..=SMALL_FRAME_MAX).contains(&payload.len()))?;
         let mut packed = u32::try_from(payload.len()).ok()?.to_be_bytes().to_vec();
         packed.extend(zstd.compress(payload).ok()?);
         (packed.len() < payload.len()).then_some(packed)

@@ -206,7 +206,7 @@ impl Claims {
         if let Some(record) = current
             && asked.known.is_none_or(|known| known < record.stamp)
         {
-            return Answer::Done(record);
+            return if is_small(&record) { Answer::Done(record) } else { Answer::Busy };
         }
         self.clear_failure(&asked.key, asked.node);
         let mut open = lock(&self.open);
@@ -299,6 +299,12 @@ impl Claims {
     }
 }
 
+/// Whether a record goes with an answer or a release. A large one would come too late and hold up pings; the peer is told to wait, and gets it as
+/// all other records.
+pub(crate) fn is_small(record: &Record) -> bool {
+    record.size() <= 256 * 1024
+}
+
 type Failures = HashMap<Bytes, (Duration, Vec<u64>)>;
 
 #[cfg(test)]
@@ -387,6 +393,9 @@ mod tests {
         let claims = claims();
         let now = mono::now();
         assert_eq!(claims.answer(&knows, Some(record.clone()), now), Answer::Grant);
+        let large = Record { body: vec![0; 1 << 20].into(), ..record.clone() };
+        assert_eq!(claims.answer(&knows, Some(large.clone()), now), Answer::Grant);
+        assert_eq!(claims.answer(&asked(1), Some(large), now), Answer::Busy);
         assert_eq!(claims.answer(&asked(1), Some(record.clone()), now), Answer::Done(record));
     }
 
