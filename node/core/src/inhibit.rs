@@ -358,6 +358,7 @@ mod tests {
             changes in proptest::collection::vec((alert(), 0..50_i64, 0..20_i64, any::<bool>()), 1..12),
             (split, grace, outage) in (any::<bool>(), 0..15_u64, proptest::option::of((0..20_i64, 0..20_i64, 15..25_i64))),
             target in alert(),
+            (settled, alone, last_post) in (0..6_usize, any::<bool>(), -130..-90_i64),
         ) {
             let mut inhibitor = Inhibitor::new(rules.clone());
             let mut all = std::collections::BTreeMap::new();
@@ -372,9 +373,13 @@ mod tests {
                     all.insert(labels.fingerprint(), (labels, times));
                 }
             }
+            if let Some((source, (_, times))) = all.iter_mut().nth(settled) {
+                inhibitor.settle(*source);
+                times.settled = true;
+            }
             let target = labels(&target);
             let outage = outage.map(|(began, over, until)| Outage { began_at: at(began), over_at: at(over), grace_until: at(until) });
-            let evidence = Evidence { split, outage, grace: Duration::from_secs(grace), ..Evidence::COMPLETE };
+            let evidence = Evidence { split, outage, alone, last_post: at(last_post), grace: Duration::from_secs(grace) };
             let expected = rules.iter().find_map(|rule| {
                 let two_sided = rule.source.matches(&target);
                 all.iter()

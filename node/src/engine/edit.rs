@@ -14,6 +14,8 @@ use crate::events::EventData;
 
 /// How long a change waits for a node that has just started and may not know all silences.
 const READY_WAIT: Duration = Duration::from_secs(5);
+/// Silences that end in one write. Posts wait for each write, and quiet groups are read again after it.
+const ENDED_TOGETHER: usize = 1024;
 
 /// A silence that was stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,31 +93,31 @@ pub(super) async fn set(shared: &Shared, input: SilenceInput) -> Result<SilenceS
     Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
 }
 
-/// Ends silences in one write. [`SilenceError::NotFound`] only if none of them is known.
+/// Ends silences. [`SilenceError::NotFound`] only if none of them is known.
 pub(super) async fn expire(
     shared: &Shared,
     ids: &[impl AsRef<str>],
 ) -> Result<SilenceWritten, SilenceError> {
-    wait_ready(shared).await;
-    let now = shared.clock.now();
-    let (retention, since) = (shared.options.data_retention, shared.silences_since());
-    let mut is_any_known = false;
-    let write = |writer: &mut tocsin_cluster::Writer<'_>| {
-        let expire = |id: &str| {
-            let current = shared.silences.get(id, since)?;
-            is_any_known = true;
-            let ended = current.expired(now)?;
-            writer.put(silences::draft(&ended, ended.expires_at(retention), true));
-            Some(ended)
+    let (mut is_any_known, mut written) = (false, SilenceWritten { degraded: false });
+    for ids in ids.chunks(ENDED_TOGETHER) {
+        wait_ready(shared).await;
+        let now = shared.clock.now();
+        let (retention, since) = (shared.options.data_retention, shared.silences_since());
+        let write = |writer: &mut tocsin_cluster::Writer<'_>| {
+            let expire = |id: &str| {
+                let current = shared.silences.get(id, since)?;
+                is_any_known = true;
+                let ended = current.expired(now)?;
+                writer.put(silences::draft(&ended, ended.expires_at(retention), true));
+                Some(ended)
+            };
+            Vec::from_iter(ids.iter().map(AsRef::as_ref).filter_map(expire))
         };
-        Vec::from_iter(ids.iter().map(AsRef::as_ref).filter_map(expire))
-    };
-    let (ended, outcome) = shared.cluster.write(Need::Silences, write).await;
-    if !is_any_known {
-        return Err(SilenceError::NotFound);
+        let (ended, outcome) = shared.cluster.write(Need::Silences, write).await;
+        ended.iter().for_each(|ended| report_end(shared, ended));
+        written.degraded |= !ended.is_empty() && degraded(outcome)?;
     }
-    ended.iter().for_each(|ended| report_end(shared, ended));
-    Ok(SilenceWritten { degraded: !ended.is_empty() && degraded(outcome)? })
+    is_any_known.then_some(written).ok_or(SilenceError::NotFound)
 }
 
 /// `migrate` posts each state of an original once. People who extend or recreate a copy post a known one.

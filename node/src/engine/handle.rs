@@ -157,7 +157,7 @@ impl Handle {
         self.expire_silences(&[id]).await
     }
 
-    /// The same for several, in one write.
+    /// The same for several.
     /// # Errors
     /// [`SilenceError`]; not found only if none of them is.
     pub async fn expire_silences(

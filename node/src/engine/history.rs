@@ -19,8 +19,8 @@ use crate::notify::Integration;
 
 /// Unconfirmed attempts with different alerts that are kept; the oldest go first.
 const UNCONFIRMED_KEPT: usize = 4;
-/// Their alerts together, unless the last alone has more: the record is written anew at every attempt.
-const UNCONFIRMED_ALERTS_MAX: usize = 400_000;
+/// Their alerts together, so that the record stays below what a file or a message holds.
+const UNCONFIRMED_ALERTS_MAX: usize = 4_000_000;
 
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct HistoryTable {
@@ -173,14 +173,7 @@ pub(super) fn draft(
     if let Some(entry) = unconfirmed {
         all.retain(|old| (&old.firing, &old.resolved) != (&entry.firing, &entry.resolved));
         all.push(entry);
-        let alerts = |all: &[Entry]| {
-            all.iter().map(|one| one.firing.len() + one.resolved.len()).sum::<usize>()
-        };
-        while UNCONFIRMED_KEPT < all.len()
-            || (1 < all.len() && UNCONFIRMED_ALERTS_MAX < alerts(&all))
-        {
-            all.remove(0);
-        }
+        drop_oldest(&mut all);
     }
     let mut history = histories.get(key).unwrap_or_default();
     history.push(attempt);
@@ -191,6 +184,16 @@ pub(super) fn draft(
         expires_at_ms: history.expires_at()?.as_millisecond(),
         body: encode(key, &history, &all),
     })
+}
+
+fn drop_oldest(unconfirmed: &mut Vec<Entry>) {
+    let alerts =
+        |all: &[Entry]| all.iter().map(|one| one.firing.len() + one.resolved.len()).sum::<usize>();
+    while UNCONFIRMED_KEPT < unconfirmed.len()
+        || (1 < unconfirmed.len() && UNCONFIRMED_ALERTS_MAX < alerts(unconfirmed))
+    {
+        unconfirmed.remove(0);
+    }
 }
 
 fn encode(key: &EntryKey, history: &History, unconfirmed: &[Entry]) -> Bytes {
@@ -255,16 +258,7 @@ mod tests {
     /// An attempt by the second webhook of `ops`, for a group of that name.
     fn attempt(histories: &HistoryTable, group: &str, second: i64, outcome: Outcome) {
         let group_key = format!("{{}}:{{alertname=\"{group}\"}}");
-        write(histories, &EntryKey::new(&group_key, "ops", "webhook", 1), second, outcome, None);
-    }
-
-    fn write(
-        histories: &HistoryTable,
-        key: &EntryKey,
-        second: i64,
-        outcome: Outcome,
-        unconfirmed: Option<Entry>,
-    ) {
+        let key = EntryKey::new(&group_key, "ops", "webhook", 1);
         let attempt = Attempt {
             at: Timestamp::from_second(second).unwrap(),
             node: "a".into(),
@@ -274,7 +268,7 @@ mod tests {
             firing: 1,
             resolved: 0,
         };
-        let draft = draft(histories, key, attempt, unconfirmed).unwrap();
+        let draft = draft(histories, &key, attempt, None).unwrap();
         let Draft { kind, key, expires_at_ms, body, .. } = draft;
         let record = Record { kind, key, stamp: Stamp::default(), expires_at_ms, body };
         histories.put(&record, true).unwrap();
@@ -282,18 +276,18 @@ mod tests {
 
     #[test]
     fn unconfirmed_attempts_are_bounded_by_number_and_by_alerts() {
-        let (histories, key) =
-            (HistoryTable::new(&Arc::default()), EntryKey::new("{}:{}", "ops", "webhook", 0));
-        let kept_after = |alerts: u64| {
-            let (timestamp, flush_at, resolved, data) = Default::default();
-            let entry =
-                Entry { timestamp, flush_at, firing: (0..alerts).collect(), resolved, data };
-            write(&histories, &key, 1, Outcome::Retried, Some(entry));
-            Vec::from_iter(histories.unconfirmed(&key, None).iter().map(|one| one.firing.len()))
+        let kept = |sizes: &[usize]| {
+            let entry = |alerts: &usize| {
+                let (timestamp, flush_at, resolved, data) = Default::default();
+                Entry { timestamp, flush_at, firing: vec![0; *alerts], resolved, data }
+            };
+            let mut all = sizes.iter().map(entry).collect();
+            drop_oldest(&mut all);
+            Vec::from_iter(all.iter().map(|one| one.firing.len()))
         };
-        assert_eq!([1, 2, 3, 4, 5].map(kept_after)[4], [2, 3, 4, 5]);
-        assert_eq!(kept_after(399_991), [4, 5, 399_991]);
-        assert_eq!(kept_after(400_001), [400_001]);
+        assert_eq!(kept(&[1, 2, 3, 4, 5]), [2, 3, 4, 5]);
+        assert_eq!(kept(&[3, 4, 5, 3_999_991]), [4, 5, 3_999_991]);
+        assert_eq!(kept(&[1, 4_000_001]), [4_000_001]);
     }
 
     #[test]

@@ -40,7 +40,7 @@ const READ_TOGETHER: usize = 256;
 
 /// All alerts that this node knows: firing ones, and resolved ones until their record expires.
 pub struct AlertTable {
-    /// Fair, unlike that of `std`, which a reader would take again before those that wait.
+    /// It is handed to those that wait within a millisecond; that of `std` a reader would take again before them.
     slots: Mutex<AlertSlots>,
     clock: Arc<dyn Clock>,
     changed: Notify,
@@ -496,6 +496,14 @@ mod tests {
         assert!(table.stamp(fingerprint).is_none() && remains().is_empty());
         let again = table.put(&alert(&[("alertname", "Next")], 300 * SECOND));
         assert!(table.stamp(again).is_some(), "its place is used again");
+    }
+
+    #[test]
+    fn an_alert_that_expires_on_the_list_of_changed_ones_joins_no_group_and_is_freed() {
+        let mut table = Fixture::new();
+        let fingerprint = table.put(&alert(&[("alertname", "Down")], 300));
+        table.alerts.remove(&fingerprint.0.to_be_bytes());
+        assert_eq!((table.changed(), table.stamp(fingerprint)), (vec![], None));
     }
 
     proptest::proptest! {

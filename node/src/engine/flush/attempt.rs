@@ -28,9 +28,6 @@ use crate::trace::{Kind, Span};
 /// Time for a request under way when the node stops.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// How often in a row an attempt is prepared anew because a silence has changed meanwhile. A large group takes long, and silences may never stop coming.
-const RESTARTS_MAX: u8 = 3;
-
 /// `None` if there was no answer in time.
 type AttemptResult = Option<Result<Sent, SendError>>;
 
@@ -56,6 +53,7 @@ impl Delivery {
         known: Decision,
     ) -> Option<(Box<PendingAttempt>, notify::Batch)> {
         let Flush { shared, batch, .. } = &*self.flush;
+        let notifier = &self.integration().notifier;
         let active = shared.active.begin(key).await?;
         let twice = shared.options.cluster.peer_timeout * 2;
         let request = ClaimRequest {
@@ -63,18 +61,12 @@ impl Delivery {
             key: Bytes::copy_from_slice(key.text().as_bytes()),
             group_key: batch.key.as_bytes().to_vec().into(),
             known: known.logged.as_ref().map(|logged| logged.stamp),
-            hold: twice.max(self.integration().notifier.timeout().unwrap_or_default()),
+            hold: twice.max(notifier.timeout().unwrap_or_default()),
         };
         let grant = match shared.cluster.claim(request).await {
             Claim::Granted(grant) => {
-                if known.group.silences_version != shared.silences.version()
-                    && self.restarts < RESTARTS_MAX
-                {
-                    self.restarts += 1;
-                    return None;
-                }
-                self.restarts = 0;
-                let is_current = known.stalls == shared.cluster.stalls();
+                let is_current = !self.flush.is_muted_otherwise(&known.group)
+                    && known.stalls == shared.cluster.stalls();
                 Some(grant).filter(|grant| is_current && grant.begin())?
             }
             Claim::Busy(busy) => {
@@ -89,7 +81,7 @@ impl Delivery {
         let content = known.content;
         let reason = content.reason;
         // An incident may be opened again; a chat begins a new thread for each outage.
-        let goes_on = reason != Reason::First || self.integration().notifier.keeps_incidents();
+        let goes_on = reason != Reason::First || notifier.keeps_incidents();
         let logged = known.logged.filter(|_| goes_on);
         let data = logged.map_or_else(ReceiverData::new, |logged| logged.entry.data);
         let GroupContent { members, alerts, .. } = Arc::unwrap_or_clone(known.group);

@@ -36,8 +36,6 @@ pub(in crate::engine) struct Delivery {
     retries: Retries,
     /// How often a peer has answered that it is sending.
     pub(super) busy_answers: u8,
-    /// How often a change of silences has overtaken the next attempt.
-    pub(super) restarts: u8,
     /// That of the last attempt, if it holds more than the group.
     pub(super) context: Option<Box<Context>>,
     /// It has one of the [`REQUESTS_MAX`] permits; never while it waits.
@@ -70,14 +68,13 @@ pub(super) struct Decision {
 
 impl Delivery {
     pub(super) fn new(flush: Arc<Flush>, place: usize) -> Self {
-        let (retries, busy_answers, restarts, context, has_permit, retry_permit, takeover, span) =
+        let (retries, busy_answers, context, has_permit, retry_permit, takeover, span) =
             Default::default();
         Self {
             flush,
             place,
             retries,
             busy_answers,
-            restarts,
             context,
             has_permit,
             retry_permit,

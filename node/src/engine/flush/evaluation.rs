@@ -140,6 +140,16 @@ impl Flush {
         evaluation
     }
 
+    /// Whether silences have changed since an evaluation, and with them what mutes one of its alerts. Others may never stop changing.
+    pub(super) fn is_muted_otherwise(&self, before: &GroupContent) -> bool {
+        if before.silences_version == self.shared.silences.version() {
+            return false;
+        }
+        let now = self.evaluate(&self.shared.dispatch.members(self.batch.id), false).content;
+        let mutes: HashMap<_, _> = now.members.iter().map(|one| (one.hash, one.mute)).collect();
+        before.members.iter().any(|one| mutes.get(&one.hash).is_some_and(|mute| *mute != one.mute))
+    }
+
     /// The group for the event recorder, when a notification lists the alerts with the hashes `listed`.
     pub(super) fn recorded(
         &self,
