@@ -1,6 +1,5 @@
 //! Queries of the API and the pages: alerts and groups, filtered, with their status now.
 
-use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
@@ -17,6 +16,7 @@ use tocsin_go::regex::Regex;
 use super::Shared;
 use super::alerts::AlertRef;
 use super::live::Live;
+use super::order;
 use crate::message::Kv;
 
 /// Which firing alerts are wanted; by default all.
@@ -112,9 +112,15 @@ impl GroupView {
         self.read_labels.get_or_init(|| self.labels.read(&self.key))
     }
 
-    /// By labels, then by receiver.
-    pub fn order(&self, other: &Self) -> Ordering {
-        self.labels().order(other.labels()).then_with(|| self.receiver.cmp(&other.receiver))
+    /// Sorts groups by labels, then by receiver.
+    pub fn sort(groups: &mut [Self]) {
+        let mut key = Vec::new();
+        groups.sort_by_cached_key(|group| {
+            key.clear();
+            order::push_labels(&mut key, group.labels().iter());
+            order::push_text(&mut key, Some(&group.receiver));
+            key.clone()
+        });
     }
 
     /// See [`group_sum`].
@@ -318,7 +324,7 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
         }
     }
     receivers.values_mut().for_each(|names| names.sort());
-    groups.sort_by(GroupView::order);
+    GroupView::sort(&mut groups);
     GroupsView { groups, receivers }
 }
 

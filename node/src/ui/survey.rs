@@ -175,7 +175,7 @@ impl Survey {
     fn by_routes(&mut self, app: &App, params: &AlertsParams, alerts: AlertQuery) {
         let query = GroupQuery { alerts, muted: true };
         let mut groups = app.engine.groups_unread(&query);
-        groups.sort_by(GroupView::order);
+        GroupView::sort(&mut groups);
         self.groups.reserve_exact(groups.len());
         for group in groups {
             let mut facts = Vec::with_capacity(group.alerts.len());
@@ -377,7 +377,7 @@ fn muted(app: &App, alerts: &AlertQuery) -> Muted {
     let groups = app.engine.groups_unread(&query).into_iter();
     let (mut silent, heard): (Vec<_>, Vec<_>) =
         groups.partition(|group| !group.muted_by.is_empty());
-    silent.sort_by(GroupView::order);
+    GroupView::sort(&mut silent);
     let mut muted = Muted::new();
     for group in &silent {
         let why = why_muted(app, group);
