@@ -105,14 +105,14 @@ class Server:
 class Topology:
     """Three nodes, a balancer, and a webhook sink in this process."""
 
-    def __init__(self, tocsin, directory, receivers=None, routes="[]", flags=(), nodes=3):
+    def __init__(self, tocsin, directory, receivers=None, routes="[]", flags=(), nodes=3, max_alerts=0):
         self.tocsin, self.directory, self.seen = tocsin, directory, []
-        self.receivers, self.routes, self.flags, self.count = receivers, routes, flags, nodes
+        self.receivers, self.routes, self.flags, self.count, self.max_alerts = receivers, routes, flags, nodes, max_alerts
 
     async def __aenter__(self):
         self.sink = await asyncio.start_server(self._sink, "127.0.0.1", 0)
         port = self.sink.sockets[0].getsockname()[1]
-        plain = '[{name: sink, webhook_configs: [{url: "http://127.0.0.1:%d/"}]}%s]' % (port, self.receivers or "")
+        plain = '[{name: sink, webhook_configs: [{url: "http://127.0.0.1:%d/", max_alerts: %d}]}%s]' % (port, self.max_alerts, self.receivers or "")
         with open(f"{self.directory}/alertmanager.yml", "w") as f:
             f.write(CONFIG % (self.routes, plain))
         n = self.count
