@@ -321,6 +321,12 @@ mod tests {
         };
         assert_eq!(by(after_outage(1)), Some(expired.fingerprint()));
         assert_eq!(by(after_outage(0)), None);
+        let posted_since = labels("a=3");
+        let since = Times { updated_at: at(1), ..times(30, false) };
+        inhibitor.update(posted_since.fingerprint(), &posted_since, &since);
+        let by = inhibitor.inhibited_by(&labels("b=1"), at(100), &after_outage(1));
+        assert_eq!(by, Some(expired.fingerprint()));
+        inhibitor.remove(posted_since.fingerprint());
         inhibitor.settle(expired.fingerprint());
         assert_eq!(inhibitor.inhibited_by(&labels("b=1"), at(100), &split(91)), None);
     }
