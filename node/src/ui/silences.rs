@@ -9,7 +9,7 @@ use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
 use tocsin_core::matcher::Matcher;
-use tocsin_core::silence::{RawMatcher, Silence, SilenceInput, State};
+use tocsin_core::silence::{RawMatcher, Silence, SilenceInput, Silencer, State};
 use tocsin_core::time;
 use tocsin_service::web::{Body, read_body};
 
@@ -123,22 +123,15 @@ fn shown(silence: &Silence, now: Timestamp, affects: usize) -> ShownSilence {
 
 /// The number of firing alerts that each silence matches, in any state.
 fn affected_counts(app: &App, silences: &[&Arc<Silence>]) -> Vec<usize> {
-    let mut counts = vec![0; silences.len()];
-    let active: HashMap<&str, usize> =
-        silences.iter().enumerate().map(|(at, one)| (&*one.id, at)).collect();
-    let now = app.engine.now();
-    let asleep: Vec<usize> =
-        (0..silences.len()).filter(|at| silences[*at].state(now) != State::Active).collect();
-    let found = app.engine.find_alerts(&AlertQuery::default());
-    app.engine.each_alert(&found, |view| {
-        for at in view.silenced_by.iter().filter_map(|id| active.get(&**id)) {
-            counts[*at] += 1;
-        }
-        for at in &asleep {
-            counts[*at] += usize::from(silences[*at].matches(&view.alert));
+    let mut index = Silencer::default();
+    silences.iter().for_each(|one| index.put(Arc::clone(one)));
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    app.engine.each_alert(&app.engine.find_alerts(&AlertQuery::default()), |view| {
+        for silence in index.all_matching(&view.alert) {
+            *counts.entry(&silence.id).or_default() += 1;
         }
     });
-    counts
+    silences.iter().map(|one| counts.get(&*one.id).copied().unwrap_or(0)).collect()
 }
 
 /// Whether a silence has exactly these matchers among its own.

@@ -148,6 +148,11 @@ impl Silencer {
         self.active(&self.search(labels).unwrap_or_default(), now)
     }
 
+    /// All that match, whatever their state, in no order.
+    pub fn all_matching(&self, labels: &dyn Lookup) -> impl Iterator<Item = &Silence> {
+        self.search(labels).into_iter().flatten().filter_map(|at| Some(&*self.indexed(at)?.silence))
+    }
+
     /// The identities of those that are active, ordered.
     fn active(&self, found: &[(u64, Slot)], now: Timestamp) -> Vec<Box<str>> {
         let silences = found.iter().filter_map(|at| Some(&self.indexed(*at)?.silence));
