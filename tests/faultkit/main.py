@@ -102,7 +102,7 @@ def table(options):
 
 
 def build():
-    command = ["cargo", "build", "--locked", "--workspace", "--bin", "tocsin", "--example", "lb"]  # as packaging/demo
+    command = ["cargo", "build", "--locked", "--workspace", "--bin", "tocsin", "--example", "test_features"]  # as packaging/demo
     if subprocess.run(command, cwd=ROOT).returncode:
         raise SystemExit(1)
     return os.path.join(TARGET, "debug", "tocsin")
