@@ -287,16 +287,19 @@ fn in_the_background_it_serves_when_the_command_ends() {
 #[test]
 fn hangup_during_the_start_reloads_after_it() {
     let directory = TempDir::new().expect("a temporary directory");
-    // The start waits until somebody reads this.
-    let pid_file = directory.path().join("pid");
-    assert!(Command::new("mkfifo").arg(&pid_file).status().expect("mkfifo runs").success());
-    let more = format!(", pid_file: {}", pid_file.display());
-    let file = Balancer::config(&directory, free_port(), free_port(), &more, &[server()]);
-    let mut process = Process::start("balancer", tocsin().args(["lb", "--config.file"]).arg(file));
-    let log = directory.path().join("log");
-    eventually("it has opened its log", Duration::from_secs(30), || log.exists().then_some(()));
+    let file = Balancer::config(&directory, free_port(), free_port(), "", &[server()]);
+    // The start waits until somebody has written this.
+    let pipe = directory.path().join("pipe.yml");
+    assert!(Command::new("mkfifo").arg(&pipe).status().expect("mkfifo runs").success());
+    let mut process = Process::start("balancer", tocsin().args(["lb", "--config.file"]).arg(&pipe));
+    let writer = eventually("it reads its configuration", Duration::from_secs(30), || {
+        use rustix::fs::{Mode, OFlags, open};
+        open(&pipe, OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).ok()
+    });
     process.signal("HUP");
-    let _reader = std::fs::File::options().read(true).write(true).open(pid_file).expect("a pipe");
+    let text = std::fs::read(&file).expect("readable");
+    std::fs::rename(file, pipe).expect("a file for the reload");
+    std::fs::File::from(writer).write_all(&text).expect("it still reads");
     process.wait_line("it reloads", |line| line.contains("configuration loaded").then_some(()));
 }
 

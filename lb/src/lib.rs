@@ -33,6 +33,7 @@ mod text;
 
 use tokio_util::sync::CancellationToken;
 
+use process::run::MainThread;
 use process::start::{load, raise_descriptors, read, threads};
 use process::{daemon, run, running};
 use sockets::inherit::Inherited;
@@ -57,6 +58,7 @@ pub fn run(flags: Flags) -> Result<(), LbError> {
     }
     // Before anything else opens a descriptor.
     let mut inherited = Inherited::from_environment().map_err(LbError::Start)?;
+    let thread = MainThread::new(!(flags.config_show || flags.config_check || flags.upgrade))?;
     let mut config = load(&flags)?;
     if flags.config_show {
         return print(&mut std::io::stdout(), &config.to_yaml());
@@ -76,7 +78,7 @@ pub fn run(flags: Flags) -> Result<(), LbError> {
         tracing::warn!(address, "an inherited socket is in no configuration");
     }
     let flags = Some(flags);
-    let start = run::Start { config, listeners, flags, inherited, is_service: true };
+    let start = run::Start { config, listeners, flags, inherited, thread };
     run::serve(start, CancellationToken::new())
 }
 
@@ -103,8 +105,8 @@ fn print(to: &mut impl std::io::Write, text: &str) -> Result<(), LbError> {
 /// # Errors
 /// [`LbError::Start`] when threads cannot be created.
 pub fn serve(config: Config, listeners: Listeners, stop: CancellationToken) -> Result<(), LbError> {
-    let inherited = Inherited::default();
-    let start = run::Start { config, listeners, flags: None, inherited, is_service: false };
+    let (inherited, thread) = (Inherited::default(), MainThread::new(false)?);
+    let start = run::Start { config, listeners, flags: None, inherited, thread };
     run::serve(start, stop)
 }
 
@@ -117,7 +119,7 @@ pub fn serve_flags(
     stop: CancellationToken,
 ) -> Result<(), LbError> {
     let (config, flags) = (load(&flags)?, Some(flags));
-    let inherited = Inherited::default();
-    let start = run::Start { config, listeners, flags, inherited, is_service: false };
+    let (inherited, thread) = (Inherited::default(), MainThread::new(false)?);
+    let start = run::Start { config, listeners, flags, inherited, thread };
     run::serve(start, stop)
 }

@@ -46,16 +46,31 @@ pub(crate) struct Start {
     pub flags: Option<Flags>,
     /// What the process before gave, if it took over.
     pub inherited: Inherited,
+    pub thread: MainThread,
+}
+
+/// The runtime of the calling thread. It is made before the configuration is read, so that a request to reload does not end the process.
+pub(crate) struct MainThread {
+    control: Runtime,
+    reload: Watched,
+    hand_over: Watched,
     /// Whether the whole process is the balancer: it heeds signals and gives up its rights.
-    pub is_service: bool,
+    is_service: bool,
+}
+
+impl MainThread {
+    pub(crate) fn new(is_service: bool) -> Result<Self, LbError> {
+        let control = runtime()?;
+        let watch = |kinds| Watched::new(if is_service { kinds } else { &[] }, &control);
+        let (reload, hand_over) = (watch(signals::RELOAD)?, watch(signals::HAND_OVER)?);
+        Ok(Self { control, reload, hand_over, is_service })
+    }
 }
 
 /// Serves until `stop` or, as a service, until SIGTERM or SIGINT.
 pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError> {
-    let Start { config, listeners, flags, mut inherited, is_service } = start;
-    let control = runtime()?;
-    let watch = |kinds| Watched::new(if is_service { kinds } else { &[] }, &control);
-    let (reload, hand_over) = (watch(signals::RELOAD)?, watch(signals::HAND_OVER)?);
+    let Start { config, listeners, flags, mut inherited, thread } = start;
+    let MainThread { control, reload, hand_over, is_service } = thread;
     let workers = threads(&config);
     let started = jiff::Timestamp::now();
     let token = Token::load(config.stats.as_ref())?;
@@ -87,7 +102,8 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
     }
     resolve::all(lb.topology.load().backends.iter().map(|b| &*b.servers));
     // Not earlier, so that a start that hangs can be ended; not later, since clients are served from here on.
-    let signals = Signals { reload, hand_over, stop: watch(signals::STOP)? };
+    let stops = if is_service { signals::STOP } else { &[] };
+    let signals = Signals { reload, hand_over, stop: Watched::new(stops, &control)? };
     let ended = CancellationToken::new();
     let served = std::thread::scope(|scope| {
         // The scope waits for its threads, also for those that run when a later one cannot be started.
