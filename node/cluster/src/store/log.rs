@@ -8,6 +8,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use rustix::fs::{AtFlags, StatxFlags};
 use tocsin_service::memory;
 use tracing::{debug, error, info, warn};
 
@@ -32,6 +33,8 @@ const SYNC_WITHIN: Duration = Duration::from_millis(100);
 /// Space is reserved and filled with zeros in steps: a sync then stores neither a new file length nor that a page holds
 /// something now, which costs more than the page itself.
 const RESERVE_STEP: u64 = 1024 * 1024;
+/// Zeros of one write. Linux caches a file in blocks as large as its writes, and each sync goes through a whole block.
+const ZEROS_BYTES: u64 = 32 * 1024;
 /// Limit of queued bytes; appends beyond it are refused, and a snapshot stores them.
 const QUEUE_BYTES: usize = 64 * 1024 * 1024;
 const _: () = assert!(QUEUE_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
@@ -136,23 +139,19 @@ impl Log {
 impl Store for Log {
     fn append(&self, records: Vec<Record>, notice: Option<Notice>) {
         let size: usize = records.iter().map(Record::size).sum();
-        let refused = {
-            let mut queue = lock(&self.shared.queue);
-            if queue.closed || QUEUE_BYTES < queue.bytes + size {
-                queue.overflown = true;
-                notice
-            } else {
-                queue.bytes += size;
-                queue.writes.push(records);
-                queue.notices.extend(notice);
-                if queue.writes.len() == queue.wake_at.max(1) {
-                    self.shared.wake.notify_one();
-                }
-                None
-            }
-        };
-        if let Some(notice) = refused {
-            (notice.call)(false);
+        let mut queue = lock(&self.shared.queue);
+        if queue.closed || QUEUE_BYTES < queue.bytes + size {
+            queue.overflown = true;
+            drop(queue);
+            return notice.into_iter().for_each(|notice| (notice.call)(false));
+        }
+        queue.bytes += size;
+        queue.writes.push(records);
+        queue.notices.extend(notice);
+        if queue.writes.len() == queue.wake_at.max(1) {
+            // Or the writer would wake up only to wait for the lock.
+            drop(queue);
+            self.shared.wake.notify_one();
         }
     }
 
@@ -220,9 +219,8 @@ impl Segment {
             let flags = rustix::fs::FallocateFlags::empty();
             // Some file systems cannot reserve; then each sync stores the length too.
             if rustix::fs::fallocate(&self.file, flags, 0, reserve).is_ok() {
-                let zeros = vec![0; usize::try_from(reserve - self.length).unwrap_or(0)];
                 // The space is reserved; a failure of the disk shows in the next write.
-                let _ = self.file.write_all_at(&zeros, self.length);
+                let _ = self.write_zeros(end, reserve);
                 self.reserved = reserve;
             }
         }
@@ -231,8 +229,26 @@ impl Segment {
         Ok(())
     }
 
+    fn write_zeros(&self, mut from: u64, until: u64) -> io::Result<()> {
+        while from < until {
+            let length = ZEROS_BYTES - from % ZEROS_BYTES;
+            self.file.write_all_at(&vec![0; usize::try_from(length).unwrap_or(0)], from)?;
+            from += length;
+        }
+        Ok(())
+    }
+
     fn is_empty(&self) -> bool {
         self.length == MAGIC.len() as u64
+    }
+
+    /// Does not ask for the file's times: from Linux 6.13 on the next write then changes them, which makes its sync slower.
+    fn is_removed(&self) -> io::Result<bool> {
+        match rustix::fs::statx(&self.file, "", AtFlags::EMPTY_PATH, StatxFlags::NLINK) {
+            Ok(found) if found.stx_mask & StatxFlags::NLINK.bits() != 0 => Ok(found.stx_nlink == 0),
+            // Some sandboxes have no `statx`.
+            _ => Ok(self.file.metadata()?.nlink() == 0),
+        }
     }
 
     /// Releases reserved space.
@@ -447,7 +463,7 @@ impl LogWriter {
         let begun = mono::now();
         if let Some(segment) = &self.segment {
             segment.file.sync_data()?;
-            if segment.file.metadata()?.nlink() == 0 {
+            if segment.is_removed()? {
                 return Err(io::Error::new(io::ErrorKind::NotFound, "its files were removed"));
             }
         }
