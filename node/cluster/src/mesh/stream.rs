@@ -12,7 +12,7 @@ use crate::base::lock::lock;
 use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::member;
-use crate::wire::frame::{self, FRAME_MAX, FrameReader, Packer, SMALL_FRAME_MAX};
+use crate::wire::frame::{self, FRAME_MAX, FrameReader, SMALL_FRAME_MAX};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Welcome, WireStatus};
 use crate::wire::network::Io;
 
@@ -109,13 +109,12 @@ pub(crate) async fn write_all(
     mut messages: mpsc::Receiver<Message>,
 ) {
     let mut buffer = BytesMut::new();
-    let mut packer = Packer::new();
     while let Some(message) = messages.recv().await {
-        put(&core, &message, frame_max, &mut packer, &mut buffer);
+        put(&core, &message, frame_max, &mut buffer);
         while buffer.len() < WRITE_BYTES
             && let Ok(message) = messages.try_recv()
         {
-            put(&core, &message, frame_max, &mut packer, &mut buffer);
+            put(&core, &message, frame_max, &mut buffer);
         }
         if io.write_all(&buffer).await.is_err() || io.flush().await.is_err() {
             core.counts.write_errors.inc();
@@ -127,13 +126,7 @@ pub(crate) async fn write_all(
     let _ = io.shutdown().await;
 }
 
-fn put(
-    core: &Core,
-    message: &Message,
-    frame_max: usize,
-    packer: &mut Packer,
-    buffer: &mut BytesMut,
-) {
+fn put(core: &Core, message: &Message, frame_max: usize, buffer: &mut BytesMut) {
     let (kind, payload) = message.encode();
     if frame_max < payload.len() {
         if core.net.may_log("frame") {
@@ -142,7 +135,7 @@ fn put(
         return;
     }
     let before = buffer.len();
-    packer.put(kind, &payload, buffer);
+    frame::put_packed(kind, &payload, buffer);
     let size = (buffer.len() - before) as u64;
     let counts = &core.counts;
     if matches!(message, Message::Push(_)) {

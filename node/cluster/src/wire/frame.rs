@@ -24,6 +24,8 @@ const PACK_MIN: usize = 1024;
 const PACK_LEVEL: i32 = 1;
 
 thread_local! {
+    /// One for all connections: it keeps buffers as large as its payloads. Without one, these are sent as they are.
+    static PACKER: RefCell<Option<Compressor<'static>>> = RefCell::new(Compressor::new(PACK_LEVEL).ok());
     /// Making one costs more than unpacking a few alerts.
     static UNPACKER: RefCell<Decompressor<'static>> = RefCell::default();
 }
@@ -86,32 +88,21 @@ impl Frame {
     }
 }
 
-/// Compresses long payloads.
-pub(crate) struct Packer {
-    zstd: Option<Compressor<'static>>,
+/// Appends a frame to `out`, packed if that makes it shorter.
+pub(crate) fn put_packed(kind: u8, payload: &[u8], out: &mut BytesMut) {
+    match pack(payload) {
+        Some(packed) => put(kind | PACKED, &packed, out),
+        None => put(kind, payload, out),
+    }
 }
 
-impl Packer {
-    pub(crate) fn new() -> Self {
-        // Without a compressor payloads are sent unpacked.
-        Self { zstd: Compressor::new(PACK_LEVEL).ok() }
+fn pack(payload: &[u8]) -> Option<Vec<u8>> {
+    if !(PACK_MIN..=SMALL_FRAME_MAX).contains(&payload.len()) {
+        return None;
     }
-
-    /// Appends a frame to `out`, packed if that makes it shorter.
-    pub(crate) fn put(&mut self, kind: u8, payload: &[u8], out: &mut BytesMut) {
-        match self.pack(payload) {
-            Some(packed) => put(kind | PACKED, &packed, out),
-            None => put(kind, payload, out),
-        }
-    }
-
-    fn pack(&mut self, payload: &[u8]) -> Option<Vec<u8>> {
-        let zstd =
-            self.zstd.as_mut().filter(|_| (PACK_MIN..=SMALL_FRAME_MAX).contains(&payload.len()))?;
-        let mut packed = u32::try_from(payload.len()).ok()?.to_be_bytes().to_vec();
-        packed.extend(zstd.compress(payload).ok()?);
-        (packed.len() < payload.len()).then_some(packed)
-    }
+    let mut packed = u32::try_from(payload.len()).ok()?.to_be_bytes().to_vec();
+    packed.extend(PACKER.with_borrow_mut(|zstd| zstd.as_mut()?.compress(payload).ok())?);
+    (packed.len() < payload.len()).then_some(packed)
 }
 
 /// Reads frames; may be cancelled at any point without losing bytes.
@@ -175,7 +166,7 @@ mod tests {
     fn long_payloads_are_packed_and_read_again() {
         let payload = b"alertname=Down instance=a ".repeat(200);
         let (mut packed, mut plain) = (BytesMut::new(), BytesMut::new());
-        Packer::new().put(7, &payload, &mut packed);
+        put_packed(7, &payload, &mut packed);
         put(7, &payload, &mut plain);
         assert!(packed.len() * 10 < plain.len());
         for mut bytes in [packed, plain] {
@@ -183,7 +174,7 @@ mod tests {
             assert_eq!((frame.kind, &frame.payload[..]), (7, &payload[..]));
         }
         let mut short = BytesMut::new();
-        Packer::new().put(7, &payload[..900], &mut short);
+        put_packed(7, &payload[..900], &mut short);
         assert_eq!(short[4], 7);
     }
 
