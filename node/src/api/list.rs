@@ -1,5 +1,7 @@
 //! Long JSON answers, which are written while they are sent.
 
+use std::iter::successors;
+
 use http::{HeaderValue, Response, header};
 use tocsin_go::json::push;
 use tocsin_service::web::Body;
@@ -48,12 +50,8 @@ pub(super) fn streamed(
     let mut answer = Response::new(match chunk() {
         (whole, true) => Body::full(whole),
         first => {
-            let (mut first, mut is_sent) = (Some(first), false);
-            Body::made(move || {
-                let (out, is_last) = (!is_sent).then(|| first.take().unwrap_or_else(&mut chunk))?;
-                is_sent = is_last;
-                Some(out.into())
-            })
+            let chunks = successors(Some(first), move |(_, is_last)| (!is_last).then(&mut chunk));
+            Body::made(chunks.map(|(out, _)| out.into()))
         }
     });
     let json = HeaderValue::from_static("application/json");

@@ -12,6 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use tokio::sync::mpsc;
@@ -28,7 +29,7 @@ pub struct Body {
 
 enum Source {
     Full(Option<Bytes>),
-    Made(Box<dyn FnMut() -> Option<Bytes> + Send>),
+    Made(BoxStream<'static, Bytes>),
     Received(mpsc::Receiver<Bytes>),
 }
 
@@ -55,9 +56,14 @@ impl Body {
     }
 
     /// Chunks made one at a time, when the client has read most of those before: a large answer is
-    /// never in memory whole. `next` must be quick; empty chunks are skipped.
-    pub fn made(next: impl FnMut() -> Option<Bytes> + Send + 'static) -> Self {
-        Self::of(Source::Made(Box::new(next)))
+    /// never in memory whole. Making one must be quick; other connections are served between them. Empty chunks are skipped.
+    pub fn made(chunks: impl Iterator<Item = Bytes> + Send + 'static) -> Self {
+        let chunks = stream::iter(chunks.filter(|chunk| !chunk.is_empty())).then(|chunk| async {
+            // While a client keeps up, the runtime would not look at other sockets for thousands of chunks.
+            tokio::task::yield_now().await;
+            chunk
+        });
+        Self::of(Source::Made(chunks.boxed()))
     }
 
     /// Chunks from a task. The channel's bound is the answer's; the sender waits when it is full
@@ -97,12 +103,7 @@ impl hyper::body::Body for Body {
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let chunk = match &mut self.source {
             Source::Full(bytes) => bytes.take(),
-            Source::Made(next) => loop {
-                match next() {
-                    Some(chunk) if chunk.is_empty() => {}
-                    chunk => break chunk,
-                }
-            },
+            Source::Made(chunks) => std::task::ready!(chunks.poll_next_unpin(context)),
             Source::Received(chunks) => std::task::ready!(chunks.poll_recv(context)),
         };
         Poll::Ready(chunk.map(|chunk| Ok(Frame::data(chunk))))

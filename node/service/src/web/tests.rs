@@ -86,10 +86,10 @@ async fn chunks_are_made_only_as_the_client_takes_them() {
     use std::sync::atomic::{AtomicUsize, Ordering};
     static MADE: AtomicUsize = AtomicUsize::new(0);
     async fn endless(_: Request<Incoming>, _: Peer) -> Response<Body> {
-        Response::new(Body::made(|| {
+        Response::new(Body::made(std::iter::repeat_with(|| {
             MADE.fetch_add(1, Ordering::Relaxed);
-            Some(Bytes::from_static(&[b'x'; 65_536]))
-        }))
+            Bytes::from_static(&[b'x'; 65_536])
+        })))
     }
     let server = start(Limits::default(), endless).await;
     let mut socket = TcpStream::connect(server.address).await.unwrap();
@@ -103,6 +103,30 @@ async fn chunks_are_made_only_as_the_client_takes_them() {
     assert!(before < 1_000, "{before} chunks made for a client that reads none");
     let mut taken = [0; 100_000];
     socket.read_exact(&mut taken).await.unwrap();
+}
+
+#[tokio::test]
+async fn other_clients_are_served_between_the_chunks_of_an_answer() {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    static MADE: AtomicUsize = AtomicUsize::new(0);
+    async fn count(request: Request<Incoming>, _: Peer) -> Response<Body> {
+        // So small that the socket takes them all.
+        let chunks = (1..=2_000).map(|made| {
+            MADE.store(made, Ordering::Relaxed);
+            Bytes::from_static(b"x")
+        });
+        Response::new(match request.uri().path() {
+            "/long" => Body::made(chunks),
+            _ => MADE.load(Ordering::Relaxed).to_string().into(),
+        })
+    }
+    let server = start(Limits::default(), count).await;
+    let mut long = TcpStream::connect(server.address).await.unwrap();
+    long.write_all(b"GET /long HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+    long.read_u8().await.unwrap();
+    let answer = server.talk(&post("")).await;
+    let made: usize = answer.lines().last().unwrap().parse().unwrap();
+    assert!(made < 2_000, "it has waited for all chunks");
 }
 
 #[tokio::test]
