@@ -10,12 +10,11 @@ mod timer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use hashbrown::{HashMap, HashTable};
 use jiff::Timestamp;
-use xxhash_rust::xxh3::xxh3_64;
 
-pub use keys::GroupKeys;
+pub use keys::{ByKey, GroupKeys};
 pub use members::{Found, Mark};
 pub use timer::LastNotification;
 
@@ -195,8 +194,8 @@ pub struct Groups {
     groups: HashMap<GroupId, Box<Group>>,
     /// By route and the fingerprint of the group's labels.
     by_labels: HashMap<(RouteIndex, Fingerprint), GroupId>,
-    /// By the hash of the key, which sibling routes with equal matchers share.
-    by_key: HashTable<GroupId>,
+    /// Sibling routes with equal matchers share their keys.
+    by_key: ByKey<GroupId>,
     due: BTreeSet<(Nanos, GroupId)>,
     /// Each with the member that was received first.
     unarmed: BTreeMap<GroupId, Member>,
@@ -214,7 +213,7 @@ impl Groups {
             keys,
             groups: HashMap::new(),
             by_labels: HashMap::new(),
-            by_key: HashTable::new(),
+            by_key: ByKey::new(),
             due: BTreeSet::new(),
             unarmed: BTreeMap::new(),
             former: HashMap::new(),
@@ -234,8 +233,6 @@ impl Groups {
         let mut next = Self { last_id: self.last_id, ..Self::new(routes, Arc::clone(&self.keys)) };
         next.former.reserve(self.len());
         next.former.extend(former);
-        // Growing would read the key of every group again.
-        next.by_key = HashTable::with_capacity(self.len());
         next
     }
 
@@ -328,7 +325,7 @@ impl Groups {
 
     /// The groups that share the key, in no order.
     pub fn with_key(&self, key: &str) -> impl Iterator<Item = &Group> {
-        let found = self.by_key.iter_hash(key_hash(key)).filter_map(|id| self.get(*id));
+        let found = self.by_key.iter_hash(self.keys.hash(key)).filter_map(|(_, id)| self.get(*id));
         found.filter(move |group| *group.key == *key)
     }
 
@@ -509,9 +506,8 @@ impl Groups {
         self.last_id += 1;
         let id = GroupId(self.last_id);
         let (members, timer) = (Members::of(member.fingerprint), Timer::UNARMED);
-        let rehash = |id: &GroupId| self.groups.get(id).map_or(0, |group| key_hash(&group.key));
-        self.by_key.insert_unique(key_hash(key), id, rehash);
-        let key = self.keys.shared(key);
+        let (hash, key) = self.keys.shared(key);
+        self.by_key.insert_unique(hash, (hash, id), |(hash, _)| *hash);
         self.groups.insert(id, Box::new(Group { id, route, key, labels, members, timer }));
         self.unarmed.insert(id, *member);
         id
@@ -526,14 +522,12 @@ impl Groups {
         }
         self.unarmed.remove(&id);
         group.timer.due().map(|due| self.due.remove(&(due, id)));
-        if let Ok(place) = self.by_key.find_entry(key_hash(&group.key), |other| *other == id) {
+        if let Ok(place) =
+            self.by_key.find_entry(self.keys.hash(&group.key), |(_, other)| *other == id)
+        {
             place.remove();
         }
     }
-}
-
-fn key_hash(key: &str) -> u64 {
-    xxh3_64(key.as_bytes())
 }
 
 #[cfg(test)]

@@ -4,19 +4,17 @@
 //! There may be several for each alert, so no row has a text of its own: rows are kept by integration, and share the key
 //! of their group.
 
-use std::borrow::Borrow;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use tocsin_cluster::{Kind, Record, Stamp};
-use tocsin_core::group::GroupKeys;
+use tocsin_core::group::{ByKey, GroupKeys};
 
 /// The rows of one kind of record. Keys are bytes, as in [`tocsin_cluster::Table`]; one that is no text has no row.
 pub(super) struct KeyedRows<V> {
     /// By the second part of [`split`]; none is empty.
-    by_integration: HashMap<Arc<str>, HashSet<Box<KeyedRow<V>>>>,
+    by_integration: HashMap<Arc<str>, ByKey<Box<KeyedRow<V>>>>,
     group_keys: Arc<GroupKeys>,
 }
 
@@ -34,22 +32,23 @@ impl<V> KeyedRows<V> {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.by_integration.values().map(HashSet::len).sum()
+        self.by_integration.values().map(ByKey::len).sum()
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&KeyedRow<V>> {
         let (group_key, integration) = split(key);
-        self.by_integration.get(integration)?.get(group_key).map(Box::as_ref)
+        let rows = self.by_integration.get(integration)?;
+        rows.find(self.group_keys.hash(group_key), is_of(group_key)).map(|(_, row)| &**row)
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &V> {
-        self.by_integration.values().flatten().map(|row| &row.value)
+        self.by_integration.values().flatten().map(|(_, row)| &row.value)
     }
 
     /// All keys, for readers that give up the lock between rows. Each text is made when it is asked for.
     pub(super) fn keys(&self) -> impl Iterator<Item = String> + use<V> {
         let parts = self.by_integration.iter().flat_map(|(integration, rows)| {
-            rows.iter().map(|row| [Arc::clone(&row.group_key), Arc::clone(integration)])
+            rows.iter().map(|(_, row)| [Arc::clone(&row.group_key), Arc::clone(integration)])
         });
         Vec::from_iter(parts).into_iter().map(|parts| parts.concat())
     }
@@ -58,13 +57,17 @@ impl<V> KeyedRows<V> {
     pub(super) fn put(&mut self, key: &str, record: &Record, value: V) -> Option<V> {
         let (group_key, integration) = split(key);
         let Record { stamp, expires_at_ms, .. } = *record;
-        let row =
-            KeyedRow { group_key: self.group_keys.shared(group_key), stamp, expires_at_ms, value };
+        let (hash, shared) = self.group_keys.shared(group_key);
+        let row = KeyedRow { group_key: shared, stamp, expires_at_ms, value };
         let rows = match self.by_integration.get_mut(integration) {
             Some(rows) => rows,
             None => self.by_integration.entry(integration.into()).or_default(),
         };
-        rows.replace(Box::new(row)).map(|old| old.value)
+        if let Some((_, old)) = rows.find_mut(hash, is_of(group_key)) {
+            return Some(std::mem::replace(&mut **old, row).value);
+        }
+        rows.insert_unique(hash, (hash, Box::new(row)), |(hash, _)| *hash);
+        None
     }
 
     pub(super) fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
@@ -88,7 +91,7 @@ impl<V> KeyedRows<V> {
     pub(super) fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
         let mut key = String::new();
         for (integration, rows) in &self.by_integration {
-            for row in rows {
+            for (_, row) in rows {
                 key.clear();
                 key.extend([&*row.group_key, integration]);
                 visit(key.as_bytes(), row.stamp, row.expires_at_ms);
@@ -98,10 +101,11 @@ impl<V> KeyedRows<V> {
 
     pub(super) fn remove(&mut self, key: &[u8]) {
         let Ok((group_key, integration)) = str::from_utf8(key).map(split) else { return };
-        if let Some(rows) = self.by_integration.get_mut(integration)
-            && rows.remove(group_key)
-            && rows.is_empty()
-        {
+        let Some(rows) = self.by_integration.get_mut(integration) else { return };
+        if let Ok(found) = rows.find_entry(self.group_keys.hash(group_key), is_of(group_key)) {
+            found.remove();
+        }
+        if rows.is_empty() {
             self.by_integration.remove(integration);
         }
     }
@@ -114,25 +118,9 @@ pub(super) fn split(key: &str) -> (&str, &str) {
     key.split_at(brace.map_or(key.len(), |at| at + 1))
 }
 
-impl<V> Borrow<str> for Box<KeyedRow<V>> {
-    fn borrow(&self) -> &str {
-        &self.group_key
-    }
+fn is_of<V>(group_key: &str) -> impl Fn(&(u64, Box<KeyedRow<V>>)) -> bool {
+    move |(_, row)| *row.group_key == *group_key
 }
-
-impl<V> Hash for KeyedRow<V> {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.group_key.hash(state);
-    }
-}
-
-impl<V> PartialEq for KeyedRow<V> {
-    fn eq(&self, other: &Self) -> bool {
-        self.group_key == other.group_key
-    }
-}
-
-impl<V> Eq for KeyedRow<V> {}
 
 #[cfg(test)]
 mod tests {
