@@ -10,7 +10,6 @@ use jiff::{SignedDuration, Timestamp};
 use rustix::time::{ClockId, clock_gettime};
 use tocsin_cluster::{Cluster, View};
 use tocsin_service::clock::Clock;
-use tokio::time::Instant;
 use tracing::{info, warn};
 
 /// An offset from the cluster's median above which a clock is wrong, in milliseconds.
@@ -31,13 +30,12 @@ const REMEASURE_MS: i64 = 10_000;
 /// The machine's clock with a correction.
 pub(crate) struct ClusterClock {
     machine: Arc<dyn Clock>,
-    begun: Instant,
-    /// How long the machine had been suspended by then.
-    slept: Duration,
+    /// The time since the start. It goes on while the machine is suspended: that is no step of its clock.
+    passed: Box<dyn Fn() -> Duration + Send + Sync>,
     correction_ms: AtomicI64,
-    /// The machine's time minus the time since `begun`, at the last reading: constant unless somebody sets the clock.
+    /// The machine's time minus `passed`, at the last reading: constant unless somebody sets the clock.
     drift_ms: AtomicI64,
-    /// Since `begun`: until then, offsets that the cluster measured may be from before the last step.
+    /// By `passed`: until then, offsets that the cluster measured may be from before the last step.
     stepped_until_ms: AtomicI64,
     /// Whether enough nodes are live for the median to count.
     has_median: AtomicBool,
@@ -58,10 +56,11 @@ impl Clock for ClusterClock {
 impl ClusterClock {
     pub(crate) fn new(machine: Arc<dyn Clock>) -> Self {
         let drift_ms = AtomicI64::new(machine.now().as_millisecond());
+        let uptime = || Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
+        let begun = uptime();
         Self {
             machine,
-            begun: Instant::now(),
-            slept: slept(),
+            passed: Box::new(move || uptime().saturating_sub(begun)),
             correction_ms: AtomicI64::new(0),
             drift_ms,
             stepped_until_ms: AtomicI64::new(0),
@@ -75,8 +74,7 @@ impl ClusterClock {
     }
 
     fn passed_ms(&self) -> i64 {
-        let passed = self.begun.elapsed() + slept().saturating_sub(self.slept);
-        i64::try_from(passed.as_millis()).unwrap_or(i64::MAX)
+        i64::try_from((self.passed)().as_millis()).unwrap_or(i64::MAX)
     }
 
     /// The machine's time. When somebody sets the clock, the correction absorbs the step: otherwise alerts would end minutes early.
@@ -162,12 +160,6 @@ impl ClusterClock {
     }
 }
 
-/// How long the machine has been suspended since its boot: that time is no step of its clock.
-fn slept() -> Duration {
-    let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
-    read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic))
-}
-
 /// The correction by the median.
 fn correction(view: &View, current: i64) -> i64 {
     if view.live < MEDIAN_NODES_MIN {
@@ -185,6 +177,7 @@ mod tests {
     use super::*;
     use tocsin_cluster::{ClusterStatus, Member};
     use tocsin_service::clock::SystemClock;
+    use tokio::time::Instant;
 
     fn view(live: usize, clock_offset_ms: i64) -> View {
         let me = Member { me: true, clock_offset_ms, ..Member::new("one") };
@@ -225,7 +218,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_clock_that_is_set_moves_nothing_while_the_cluster_lives() {
         let machine = Arc::new(Settable(Instant::now(), AtomicI64::new(0)));
-        let clock = ClusterClock::new(Arc::clone(&machine) as Arc<dyn Clock>);
+        let mut clock = ClusterClock::new(Arc::clone(&machine) as Arc<dyn Clock>);
+        let paused = machine.0;
+        clock.passed = Box::new(move || paused.elapsed());
         clock.has_median.store(true, Ordering::Relaxed);
         let begun = clock.now();
         for step in [300_000, -300_000, 0] {
