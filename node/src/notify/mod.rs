@@ -47,6 +47,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use tocsin_core::label::Labels;
 use tocsin_core::nflog::DataValue;
 use tocsin_service::clock::Clock;
@@ -418,21 +419,18 @@ fn secret(source: &Source) -> Result<String, SendError> {
     })
 }
 
-/// Bounds an attempt by the configured timeout.
-async fn within<T>(
+/// Bounds an attempt by the configured timeout. As an `async fn` it would hold `work`, which is large, twice.
+fn within<T>(
     timeout: Option<Duration>,
-    kind: &str,
+    kind: &'static str,
     work: impl Future<Output = Result<T, SendError>>,
-) -> Result<T, SendError> {
-    let Some(limit) = timeout else { return work.await };
-    match tokio::time::timeout(limit, work).await {
-        Ok(answer) => answer,
-        Err(_) => Err(SendError::unavailable(
-            format!("configured {kind} timeout reached ({limit:?})"),
-            FailureReason::Other,
-        )
-        .uncertain()),
-    }
+) -> impl Future<Output = Result<T, SendError>> {
+    let Some(limit) = timeout else { return work.left_future() };
+    let late = move |_| {
+        let text = format!("configured {kind} timeout reached ({limit:?})");
+        Err(SendError::unavailable(text, FailureReason::Other).uncertain())
+    };
+    tokio::time::timeout(limit, work).unwrap_or_else(late).right_future()
 }
 
 #[cfg(test)]
