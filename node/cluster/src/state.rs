@@ -259,9 +259,9 @@ impl Writer<'_> {
         self.store(draft, hlc, |table, record| table.put(record, true))
     }
 
-    /// As [`Writer::put`], for a writer that need not have the body decoded: `store` puts the record into its table, in place of [`Table::put`].
-    pub fn put_decoded(&mut self, draft: Draft, store: impl FnOnce(&Record)) -> Stamp {
-        let hlc = self.inner.hlc.next(self.now_ms);
+    /// As [`Writer::put_at`], for a writer that need not have the body decoded: `store` puts the record into its table, in place of [`Table::put`].
+    pub fn put_decoded(&mut self, draft: Draft, hlc: u64, store: impl FnOnce(&Record)) -> Stamp {
+        self.inner.hlc.see(hlc);
         self.store(draft, hlc, |_, record| {
             store(record);
             Ok(())
@@ -589,7 +589,8 @@ mod tests {
         let tables: Vec<(_, Arc<dyn Table>)> = vec![(kind::ALERT, Arc::clone(&bag) as _)];
         let state = State::new(7, tables, &Registry::new());
         let store = |record: &Record| bag.put(record, true).unwrap();
-        let (_, put) = state.write(10, |writer| writer.put_decoded(draft("a", 0, 500), store));
+        let (_, put) =
+            state.write(10, |writer| writer.put_decoded(draft("a", 0, 500), from_ms(10), store));
         assert_eq!(state.read(kind::ALERT, b"a"), Some(put[0].clone()));
         let other = self::state();
         other.merge_all(put, 10);

@@ -215,7 +215,8 @@ fn has(sorted: &[u64], hash: u64) -> bool {
     sorted.binary_search(&hash).is_ok()
 }
 
-fn hashes(members: &[MemberState], is_wanted: impl Fn(&MemberState) -> bool) -> Vec<u64> {
+/// The hashes of the wanted members, in their order.
+pub fn hashes(members: &[MemberState], is_wanted: impl Fn(&MemberState) -> bool) -> Vec<u64> {
     members.iter().filter(|member| is_wanted(member)).map(|member| member.hash).collect()
 }
 

@@ -98,9 +98,9 @@ pub(super) async fn expire(
     shared: &Shared,
     ids: &[impl AsRef<str>],
 ) -> Result<SilenceWritten, SilenceError> {
+    wait_ready(shared).await;
     let (mut is_any_known, mut written) = (false, SilenceWritten { degraded: false });
     for ids in ids.chunks(ENDED_TOGETHER) {
-        wait_ready(shared).await;
         let now = shared.clock.now();
         let (retention, since) = (shared.options.data_retention, shared.silences_since());
         let write = |writer: &mut tocsin_cluster::Writer<'_>| {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use prost::Message;
-use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
+use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
 use tocsin_core::time::PackedTime;
@@ -89,6 +89,21 @@ impl LogTable {
     pub(super) fn last(&self, before: Timestamp) -> Option<Timestamp> {
         let inner = self.lock();
         inner.rows.values().map(|entry| entry.timestamp.get()).filter(|at| *at < before).max()
+    }
+
+    /// Writes a notification of this node, whose request was written at `moment`.
+    pub(super) fn write(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &EntryKey,
+        entry: Entry,
+        expires_at: Timestamp,
+        moment: u64,
+    ) {
+        writer.put_decoded(draft(key, &entry, expires_at), moment, |record| {
+            let entry = PackedEntry::new(key, entry, self.clock.now());
+            self.lock().rows.put(key.text(), record, entry);
+        });
     }
 
     /// From now on [`LogTable::take_changed`] lists what peers write.

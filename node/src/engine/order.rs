@@ -2,19 +2,21 @@
 
 use std::ops::Range;
 
-/// Items, each with its key.
-pub(super) struct SortKeys<T> {
+use tocsin_core::label::Fingerprint;
+
+/// Alerts, each with its key.
+pub(super) struct SortKeys {
     bytes: Vec<u8>,
-    items: Vec<(Range<usize>, T)>,
+    items: Vec<(Range<usize>, Fingerprint)>,
 }
 
-impl<T: Copy> SortKeys<T> {
+impl SortKeys {
     pub(super) fn with_capacity(items: usize) -> Self {
         Self { bytes: Vec::new(), items: Vec::with_capacity(items) }
     }
 
     /// Adds an item; `key` appends its key.
-    pub(super) fn push(&mut self, item: T, key: impl FnOnce(&mut Vec<u8>)) {
+    pub(super) fn push(&mut self, item: Fingerprint, key: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
         key(&mut self.bytes);
         self.items.push((start..self.bytes.len(), item));
@@ -24,9 +26,9 @@ impl<T: Copy> SortKeys<T> {
     pub(super) fn first(
         &mut self,
         max: usize,
-    ) -> impl Iterator<Item = impl ExactSizeIterator<Item = T>> {
+    ) -> impl Iterator<Item = impl ExactSizeIterator<Item = Fingerprint>> {
         let Self { bytes, items } = self;
-        let key = |(range, _): &(Range<usize>, T)| &bytes[range.clone()];
+        let key = |(range, _): &(Range<usize>, Fingerprint)| &bytes[range.clone()];
         if max < items.len() {
             let last = key(items.select_nth_unstable_by_key(max, key).1);
             items.retain(|item| key(item) <= last);

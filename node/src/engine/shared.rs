@@ -32,7 +32,7 @@ use super::log::LogTable;
 use super::notified::NotifiedTable;
 use super::reload_all::ReloadTable;
 use super::silences::SilenceTable;
-use super::{LoopEvent, history, log, snapshot};
+use super::{LoopEvent, history, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;
 
@@ -129,18 +129,17 @@ impl Shared {
     pub(super) async fn write_log(
         &self,
         key: &EntryKey,
-        entry: &Entry,
+        entry: Entry,
         notified: &Notified,
         moment: u64,
         expires_at: Timestamp,
         attempt: Attempt,
     ) {
-        let draft = log::draft(key, entry, expires_at);
         let ((), outcome) = self
             .cluster
             .write(Need::Log, |writer| {
                 self.notified.write_sent(writer, key, notified, expires_at, moment);
-                writer.put_at(draft, moment);
+                self.log.write(writer, key, entry, expires_at, moment);
                 self.add_to_history(writer, key, attempt, None);
             })
             .await;

@@ -110,7 +110,7 @@ impl AlertTable {
         &self,
         alerts: &[Fingerprint],
         push_key: impl Fn(&mut Vec<u8>, AlertRef<'_>),
-    ) -> SortKeys<Fingerprint> {
+    ) -> SortKeys {
         let mut keys = SortKeys::with_capacity(alerts.len());
         self.each(alerts, |alert| keys.push(alert.fingerprint(), |key| push_key(key, alert)));
         keys
@@ -144,17 +144,18 @@ impl AlertTable {
         last
     }
 
-    /// Replaces the rules of inhibition.
+    /// Replaces the rules of inhibition. The old ones hold until the new ones know all alerts.
     pub(super) fn set_rules(&self, rules: Vec<Rule>) {
-        let mut inhibitor = Inhibitor::new(rules);
-        let mut slots = self.slots.lock();
-        for alert in slots.live() {
-            inhibitor.update(alert.fingerprint(), &alert, &alert.times());
+        if self.slots.lock().inhibitor.rules() == rules {
+            return;
         }
-        slots.inhibitor = inhibitor;
+        self.slots.lock().next_inhibitor = Some(Inhibitor::new(rules));
+        let former = (0..).find_map(|chunk| self.slots.lock().fill_next_inhibitor(chunk));
+        // Without the lock: it may hold every alert.
+        drop(former);
     }
 
-    /// Sets how many alerts may have the same alertname, those in the table included; 0 is no limit.
+    /// Sets how many alerts may have the same alertname, those in the table included; 0 is no limit. Called before the first post.
     pub(super) fn set_limit(&self, most: usize) {
         let mut limit = NameLimit::new(most);
         let mut slots = self.slots.lock();
@@ -178,8 +179,10 @@ impl AlertTable {
         alert: &Alert,
         keep: Duration,
     ) {
-        let draft = draft(fingerprint, alert, keep);
-        writer.put_decoded(draft, |record| self.store(fingerprint, record, AlertParts::of(alert)));
+        let (draft, now) = (draft(fingerprint, alert, keep), writer.moment());
+        writer.put_decoded(draft, now, |record| {
+            self.store(fingerprint, record, AlertParts::of(alert));
+        });
     }
 
     /// Gives a stored alert a later end. Any other write since wins, also one that has not arrived here.
@@ -333,7 +336,9 @@ fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
 mod tests {
     use super::*;
     use crate::engine::Tables;
+    use tocsin_core::ends::Evidence;
     use tocsin_core::label::Labels;
+    use tocsin_core::matcher::{Mode, parse_matchers};
     use tocsin_core::time::{Offset, Offsets};
     use tocsin_service::clock::SystemClock;
 
@@ -560,5 +565,33 @@ mod tests {
         };
         assert!(table.alerts.put(&record, false).is_err());
         assert!(table.alerts.put(&Record { key: vec![0; 3].into(), ..record }, false).is_err());
+    }
+
+    #[test]
+    fn new_rules_hear_of_what_changes_while_they_are_filled() {
+        let mut table = Fixture::new();
+        let source = |host, ends| alert(&[("alertname", "Down"), ("host", host)], ends);
+        let hosts = ["stays", "ends", "expires", "comes"];
+        let targets = hosts.map(|host| table.put(&alert(&[("host", host)], 300)));
+        let [stays, _, expires] = [0, 1, 2].map(|at| table.put(&source(hosts[at], 300)));
+        let alerts = Arc::clone(&table.alerts);
+        let (last_post, grace) = (at(100), Duration::ZERO);
+        let evidence = Evidence { split: false, alone: false, last_post, outage: None, grace };
+        let sources = || {
+            let source = |alert: AlertRef<'_>| alert.inhibited_by(at(100), &evidence);
+            targets.map(|target| alerts.with(target, source).unwrap())
+        };
+        let down = parse_matchers("alertname=Down", Mode::Utf8).unwrap().value;
+        let rule = Rule { source: down, equal: vec!["host".into()], ..Rule::default() };
+        alerts.slots.lock().next_inhibitor = Some(Inhibitor::new(vec![rule]));
+        assert!(alerts.slots.lock().fill_next_inhibitor(0).is_none());
+
+        table.put(&Alert { explicit_end: true, ..source("ends", 50) });
+        alerts.remove(&expires.0.to_be_bytes());
+        let comes = table.put(&source("comes", 300));
+        assert_eq!(sources(), [None; 4], "the old rules hold");
+
+        assert!(alerts.slots.lock().fill_next_inhibitor(1).is_some());
+        assert_eq!(sources(), [Some(stays), None, None, Some(comes)]);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
+use std::iter::once;
 
 use bytes::Bytes;
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -34,6 +35,8 @@ pub(super) struct AlertSlots {
     free: Vec<u32>,
     pub(super) pairs: PairInterner,
     pub(super) inhibitor: Inhibitor,
+    /// That of new rules, until it has been told of all alerts. It hears of changes, too.
+    pub(super) next_inhibitor: Option<Inhibitor>,
     pub(super) limit: NameLimit,
     /// Places of the alerts to be put into groups, oldest first.
     changed: VecDeque<u32>,
@@ -53,6 +56,7 @@ impl AlertSlots {
             free: Vec::new(),
             pairs: PairInterner::new(),
             inhibitor: Inhibitor::default(),
+            next_inhibitor: None,
             limit: NameLimit::default(),
             changed: VecDeque::new(),
             expired: Vec::new(),
@@ -110,6 +114,18 @@ impl AlertSlots {
         true
     }
 
+    /// Tells the next inhibitor of the alerts of a chunk. After the last chunk it takes effect, and the former one is answered.
+    pub(super) fn fill_next_inhibitor(&mut self, chunk: usize) -> Option<Inhibitor> {
+        let mut next = self.next_inhibitor.take().expect("rules are set by one thread");
+        let mut add =
+            |alert: AlertRef<'_>| next.update(alert.fingerprint(), &alert, &alert.times());
+        if !self.read_chunk(chunk, &[], &mut add) {
+            return Some(std::mem::replace(&mut self.inhibitor, next));
+        }
+        self.next_inhibitor = Some(next);
+        None
+    }
+
     pub(super) fn stamp(&self, alert: Fingerprint) -> Option<(Stamp, i64)> {
         let slot = self.slot(self.find_live(alert)?);
         Some((slot.stamp, slot.expires_at_ms))
@@ -159,7 +175,9 @@ impl AlertSlots {
             slot.flags |= CHANGED;
             self.changed.push_back(place);
         }
-        self.inhibitor.update(alert, &self.pairs.iter(slot.labels()), &times);
+        for inhibitor in once(&mut self.inhibitor).chain(&mut self.next_inhibitor) {
+            inhibitor.update(alert, &self.pairs.iter(slot.labels()), &times);
+        }
         self.limit.track(name, alert, times.ends_at);
         is_new
     }
@@ -169,7 +187,7 @@ impl AlertSlots {
         let Some(place) = self.find_live(alert) else { return };
         self.records -= 1;
         self.version += 1;
-        self.inhibitor.remove(alert);
+        self.inhibitors().for_each(|inhibitor| inhibitor.remove(alert));
         self.expired.push(alert);
         self.slot_mut(place).flags &= !LIVE;
         self.free_unused(place);
@@ -269,7 +287,11 @@ impl AlertSlots {
         let slot = self.slot_mut(place);
         slot.flags |= SETTLED;
         let alert = slot.fingerprint;
-        self.inhibitor.settle(alert);
+        self.inhibitors().for_each(|inhibitor| inhibitor.settle(alert));
+    }
+
+    fn inhibitors(&mut self) -> impl Iterator<Item = &mut Inhibitor> {
+        once(&mut self.inhibitor).chain(&mut self.next_inhibitor)
     }
 
     fn slot(&self, place: u32) -> &Slot {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tocsin_cluster::{Claim, ClaimRequest, Grant, Release, kind};
 use tocsin_core::history;
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
-use tocsin_core::notification::{Content, MemberState, Notified};
+use tocsin_core::notification::{self, Content, MemberState, Notified};
 use tocsin_core::time;
 use tokio::time::Instant;
 
@@ -184,7 +184,7 @@ impl Delivery {
             .with("alerting.alerts.count", entry.firing.len() + entry.resolved.len());
         let mut notified = pending.notified;
         notified.at = Some(at);
-        shared.write_log(key, &entry, &notified, moment, shared.log_expiry(route), attempt).await;
+        shared.write_log(key, entry, &notified, moment, shared.log_expiry(route), attempt).await;
         pending.grant.release(Release::Ok);
     }
 }
@@ -203,13 +203,11 @@ impl PendingAttempt {
             timestamp: at,
             flush_at: tick,
             firing: self.content.firing.clone(),
-            resolved: self.hashes(|one| one.has_ended && !self.notified.is_unresolved(one.hash)),
+            resolved: notification::hashes(&self.members, |one| {
+                one.has_ended && !self.notified.is_unresolved(one.hash)
+            }),
             data: data.unwrap_or_else(|| self.data.clone()),
         }
-    }
-
-    fn hashes(&self, is_wanted: impl Fn(&MemberState) -> bool) -> Vec<u64> {
-        self.members.iter().filter(|one| is_wanted(one)).map(|one| one.hash).collect()
     }
 
     fn for_history(&self, node: &str, result: &AttemptResult, at: Timestamp) -> history::Attempt {
