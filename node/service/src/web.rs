@@ -17,7 +17,7 @@ use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, tcp::OwnedWriteHalf},
     task::JoinSet,
 };
 use tokio_util::sync::CancellationToken;
@@ -93,20 +93,20 @@ pub struct Peer {
     pub address: SocketAddr,
     /// Whether the connection is TLS.
     pub encrypted: bool,
-    socket: Arc<TcpStream>,
+    socket: Arc<OwnedWriteHalf>,
 }
 
 impl Peer {
     /// Whether the client has closed the connection and does not wait for the answer. Unread bytes hide that.
     #[must_use]
     pub fn has_closed(&self) -> bool {
-        shared::has_closed(&self.socket)
+        shared::has_closed((*self.socket).as_ref())
     }
 
     /// Ends the connection; what is still to be sent is lost.
     pub fn close(&self) {
         // It may have ended by itself.
-        let _ = socket2::SockRef::from(&*self.socket).shutdown(std::net::Shutdown::Both);
+        let _ = socket2::SockRef::from((*self.socket).as_ref()).shutdown(std::net::Shutdown::Both);
     }
 }
 

@@ -90,10 +90,10 @@ impl Activity {
 
     /// A request's head is complete; its body may still have to come.
     pub(super) fn begin_answer(&self, has_body: bool) {
-        self.body_awaited_ms
-            .store(if has_body { self.elapsed_ms() } else { NEVER }, Ordering::Relaxed);
+        let now_ms = self.elapsed_ms();
+        self.body_awaited_ms.store(if has_body { now_ms } else { NEVER }, Ordering::Relaxed);
         self.phase.store(ANSWERING, Ordering::Relaxed);
-        self.touch();
+        self.since_ms.store(now_ms, Ordering::Relaxed);
     }
 
     /// The answer's last byte was passed to the stream.

@@ -69,9 +69,9 @@ impl<H: Handler> Server<H> {
     async fn serve_all(&self, socket: TcpStream, address: SocketAddr, activity: &Arc<Activity>) {
         // Answers are written whole, so waiting for more to send only delays them.
         let _ = socket.set_nodelay(true);
-        let socket = Arc::new(socket);
+        let mut stream = Shared::new(socket);
+        let socket = Arc::clone(&stream.writer);
         let peer = |encrypted| Peer { address, encrypted, socket: Arc::clone(&socket) };
-        let stream = Shared(Arc::clone(&socket));
         let gate = self.settings.gate.as_deref();
         let Some(config) = gate.and_then(super::Gate::tls) else {
             return self.http1(stream, peer(false), activity).await;
@@ -79,26 +79,25 @@ impl<H: Handler> Server<H> {
         let handshake = async {
             let mut first = [0];
             // TLS begins with a byte that is no letter, a plain request with its method.
-            if socket.peek(&mut first).await? == 1 && first[0].is_ascii_uppercase() {
-                return Ok(None);
+            if stream.reader.peek(&mut first).await? == 1 && first[0].is_ascii_uppercase() {
+                return Ok(Err(stream));
             }
-            TlsAcceptor::from(config).accept(stream).await.map(Some)
+            TlsAcceptor::from(config).accept(stream).await.map(Ok)
         };
         let stream = tokio::select! {
             () = self.stop.cancelled() => return,
             done = tokio::time::timeout(self.settings.limits.header_timeout, handshake) => done,
         };
         match stream {
-            Ok(Ok(None)) => {
+            Ok(Ok(Err(plain))) => {
                 warn!(peer = %address, "plain HTTP request to a port with TLS, the client must use https://");
-                let refusal = refuse_plain(Shared(Arc::clone(&socket)));
                 // A client that does not read in time gets no answer.
-                let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refusal).await;
+                let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refuse_plain(plain)).await;
             }
-            Ok(Ok(Some(stream))) if stream.get_ref().1.alpn_protocol() == Some(b"h2") => {
+            Ok(Ok(Ok(stream))) if stream.get_ref().1.alpn_protocol() == Some(b"h2") => {
                 self.http2(stream, peer(true), activity).await;
             }
-            Ok(Ok(Some(stream))) => self.http1(stream, peer(true), activity).await,
+            Ok(Ok(Ok(stream))) => self.http1(stream, peer(true), activity).await,
             Ok(Err(error)) => debug!(peer = %address, %error, "TLS handshake failed"),
             Err(_) => debug!(peer = %address, "TLS handshake took too long"),
         }
@@ -239,11 +238,11 @@ fn without_body(answer: Response<Body>) -> Response<Body> {
 
 /// The handler's answer; a panic becomes a 500.
 async fn guarded(handler: &impl Handler, request: Request<Incoming>, peer: Peer) -> Response<Body> {
-    let (path, address) = (request.uri().path().to_owned(), peer.address);
+    let (uri, address) = (request.uri().clone(), peer.address);
     match AssertUnwindSafe(handler.answer(request, peer)).catch_unwind().await {
         Ok(response) => response,
         Err(_) => {
-            error!(peer = %address, path, "answering a request failed by a defect");
+            error!(peer = %address, path = uri.path(), "answering a request failed by a defect");
             internal_error()
         }
     }

@@ -9,37 +9,47 @@ use std::{
 
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::TcpStream,
+    net::{
+        TcpStream,
+        tcp::{OwnedReadHalf, OwnedWriteHalf},
+    },
 };
 
 /// The connection's side.
-pub(super) struct Shared(pub(super) Arc<TcpStream>);
+pub(super) struct Shared {
+    /// Unlike `try_read`, it takes a short read for the last one, which saves each request a system call.
+    pub(super) reader: OwnedReadHalf,
+    pub(super) writer: Arc<OwnedWriteHalf>,
+}
 
 impl AsyncRead for Shared {
     fn poll_read(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        loop {
-            ready!(self.0.poll_read_ready(context))?;
-            match self.0.try_read_buf(buffer) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                result => return Poll::Ready(result.map(|_| ())),
-            }
-        }
+        Pin::new(&mut self.reader).poll_read(context, buffer)
     }
 }
 
 impl Shared {
+    pub(super) fn new(socket: TcpStream) -> Self {
+        let (reader, writer) = socket.into_split();
+        Self { reader, writer: Arc::new(writer) }
+    }
+
+    fn socket(&self) -> &TcpStream {
+        self.reader.as_ref()
+    }
+
     fn poll_with(
         &self,
         context: &mut Context<'_>,
         write: impl Fn(&TcpStream) -> io::Result<usize>,
     ) -> Poll<io::Result<usize>> {
         loop {
-            ready!(self.0.poll_write_ready(context))?;
-            match write(&self.0) {
+            ready!(self.socket().poll_write_ready(context))?;
+            match write(self.socket()) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 result => return Poll::Ready(result),
             }
@@ -61,7 +71,11 @@ impl AsyncWrite for Shared {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll_with(context, |socket| socket.try_write_vectored(slices))
+        match slices {
+            // `send` costs less than `writev`, which goes through the layer of files.
+            [bytes] => self.poll_write(context, bytes),
+            _ => self.poll_with(context, |socket| socket.try_write_vectored(slices)),
+        }
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -73,7 +87,7 @@ impl AsyncWrite for Shared {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let socket = socket2::SockRef::from(&*self.0);
+        let socket = socket2::SockRef::from(self.socket());
         match socket.shutdown(std::net::Shutdown::Write) {
             // The other side was faster.
             Err(error) if error.kind() == io::ErrorKind::NotConnected => Poll::Ready(Ok(())),
