@@ -6,6 +6,7 @@ mod gets;
 mod origin;
 mod redirect;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -120,8 +121,12 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
     };
     let is_long =
         !is_probe(&parts) && (head.method == Method::GET || ui::endpoint(&parts).is_some());
-    let work = span.scope(limited(web, &request, &endpoint, body));
-    let mut answer = if is_long { Box::pin(web.apart.run(work)).await } else { work.await };
+    let mut answer = {
+        // Pinned, or each future around it would hold a copy.
+        let work = pin!(limited(web, &request, &endpoint, body));
+        let work = span.scope(work);
+        if is_long { web.apart.run(work).await } else { work.await }
+    };
     finish(web, &request, &mut answer);
     let (status, size) = (answer.status(), answer.body().size_hint().exact());
     app.metrics.answered(endpoint.name, &head.method, status, size, begun.elapsed());
@@ -202,7 +207,7 @@ async fn in_time(
     endpoint: &Endpoint,
     body: Incoming,
 ) -> Response<Body> {
-    let answer = checked(app, request, endpoint, body);
+    let answer = pin!(checked(app, request, endpoint, body));
     let timeout = app.engine.options().web_timeout;
     if timeout.is_zero() || is_probe(request.path) {
         return answer.await;
@@ -274,11 +279,11 @@ fn check_v2(
     }
     if !body.is_end_stream() {
         let full = text(header::CONTENT_TYPE).unwrap_or("application/octet-stream");
-        let kind = full.split(';').next().unwrap_or("").trim().to_ascii_lowercase();
-        if kind != "application/json" {
+        let kind = full.split(';').next().unwrap_or("").trim();
+        if !kind.eq_ignore_ascii_case("application/json") {
             let message = format!(
                 "unsupported media type {}, only [application/json] are allowed",
-                quoted(&kind)
+                quoted(&kind.to_ascii_lowercase())
             );
             return Err(ApiError::framework(415, message));
         }
