@@ -191,6 +191,10 @@ impl Deadlines {
             queues.len() - 1
         });
         let (_, queue) = &mut queues[at];
+        // Frees ended waits while they are in this core's cache. The first stays, or each write would wake the cluster's thread.
+        while 1 < queue.len() && queue.back().is_some_and(|(_, wait)| wait.strong_count() == 0) {
+            queue.pop_back();
+        }
         queue.push_back(entry);
         // Only the first of a queue can be due before all others.
         if queue.len() == 1 {
@@ -320,5 +324,21 @@ mod tests {
         assert_eq!(outcome.unwrap().unwrap().degraded, Some(Why::Peers));
         assert!(long_outcome.try_recv().is_err());
         task.abort();
+    }
+
+    #[test]
+    fn ended_waits_do_not_pile_up_and_open_ones_keep_their_deadline() {
+        let deadlines = Deadlines::default();
+        let add = || {
+            let (wait, outcome) = Wait::new(Alerts, 1, 1, 1);
+            deadlines.add(&wait, Duration::from_secs(1));
+            (wait, outcome)
+        };
+        drop(add());
+        let (_open, mut outcome) = add();
+        (0..100).for_each(|_| drop(add()));
+        assert_eq!(lock(&deadlines.queues)[0].1.len(), 3);
+        deadlines.sweep(Duration::MAX);
+        assert_eq!(outcome.try_recv().unwrap().degraded, Some(Why::Peers));
     }
 }
