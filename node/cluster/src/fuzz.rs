@@ -9,14 +9,17 @@ use chitchat::{
     ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ProtocolVersion,
     spawn_chitchat,
 };
+use tocsin_service::metrics::Registry;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
 use crate::base::record::{self, Record};
+use crate::state::State;
 use crate::store::segment;
 use crate::wire::bridge::{Bridge, BridgeTransport};
 use crate::wire::frame::{self, FRAME_MAX};
 use crate::wire::message::Message;
+use crate::writes::batch;
 
 /// Decodes frames and messages; encoding a message and decoding it again must give the same.
 pub fn frames(data: &[u8]) {
@@ -25,7 +28,11 @@ pub fn frames(data: &[u8]) {
         let Ok(message) = read.unpacked(FRAME_MAX).map(Message::decode) else { continue };
         let Ok(message) = message else { continue };
         if let Message::Push(push) = &message {
-            push.batches.iter().for_each(|batch| drop(record::decode(batch.clone())));
+            let state = State::new(0, Vec::new(), &Registry::new());
+            // The second time, short records find the whole ones.
+            for _ in 0..2 {
+                state.merge_all(batch::decode(push.batches.clone(), 0, &state).records, 0);
+            }
         }
         let (kind, payload) = message.encode();
         let mut bytes = BytesMut::new();

@@ -33,11 +33,12 @@ mod tests;
 mod wire;
 mod writes;
 
+pub use base::change::Renewal;
 pub use base::clocks::Clocks;
 pub use base::error::{ClusterError, StoreError};
 pub use base::hlc::hlc_ms;
 pub use base::options::{Certificates, OWN_FLAGS, Options, SyncMode, Trust};
-pub use base::record::{Draft, Kind, Record, Renewal, Stamp, kind};
+pub use base::record::{Draft, Kind, Record, Stamp, kind};
 pub use life::cluster::Cluster;
 pub use members::metrics::{ClusterFacts, PeerFacts};
 pub use members::outage::Outage;

@@ -9,10 +9,11 @@ use tocsin_service::metrics::{Counter, Registry, Summary};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::base::change::{Change, Renewal};
 use crate::base::hlc::{Hlc, from_ms, hlc_ms};
 use crate::base::lock::lock;
 use crate::base::mono;
-use crate::base::record::{Draft, Kind, Record, Renewal, Stamp, fingerprint, key_hash, kind};
+use crate::base::record::{Draft, Kind, Record, Stamp, fingerprint, key_hash, kind};
 
 /// Buckets of a kind's digest.
 pub(crate) const BUCKETS: usize = 4096;
@@ -48,7 +49,7 @@ pub trait Table: Send + Sync + 'static {
     fn kept_until(&self, _record: &Record, _now_ms: i64) -> Option<i64> {
         None
     }
-    /// For kinds whose records are repeated with a later end. Called without any lock.
+    /// For kinds whose records are repeated with a later end.
     fn renewal(&self, _body: &[u8]) -> Option<Renewal> {
         None
     }
@@ -129,7 +130,7 @@ impl State {
         &self,
         now_ms: i64,
         f: impl FnOnce(&mut Writer<'_>) -> R,
-    ) -> (R, Vec<Record>) {
+    ) -> (R, Vec<Change>) {
         let mut inner = lock(&self.inner);
         let mut writer = Writer {
             inner: &mut inner,
@@ -149,10 +150,14 @@ impl State {
     }
 
     /// Merges records under one lock; returns the newer ones.
-    pub(crate) fn merge_all(&self, records: Vec<Record>, now_ms: i64) -> Vec<Record> {
+    pub(crate) fn merge_all(&self, records: Vec<Record>, now_ms: i64) -> Vec<Change> {
         let mut inner = lock(&self.inner);
-        let mut won = records;
-        won.retain_mut(|record| inner.merge(record, now_ms, &self.counts) == Merged::Won);
+        let mut won = Vec::with_capacity(records.len());
+        for mut record in records {
+            if inner.merge(&mut record, now_ms, &self.counts) == Merged::Won {
+                won.push(inner.slot(record.kind).change(record));
+            }
+        }
         won
     }
 
@@ -237,7 +242,7 @@ impl State {
         }
     }
 
-    pub(crate) fn table(&self, kind: Kind) -> Option<Arc<dyn Table>> {
+    fn table(&self, kind: Kind) -> Option<Arc<dyn Table>> {
         lock(&self.inner).kinds.get(&kind).map(|slot| Arc::clone(&slot.table))
     }
 }
@@ -248,31 +253,32 @@ pub struct Writer<'a> {
     counts: &'a StateCounts,
     node: u64,
     now_ms: i64,
-    put: Vec<Record>,
+    put: Vec<Change>,
 }
 
 impl Writer<'_> {
     /// Stamps the draft, stores it in its table, writes it to disk and sends it to peers. It replaces the present record: its stamp is above all that
     /// this node has seen.
     pub fn put(&mut self, draft: Draft) -> Stamp {
-        let hlc = self.inner.hlc.next(self.now_ms);
-        self.store(draft, hlc, |table, record| table.put(record, true))
+        let hlc = self.moment();
+        self.put_at(draft, hlc)
     }
 
     /// As [`Writer::put_at`], for a writer that need not have the body decoded: `store` puts the record into its table, in place of [`Table::put`].
-    pub fn put_decoded(&mut self, draft: Draft, hlc: u64, store: impl FnOnce(&Record)) -> Stamp {
-        self.inner.hlc.see(hlc);
-        self.store(draft, hlc, |_, record| {
-            store(record);
-            Ok(())
-        })
+    /// It answers whether the record only moves the end of the one before, so that peers may get it short: see [`Table::renewal`].
+    pub fn put_decoded(
+        &mut self,
+        draft: Draft,
+        hlc: u64,
+        store: impl FnOnce(&Record) -> bool,
+    ) -> Stamp {
+        self.store(draft, hlc, |_, record| Ok(store(record)))
     }
 
     /// As [`Writer::put`], with the time of an earlier [`Writer::moment`], for results that are known only later. Does not replace a record
     /// written since.
     pub fn put_at(&mut self, draft: Draft, hlc: u64) -> Stamp {
-        self.inner.hlc.see(hlc);
-        self.store(draft, hlc, |table, record| table.put(record, true))
+        self.store(draft, hlc, |table, record| table.put(record, true).map(|()| false))
     }
 
     /// Imports a record written outside the cluster at `written_at_ms`. Does not replace a newer one.
@@ -287,7 +293,7 @@ impl Writer<'_> {
         };
         let now_ms = self.now_ms.max(written_at_ms);
         if self.inner.merge(&mut record, now_ms, self.counts) == Merged::Won {
-            self.put.push(record);
+            self.put.push(self.inner.slot(record.kind).change(record));
         }
     }
 
@@ -318,12 +324,14 @@ impl Writer<'_> {
         self.inner.hlc.next(self.now_ms)
     }
 
+    /// `put` answers [`Change::is_repeat`].
     fn store(
         &mut self,
         draft: Draft,
         hlc: u64,
-        put: impl FnOnce(&dyn Table, &Record) -> Result<(), Malformed>,
+        put: impl FnOnce(&dyn Table, &Record) -> Result<bool, Malformed>,
     ) -> Stamp {
+        self.inner.hlc.see(hlc);
         let slot = self.inner.slot(draft.kind);
         let current = slot.table.stamp(&draft.key);
         let (rank, expires) = current.map_or((0, i64::MIN), |(stamp, at)| (stamp.rank, at));
@@ -340,7 +348,7 @@ impl Writer<'_> {
             return stamp;
         }
         match slot.put(&record, current.map(|(stamp, _)| stamp), put) {
-            Ok(()) => self.put.push(record),
+            Ok(is_repeat) => self.put.push(Change { is_repeat, ..slot.change(record) }),
             Err(error) => count_malformed(&record, &error, self.counts),
         }
         stamp
@@ -405,13 +413,18 @@ impl Slot {
         Self { table, digests: vec![0; BUCKETS], next_expiry: i64::MAX }
     }
 
-    fn put(
+    fn change(&self, record: Record) -> Change {
+        let renewal = self.table.renewal(&record.body);
+        Change::new(record, renewal)
+    }
+
+    fn put<R>(
         &mut self,
         record: &Record,
         current: Option<Stamp>,
-        put: impl FnOnce(&dyn Table, &Record) -> Result<(), Malformed>,
-    ) -> Result<(), Malformed> {
-        put(&*self.table, record)?;
+        put: impl FnOnce(&dyn Table, &Record) -> Result<R, Malformed>,
+    ) -> Result<R, Malformed> {
+        let answer = put(&*self.table, record)?;
         let hash = key_hash(&record.key);
         let bucket = &mut self.digests[bucket_of(hash)];
         if let Some(current) = current {
@@ -419,7 +432,7 @@ impl Slot {
         }
         *bucket ^= fingerprint(hash, record.stamp);
         self.next_expiry = self.next_expiry.min(record.expires_at_ms);
-        Ok(())
+        Ok(answer)
     }
 
     fn expire(&mut self, now_ms: i64) -> u64 {
@@ -519,6 +532,10 @@ mod tests {
         State::new(7, vec![(kind::ALERT, Arc::new(Bag::new(kind::ALERT)))], &Registry::new())
     }
 
+    fn records(changes: &[Change]) -> Vec<Record> {
+        changes.iter().map(|change| change.record.clone()).collect()
+    }
+
     fn draft(key: &'static str, rank: u32, expires_at_ms: i64) -> Draft {
         let body = Bytes::from_static(b"body");
         Draft { kind: kind::ALERT, key: Bytes::from(key), rank, expires_at_ms, body }
@@ -574,13 +591,13 @@ mod tests {
         let state = state();
         state.write(10, |writer| writer.put(draft("a", 0, 500)));
         let (_, put) = state.write(20, |writer| writer.put(draft("a", 0, 100)));
-        assert_eq!(put[0].expires_at_ms, 500);
+        assert_eq!(put[0].record.expires_at_ms, 500);
         let (_, put) = self::state().write(30, |writer| writer.put(draft("a", 0, 100)));
-        let won = state.merge_all(put, 30);
-        assert_eq!(won[0].expires_at_ms, 500);
+        let won = state.merge_all(records(&put), 30);
+        assert_eq!(won[0].record.expires_at_ms, 500);
         state.write(40, |writer| writer.put(draft("a", 0, i64::MAX)));
         let (_, put) = state.write(50, |writer| writer.put(draft("a", 0, 100)));
-        assert_eq!(put[0].expires_at_ms, 50 + AWAY_MAX_MS, "years are too long");
+        assert_eq!(put[0].record.expires_at_ms, 50 + AWAY_MAX_MS, "years are too long");
     }
 
     #[test]
@@ -588,12 +605,13 @@ mod tests {
         let bag = Arc::new(Bag::new(kind::ALERT));
         let tables: Vec<(_, Arc<dyn Table>)> = vec![(kind::ALERT, Arc::clone(&bag) as _)];
         let state = State::new(7, tables, &Registry::new());
-        let store = |record: &Record| bag.put(record, true).unwrap();
+        let store = |record: &Record| bag.put(record, true).is_ok();
         let (_, put) =
             state.write(10, |writer| writer.put_decoded(draft("a", 0, 500), from_ms(10), store));
-        assert_eq!(state.read(kind::ALERT, b"a"), Some(put[0].clone()));
+        assert_eq!(state.read(kind::ALERT, b"a"), Some(put[0].record.clone()));
+        assert!(put[0].is_repeat);
         let other = self::state();
-        other.merge_all(put, 10);
+        other.merge_all(records(&put), 10);
         assert_eq!(state.roots(), other.roots());
     }
 
@@ -602,7 +620,7 @@ mod tests {
         let state = state();
         state.write(10, |writer| writer.put(draft("a", 1, 500)));
         let (_, put) = state.write(5, |writer| writer.put(draft("a", 0, 500)));
-        assert_eq!(put[0].stamp.rank, 1);
+        assert_eq!(put[0].record.stamp.rank, 1);
     }
 
     #[test]
@@ -622,7 +640,7 @@ mod tests {
         let (moment, _) = state.write(20, |writer| writer.moment());
         assert_eq!(hlc_ms(moment), 20);
         let (_, put) = state.write(30, |writer| writer.put_at(draft("a", 0, 500), moment));
-        assert_eq!({ put[0].stamp.hlc }, moment);
+        assert_eq!({ put[0].record.stamp.hlc }, moment);
     }
 
     #[test]
@@ -630,9 +648,9 @@ mod tests {
         let state = state();
         let (_, put) = state.write(10, |writer| writer.put(draft("a", 0, 500)));
         let other = self::state();
-        assert_eq!(other.merge(&put[0], 500), Merged::Expired);
-        assert_eq!(other.merge(&put[0], 499), Merged::Won);
-        assert_eq!(other.merge(&put[0], 499), Merged::Stale);
+        assert_eq!(other.merge(&put[0].record, 500), Merged::Expired);
+        assert_eq!(other.merge(&put[0].record, 499), Merged::Won);
+        assert_eq!(other.merge(&put[0].record, 499), Merged::Stale);
     }
 
     #[test]
@@ -640,8 +658,8 @@ mod tests {
         let (a, b) = (state(), state());
         let stray = Draft { kind: 99, ..draft("x", 0, 500) };
         let (_, put) = a.write(10, |writer| writer.put(stray));
-        b.merge_all(put.clone(), 10);
-        assert_eq!(b.read(99, b"x"), Some(put[0].clone()));
+        b.merge_all(records(&put), 10);
+        assert_eq!(b.read(99, b"x"), Some(put[0].record.clone()));
         assert_eq!(a.roots(), b.roots());
     }
 

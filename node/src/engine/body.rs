@@ -171,8 +171,6 @@ pub(super) fn short_lived(write: impl FnOnce(&mut BytesMut)) -> Bytes {
 
 /// A repeated alert differs from its end on.
 pub(super) fn alert_renewal(body: &[u8]) -> Option<Renewal> {
-    // Another core wrote the body: its cache lines are fetched together, not one after the other.
-    std::hint::black_box(body.iter().step_by(64).fold(0, |all, byte| all | byte));
     let mut rest = body;
     loop {
         let fixed_len = body.len() - rest.len();

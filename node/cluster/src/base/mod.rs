@@ -1,6 +1,7 @@
 //! What everything else here uses: records and their stamps, clocks, options, errors.
 
 pub(crate) mod address;
+pub(crate) mod change;
 pub(crate) mod clocks;
 pub(crate) mod error;
 pub(crate) mod hlc;

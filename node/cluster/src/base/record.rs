@@ -74,15 +74,6 @@ pub struct Draft {
     pub body: Bytes,
 }
 
-/// The part of a record that its writer repeats to move its end; the log on disk then stores little more than the rest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Renewal {
-    /// Bytes at the start of the body that such a repeat leaves as they are.
-    pub fixed_len: usize,
-    /// Wall time in milliseconds until which the record holds without a repeat.
-    pub ends_at_ms: i64,
-}
-
 impl Record {
     /// Whether the record has expired at `now_ms`.
     #[must_use]
@@ -141,7 +132,7 @@ pub(crate) struct WireRecord {
 }
 
 /// Many records in one entry of the log or one part of a push. A snapshot's last entry carries `count` alone. Field 3 is that of
-/// `store/short.rs`.
+/// `store/short.rs`, field 4 that of `writes/batch.rs`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Batch {
     #[prost(message, repeated, tag = "1")]
@@ -153,26 +144,31 @@ pub(crate) struct Batch {
 /// Size limit of a batch of more than one record.
 const BATCH_BYTES: usize = 256 * 1024;
 
-/// Encodes records into batches of at most [`BATCH_BYTES`]. A larger record has a batch of its own: if it is too large to be sent, no
-/// other record is lost with it.
+/// Encodes records into batches.
 pub(crate) fn encode(records: &[Record]) -> Vec<Bytes> {
-    let mut done = Vec::with_capacity(1);
-    let mut batch = Batch::default();
-    let mut size = 0;
-    for record in records {
-        let length = record.size();
-        if BATCH_BYTES < size + length && !batch.records.is_empty() {
-            done.push(Bytes::from(batch.encode_to_vec()));
-            batch.records.clear();
-            size = 0;
-        }
-        size += length;
-        batch.records.push(WireRecord::from(record));
-    }
-    if !batch.records.is_empty() {
-        done.push(Bytes::from(batch.encode_to_vec()));
-    }
-    done
+    split(records, |record| record).map(batch).collect()
+}
+
+/// Parts whose records have at most [`BATCH_BYTES`]. A larger record is a part of its own: if it is too large to be sent, no other record is
+/// lost with it.
+pub(crate) fn split<T>(
+    mut items: &[T],
+    record: impl Fn(&T) -> &Record,
+) -> impl Iterator<Item = &[T]> {
+    std::iter::from_fn(move || {
+        let mut size = 0;
+        let fitting = items.iter().take_while(|item| {
+            size += record(item).size();
+            size <= BATCH_BYTES
+        });
+        items.split_off(..fitting.count().max(1))
+    })
+}
+
+/// One batch of these records.
+pub(crate) fn batch<'a>(records: impl IntoIterator<Item = &'a Record>) -> Bytes {
+    let records = records.into_iter().map(WireRecord::from).collect();
+    Batch { records, count: None }.encode_to_vec().into()
 }
 
 /// The last entry of a snapshot of `count` records.

@@ -16,9 +16,9 @@ use tracing::{info, warn};
 
 use crate::base::clocks::Clocks;
 use crate::base::lock::lock;
-use crate::base::mono;
 use crate::base::options::Options;
-use crate::base::record::{self, Record};
+use crate::base::record::Record;
+use crate::base::{change, mono};
 use crate::core::net::Net;
 use crate::members::member::{Change, Members, Status};
 use crate::members::metrics::Counts;
@@ -27,6 +27,7 @@ use crate::members::owner::{Behind, have_same_ranks};
 use crate::members::view::{Member, MemberState, Ready, View};
 use crate::state::{State, Writer};
 use crate::store::{Identity, Notice, Stage, Store};
+use crate::writes::batch;
 use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
 use crate::writes::wait::{Deadlines, FIRST_COPY_TIMEOUT, Need, Outcome, Wait};
@@ -179,7 +180,7 @@ impl Core {
         (value, self.spread(need, put))
     }
 
-    fn spread(&self, need: Need, put: Vec<Record>) -> Option<oneshot::Receiver<Outcome>> {
+    fn spread(&self, need: Need, put: Vec<change::Change>) -> Option<oneshot::Receiver<Outcome>> {
         let (wanted, bound) = match need {
             Need::Alerts => (self.options.write_acks, self.options.write_timeout),
             Need::Silences => (usize::MAX, self.options.silence_timeout),
@@ -187,7 +188,7 @@ impl Core {
             Need::History => (0, Duration::ZERO),
         };
         let links = self.links();
-        let batches = if links.is_empty() { Vec::new() } else { record::encode(&put) };
+        let batches = if links.is_empty() { Vec::new() } else { batch::encode(&put) };
         if need == Need::History {
             links.iter().for_each(|link| link.push(&batches, None));
             self.store.append(put, None);

@@ -140,7 +140,7 @@ impl Core {
             .then(|| self.state.read(ended.kind, &ended.key))
             .flatten()
             .filter(claim::is_small)
-            .and_then(|record| record::encode(&[record]).into_iter().next());
+            .map(|record| record::batch([&record]));
         self.net.send_to_all(&Message::Release(message::WireRelease {
             kind: ended.kind,
             key: ended.key,

@@ -1,6 +1,6 @@
 //! Start of a node: identity, stored records, shared state, the cluster's thread.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, Weak};
@@ -26,7 +26,7 @@ use crate::members::member::Members;
 use crate::members::metrics::Counts;
 use crate::members::view::{Member, Ready};
 use crate::state::{Merged, State, Table};
-use crate::store::{Identity, Lock, Log, NoStore, RenewalOf, Source, Store, StoreCounts};
+use crate::store::{Identity, Lock, Log, NoStore, Source, Store, StoreCounts};
 use crate::wire::network::Network;
 use crate::writes::claim::Claims;
 use crate::writes::wait::Deadlines;
@@ -54,10 +54,6 @@ fn open_store(
     let now_ms = clock.now().as_millisecond();
     let (live, wall) = (Arc::clone(state), Arc::clone(clock));
     let source: Source = Arc::new(move |visit| live.each(wall.now().as_millisecond(), visit));
-    let tables = state.kinds().into_iter().filter_map(|kind| Some((kind, state.table(kind)?)));
-    let tables: BTreeMap<_, _> = tables.collect();
-    let renewal: RenewalOf =
-        Arc::new(move |record| tables.get(&record.kind)?.renewal(&record.body));
     let mut expired: HashMap<(Kind, Bytes), Record> = HashMap::new();
     // Stored records were written before now, also if the clock has been reset.
     let merge = |record: &Record| state.merge(record, now_ms.max(hlc_ms(record.stamp.hlc)));
@@ -69,7 +65,7 @@ fn open_store(
             }
         }
     };
-    let log = Log::open(dir, options.sync, &mut load, source, renewal, counts)?;
+    let log = Log::open(dir, options.sync, &mut load, source, counts)?;
     for record in expired.into_values() {
         if let Some(expires_at_ms) = state.kept_until(&record, now_ms) {
             merge(&Record { expires_at_ms, ..record });
@@ -270,7 +266,7 @@ mod tests {
             body: Bytes::new(),
         });
         let store = open(dir.path(), Vec::new());
-        store.append(records.to_vec(), None);
+        store.append(crate::base::change::tests::changes(&records), None);
         store.close();
         let table = Arc::new(Keeping(Bag::new(kind::ALERT)));
         open(dir.path(), vec![(kind::ALERT, Arc::clone(&table) as _)]);

@@ -64,7 +64,7 @@ pub(crate) struct Counts {
 /// Messages of one type in one direction, and their bytes.
 pub(crate) struct Traffic {
     messages: Arc<Counter>,
-    bytes: Arc<Counter>,
+    pub(crate) bytes: Arc<Counter>,
 }
 
 impl Traffic {

@@ -139,8 +139,7 @@ fn answer(core: &Core, claim: WireClaim) -> ClaimAnswer {
         Answer::Grant => ClaimAnswer { id, ..ClaimAnswer::default() },
         Answer::Busy => ClaimAnswer { id, busy: true, done: None },
         Answer::Done(record) => {
-            let done = record::encode(&[record]).into_iter().next();
-            ClaimAnswer { id, busy: false, done }
+            ClaimAnswer { id, busy: false, done: Some(record::batch([&record])) }
         }
     }
 }

@@ -11,11 +11,13 @@ use tracing::debug;
 use super::stream::{self, Reader, closed};
 use super::sync;
 use crate::base::lock::lock;
-use crate::base::{mono, record};
+use crate::base::mono;
+use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::member;
 use crate::store::{Notice, Stage};
-use crate::wire::message::{Ack, Message, Push};
+use crate::wire::message::{Ack, LacksBase, Message, Push};
+use crate::writes::batch;
 use crate::writes::push::Link;
 
 /// Bytes of records in one Push.
@@ -32,11 +34,12 @@ pub(crate) async fn run_outgoing(
     tx: &mpsc::Sender<Message>,
     peer: &member::PeerInfo,
     link: &Link,
+    reads_short: bool,
 ) -> io::Result<()> {
     let (sync_tx, mut sync_rx) = mpsc::channel(16);
     tokio::select! {
         ended = read_answers(core, reader, link, &sync_tx) => ended,
-        ended = push(link, tx) => ended,
+        ended = push(link, tx, reads_short) => ended,
         ended = sync_when_due(core, tx, &mut sync_rx, peer, link) => ended,
         ended = watch_acks(core, link) => ended,
     }
@@ -52,6 +55,7 @@ async fn read_answers(
         let (message, size) = stream::read(reader).await?;
         match message {
             Message::Ack(ack) => link.acked(ack.seq),
+            Message::LacksBase(_) => link.resend_whole(mono::now()),
             message if message.is_sync() => {
                 core.counts.syncs_received.add(size);
                 sync_tx.send(message).await.map_err(closed)?;
@@ -61,9 +65,9 @@ async fn read_answers(
     }
 }
 
-async fn push(link: &Link, tx: &mpsc::Sender<Message>) -> io::Result<()> {
+async fn push(link: &Link, tx: &mpsc::Sender<Message>, reads_short: bool) -> io::Result<()> {
     loop {
-        while let Some((seq, batches)) = link.take(PUSH_BYTES) {
+        while let Some((seq, batches)) = link.take(PUSH_BYTES, reads_short) {
             tx.send(Message::Push(Push { seq, batches })).await.map_err(closed)?;
         }
         link.wake.notified().await;
@@ -167,7 +171,11 @@ pub(crate) async fn serve_incoming(
         match message {
             Message::Push(push) => {
                 core.counts.pushes_received.add(size);
-                pushed(core, push, &acks);
+                let pushed = batch::decode(push.batches, key_hash(peer.id.as_bytes()), &core.state);
+                if pushed.lacks_base {
+                    tx.send(Message::LacksBase(LacksBase {})).await.map_err(closed)?;
+                }
+                core.receive_then(pushed.records, Some(acknowledge(push.seq, &acks)));
             }
             message if message.is_sync() => {
                 core.counts.syncs_received.add(size);
@@ -185,17 +193,11 @@ pub(crate) async fn serve_incoming(
     }
 }
 
-fn pushed(core: &Core, push: Push, acks: &Arc<watch::Sender<u64>>) {
-    let mut records = Vec::new();
-    for batch in push.batches {
-        // Records of an unreadable batch come with the next digest sync.
-        records.extend(record::decode(batch).into_iter().flat_map(|(records, _)| records));
-    }
+fn acknowledge(seq: u64, acks: &Arc<watch::Sender<u64>>) -> Notice {
     let acks = Arc::clone(acks);
-    let seq = push.seq;
     let call = Box::new(move |_written| {
         // Also when the disk failed: the records are in memory, and this node's status shows the failure.
         acks.send_modify(|acked| *acked = seq.max(*acked));
     });
-    core.receive_then(records, Some(Notice { stage: Stage::Written, call }));
+    Notice { stage: Stage::Written, call }
 }

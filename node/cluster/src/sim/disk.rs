@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::base::change::Change;
 use crate::base::lock::lock;
 use crate::store::{Notice, Stage, Store};
 use crate::{Record, StoreFacts};
@@ -21,7 +22,7 @@ pub(super) struct Disk {
 }
 
 impl Store for Disk {
-    fn append(&self, written: Vec<Record>, notice: Option<Notice>) {
+    fn append(&self, written: Vec<Change>, notice: Option<Notice>) {
         let records = Arc::clone(&self.records);
         let (stop, sync) = (self.stop.clone(), self.sync);
         let notice = match notice {
@@ -37,7 +38,7 @@ impl Store for Disk {
                 () = stop.cancelled() => return,
                 () = sleep(sync) => {}
             }
-            lock(&records).extend(written);
+            lock(&records).extend(written.into_iter().map(|change| change.record));
             if let Some(notice) = notice {
                 (notice.call)(true);
             }

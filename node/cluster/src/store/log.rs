@@ -14,9 +14,10 @@ use tracing::{debug, error, info, warn};
 
 use super::load::{self, Found};
 use super::segment::{self, MAGIC};
-use super::short::{RenewalOf, ShortWriter};
+use super::short::ShortWriter;
 use super::snapshot::{Snapshot, delete_covered, keep_spare, release_spare, snapshot};
 use super::{Notice, Source, Stage, Store, StoreCounts, StoreFacts, dir};
+use crate::base::change::Change;
 use crate::base::error::StoreError;
 use crate::base::lock::lock;
 use crate::base::mono;
@@ -65,7 +66,7 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     /// The records of each append.
-    writes: Vec<Vec<Record>>,
+    writes: Vec<Vec<Change>>,
     /// Their size as whole records.
     bytes: usize,
     notices: Vec<Notice>,
@@ -88,7 +89,6 @@ impl Log {
         sync: SyncMode,
         visit: &mut dyn FnMut(Record),
         source: Source,
-        renewal: RenewalOf,
         counts: StoreCounts,
     ) -> Result<Self, StoreError> {
         // Left by a crash during a snapshot.
@@ -98,7 +98,7 @@ impl Log {
             Err(error) if !dir::cannot_grow(&error) => return Err(StoreError::io(dir)(error)),
             segment => segment,
         };
-        Self::start(dir, sync, &found, segment, source, renewal, counts)
+        Self::start(dir, sync, &found, segment, source, counts)
     }
 
     /// Starts the writer. A first segment that could not be made is handled like a later failure.
@@ -108,7 +108,6 @@ impl Log {
         found: &Found,
         segment: io::Result<Segment>,
         source: Source,
-        renewal: RenewalOf,
         counts: StoreCounts,
     ) -> Result<Self, StoreError> {
         counts.corrupt_files.add(found.loaded.corrupt_files);
@@ -122,7 +121,7 @@ impl Log {
             facts: Mutex::new(facts),
             counts,
         });
-        let writer = LogWriter::new(Arc::clone(&shared), source, renewal, segment, found);
+        let writer = LogWriter::new(Arc::clone(&shared), source, segment, found);
         let thread = std::thread::Builder::new()
             .name("tocsin-log".into())
             .spawn(move || writer.run())
@@ -137,8 +136,8 @@ impl Log {
 }
 
 impl Store for Log {
-    fn append(&self, records: Vec<Record>, notice: Option<Notice>) {
-        let size: usize = records.iter().map(Record::size).sum();
+    fn append(&self, changes: Vec<Change>, notice: Option<Notice>) {
+        let size: usize = changes.iter().map(|change| change.record.size()).sum();
         let mut queue = lock(&self.shared.queue);
         if queue.closed || QUEUE_BYTES < queue.bytes + size {
             queue.overflown = true;
@@ -146,7 +145,7 @@ impl Store for Log {
             return notice.into_iter().for_each(|notice| (notice.call)(false));
         }
         queue.bytes += size;
-        queue.writes.push(records);
+        queue.writes.push(changes);
         queue.notices.extend(notice);
         if queue.writes.len() == queue.wake_at.max(1) {
             // Or the writer would wake up only to wait for the lock.
@@ -204,9 +203,9 @@ impl Segment {
     }
 
     /// The entries for these appends, which must be written next.
-    fn frames(&mut self, writes: Vec<Vec<Record>>, renewal: &RenewalOf) -> Vec<u8> {
+    fn frames(&mut self, writes: Vec<Vec<Change>>) -> Vec<u8> {
         let mut frames = Vec::new();
-        for batch in self.short.encode(writes.into_iter().flatten().collect(), renewal) {
+        for batch in self.short.encode(writes.into_iter().flatten()) {
             segment::frame(&batch, &mut frames);
         }
         frames
@@ -266,7 +265,7 @@ impl Queue {
 
 /// Appends that are written and synced together.
 struct Group {
-    writes: Vec<Vec<Record>>,
+    writes: Vec<Vec<Change>>,
     bytes: usize,
     notices: Vec<Notice>,
     overflown: bool,
@@ -277,7 +276,6 @@ struct Group {
 struct LogWriter {
     shared: Arc<Shared>,
     source: Source,
-    renewal: RenewalOf,
     /// `None` after a failure, until the next one is made.
     segment: Option<Segment>,
     next: u64,
@@ -305,14 +303,12 @@ impl LogWriter {
     fn new(
         shared: Arc<Shared>,
         source: Source,
-        renewal: RenewalOf,
         segment: io::Result<Segment>,
         found: &Found,
     ) -> Self {
         let mut writer = Self {
             shared,
             source,
-            renewal,
             next: found.next + 1,
             segment: None,
             group: 1,
@@ -425,7 +421,7 @@ impl LogWriter {
             round.notices.into_iter().for_each(|notice| (notice.call)(false));
             return;
         };
-        let frames = segment.frames(round.writes, &self.renewal);
+        let frames = segment.frames(round.writes);
         let (length, written) = (frames.len() as u64, segment.write(&frames));
         self.shared.counts.appended_bytes.add(length);
         let (early, late): (Vec<_>, Vec<_>) =
@@ -576,8 +572,8 @@ impl LogWriter {
 #[cfg(test)]
 mod tests {
     use super::super::Loaded;
-    use super::super::short::tests::{renewal_of, repeated};
     use super::*;
+    use crate::base::change::tests::{changes, repeated};
     use crate::base::record::Stamp;
     use bytes::Bytes;
     use std::sync::mpsc;
@@ -604,7 +600,7 @@ mod tests {
     fn open(dir: &Path, source: Source) -> (Log, Vec<Record>) {
         let mut found = Vec::new();
         let mut visit = |record| found.push(record);
-        let log = Log::open(dir, SyncMode::Group, &mut visit, source, renewal_of(), counts());
+        let log = Log::open(dir, SyncMode::Group, &mut visit, source, counts());
         (log.unwrap(), found)
     }
 
@@ -615,7 +611,7 @@ mod tests {
     fn append_until(stage: Stage, log: &Log, records: &[Record]) {
         let (done, waiting) = mpsc::channel();
         let call = Box::new(move |ok| done.send(ok).unwrap());
-        log.append(records.to_vec(), Some(Notice { stage, call }));
+        log.append(changes(records), Some(Notice { stage, call }));
         assert!(waiting.recv().unwrap());
     }
 
@@ -703,7 +699,7 @@ mod tests {
         let (log, _) = open(dir.path(), nothing());
         append(&log, &[repeated(0, 0, 0, 240)]);
         fs::remove_file(dir::wal_path(dir.path(), 1)).unwrap();
-        log.append(vec![repeated(0, 0, 1, 241)], None);
+        log.append(changes(&[repeated(0, 0, 1, 241)]), None);
         wait_for_snapshot(&log);
         append(&log, &[repeated(0, 0, 2, 242)]);
         drop(log);
@@ -797,7 +793,7 @@ mod tests {
         fs::remove_dir_all(&path).unwrap();
         let (done, waiting) = mpsc::channel();
         let call = Box::new(move |ok| done.send(ok).unwrap());
-        log.append(vec![record(1)], Some(Notice { stage: Stage::Synced, call }));
+        log.append(changes(&[record(1)]), Some(Notice { stage: Stage::Synced, call }));
         assert!(!waiting.recv().unwrap(), "what went into a removed file is not safe");
         wait_for_snapshot(&log);
         assert!(log.facts().healthy);
@@ -834,7 +830,7 @@ mod tests {
         fs::remove_file(dir::wal_path(dir.path(), 1)).unwrap();
         let (done, waiting) = mpsc::channel();
         let call = Box::new(move |ok| done.send(ok).unwrap());
-        log.append(vec![record(1)], Some(Notice { stage: Stage::Synced, call }));
+        log.append(changes(&[record(1)]), Some(Notice { stage: Stage::Synced, call }));
         assert!(!waiting.recv().unwrap());
         append(&log, &[record(2)]);
         wait_for_snapshot(&log);
@@ -850,9 +846,7 @@ mod tests {
         let source: Source = Arc::new(|visit| (0..3).for_each(|n| visit(record(n))));
         let found = load::load(dir.path(), &mut |_| {}).unwrap();
         let full = Err(io::ErrorKind::StorageFull.into());
-        let log =
-            Log::start(dir.path(), SyncMode::Group, &found, full, source, renewal_of(), counts())
-                .unwrap();
+        let log = Log::start(dir.path(), SyncMode::Group, &found, full, source, counts()).unwrap();
         wait_for_snapshot(&log);
         assert!(log.facts().healthy && log.shared.counts.errors.get() == 1);
         append(&log, &[record(3)]);
@@ -873,8 +867,7 @@ mod tests {
             counts: counts(),
         });
         let segment = Segment::create(dir.path(), found.next);
-        let mut writer =
-            LogWriter::new(Arc::clone(&shared), nothing(), renewal_of(), segment, &found);
+        let mut writer = LogWriter::new(Arc::clone(&shared), nothing(), segment, &found);
         assert_eq!(writer.until_maintenance(), SNAPSHOT_EVERY);
         writer.dirty = true;
         assert!(SNAPSHOT_EVERY / 2 < writer.until_maintenance());
@@ -885,7 +878,7 @@ mod tests {
             while lock(&log.shared.queue).wake_at == 0 {
                 std::thread::yield_now();
             }
-            log.append(vec![record(0)], None);
+            log.append(changes(&[record(0)]), None);
             assert!(!taking.join().unwrap().is_empty());
         });
     }

@@ -11,11 +11,11 @@ use std::sync::Arc;
 
 use tocsin_service::metrics::{Counter, Histogram, Registry};
 
+use crate::base::change::Change;
 use crate::base::record::Record;
 
 pub(crate) use dir::{Identity, Lock, replace};
 pub(crate) use log::Log;
-pub(crate) use short::RenewalOf;
 
 /// When a notice is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(crate) type Source = Arc<dyn Fn(&mut dyn FnMut(Record)) + Send + Sync>;
 /// Stores records for the next start.
 pub(crate) trait Store: Send + Sync + 'static {
     /// Takes the records of one write; never blocks. The notice is given also when they are lost.
-    fn append(&self, records: Vec<Record>, notice: Option<Notice>);
+    fn append(&self, changes: Vec<Change>, notice: Option<Notice>);
     fn facts(&self) -> StoreFacts;
     /// Writes what is queued and stops; blocks until done.
     fn close(&self);
@@ -99,7 +99,7 @@ pub(crate) struct Loaded {
 pub(crate) struct NoStore;
 
 impl Store for NoStore {
-    fn append(&self, _records: Vec<Record>, notice: Option<Notice>) {
+    fn append(&self, _changes: Vec<Change>, notice: Option<Notice>) {
         if let Some(notice) = notice {
             (notice.call)(true);
         }

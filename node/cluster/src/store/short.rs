@@ -4,18 +4,13 @@
 //! A reader of format 1 skips short records. So that it finds nothing ended that still holds, a record is written whole again well before
 //! its last whole version ends.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use hashbrown::HashMap;
 use prost::Message;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::base::change::Change;
 use crate::base::hlc::hlc_ms;
-use crate::base::record::{self, Record, Renewal, Stamp, key_hash};
-
-/// Asks a record's table for its [`Renewal`].
-pub(crate) type RenewalOf = Arc<dyn Fn(&Record) -> Option<Renewal> + Send + Sync>;
+use crate::base::record::{self, Record, Stamp};
 
 /// What format 2 adds to a [`record::Batch`].
 #[derive(Message)]
@@ -45,7 +40,7 @@ struct ShortRecord {
 /// Encodes the records of one segment.
 #[derive(Default)]
 pub(super) struct ShortWriter {
-    /// By the hash of all that a short record takes from its base.
+    /// By the hash of their fixed part.
     bases: HashMap<u64, Base>,
     /// Whole records so far.
     count: u32,
@@ -59,15 +54,17 @@ struct Base {
 
 impl ShortWriter {
     /// The batches of these records; all of them must be appended to the segment.
-    pub(super) fn encode(&mut self, mut records: Vec<Record>, renewal: &RenewalOf) -> Vec<Bytes> {
-        let mut short = ShortBatch::default();
-        records.retain(|record| {
-            let found = renewal(record).and_then(|renewal| self.shorten(record, renewal));
-            let is_whole = found.is_none();
-            self.count += u32::from(is_whole);
-            short.records.extend(found);
-            is_whole
-        });
+    pub(super) fn encode(&mut self, changes: impl IntoIterator<Item = Change>) -> Vec<Bytes> {
+        let (mut records, mut short) = (Vec::new(), ShortBatch::default());
+        for change in changes {
+            match self.shorten(&change) {
+                Some(record) => short.records.push(record),
+                None => {
+                    self.count += 1;
+                    records.push(change.record);
+                }
+            }
+        }
         let mut batches = record::encode(&records);
         if !short.records.is_empty() {
             let mut last = Vec::from(batches.pop().unwrap_or_default());
@@ -78,16 +75,15 @@ impl ShortWriter {
     }
 
     /// `None`: the record is written whole, and is a base from now on.
-    fn shorten(&mut self, record: &Record, renewal: Renewal) -> Option<ShortRecord> {
-        let Record { kind, stamp: Stamp { rank, hlc, node }, expires_at_ms, .. } = *record;
-        let seed = key_hash(&record.key) ^ (u64::from(kind) << 32 | u64::from(rank));
-        let hash = xxh3_64_with_seed(record.body.get(..renewal.fixed_len)?, seed);
+    fn shorten(&mut self, change: &Change) -> Option<ShortRecord> {
+        let Record { stamp: Stamp { hlc, node, .. }, expires_at_ms, .. } = change.record;
+        let (renewal, hash) = change.renewal?;
         let (now, ends_at) = (seconds(hlc_ms(hlc)), seconds(renewal.ends_at_ms));
         let Some(base) = self.bases.get(&hash).filter(|base| base.stands_for(ends_at, now)) else {
             self.bases.insert(hash, Base { number: self.count, ends_at });
             return None;
         };
-        let (fixed_len, rest) = (renewal.fixed_len as u64, record.body.slice(renewal.fixed_len..));
+        let (fixed_len, rest) = (renewal.fixed_len as u64, change.rest());
         Some(ShortRecord { base: base.number, fixed_len, hlc, node, expires_at_ms, rest })
     }
 }
@@ -148,36 +144,17 @@ impl ShortReader {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use std::collections::BTreeMap;
 
     use proptest::prelude::*;
 
     use super::*;
-    use crate::base::hlc::from_ms;
-
-    /// A record whose body is a text and its end, written at `now`; both in seconds.
-    pub(in crate::store) fn repeated(key: u8, text: u8, now: i64, ends_at: i64) -> Record {
-        Record {
-            kind: 1,
-            key: vec![key].into(),
-            stamp: Stamp { rank: 0, hlc: from_ms(now * 1000), node: 7 },
-            expires_at_ms: ends_at * 1000 + 1,
-            body: [&[text; 400][..], &(ends_at * 1000).to_le_bytes()].concat().into(),
-        }
-    }
-
-    /// Knows the records of [`repeated`].
-    pub(in crate::store) fn renewal_of() -> RenewalOf {
-        Arc::new(|record| {
-            let ends_at_ms = i64::from_le_bytes(record.body.get(400..)?.try_into().ok()?);
-            Some(Renewal { fixed_len: 400, ends_at_ms })
-        })
-    }
+    use crate::base::change::tests::{changes, renewal, repeated};
 
     fn batches(writes: &[Vec<Record>]) -> Vec<Bytes> {
         let mut writer = ShortWriter::default();
-        writes.iter().flat_map(|records| writer.encode(records.clone(), &renewal_of())).collect()
+        writes.iter().flat_map(|records| writer.encode(changes(records))).collect()
     }
 
     fn read_as_format_1(batches: &[Bytes]) -> Vec<Record> {
@@ -245,7 +222,7 @@ pub(super) mod tests {
             let batches = batches(&Vec::from_iter((0..20).map(write)));
             for (end, next) in (1..=batches.len()).zip(1..) {
                 let last = read_as_format_1(&batches[..end]).pop().unwrap();
-                prop_assert!(next * every * 1000 < renewal_of()(&last).unwrap().ends_at_ms);
+                prop_assert!(next * every * 1000 < renewal(&last.body).unwrap().ends_at_ms);
             }
         }
 

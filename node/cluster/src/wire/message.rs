@@ -85,6 +85,9 @@ pub(crate) struct Welcome {
     /// See [`Hello::frame_max`].
     #[prost(uint64, tag = "8")]
     pub(crate) frame_max: u64,
+    /// Whether pushes to the sender may have short records.
+    #[prost(bool, tag = "9")]
+    pub(crate) reads_short: bool,
 }
 
 /// Why a handshake is refused.
@@ -150,6 +153,10 @@ pub(crate) struct Ack {
     #[prost(uint64, tag = "1")]
     pub(crate) seq: u64,
 }
+
+/// A push had a short record whose base the sender lacks. Sent before any [`Ack`] of that push.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct LacksBase {}
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Root {
@@ -320,6 +327,7 @@ messages! {
     19 => LeaveAck(Leave),
     20 => SyncFingerprints(SyncFingerprints),
     21 => Want(Want),
+    22 => LacksBase(LacksBase),
 }
 
 impl Message {

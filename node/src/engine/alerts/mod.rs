@@ -180,9 +180,8 @@ impl AlertTable {
         keep: Duration,
     ) {
         let (draft, now) = (draft(fingerprint, alert, keep), writer.moment());
-        writer.put_decoded(draft, now, |record| {
-            self.store(fingerprint, record, AlertParts::of(alert));
-        });
+        let store = |record: &_| self.store(fingerprint, record, AlertParts::of(alert));
+        writer.put_decoded(draft, now, store);
     }
 
     /// Gives a stored alert a later end. Any other write since wins, also one that has not arrived here.
@@ -192,15 +191,18 @@ impl AlertTable {
         writer.put_after(draft(fingerprint, alert, keep), known);
     }
 
+    /// See [`AlertSlots::store`].
     fn store<'a>(
         &self,
         fingerprint: Fingerprint,
         record: &Record,
         alert: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
-    ) {
-        if self.slots.lock().store(fingerprint, record, alert) {
+    ) -> bool {
+        let only_prolonged = self.slots.lock().store(fingerprint, record, alert);
+        if !only_prolonged {
             self.changed.notify_one();
         }
+        only_prolonged
     }
 
     /// Waits until [`AlertTable::take_changed`] has something.

@@ -141,7 +141,7 @@ impl AlertSlots {
         slots.map(|slot| self.record_of(slot)).collect()
     }
 
-    /// Stores an alert; answers whether it is new on the list of changed ones.
+    /// Stores an alert; answers whether that only prolongs it. If not, it is on the list of changed ones.
     pub(super) fn store<'a>(
         &mut self,
         alert: Fingerprint,
@@ -170,8 +170,7 @@ impl AlertSlots {
         slot.expires_at_ms = record.expires_at_ms;
         slot.set(&times);
         self.version += u64::from(!only_prolonged);
-        let is_new = !only_prolonged && slot.flags & CHANGED == 0;
-        if is_new {
+        if !only_prolonged && slot.flags & CHANGED == 0 {
             slot.flags |= CHANGED;
             self.changed.push_back(place);
         }
@@ -179,7 +178,7 @@ impl AlertSlots {
             inhibitor.update(alert, &self.pairs.iter(slot.labels()), &times);
         }
         self.limit.track(name, alert, times.ends_at);
-        is_new
+        only_prolonged
     }
 
     /// Removes the record. The slot stays as long as a group holds the alert.
