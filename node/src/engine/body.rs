@@ -88,19 +88,7 @@ impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
         let labels = take_pairs(&mut body, LABELS)?;
         let annotations = take_pairs(&mut body, ANNOTATIONS)?;
         let generator_url = take_text(&mut body, GENERATOR_URL)?.unwrap_or_default();
-        let times: TimesBody = decode(body)?;
-        let [start, end] = [times.starts_offset, times.ends_offset].map(Offset::of_minutes);
-        let times = Times {
-            starts_at: moment(times.starts_at, "startsAt")?,
-            ends_at: moment(times.ends_at, "endsAt")?,
-            updated_at: moment(times.updated_at, "updatedAt")?,
-            received_at: moment(times.received_at, "receivedAt")?,
-            timeout: times.timeout,
-            explicit_end: times.explicit_end,
-            settled: false,
-            offsets: Offsets { start, end },
-        };
-        Ok(Self { labels, annotations, generator_url, times })
+        Ok(Self { labels, annotations, generator_url, times: decode_times(body)? })
     }
 
     pub(super) fn iterated(&self) -> AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone> {
@@ -110,7 +98,37 @@ impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
     }
 }
 
+/// Reads what follows the texts of an alert.
+/// # Errors
+/// [`Malformed`] when a time is missing or is none.
+pub(super) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> {
+    let times: TimesBody = decode(bytes)?;
+    let [start, end] = [times.starts_offset, times.ends_offset].map(Offset::of_minutes);
+    Ok(Times {
+        starts_at: moment(times.starts_at, "startsAt")?,
+        ends_at: moment(times.ends_at, "endsAt")?,
+        updated_at: moment(times.updated_at, "updatedAt")?,
+        received_at: moment(times.received_at, "receivedAt")?,
+        timeout: times.timeout,
+        explicit_end: times.explicit_end,
+        settled: false,
+        offsets: Offsets { start, end },
+    })
+}
+
 impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
+    /// What follows the texts of a body, if they are these. Comparing them costs far less than decoding.
+    pub(super) fn strip_texts(mut self, mut body: &[u8]) -> Option<&[u8]> {
+        let mut strip = |field: u8, text: &str| {
+            next_field(&mut body).ok() == Some((field.into(), Some(text.as_bytes())))
+        };
+        let mut strip_pair = |field, (name, value)| strip(field, name) && strip(field, value);
+        let are_equal = self.labels.all(|pair| strip_pair(LABELS, pair))
+            && self.annotations.all(|pair| strip_pair(ANNOTATIONS, pair))
+            && (self.generator_url.is_empty() || strip(GENERATOR_URL, self.generator_url));
+        (are_equal && GENERATOR_URL < body.first()? >> 3).then_some(body)
+    }
+
     /// See [`short_lived`].
     pub(super) fn encode(self) -> Bytes {
         short_lived(|out| self.put(out))
@@ -587,6 +605,8 @@ impl HeartbeatBody {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[derive(Message)]
@@ -649,6 +669,25 @@ pub(super) mod tests {
         let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
         let Renewal { fixed_len, ends_at_ms } = alert_renewal(&repeat).unwrap();
         assert_eq!((&repeat[..fixed_len], ends_at_ms), (&bytes[..fixed_len], 1_800_000_000_000));
+    }
+
+    #[test]
+    fn texts_are_stripped_only_from_a_body_that_has_exactly_them() {
+        let times = Times::of_post(None, None, Timestamp::UNIX_EPOCH, Duration::ZERO).unwrap();
+        let (a, b) = (("a", "1"), ("b", ""));
+        let lists: [&[PairRef<'_>]; 5] = [&[], &[a], &[b], &[("a", "2")], &[a, b]];
+        let pairs = lists.iter().flat_map(|labels| lists.map(|annotations| (*labels, annotations)));
+        let all = Vec::from_iter(pairs.flat_map(|pairs| ["", "a", "b"].map(|url| (pairs, url))));
+        let parts = |at: usize| {
+            let ((labels, annotations), generator_url) = all[at];
+            let (labels, annotations) = (labels.iter().copied(), annotations.iter().copied());
+            AlertParts { labels, annotations, generator_url, times }
+        };
+        for (stored, sent) in (0..all.len()).flat_map(|a| (0..all.len()).map(move |b| (a, b))) {
+            let body = parts(sent).encode();
+            let found = parts(stored).strip_texts(&body).map(|rest| decode_times(rest).unwrap());
+            assert_eq!(found, (stored == sent).then_some(times), "{:?}", (all[stored], all[sent]));
+        }
     }
 
     #[test]

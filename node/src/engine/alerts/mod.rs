@@ -17,14 +17,14 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
-use tocsin_core::alert::{Alert, NameLimit};
+use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{Fingerprint, Lookup as _, hash_xx};
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
-use super::body::{self, AlertParts, PairRef};
+use super::body::{self, AlertParts};
 use super::notified::NotifiedTable;
 use super::order::{self, SortKeys};
 
@@ -180,8 +180,11 @@ impl AlertTable {
         keep: Duration,
     ) {
         let (draft, now) = (draft(fingerprint, alert, keep), writer.moment());
-        let store = |record: &_| self.store(fingerprint, record, AlertParts::of(alert));
-        writer.put_decoded(draft, now, store);
+        writer.put_decoded(draft, now, |record| {
+            let only_prolonged =
+                self.slots.lock().store(fingerprint, record, AlertParts::of(alert));
+            self.stored(only_prolonged)
+        });
     }
 
     /// Gives a stored alert a later end. Any other write since wins, also one that has not arrived here.
@@ -191,14 +194,8 @@ impl AlertTable {
         writer.put_after(draft(fingerprint, alert, keep), known);
     }
 
-    /// See [`AlertSlots::store`].
-    fn store<'a>(
-        &self,
-        fingerprint: Fingerprint,
-        record: &Record,
-        alert: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
-    ) -> bool {
-        let only_prolonged = self.slots.lock().store(fingerprint, record, alert);
+    /// Wakes the loop unless an alert was only prolonged; passes that on.
+    fn stored(&self, only_prolonged: bool) -> bool {
         if !only_prolonged {
             self.changed.notify_one();
         }
@@ -268,13 +265,23 @@ impl Table for AlertTable {
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let fingerprint = fingerprint(&record.key)?;
-        let mut alert = AlertParts::decode(&record.body)?;
-        if Fingerprint::of(alert.labels.iter().copied()) != fingerprint {
-            return Err(Malformed("labels are those of another alert".to_owned()));
-        }
+        let now = self.clock.now();
         // Whatever the clock of another node says.
-        alert.times.received_at = alert.times.received_at.min(self.clock.now());
-        self.store(fingerprint, record, alert.iterated());
+        let received = |times: Times| Times { received_at: times.received_at.min(now), ..times };
+        let read_times = |bytes: &[u8]| body::decode_times(bytes).ok().map(received);
+        let known = self.slots.lock().store_known(fingerprint, record, read_times);
+        let only_prolonged = match known {
+            Some(only_prolonged) => only_prolonged,
+            None => {
+                let mut alert = AlertParts::decode(&record.body)?;
+                if Fingerprint::of(alert.labels.iter().copied()) != fingerprint {
+                    return Err(Malformed("labels are those of another alert".to_owned()));
+                }
+                alert.times = received(alert.times);
+                self.slots.lock().store(fingerprint, record, alert.iterated())
+            }
+        };
+        self.stored(only_prolonged);
         Ok(())
     }
 

@@ -1,6 +1,5 @@
 //! One alert of the table: packed in its slot, and the view through which others read it.
 
-use bytes::Bytes;
 use jiff::Timestamp;
 use tocsin_cluster::Stamp;
 use tocsin_core::alert::Times;
@@ -234,11 +233,11 @@ impl<'a> AlertRef<'a> {
         }
     }
 
-    /// The body of its record.
-    pub(super) fn encode(self) -> Bytes {
+    /// What the body of its record holds.
+    pub(super) fn parts(self) -> AlertParts<'a, pairs::Iter<'a>> {
         let (labels, annotations) = (self.labels(), self.annotations());
         let generator_url = self.generator_url();
-        AlertParts { labels, annotations, generator_url, times: self.times() }.encode()
+        AlertParts { labels, annotations, generator_url, times: self.times() }
     }
 }
 

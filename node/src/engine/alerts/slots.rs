@@ -9,9 +9,9 @@ use bytes::Bytes;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use jiff::Timestamp;
 use tocsin_cluster::{Record, Stamp, kind};
-use tocsin_core::alert::NameLimit;
+use tocsin_core::alert::{NameLimit, Times};
 use tocsin_core::inhibit::Inhibitor;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{Fingerprint, Lookup as _};
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
 use crate::engine::body::{AlertParts, PairRef};
@@ -149,7 +149,6 @@ impl AlertSlots {
         content: AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone>,
     ) -> bool {
         let AlertParts { labels, annotations, generator_url, times } = content;
-        let name = labels.clone().find(|(name, _)| *name == "alertname").unwrap_or_default().1;
         let url = Some(("", generator_url)).filter(|_| !generator_url.is_empty());
         let rest = url.into_iter().chain(annotations);
         let known = self.find(alert);
@@ -158,26 +157,50 @@ impl AlertSlots {
             self.allocate(Slot::new(alert, texts))
         });
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
-        let same_rest = known.is_none() || self.pairs.equal(slot.rest(), rest.clone());
-        if !same_rest {
+        let same_texts = known.is_none() || self.pairs.equal(slot.rest(), rest.clone());
+        if !same_texts {
             let texts = Joined::new(slot.labels(), &self.pairs.pack(rest));
             self.pairs.release(slot.rest());
             slot.texts = texts;
         }
-        let only_prolonged = same_rest && slot.is_prolonged_by(&times);
+        self.store_times(place, record, &times, same_texts)
+    }
+
+    /// As [`AlertSlots::store`], if the alert is here with the texts of the record. `read_times` gets the rest of its body.
+    pub(super) fn store_known(
+        &mut self,
+        alert: Fingerprint,
+        record: &Record,
+        read_times: impl FnOnce(&[u8]) -> Option<Times>,
+    ) -> Option<bool> {
+        let place = self.find(alert)?;
+        let times = read_times(self.view(place).parts().strip_texts(&record.body)?)?;
+        Some(self.store_times(place, record, &times, true))
+    }
+
+    fn store_times(
+        &mut self,
+        place: u32,
+        record: &Record,
+        times: &Times,
+        same_texts: bool,
+    ) -> bool {
+        let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
+        let only_prolonged = same_texts && slot.is_prolonged_by(times);
         self.records += usize::from(!slot.is_live());
         slot.stamp = record.stamp;
         slot.expires_at_ms = record.expires_at_ms;
-        slot.set(&times);
+        slot.set(times);
         self.version += u64::from(!only_prolonged);
         if !only_prolonged && slot.flags & CHANGED == 0 {
             slot.flags |= CHANGED;
             self.changed.push_back(place);
         }
+        let labels = self.pairs.iter(slot.labels());
         for inhibitor in once(&mut self.inhibitor).chain(&mut self.next_inhibitor) {
-            inhibitor.update(alert, &self.pairs.iter(slot.labels()), &times);
+            inhibitor.update(slot.fingerprint, &labels, times);
         }
-        self.limit.track(name, alert, times.ends_at);
+        self.limit.track(labels.get("alertname"), slot.fingerprint, times.ends_at);
         only_prolonged
     }
 
@@ -311,7 +334,7 @@ impl AlertSlots {
             key: Bytes::copy_from_slice(&slot.fingerprint.0.to_be_bytes()),
             stamp: slot.stamp,
             expires_at_ms: slot.expires_at_ms,
-            body: AlertRef { slot, table: self }.encode(),
+            body: AlertRef { slot, table: self }.parts().encode(),
         }
     }
 
