@@ -429,7 +429,13 @@ impl Engine {
 
     fn apply(&mut self, event: LoopEvent) {
         match event {
-            LoopEvent::AlertsChanged => self.insert(INSERT_MAX),
+            LoopEvent::AlertsChanged => {
+                // The first alert of a post wakes the loop, which would then take turns with the post at the lock for each further one.
+                if self.shared.alerts.changed_len() < INSERT_MAX {
+                    self.changed_between_writes();
+                }
+                self.insert(INSERT_MAX);
+            }
             LoopEvent::LogChanged => self.follow_log(),
             LoopEvent::SilencesChanged => self.shared.wake_all(),
             LoopEvent::GroupDue => self.flush(),
@@ -489,9 +495,14 @@ impl Engine {
         }
     }
 
+    /// Waits for the end of a write that is under way, and counts the changed alerts.
+    fn changed_between_writes(&self) -> usize {
+        self.shared.cluster.put(|_| self.shared.alerts.changed_len())
+    }
+
     fn flush(&self) {
-        // Counted between two writes, so that a flush does not begin with half of a post. Peers get one of over 256 KiB in parts.
-        let changed = self.shared.cluster.put(|_| self.shared.alerts.changed_len());
+        // A flush does not begin with half of a post. Peers get one of over 256 KiB in parts.
+        let changed = self.changed_between_writes();
         self.insert(changed.min(FLUSH_INSERTS_MAX));
         // In a flood all flushes begin, or the next few would wait as long again.
         let is_flood = FLUSH_INSERTS_MAX <= changed;
