@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use tocsin_go::json::first_special;
 use tocsin_go::quote::unquoted;
 
 use crate::label::Labels;
@@ -51,15 +52,14 @@ fn colon(text: &str) -> Option<usize> {
 
 /// The length of the literal in quotes at the start of the text.
 fn literal(text: &str) -> Option<usize> {
-    let mut bytes = text.bytes().enumerate().skip(1);
-    while let Some((at, byte)) = bytes.next() {
-        match byte {
-            b'"' => return Some(at + 1),
-            b'\\' => drop(bytes.next()),
-            _ => {}
+    let mut at = 1;
+    loop {
+        at += first_special(text.as_bytes().get(at..)?, |byte| (byte == b'"') | (byte == b'\\'));
+        if *text.as_bytes().get(at)? == b'"' {
+            return Some(at + 1);
         }
+        at += 2;
     }
-    None
 }
 
 /// Parses printed labels; rightly unless a name has a quote.

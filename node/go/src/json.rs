@@ -8,18 +8,39 @@ use serde_json::ser::{Formatter, Serializer};
 
 /// The index of the first special byte; the length when there is none. Written so that the compiler tests many bytes at once.
 pub fn first_special(bytes: &[u8], is_special: impl Fn(u8) -> bool) -> usize {
-    let (chunks, rest) = bytes.as_chunks::<16>();
-    for (at, chunk) in chunks.iter().enumerate() {
+    let marks = |chunk: &[u8; 16]| {
         let mut marks = [0; 16];
         for (mark, byte) in marks.iter_mut().zip(chunk) {
             *mark = if is_special(*byte) { u8::MAX } else { 0 };
         }
-        let marks = u128::from_le_bytes(marks);
+        u128::from_le_bytes(marks)
+    };
+    let (chunks, rest) = bytes.as_chunks::<16>();
+    for (at, chunk) in chunks.iter().enumerate() {
+        let marks = marks(chunk);
         if marks != 0 {
             return at * 16 + marks.trailing_zeros() as usize / 8;
         }
     }
+    if covering(rest).is_some_and(|chunk| marks(&chunk) == 0) {
+        return bytes.len();
+    }
     chunks.len() * 16 + rest.iter().position(|byte| is_special(*byte)).unwrap_or(rest.len())
+}
+
+/// Sixteen bytes with all of 4 to 15, and no others: most names and values are that short.
+#[inline]
+fn covering(bytes: &[u8]) -> Option<[u8; 16]> {
+    let halves = match (bytes.first_chunk::<8>(), bytes.last_chunk::<8>()) {
+        (Some(first), Some(last)) => [*first, *last],
+        _ => {
+            [[*bytes.first_chunk::<4>()?, *bytes.last_chunk::<4>()?]
+                .as_flattened()
+                .try_into()
+                .ok()?; 2]
+        }
+    };
+    halves.as_flattened().try_into().ok()
 }
 
 /// Quotes, backslashes and control characters, which every JSON string escapes.
@@ -189,6 +210,17 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_special_byte_is_found_at_every_place_of_every_length() {
+        for length in 0..50 {
+            for place in 0..=length {
+                let text =
+                    Vec::from_iter((0..length).map(|at| if at == place { b'"' } else { b'a' }));
+                assert_eq!(first_special(&text, is_no_literal), place, "of {length}");
+            }
+        }
+    }
 
     #[test]
     fn strings_are_escaped_as_go_does() {
