@@ -69,11 +69,9 @@ pub(super) async fn refuse_abandoned(app: &App, peer: &Peer) -> Result<(), ApiEr
 /// # Errors
 /// When there were any: an answer upon which a balancer posts to another node.
 pub(super) async fn take_outdated(app: &App, inputs: &mut Vec<AlertInput>) -> Result<(), ApiError> {
-    let (engine, now) = (&app.engine, app.engine.now());
-    let Some(stall) = engine.cluster().last_stall().and_then(|stall| RecentStall::of(stall, now))
-    else {
-        return Ok(());
-    };
+    let engine = &app.engine;
+    let recent = |stall| RecentStall::of(stall, engine.now());
+    let Some(stall) = engine.cluster().last_stall().and_then(recent) else { return Ok(()) };
     // What other nodes received meanwhile must be known here.
     engine.cluster().wait_caught_up().await;
     let before = inputs.len();

@@ -46,6 +46,9 @@ fn pair(text: &str) -> Option<(Cow<'_, str>, Cow<'_, str>)> {
 
 /// Decodes percent escapes; `None` when one is invalid. In queries `+` is a space.
 pub(crate) fn unescape(text: &str, plus: bool) -> Option<Cow<'_, str>> {
+    if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
+        return Some(text.into());
+    }
     if !escapes_are_right(text) {
         return None;
     }

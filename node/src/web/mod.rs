@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::{Body as _, Incoming};
+use parking_lot::Mutex;
 use tocsin_go::duration::format_go_duration;
 use tocsin_go::quote::quoted;
 use tocsin_service::{
@@ -40,6 +41,8 @@ struct Web {
     /// The limit of concurrent GETs.
     gets: Arc<GetLimit>,
     apart: Arc<Apart>,
+    /// The last header about the cluster, which every answer has and which rarely changes.
+    cluster_header: Arc<Mutex<Option<(ClusterSeen, HeaderValue)>>>,
 }
 
 impl Web {
@@ -49,7 +52,17 @@ impl Web {
             0 => std::thread::available_parallelism().map_or(8, |count| count.get().max(8)),
             max => max,
         };
-        Self { gets: GetLimit::new(gets_max), apart: Arc::new(Apart::new()), app: Arc::new(app) }
+        let (gets, apart) = (GetLimit::new(gets_max), Arc::new(Apart::new()));
+        Self { app: Arc::new(app), gets, apart, cluster_header: Arc::default() }
+    }
+
+    fn cluster_header(&self) -> HeaderValue {
+        let view = self.app.engine.cluster().view();
+        let count = |nodes: usize| u32::try_from(nodes).unwrap_or(u32::MAX);
+        let seen = ClusterSeen { live: count(view.live), known: count(view.known) };
+        let mut last = self.cluster_header.lock();
+        last.take_if(|(last, _)| *last != seen);
+        last.get_or_insert_with(|| (seen, seen.header_value())).1.clone()
     }
 }
 
@@ -77,10 +90,7 @@ fn is_probe(path: &[&str]) -> bool {
 impl web::Handler for Web {
     async fn answer(&self, request: Request<Incoming>, peer: Peer) -> Response<Body> {
         let mut answer = answer(self, request, &peer).await;
-        let view = self.app.engine.cluster().view();
-        let count = |nodes: usize| u32::try_from(nodes).unwrap_or(u32::MAX);
-        let seen = ClusterSeen { live: count(view.live), known: count(view.known) };
-        answer.headers_mut().insert(wire::CLUSTER, seen.header_value());
+        answer.headers_mut().insert(wire::CLUSTER, self.cluster_header());
         answer
     }
 }

@@ -52,7 +52,10 @@ fn is_foreign(web: &Web, head: &request::Parts) -> bool {
         "cross-site" => return true,
         _ => {}
     }
-    let Some((_, origin_host)) = origin.split_once("://") else { return !origin.is_empty() };
+    if origin.is_empty() {
+        return false;
+    }
+    let Some((_, origin_host)) = origin.split_once("://") else { return true };
     let external = web.app.engine.external_url().split_once("://").map_or("", |(_, rest)| rest);
     let external = external.split('/').next().unwrap_or("");
     let forwarded = text(head, HeaderName::from_static("x-forwarded-host"));

@@ -142,7 +142,8 @@ fn escape(path: &str) -> String {
 }
 
 fn is_clean(path: &str) -> bool {
-    let may_be = path.starts_with('/') && !path.contains("//") && !path.contains("/.");
+    let is_doubtful = |two: &[u8]| matches!(two, b"//" | b"/.");
+    let may_be = path.starts_with('/') && !path.as_bytes().windows(2).any(is_doubtful);
     may_be || clean(path) == path
 }
 
