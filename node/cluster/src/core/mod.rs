@@ -14,13 +14,14 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::base::change::Change;
 use crate::base::clocks::Clocks;
 use crate::base::lock::lock;
+use crate::base::mono;
 use crate::base::options::Options;
 use crate::base::record::Record;
-use crate::base::{change, mono};
 use crate::core::net::Net;
-use crate::members::member::{Change, Members, Status};
+use crate::members::member::{Members, Status, StatusChange};
 use crate::members::metrics::Counts;
 use crate::members::outage::Outage;
 use crate::members::owner::{Behind, have_same_ranks};
@@ -180,7 +181,7 @@ impl Core {
         (value, self.spread(need, put))
     }
 
-    fn spread(&self, need: Need, put: Vec<change::Change>) -> Option<oneshot::Receiver<Outcome>> {
+    fn spread(&self, need: Need, put: Vec<Change>) -> Option<oneshot::Receiver<Outcome>> {
         let (wanted, bound) = match need {
             Need::Alerts => (self.options.write_acks, self.options.write_timeout),
             Need::Silences => (usize::MAX, self.options.silence_timeout),
@@ -252,7 +253,7 @@ impl Core {
         value
     }
 
-    fn member_changed(&self, change: &Change) {
+    fn member_changed(&self, change: &StatusChange) {
         self.link(&change.id).set_live(change.to == MemberState::Live);
         self.counts.member_changed(change);
         if self.net.rounds.member_changed(change) {

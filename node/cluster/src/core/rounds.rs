@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::base::lock::lock;
 use crate::base::mono;
-use crate::members::member::{Change, SPLIT_FOR};
+use crate::members::member::{SPLIT_FOR, StatusChange};
 use crate::members::view::MemberState;
 
 #[derive(Default)]
@@ -70,7 +70,7 @@ impl Rounds {
     }
 
     /// Returns whether a sync with the member is due from now on.
-    pub(crate) fn member_changed(&self, change: &Change) -> bool {
+    pub(crate) fn member_changed(&self, change: &StatusChange) -> bool {
         let (now, is_live) = (mono::now(), change.to == MemberState::Live);
         let is_due = is_live && change.from != Some(MemberState::Left);
         if is_due || !is_live {
@@ -126,7 +126,7 @@ mod tests {
         let rounds = Rounds::default();
         let lacks = || rounds.lacks_records(mono::now());
         let becomes = |from, to| {
-            rounds.member_changed(&Change { id: "a".into(), node: 1, from, to });
+            rounds.member_changed(&StatusChange { id: "a".into(), node: 1, from, to });
         };
         becomes(None, MemberState::Live);
         assert!(!lacks(), "it is new");

@@ -85,7 +85,7 @@ struct ExpectedAddress {
 
 /// A change of a member's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
+pub(crate) struct StatusChange {
     pub(crate) id: String,
     pub(crate) node: u64,
     pub(crate) from: Option<MemberState>,
@@ -104,7 +104,7 @@ pub(crate) struct Members {
     unresolved: BTreeMap<String, Duration>,
     next_line: u64,
     /// Ends of members that have restarted, for the next tick.
-    restarted: Vec<Change>,
+    restarted: Vec<StatusChange>,
 }
 
 impl Members {
@@ -187,7 +187,12 @@ impl Members {
             if state == MemberState::Live {
                 peer.state = MemberState::Dead;
                 let (id, node) = (info.id.clone(), peer.node);
-                self.restarted.push(Change { id, node, from: Some(state), to: MemberState::Dead });
+                self.restarted.push(StatusChange {
+                    id,
+                    node,
+                    from: Some(state),
+                    to: MemberState::Dead,
+                });
             }
         }
         peer.left = false;
@@ -260,7 +265,7 @@ impl Members {
     }
 
     /// Updates all states to `now`; returns the changes.
-    pub(crate) fn tick(&mut self, now: Duration) -> Vec<Change> {
+    pub(crate) fn tick(&mut self, now: Duration) -> Vec<StatusChange> {
         let mut changes = std::mem::take(&mut self.restarted);
         let (bound, forget) = (self.unreachable_after, self.forget_after);
         let live = self.peers.values().filter(|peer| peer.state == MemberState::Live);
@@ -282,7 +287,7 @@ impl Members {
             }
             if before != Some(after) && (before.is_some() || after != MemberState::Unreachable) {
                 let (id, node) = (id.clone(), peer.node);
-                changes.push(Change { id, node, from: before, to: after });
+                changes.push(StatusChange { id, node, from: before, to: after });
             }
             peer.state = after;
         }

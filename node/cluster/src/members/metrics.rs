@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tocsin_service::metrics::{Counter, Family, Histogram, Registry, Summary};
 
-use super::member::Change;
+use super::member::StatusChange;
 use super::view::MemberState;
 use crate::base::options::{Options, Trust};
 use crate::base::record::Kind;
@@ -298,7 +298,7 @@ impl Counts {
         self.stalls.get() + u64::from(self.is_stalled(now))
     }
 
-    pub(crate) fn member_changed(&self, change: &Change) {
+    pub(crate) fn member_changed(&self, change: &StatusChange) {
         let counter = match change.to {
             MemberState::Live => &self.joined,
             MemberState::Left | MemberState::Dead | MemberState::Unreachable
