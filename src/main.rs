@@ -43,8 +43,7 @@ fn main() -> ExitCode {
 }
 
 fn lb(flags: tocsin_lb::Flags) -> ExitCode {
-    let leaves = flags.config_check || flags.config_show || flags.upgrade;
-    if flags.action.is_none() && !leaves {
+    if flags.serves() {
         logging::start(logging::Format::default(), logging::Threshold::default());
     }
     match tocsin_lb::run(flags) {

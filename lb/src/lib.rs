@@ -58,7 +58,7 @@ pub fn run(flags: Flags) -> Result<(), LbError> {
     }
     // Before anything else opens a descriptor.
     let mut inherited = Inherited::from_environment().map_err(LbError::Start)?;
-    let thread = MainThread::new(!(flags.config_show || flags.config_check || flags.upgrade))?;
+    let thread = MainThread::new(flags.serves())?;
     let mut config = load(&flags)?;
     if flags.config_show {
         return print(&mut std::io::stdout(), &config.to_yaml());

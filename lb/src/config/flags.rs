@@ -72,3 +72,11 @@ pub struct Flags {
     #[arg(long = "pid-file", value_name = "FILE")]
     pub pid_file: Option<PathBuf>,
 }
+
+impl Flags {
+    /// Whether the process is to be a balancer, and not to end after one task.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        self.action.is_none() && !(self.config_check || self.config_show || self.upgrade)
+    }
+}
