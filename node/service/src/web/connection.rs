@@ -18,7 +18,7 @@ use tokio::{
     net::TcpStream,
     time::Instant,
 };
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
@@ -69,37 +69,30 @@ impl<H: Handler> Server<H> {
     async fn serve_all(&self, socket: TcpStream, address: SocketAddr, activity: &Arc<Activity>) {
         // Answers are written whole, so waiting for more to send only delays them.
         let _ = socket.set_nodelay(true);
-        let mut stream = Shared::new(socket);
-        let socket = Arc::clone(&stream.writer);
+        let stream = Shared::new(socket);
+        let socket = Arc::clone(&stream.for_handlers);
         let peer = |encrypted| Peer { address, encrypted, socket: Arc::clone(&socket) };
         let gate = self.settings.gate.as_deref();
         let Some(config) = gate.and_then(super::Gate::tls) else {
             return self.http1(stream, peer(false), activity).await;
         };
-        let handshake = async {
-            let mut first = [0];
-            // TLS begins with a byte that is no letter, a plain request with its method.
-            if stream.reader.peek(&mut first).await? == 1 && first[0].is_ascii_uppercase() {
-                return Ok(Err(stream));
-            }
-            TlsAcceptor::from(config).accept(stream).await.map(Ok)
-        };
-        let stream = tokio::select! {
-            () = self.stop.cancelled() => return,
-            done = tokio::time::timeout(self.settings.limits.header_timeout, handshake) => done,
-        };
-        match stream {
-            Ok(Ok(Err(plain))) => {
+        let handshake = handshake(stream, TlsAcceptor::from(config));
+        let begun = tokio::time::timeout(self.settings.limits.header_timeout, handshake);
+        match self.stop.run_until_cancelled(begun).await {
+            Some(Ok(Handshake::Done(stream))) => match stream.get_ref().1.alpn_protocol() {
+                Some(b"h2") => self.http2(stream, peer(true), activity).await,
+                _ => self.http1(stream, peer(true), activity).await,
+            },
+            Some(Ok(Handshake::Plain(stream))) => {
                 warn!(peer = %address, "plain HTTP request to a port with TLS, the client must use https://");
                 // A client that does not read in time gets no answer.
-                let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refuse_plain(plain)).await;
+                let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refuse_plain(stream)).await;
             }
-            Ok(Ok(Ok(stream))) if stream.get_ref().1.alpn_protocol() == Some(b"h2") => {
-                self.http2(stream, peer(true), activity).await;
+            Some(Ok(Handshake::Failed(error))) => {
+                debug!(peer = %address, %error, "TLS handshake failed");
             }
-            Ok(Ok(Ok(stream))) => self.http1(stream, peer(true), activity).await,
-            Ok(Err(error)) => debug!(peer = %address, %error, "TLS handshake failed"),
-            Err(_) => debug!(peer = %address, "TLS handshake took too long"),
+            Some(Err(_)) => debug!(peer = %address, "TLS handshake took too long"),
+            None => {}
         }
     }
 
@@ -217,6 +210,28 @@ impl<H: Handler> Server<H> {
         };
         let answer = if is_head { without_body(answer) } else { answer };
         Ok(answer.map(|body| body.with_ending(Arc::clone(activity))))
+    }
+}
+
+/// How a connection to a port with TLS has begun.
+enum Handshake {
+    Done(Box<TlsStream<Shared>>),
+    /// With a request in plain HTTP.
+    Plain(Shared),
+    Failed(io::Error),
+}
+
+async fn handshake(mut stream: Shared, acceptor: TlsAcceptor) -> Handshake {
+    let mut first = [0];
+    match stream.reader.peek(&mut first).await {
+        // TLS begins with a byte that is no letter, a plain request with its method.
+        Ok(1) if first[0].is_ascii_uppercase() => Handshake::Plain(stream),
+        Ok(_) => acceptor
+            .accept(stream)
+            .await
+            .map(Box::new)
+            .map_or_else(Handshake::Failed, Handshake::Done),
+        Err(error) => Handshake::Failed(error),
     }
 }
 

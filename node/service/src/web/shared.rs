@@ -19,7 +19,8 @@ use tokio::{
 pub(super) struct Shared {
     /// Unlike `try_read`, it takes a short read for the last one, which saves each request a system call.
     pub(super) reader: OwnedReadHalf,
-    pub(super) writer: Arc<OwnedWriteHalf>,
+    /// Nobody writes to it: it is the handlers' hold on the socket.
+    pub(super) for_handlers: Arc<OwnedWriteHalf>,
 }
 
 impl AsyncRead for Shared {
@@ -35,7 +36,7 @@ impl AsyncRead for Shared {
 impl Shared {
     pub(super) fn new(socket: TcpStream) -> Self {
         let (reader, writer) = socket.into_split();
-        Self { reader, writer: Arc::new(writer) }
+        Self { reader, for_handlers: Arc::new(writer) }
     }
 
     fn socket(&self) -> &TcpStream {
