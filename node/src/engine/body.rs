@@ -171,7 +171,7 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
 }
 
 /// Bytes that are cut from a block which they share with the next ones, so keep only copies. The log's thread then reads the records of a post
-/// in a row, and frees one block.
+/// in a row, and frees one block. One that has grown for a large record goes with that.
 pub(super) fn short_lived(write: impl FnOnce(&mut BytesMut)) -> Bytes {
     const BLOCK_BYTES: usize = 16 * 1024;
     const ROOM_MIN: usize = 1024;
@@ -183,8 +183,19 @@ pub(super) fn short_lived(write: impl FnOnce(&mut BytesMut)) -> Bytes {
             *block = BytesMut::with_capacity(BLOCK_BYTES);
         }
         write(block);
-        block.split().freeze()
+        let written = if block.len() < BLOCK_BYTES { block.split() } else { std::mem::take(block) };
+        written.freeze()
     })
+}
+
+/// A [`short_lived`] copy.
+pub(super) fn copy(bytes: &[u8]) -> Bytes {
+    short_lived(|out| out.put_slice(bytes))
+}
+
+/// The [`short_lived`] bytes of a body.
+pub(super) fn encode(body: &impl Message) -> Bytes {
+    short_lived(|out| body.encode(out).expect("the block grows"))
 }
 
 /// A repeated alert differs from its end on.
@@ -416,19 +427,19 @@ pub(super) struct LifeBody {
 }
 
 impl LifeBody {
-    /// The bytes of a [`LifeBody`] with its labels, without copies of its texts.
+    /// The [`short_lived`] bytes of a [`LifeBody`] with its labels.
     pub(super) fn encode_parts<'a>(
         labels: impl Iterator<Item = PairRef<'a>>,
         receiver: &str,
         route: &str,
         story: &[u8],
     ) -> Bytes {
-        let mut out = Vec::with_capacity(512);
-        put_pairs(&mut out, LABELS, labels);
-        put_text(&mut out, 2, receiver);
-        put_text(&mut out, 3, route);
-        put_bytes(&mut out, 4, story);
-        out.into()
+        short_lived(|out| {
+            put_pairs(out, LABELS, labels);
+            put_text(out, 2, receiver);
+            put_text(out, 3, route);
+            put_bytes(out, 4, story);
+        })
     }
 }
 

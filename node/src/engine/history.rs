@@ -146,7 +146,7 @@ impl Table for HistoryTable {
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
-        self.lock().record(kind::HISTORY, key, |_, body| Some(Bytes::copy_from_slice(body)))
+        self.lock().record(kind::HISTORY, key, |_, body| Some(body::copy(body)))
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
@@ -179,7 +179,7 @@ pub(super) fn draft(
     history.push(attempt);
     Some(Draft {
         kind: kind::HISTORY,
-        key: Bytes::copy_from_slice(key.text().as_bytes()),
+        key: body::copy(key.text().as_bytes()),
         rank: 0,
         expires_at_ms: history.expires_at()?.as_millisecond(),
         body: encode(key, &history, &all),
@@ -212,9 +212,7 @@ fn encode(key: &EntryKey, history: &History, unconfirmed: &[Entry]) -> Bytes {
     });
     let unconfirmed = unconfirmed.iter().map(|entry| log::to_body(key, entry)).collect();
     let (dropped, failing_since) = (history.dropped(), history.failing_since().map(Into::into));
-    HistoryBody { attempts: attempts.collect(), unconfirmed, dropped, failing_since }
-        .encode_to_vec()
-        .into()
+    body::encode(&HistoryBody { attempts: attempts.collect(), unconfirmed, dropped, failing_since })
 }
 
 /// Never `None`: the body was read when it was stored.

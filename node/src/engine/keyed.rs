@@ -11,6 +11,8 @@ use hashbrown::HashMap;
 use tocsin_cluster::{Kind, Record, Stamp};
 use tocsin_core::group::{ByKey, GroupKeys};
 
+use super::body;
+
 /// The rows of one kind of record. Keys are bytes, as in [`tocsin_cluster::Table`]; one that is no text has no row.
 pub(super) struct KeyedRows<V> {
     /// By the second part of [`split`]; none is empty.
@@ -84,7 +86,7 @@ impl<V> KeyedRows<V> {
     ) -> Option<Record> {
         let text = str::from_utf8(key).ok()?;
         let KeyedRow { stamp, expires_at_ms, ref value, .. } = *self.get(text)?;
-        let (key, body) = (Bytes::copy_from_slice(key), encode(text, value)?);
+        let (key, body) = (body::copy(key), encode(text, value)?);
         Some(Record { kind, key, stamp, expires_at_ms, body })
     }
 

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use hashbrown::HashSet;
 use jiff::Timestamp;
-use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
@@ -219,7 +218,7 @@ fn logged(row: &KeyedRow<PackedEntry>) -> Logged {
 pub(super) fn draft(key: &EntryKey, entry: &Entry, expires_at: Timestamp) -> Draft {
     Draft {
         kind: kind::LOG,
-        key: Bytes::copy_from_slice(key.text().as_bytes()),
+        key: body::copy(key.text().as_bytes()),
         rank: 0,
         expires_at_ms: expires_at.as_millisecond(),
         body: encode(key, entry),
@@ -227,7 +226,7 @@ pub(super) fn draft(key: &EntryKey, entry: &Entry, expires_at: Timestamp) -> Dra
 }
 
 fn encode(key: &EntryKey, entry: &Entry) -> Bytes {
-    to_body(key, entry).encode_to_vec().into()
+    body::encode(&to_body(key, entry))
 }
 
 /// The stored form of an entry.

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::alert::Times;
 use tocsin_core::ends::{Evidence, NotifiedEnds};
@@ -190,7 +189,7 @@ impl Table for NotifiedTable {
 fn draft(key: &EntryKey, notified: &Notified, expires_at: Timestamp) -> Draft {
     Draft {
         kind: kind::NOTIFIED,
-        key: Bytes::copy_from_slice(key.text().as_bytes()),
+        key: body::copy(key.text().as_bytes()),
         rank: 0,
         expires_at_ms: expires_at.as_millisecond(),
         body: encode(notified),
@@ -201,7 +200,7 @@ fn encode(notified: &Notified) -> Bytes {
     let Notified { at, flushed_at, firing, unresolved, .. } = notified;
     let (at, flushed_at) = (at.map(Into::into), flushed_at.map(Into::into));
     let (firing, unresolved) = (firing.clone(), unresolved.clone());
-    NotifiedBody { at, flushed_at, firing, unresolved }.encode_to_vec().into()
+    body::encode(&NotifiedBody { at, flushed_at, firing, unresolved })
 }
 
 fn decode(bytes: &[u8]) -> Result<Notified, Malformed> {

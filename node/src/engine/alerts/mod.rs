@@ -12,7 +12,6 @@ mod slots;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::BufMut as _;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -334,7 +333,7 @@ fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
     let expires_at = time::add(alert.ends_at.max(alert.updated_at), keep);
     Draft {
         kind: kind::ALERT,
-        key: body::short_lived(|out| out.put_u64(fingerprint.0)),
+        key: body::copy(&fingerprint.0.to_be_bytes()),
         rank: 0,
         expires_at_ms: expires_at.as_millisecond(),
         body: AlertParts::of(alert).encode(),

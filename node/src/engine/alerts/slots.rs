@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use std::hash::BuildHasher;
 use std::iter::once;
 
-use bytes::Bytes;
 use hashbrown::{DefaultHashBuilder, HashTable};
 use jiff::Timestamp;
 use tocsin_cluster::{Record, Stamp, kind};
@@ -14,7 +13,7 @@ use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::{Fingerprint, Lookup as _};
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
-use crate::engine::body::{AlertParts, PairRef};
+use crate::engine::body::{self, AlertParts, PairRef};
 use crate::engine::joined::Joined;
 use crate::engine::pairs::PairInterner;
 
@@ -331,7 +330,7 @@ impl AlertSlots {
     fn record_of(&self, slot: &Slot) -> Record {
         Record {
             kind: kind::ALERT,
-            key: Bytes::copy_from_slice(&slot.fingerprint.0.to_be_bytes()),
+            key: body::copy(&slot.fingerprint.0.to_be_bytes()),
             stamp: slot.stamp,
             expires_at_ms: slot.expires_at_ms,
             body: AlertRef { slot, table: self }.parts().encode(),

@@ -6,7 +6,6 @@ use std::cmp::Reverse;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, hlc_ms, kind};
@@ -233,7 +232,7 @@ impl Table for LifeTable {
         let (receiver, route) = texts.next()?;
         Some(Record {
             kind: kind::LIFE,
-            key: Bytes::copy_from_slice(key),
+            key: body::copy(key),
             stamp: row.stamp,
             expires_at_ms: row.expires_at_ms,
             body: LifeBody::encode_parts(texts, receiver, route, story),
@@ -335,6 +334,7 @@ fn read(story: LifeStory) -> Result<Life, Malformed> {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
     use prost::Message;
 
     use super::*;

@@ -19,7 +19,7 @@ use tocsin_core::time;
 use super::{LifeKey, days, events};
 use crate::engine::Shared;
 use crate::engine::alerts::AlertRef;
-use crate::engine::body::{LifeBody, LifeStory};
+use crate::engine::body::{self, LifeBody, LifeStory};
 
 /// A group that its owner has looked at.
 pub(in crate::engine) struct LookedGroup<'a> {
@@ -140,8 +140,7 @@ impl Shared {
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
                 if life.note(look, notified) || is_old {
                     let body = group.encode(&labels, &alert, &life);
-                    let (key, expires_at_ms) =
-                        (Bytes::copy_from_slice(&key), expires_at.as_millisecond());
+                    let (key, expires_at_ms) = (body::copy(&key), expires_at.as_millisecond());
                     drafts.push(Draft { kind: kind::LIFE, key, rank: 0, expires_at_ms, body });
                 }
             });
