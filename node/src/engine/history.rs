@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use jiff::Timestamp;
 use prost::Message;
-use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
+use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::history::{Attempt, History, Outcome};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
@@ -116,6 +116,67 @@ impl HistoryTable {
         self.version.load(Ordering::Relaxed)
     }
 
+    /// Adds an attempt of this node. `unconfirmed`: the entry that the log would have if the attempt arrived although it failed.
+    pub(super) fn write(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &EntryKey,
+        attempt: Attempt,
+        unconfirmed: Option<Entry>,
+    ) {
+        if let Some((draft, history)) = self.draft(key, attempt, unconfirmed) {
+            let now = writer.moment();
+            writer.put_decoded(draft, now, |record| {
+                self.store(key.text(), record, &history);
+                false
+            });
+        }
+    }
+
+    /// The history with one more attempt, and its record.
+    fn draft(
+        &self,
+        key: &EntryKey,
+        attempt: Attempt,
+        unconfirmed: Option<Entry>,
+    ) -> Option<(Draft, History)> {
+        let mut all = match attempt.outcome {
+            Outcome::Sent => Vec::new(),
+            Outcome::Retried | Outcome::Failed => self.unconfirmed(key, None),
+        };
+        if let Some(entry) = unconfirmed {
+            all.retain(|old| (&old.firing, &old.resolved) != (&entry.firing, &entry.resolved));
+            all.push(entry);
+            drop_oldest(&mut all);
+        }
+        let mut history = self.get(key).unwrap_or_default();
+        history.push(attempt);
+        let draft = Draft {
+            kind: kind::HISTORY,
+            key: body::copy(key.text().as_bytes()),
+            rank: 0,
+            expires_at_ms: history.expires_at()?.as_millisecond(),
+            body: encode(key, &history, &all),
+        };
+        Some((draft, history))
+    }
+
+    /// `history` is what the record says.
+    fn store(&self, key: &str, record: &Record, history: &History) {
+        let (_, integration) = keyed::split(key);
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        match latest.get_mut(integration) {
+            Some(known) => known.add(history),
+            None => latest.entry(integration.into()).or_default().add(history),
+        }
+        drop(latest);
+        let old = self.lock().put(key, record, record.body[..].into());
+        let fails = |history: &History| history.failing_since().is_some();
+        if !(fails(history) && old.and_then(|old| stored(&old)).as_ref().is_some_and(fails)) {
+            self.version.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, KeyedRows<Box<[u8]>>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -127,21 +188,7 @@ impl Table for HistoryTable {
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
-        let key = body::text(&record.key)?;
-        let history = read(body::decode(&record.body)?)?;
-        {
-            let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-            let (_, integration) = keyed::split(key);
-            match latest.get_mut(integration) {
-                Some(known) => known.add(&history),
-                None => latest.entry(integration.into()).or_default().add(&history),
-            }
-        }
-        let old = self.lock().put(key, record, record.body[..].into());
-        let fails = |history: &History| history.failing_since().is_some();
-        if !(fails(&history) && old.and_then(|old| stored(&old)).as_ref().is_some_and(fails)) {
-            self.version.fetch_add(1, Ordering::Relaxed);
-        }
+        self.store(body::text(&record.key)?, record, &read(body::decode(&record.body)?)?);
         Ok(())
     }
 
@@ -156,34 +203,6 @@ impl Table for HistoryTable {
     fn remove(&self, key: &[u8]) {
         self.lock().remove(key);
     }
-}
-
-/// The record of a history with one more attempt. `unconfirmed`: the entry that the log would have if the attempt
-/// arrived although it failed.
-pub(super) fn draft(
-    histories: &HistoryTable,
-    key: &EntryKey,
-    attempt: Attempt,
-    unconfirmed: Option<Entry>,
-) -> Option<Draft> {
-    let mut all = match attempt.outcome {
-        Outcome::Sent => Vec::new(),
-        Outcome::Retried | Outcome::Failed => histories.unconfirmed(key, None),
-    };
-    if let Some(entry) = unconfirmed {
-        all.retain(|old| (&old.firing, &old.resolved) != (&entry.firing, &entry.resolved));
-        all.push(entry);
-        drop_oldest(&mut all);
-    }
-    let mut history = histories.get(key).unwrap_or_default();
-    history.push(attempt);
-    Some(Draft {
-        kind: kind::HISTORY,
-        key: body::copy(key.text().as_bytes()),
-        rank: 0,
-        expires_at_ms: history.expires_at()?.as_millisecond(),
-        body: encode(key, &history, &all),
-    })
 }
 
 fn drop_oldest(unconfirmed: &mut Vec<Entry>) {
@@ -266,7 +285,7 @@ mod tests {
             firing: 1,
             resolved: 0,
         };
-        let draft = draft(histories, &key, attempt, None).unwrap();
+        let (draft, _) = histories.draft(&key, attempt, None).unwrap();
         let Draft { kind, key, expires_at_ms, body, .. } = draft;
         let record = Record { kind, key, stamp: Stamp::default(), expires_at_ms, body };
         histories.put(&record, true).unwrap();

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
-use tocsin_cluster::{Bag, Cluster, Need, Writer};
+use tocsin_cluster::{Bag, Cluster, Need};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::history::Attempt;
 use tocsin_core::label::{Fingerprint, Labels};
@@ -32,7 +32,7 @@ use super::log::LogTable;
 use super::notified::NotifiedTable;
 use super::reload_all::ReloadTable;
 use super::silences::SilenceTable;
-use super::{LoopEvent, history, snapshot};
+use super::{LoopEvent, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;
 
@@ -140,7 +140,7 @@ impl Shared {
             .write(Need::Log, |writer| {
                 self.notified.write_sent(writer, key, notified, expires_at, moment);
                 self.log.write(writer, key, entry, expires_at, moment);
-                self.add_to_history(writer, key, attempt, None);
+                self.history.write(writer, key, attempt, None);
             })
             .await;
         if let Some(why) = outcome.degraded {
@@ -148,26 +148,14 @@ impl Shared {
         }
     }
 
-    /// Writes a failed attempt; see [`history::draft`].
+    /// Writes a failed attempt; see [`HistoryTable::write`].
     pub(super) fn write_history(
         &self,
         key: &EntryKey,
         attempt: Attempt,
         unconfirmed: Option<Entry>,
     ) {
-        self.cluster.put(|writer| self.add_to_history(writer, key, attempt, unconfirmed));
-    }
-
-    fn add_to_history(
-        &self,
-        writer: &mut Writer<'_>,
-        key: &EntryKey,
-        attempt: Attempt,
-        unconfirmed: Option<Entry>,
-    ) {
-        if let Some(draft) = history::draft(&self.history, key, attempt, unconfirmed) {
-            writer.put(draft);
-        }
+        self.cluster.put(|writer| self.history.write(writer, key, attempt, unconfirmed));
     }
 
     /// Writes the files that Alertmanager reads, on a thread of its own.
