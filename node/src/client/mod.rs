@@ -196,7 +196,8 @@ impl Client {
     /// Adds the authorization. One that the receiver has set stays, except with OAuth2.
     async fn authorize(&self, request: &mut Request) -> Result<(), SendError> {
         if let Some(tokens) = &self.tokens {
-            let value = tokens.authorization().await?;
+            // In a box, or every request would carry the room for a second one.
+            let value = Box::pin(tokens.authorization()).await?;
             request.headers.insert(AUTHORIZATION, value);
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! What this node knows of posts that it may have missed: the evidence by which [`tocsin_core::ends`] says whether an
 //! alert has ended.
 
+use std::cell::LazyCell;
 use std::sync::atomic::Ordering;
 
 use jiff::Timestamp;
@@ -61,7 +62,7 @@ impl Shared {
         if evidence.is_complete() {
             return;
         }
-        let (keys, mut notified) = (keys(), self.notified.reader());
+        let (keys, mut notified) = (LazyCell::new(keys), self.notified.reader());
         self.alerts.settle_ends(members, |alert| {
             let times = alert.times();
             times.is_past_end(now) && !times.settled && {

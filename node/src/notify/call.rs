@@ -13,7 +13,7 @@ use tracing::warn;
 use super::cut::{TextLimit, is_blank, one_line};
 use super::{Batch, Context, Parts, SendError};
 use crate::client::Client;
-use crate::message::{Alert, AlertStatus, Data, Group, Rendering};
+use crate::message::{Alert, AlertStatus, Data, Group, Kv, Rendering};
 
 /// One attempt of one integration.
 pub(crate) struct Call<'a> {
@@ -41,9 +41,12 @@ impl<'a> Call<'a> {
         parts: &'a Parts,
     ) -> Self {
         let now = parts.clock.now();
+        // With `group_by: [...]` there are many groups, and their labels need no copy.
+        let first = alerts.first().map(|alert| &alert.labels);
+        let same = first.filter(|labels| labels.iter().eq(context.group_labels.iter()));
         let group = Group {
             receiver: receiver.to_owned(),
-            labels: context.group_labels.iter().collect(),
+            labels: same.map_or_else(|| context.group_labels.iter().collect(), Kv::clone),
             route_labels: context.route_labels.clone(),
             external_url: parts.external_url.to_string(),
             acknowledge_url: acknowledge_url(parts, context, receiver, &alerts, now),
