@@ -88,6 +88,9 @@ impl Shared {
 
     /// Whether the limit of alerts with the same alertname lets this one in; refusals are counted.
     pub(super) fn admits(&self, labels: &Labels, alert: Fingerprint, now: Timestamp) -> bool {
+        if self.options.alerts_per_alertname_limit == 0 {
+            return true;
+        }
         let name = labels.get("alertname");
         let admitted = self.alerts.admits(name, alert, now);
         if !admitted {

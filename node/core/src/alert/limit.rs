@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use jiff::Timestamp;
 
-use crate::label::Fingerprint;
+use crate::label::{Fingerprint, Lookup};
 
 /// Limits how many alerts of one name are stored at once. Applied at ingest alone.
 #[derive(Debug, Default)]
@@ -35,10 +35,11 @@ impl NameLimit {
     }
 
     /// Tracks a stored alert, even above the limit: another node may have admitted it.
-    pub fn track(&mut self, alertname: &str, alert: Fingerprint, ends_at: Timestamp) {
+    pub fn track(&mut self, labels: &impl Lookup, alert: Fingerprint, ends_at: Timestamp) {
         if self.most == 0 {
             return;
         }
+        let alertname = labels.get("alertname");
         if !self.names.contains_key(alertname) {
             self.names.insert(alertname.into(), Tracked::default());
         }
@@ -79,6 +80,11 @@ impl Tracked {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::label::Labels;
+
+    fn named(name: &str) -> Labels {
+        Labels::from([("alertname", name)])
+    }
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
@@ -90,7 +96,7 @@ mod tests {
         let mut admits = |name: &str, alert, end, now| {
             let admitted = limit.admits(name, Fingerprint(alert), at(now));
             if admitted {
-                limit.track(name, Fingerprint(alert), at(end));
+                limit.track(&named(name), Fingerprint(alert), at(end));
             }
             admitted
         };
@@ -111,7 +117,8 @@ mod tests {
     #[test]
     fn alerts_admitted_by_other_nodes_count() {
         let mut limit = NameLimit::new(2);
-        (1..=4).for_each(|alert| limit.track("a", Fingerprint(alert), at(100 * alert as i64)));
+        (1..=4)
+            .for_each(|alert| limit.track(&named("a"), Fingerprint(alert), at(100 * alert as i64)));
         assert!(!limit.admits("a", Fingerprint(5), at(200)), "two still fire");
         assert!(limit.admits("a", Fingerprint(4), at(200)));
         assert!(limit.admits("a", Fingerprint(5), at(300)));
@@ -120,7 +127,7 @@ mod tests {
     #[test]
     fn zero_is_no_limit() {
         let mut limit = NameLimit::new(0);
-        (0..100).for_each(|alert| limit.track("a", Fingerprint(alert), at(9)));
+        (0..100).for_each(|alert| limit.track(&named("a"), Fingerprint(alert), at(9)));
         assert!(limit.admits("a", Fingerprint(100), at(0)));
         assert!(limit.names.is_empty());
     }

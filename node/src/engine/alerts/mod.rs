@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::inhibit::{Inhibitor, Rule};
-use tocsin_core::label::{Fingerprint, Lookup as _, hash_xx};
+use tocsin_core::label::{Fingerprint, hash_xx};
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
@@ -159,7 +159,7 @@ impl AlertTable {
         let mut limit = NameLimit::new(most);
         let mut slots = self.slots.lock();
         for alert in slots.live() {
-            limit.track(alert.get("alertname"), alert.fingerprint(), alert.times().ends_at);
+            limit.track(&alert, alert.fingerprint(), alert.times().ends_at);
         }
         slots.limit = limit;
     }

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use tocsin_cluster::{Record, Stamp, kind};
 use tocsin_core::alert::{NameLimit, Times};
 use tocsin_core::inhibit::Inhibitor;
-use tocsin_core::label::{Fingerprint, Lookup as _};
+use tocsin_core::label::Fingerprint;
 
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
 use crate::engine::body::{self, AlertParts, PairRef};
@@ -199,7 +199,7 @@ impl AlertSlots {
         for inhibitor in once(&mut self.inhibitor).chain(&mut self.next_inhibitor) {
             inhibitor.update(slot.fingerprint, &labels, times);
         }
-        self.limit.track(labels.get("alertname"), slot.fingerprint, times.ends_at);
+        self.limit.track(&labels, slot.fingerprint, times.ends_at);
         only_prolonged
     }
 
