@@ -142,7 +142,7 @@ pub(crate) struct Batch {
 }
 
 /// Size limit of a batch of more than one record.
-const BATCH_BYTES: usize = 256 * 1024;
+pub(crate) const BATCH_BYTES: usize = 256 * 1024;
 
 /// Encodes records into batches.
 pub(crate) fn encode(records: &[Record]) -> Vec<Bytes> {

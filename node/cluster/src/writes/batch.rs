@@ -2,11 +2,11 @@
 //!
 //! A short record names that part by its hash. A stamp would not do: two nodes may renew the same one, and a table may adjust what it is given.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prost::Message;
 
 use crate::base::change::{Change, fixed_hash};
-use crate::base::record::{self, Kind, Record, Stamp, WireRecord};
+use crate::base::record::{self, BATCH_BYTES, Kind, Record, Stamp, WireRecord};
 use crate::state::State;
 
 /// The same records in both forms.
@@ -87,8 +87,11 @@ pub(crate) fn decode(batches: Vec<Bytes>, sender: u64, state: &State) -> Pushed 
     // Records of an unreadable batch come with the next digest sync.
     for batch in batches.into_iter().filter_map(|batch| MixedBatch::decode(batch).ok()) {
         pushed.records.extend(batch.whole.into_iter().map(Record::from));
+        let size = batch.repeats.iter().map(Repeat::body_len).fold(0, usize::saturating_add);
+        let mut bodies = BytesMut::with_capacity(size.min(BATCH_BYTES));
         for repeat in batch.repeats {
-            match state.read(repeat.kind, &repeat.key).and_then(|base| repeat.on(base, sender)) {
+            let base = state.read(repeat.kind, &repeat.key);
+            match base.and_then(|base| repeat.on(&base, sender, &mut bodies)) {
                 Some(record) => pushed.records.push(record),
                 None => pushed.lacks_base = true,
             }
@@ -98,15 +101,22 @@ pub(crate) fn decode(batches: Vec<Bytes>, sender: u64, state: &State) -> Pushed 
 }
 
 impl Repeat {
-    /// The whole record, if `base` has its fixed part.
-    fn on(self, base: Record, node: u64) -> Option<Record> {
-        let fixed_len = usize::try_from(self.fixed_len).ok()?;
-        (fixed_hash(&base, fixed_len)? == self.fixed_hash).then(|| Record {
-            stamp: Stamp { hlc: self.hlc, node, ..base.stamp },
-            expires_at_ms: self.expires_at_ms,
-            body: [&base.body[..fixed_len], &self.rest].concat().into(),
-            ..base
-        })
+    fn fixed_len(&self) -> usize {
+        usize::try_from(self.fixed_len).unwrap_or(usize::MAX)
+    }
+
+    fn body_len(&self) -> usize {
+        self.fixed_len().saturating_add(self.rest.len())
+    }
+
+    /// The whole record, if `base` has its fixed part. Its body is cut from `bodies`, which the log's thread frees at once.
+    fn on(self, base: &Record, node: u64, bodies: &mut BytesMut) -> Option<Record> {
+        fixed_hash(base, self.fixed_len()).filter(|hash| *hash == self.fixed_hash)?;
+        bodies.extend_from_slice(&base.body[..self.fixed_len()]);
+        bodies.extend_from_slice(&self.rest);
+        let Self { kind, key, hlc, expires_at_ms, .. } = self;
+        let stamp = Stamp { hlc, node, ..base.stamp };
+        Some(Record { kind, key, stamp, expires_at_ms, body: bodies.split().freeze() })
     }
 }
 
