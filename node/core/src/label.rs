@@ -34,16 +34,18 @@ impl Labels {
     /// Sorts the pairs; of equal names the last one wins, as in a JSON object.
     #[must_use]
     pub fn new<N: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (N, V)>) -> Self {
-        let mut pairs: Vec<(N, V)> = pairs.into_iter().collect();
-        pairs.sort_by(|a, b| a.0.as_ref().cmp(b.0.as_ref()));
-        let bytes = pairs.iter().map(|pair| pair.0.as_ref().len() + pair.1.as_ref().len()).sum();
+        let pairs = Vec::from_iter(pairs);
+        Self::sorted(pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref())).collect())
+    }
+
+    /// Not generic: each copy of a sort is 8 KB of code.
+    fn sorted(mut pairs: Vec<(&str, &str)>) -> Self {
+        pairs.sort_by_key(|(name, _)| *name);
+        let bytes = pairs.iter().map(|(name, value)| name.len() + value.len()).sum();
         let mut builder = Builder::with_room(pairs.len(), bytes);
-        let mut rest = pairs.iter().peekable();
-        while let Some((name, value)) = rest.next() {
-            let repeated = rest.peek().is_some_and(|next| next.0.as_ref() == name.as_ref());
-            if !repeated {
-                builder.push(name.as_ref(), value.as_ref());
-            }
+        for same in pairs.chunk_by(|one, next| one.0 == next.0) {
+            let (name, value) = same[same.len() - 1];
+            builder.push(name, value);
         }
         builder.finish()
     }

@@ -90,6 +90,16 @@ impl Kv {
         self.find(name).map(|at| Arc::clone(&self.shared()[at].1))
     }
 
+    /// Not generic: each copy of a sort is 8 KB of code.
+    fn sorted(mut pairs: Vec<Pair>) -> Self {
+        if !pairs.is_sorted_by(|one, next| one.0 < next.0) {
+            pairs.reverse();
+            pairs.sort_by(|a, b| a.0.cmp(&b.0));
+            pairs.dedup_by(|later, kept| later.0 == kept.0);
+        }
+        Self(Some(pairs.into()))
+    }
+
     fn find(&self, name: &str) -> Option<usize> {
         self.shared().binary_search_by(|(n, _)| (**n).cmp(name)).ok()
     }
@@ -98,15 +108,7 @@ impl Kv {
 impl<N: Into<Arc<str>>, V: Into<Arc<str>>> FromIterator<(N, V)> for Kv {
     /// The last value of a repeated name wins.
     fn from_iter<I: IntoIterator<Item = (N, V)>>(pairs: I) -> Self {
-        let mut pairs: Vec<Pair> =
-            pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        let sorted = pairs.windows(2).all(|two| two[0].0 < two[1].0);
-        if !sorted {
-            pairs.reverse();
-            pairs.sort_by(|a, b| a.0.cmp(&b.0));
-            pairs.dedup_by(|later, kept| later.0 == kept.0);
-        }
-        Self(Some(pairs.into()))
+        Self::sorted(pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
     }
 }
 
