@@ -88,17 +88,19 @@ impl Shared {
             }
         });
         members.sort_unstable();
-        let by_alert = || members.chunk_by(|one, next| one.0 == next.0);
-        let (firing, held_expiries) =
-            self.firing(&Vec::from_iter(by_alert().map(|same| same[0].0)));
         let groups = keys.len() as u64;
         let owned = keys.iter().filter(|key| self.cluster.rank(key.as_bytes()).is_owner());
         let owned_groups = owned.count() as u64;
         let listed = keys.into_iter().filter(|_| self.options.features.group_key_in_metrics);
         let mut alerts_by_group = Vec::from_iter(listed.map(|key| (key, AlertStates::default())));
-        let mut all = AlertStates::default();
-        let mut firing = firing.into_iter().peekable();
-        for same in by_alert().filter(|same| firing.next_if_eq(&same[0].0).is_some()) {
+        let (mut all, mut held_expiries) = (AlertStates::default(), 0);
+        let mut firing = self.firing().into_iter().peekable();
+        for same in members.chunk_by(|one, next| one.0 == next.0) {
+            while firing.next_if(|(alert, _)| *alert < same[0].0).is_some() {}
+            let Some((_, is_held)) = firing.next_if(|(alert, _)| *alert == same[0].0) else {
+                continue;
+            };
+            held_expiries += u64::from(is_held);
             all.add(same[same.len() - 1].1);
             for (_, found, group) in same {
                 if let Some((_, states)) = alerts_by_group.get_mut(*group) {
@@ -117,17 +119,18 @@ impl Shared {
         }
     }
 
-    /// Those of the alerts that fire, in their order, and how many of them are past their end.
-    fn firing(&self, alerts: &[Fingerprint]) -> (Vec<Fingerprint>, u64) {
+    /// All alerts that fire, sorted, each with whether it is past its end. Reading the table in its own order spares a miss of the
+    /// processor's cache for each.
+    fn firing(&self) -> Vec<(Fingerprint, bool)> {
         let (now, evidence) = (self.clock.now(), self.evidence());
-        let (mut firing, mut held) = (Vec::new(), 0);
-        self.alerts.each(alerts, |alert| {
+        let mut firing = Vec::new();
+        self.alerts.scan(|alert| {
             let times = alert.times();
             if !ends::has_ended(&times, &evidence, now) {
-                firing.push(alert.fingerprint());
-                held += u64::from(times.is_past_end(now));
+                firing.push((alert.fingerprint(), times.is_past_end(now)));
             }
         });
-        (firing, held)
+        firing.sort_unstable_by_key(|(alert, _)| *alert);
+        firing
     }
 }
