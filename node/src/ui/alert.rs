@@ -190,7 +190,7 @@ fn rules(app: &App, source: Fingerprint, target: &Labels) -> Vec<String> {
     let config = app.engine.config();
     app.engine.each_alert(&[source], |view| {
         for rule in &config.inhibit {
-            let same = |name: &str| labels::label(view, name) == target.get(name);
+            let same = |name: &str| view.alert.label(name) == target.get(name);
             if rule.source.matches(&view.alert)
                 && rule.target.matches(target)
                 && rule.equal.iter().all(|name| same(name))

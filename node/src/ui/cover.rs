@@ -9,7 +9,7 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
 use tocsin_go::regex::quote_meta;
 
-use super::labels::{label, severity_class, severity_rank};
+use super::labels::{severity_class, severity_rank};
 use super::link;
 use super::params::{Age, AlertsParams};
 use super::survey::{Survey, SurveyGroup};
@@ -204,7 +204,7 @@ impl Coverage {
         let mut others: BTreeMap<(String, String), usize> = BTreeMap::new();
         let mut found = Self::default();
         let firing = each_covered(app, matchers, |view| {
-            let (name, severity) = (label(view, "alertname"), label(view, "severity"));
+            let (name, severity) = (view.alert.label("alertname"), view.alert.label("severity"));
             let kind = kinds
                 .entry((severity_rank(severity), name.to_owned(), severity.to_owned()))
                 .or_default();

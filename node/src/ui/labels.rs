@@ -121,18 +121,13 @@ impl AlertRow {
     }
 }
 
-/// The value of a label; empty without it.
-pub(super) fn label<'a>(view: &AlertView<'a>, name: &str) -> &'a str {
-    view.alert.labels().find(|(other, _)| *other == name).map_or("", |(_, value)| value)
-}
-
 /// A row for an alert; `muted` is empty, or such as `during weekend`. [`name_inhibitors`] adds the names of inhibiting alerts later, since the table of alerts is locked here.
 pub(super) fn row(engine: &Handle, view: &AlertView<'_>, muted: &str, now: Timestamp) -> AlertRow {
-    let name = match label(view, "alertname") {
+    let name = match view.alert.label("alertname") {
         "" => view.alert.fingerprint().to_string(),
         name => name.to_owned(),
     };
-    let severity = label(view, "severity").to_owned();
+    let severity = view.alert.label("severity").to_owned();
     let notes: Vec<Note> = view
         .alert
         .annotations()
@@ -247,7 +242,7 @@ pub(super) fn name_inhibitors<'a>(engine: &Handle, rows: impl Iterator<Item = &'
 pub(super) fn names(engine: &Handle, wanted: &[Fingerprint]) -> HashMap<Fingerprint, String> {
     let mut names = HashMap::new();
     engine.each_alert(wanted, |view| {
-        let words = [label(view, "alertname"), label(view, "instance")];
+        let words = [view.alert.label("alertname"), view.alert.label("instance")];
         let name = words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
         names.insert(view.alert.fingerprint(), name);
     });
@@ -274,7 +269,7 @@ pub(super) fn take_shared(
             break;
         }
         engine.each_wanted(&AlertQuery::default(), part, |view| {
-            shared.retain(|chip| label(view, &chip.name) == chip.value);
+            shared.retain(|chip| view.alert.label(&chip.name) == chip.value);
         });
     }
     for row in rows {

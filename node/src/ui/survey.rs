@@ -15,7 +15,7 @@ use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::labels::{label, severity_rank};
+use super::labels::severity_rank;
 use super::params::{Age, AlertsParams, Sort};
 use crate::app::App;
 use crate::engine::{AlertQuery, AlertView, GroupQuery, GroupView};
@@ -212,7 +212,8 @@ impl Survey {
         app.engine.each_wanted(&AlertQuery::default(), &found, |view| {
             let is_muted = muted.contains_key(&view.alert.fingerprint());
             if let Some(fact) = self.look(params, view, is_muted) {
-                let key = params.group.iter().map(|name| label(view, name).to_owned()).collect();
+                let key =
+                    params.group.iter().map(|name| view.alert.label(name).to_owned()).collect();
                 groups.entry(key).or_default().push(fact);
             }
         });
@@ -274,7 +275,7 @@ impl Survey {
         if !wanted {
             return None;
         }
-        let word = label(view, "severity");
+        let word = view.alert.label("severity");
         let may_fold = self.severities.len() < FOLDED_MAX;
         let severity = self.severities.entry_ref(word).or_insert_with(|| Severity {
             rank: severity_rank(word),
@@ -288,7 +289,7 @@ impl Survey {
             self.total += 1;
             severity.count += 1;
             if is_folded {
-                severity.folded.add(label(view, "alertname"));
+                severity.folded.add(view.alert.label("alertname"));
             } else {
                 self.listed.push(alert);
             }

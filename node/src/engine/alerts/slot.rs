@@ -144,6 +144,12 @@ impl<'a> AlertRef<'a> {
         self.table.pairs.iter(self.slot.labels())
     }
 
+    /// The value of a label; empty without it.
+    #[must_use]
+    pub fn label(&self, name: &str) -> &'a str {
+        self.table.pairs.get(self.slot.labels(), name).unwrap_or_default()
+    }
+
     /// Its annotations, sorted by name.
     #[must_use]
     pub fn annotations(&self) -> pairs::Iter<'a> {
@@ -243,7 +249,7 @@ impl<'a> AlertRef<'a> {
 
 impl Lookup for AlertRef<'_> {
     fn get(&self, name: &str) -> &str {
-        self.table.pairs.get(self.slot.labels(), name).unwrap_or_default()
+        self.label(name)
     }
 
     fn has(&self, name: &str) -> bool {
