@@ -62,7 +62,10 @@ pub trait Table: Send + Sync + 'static {
 /// Result of merging a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Merged {
-    Won,
+    /// `is_new`: it replaces no record.
+    Won {
+        is_new: bool,
+    },
     Stale,
     Expired,
     Refused,
@@ -153,10 +156,8 @@ impl State {
     pub(crate) fn merge_all(&self, records: Vec<Record>, now_ms: i64) -> Vec<Change> {
         let mut inner = lock(&self.inner);
         let mut won = Vec::with_capacity(records.len());
-        for mut record in records {
-            if inner.merge(&mut record, now_ms, &self.counts) == Merged::Won {
-                won.push(inner.slot(record.kind).change(record));
-            }
+        for record in records {
+            won.extend(inner.merge_newer(record, now_ms, &self.counts));
         }
         won
     }
@@ -284,7 +285,7 @@ impl Writer<'_> {
     /// Imports a record written outside the cluster at `written_at_ms`. Does not replace a newer one.
     pub fn import(&mut self, draft: Draft, written_at_ms: i64) {
         let stamp = Stamp { rank: draft.rank, hlc: from_ms(written_at_ms), node: 0 };
-        let mut record = Record {
+        let record = Record {
             kind: draft.kind,
             key: draft.key,
             stamp,
@@ -292,9 +293,7 @@ impl Writer<'_> {
             body: draft.body,
         };
         let now_ms = self.now_ms.max(written_at_ms);
-        if self.inner.merge(&mut record, now_ms, self.counts) == Merged::Won {
-            self.put.push(self.inner.slot(record.kind).change(record));
-        }
+        self.put.extend(self.inner.merge_newer(record, now_ms, self.counts));
     }
 
     /// As [`Writer::put`], but any other write since `known` wins.
@@ -347,8 +346,9 @@ impl Writer<'_> {
         if current.is_some_and(|(current, _)| stamp <= current) {
             return stamp;
         }
+        let is_new = current.is_none();
         match slot.put(&record, current.map(|(stamp, _)| stamp), put) {
-            Ok(is_repeat) => self.put.push(Change { is_repeat, ..slot.change(record) }),
+            Ok(is_repeat) => self.put.push(Change { is_repeat, is_new, ..slot.change(record) }),
             Err(error) => count_malformed(&record, &error, self.counts),
         }
         stamp
@@ -358,6 +358,17 @@ impl Writer<'_> {
 impl Slots {
     fn slot(&mut self, kind: Kind) -> &mut Slot {
         self.kinds.entry(kind).or_insert_with(|| Slot::new(Arc::new(Bag::new(kind))))
+    }
+
+    /// As [`Slots::merge`]; `None` unless the record has won.
+    fn merge_newer(
+        &mut self,
+        mut record: Record,
+        now_ms: i64,
+        counts: &StateCounts,
+    ) -> Option<Change> {
+        let Merged::Won { is_new } = self.merge(&mut record, now_ms, counts) else { return None };
+        Some(Change { is_new, ..self.slot(record.kind).change(record) })
     }
 
     /// Merges a record from elsewhere; may raise its expiry.
@@ -383,7 +394,7 @@ impl Slots {
         }
         let put = |table: &dyn Table, record: &Record| table.put(record, false);
         match slot.put(record, current.map(|(stamp, _)| stamp), put) {
-            Ok(()) => Merged::Won,
+            Ok(()) => Merged::Won { is_new: current.is_none() },
             Err(error) => {
                 count_malformed(record, &error, counts);
                 Merged::Refused
@@ -571,6 +582,15 @@ mod tests {
     }
 
     #[test]
+    fn only_the_first_record_of_a_key_is_new() {
+        let are_new = |changes: &[Change]| Vec::from_iter(changes.iter().map(|one| one.is_new));
+        let drafts = ["a", "a", "b"].map(|key| draft(key, 0, 10));
+        let (_, put) = state().write(0, |writer| drafts.map(|draft| writer.put(draft)));
+        assert_eq!(are_new(&put), [true, false, true]);
+        assert_eq!(are_new(&state().merge_all(records(&put), 0)), [true, false, true]);
+    }
+
+    #[test]
     fn very_many_records_expire_in_steps() {
         let state = state();
         state.write(0, |writer| {
@@ -649,7 +669,7 @@ mod tests {
         let (_, put) = state.write(10, |writer| writer.put(draft("a", 0, 500)));
         let other = self::state();
         assert_eq!(other.merge(&put[0].record, 500), Merged::Expired);
-        assert_eq!(other.merge(&put[0].record, 499), Merged::Won);
+        assert_eq!(other.merge(&put[0].record, 499), Merged::Won { is_new: true });
         assert_eq!(other.merge(&put[0].record, 499), Merged::Stale);
     }
 

@@ -22,12 +22,14 @@ pub(crate) struct Change {
     pub(crate) renewal: Option<(Renewal, u64)>,
     /// This node wrote it, and it only moves the end of the record before, which peers should have.
     pub(crate) is_repeat: bool,
+    /// It replaces no record.
+    pub(crate) is_new: bool,
 }
 
 impl Change {
     pub(crate) fn new(record: Record, renewal: Option<Renewal>) -> Self {
         let renewal = renewal.and_then(|one| Some((one, fixed_hash(&record, one.fixed_len)?)));
-        Self { record, renewal, is_repeat: false }
+        Self { record, renewal, is_repeat: false, is_new: false }
     }
 
     /// The body after its fixed part.

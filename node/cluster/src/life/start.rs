@@ -58,12 +58,14 @@ fn open_store(
     // Stored records were written before now, also if the clock has been reset.
     let merge = |record: &Record| state.merge(record, now_ms.max(hlc_ms(record.stamp.hlc)));
     let mut load = |record: Record| {
-        if merge(&record) == Merged::Expired {
+        let merged = merge(&record);
+        if merged == Merged::Expired {
             let newest = expired.entry((record.kind, record.key.clone())).or_insert(record.clone());
             if newest.stamp < record.stamp {
                 *newest = record;
             }
         }
+        merged == Merged::Won { is_new: true }
     };
     let log = Log::open(dir, options.sync, &mut load, source, counts)?;
     for record in expired.into_values() {

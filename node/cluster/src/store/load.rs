@@ -7,6 +7,7 @@ use tracing::warn;
 
 use super::segment::{self, End};
 use super::short::ShortReader;
+use super::sizes::Sizes;
 use super::{Loaded, dir};
 use crate::base::error::StoreError;
 use crate::base::record::{self, Record};
@@ -17,10 +18,7 @@ pub(crate) struct Found {
     pub(crate) loaded: Loaded,
     /// Number of the next segment.
     pub(crate) next: u64,
-    /// Bytes in segments and their count: when there are many, a snapshot is due.
-    pub(crate) log_bytes: u64,
-    pub(crate) segments: usize,
-    pub(crate) snapshot_bytes: u64,
+    pub(super) sizes: Sizes,
 }
 
 /// Passes every readable record to `visit`, in any order.
@@ -51,7 +49,6 @@ pub(crate) fn load(dir: &Path, visit: &mut dyn FnMut(Record)) -> Result<Found, S
 fn load_snapshot(path: &Path, found: &mut Found, visit: &mut dyn FnMut(Record)) -> bool {
     let (mut seen, mut footer) = (0, None);
     let end = File::open(path).and_then(|file| {
-        found.snapshot_bytes = file.metadata()?.len();
         segment::read(file, |bytes| {
             let Ok((records, count)) = record::decode(bytes) else { return false };
             seen += records.len() as u64;
@@ -83,8 +80,8 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
         found.loaded.corrupt_files += 1;
         warn!(file = %path.display(), "log segment is damaged, the last times of some alerts are lost");
     }
-    found.log_bytes += length;
-    found.segments += 1;
+    found.sizes.log_bytes += length;
+    found.sizes.segments += 1;
     match end {
         Ok(End::Clean) => {}
         Ok(End::Broken { valid }) if last => {

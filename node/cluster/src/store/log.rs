@@ -15,6 +15,7 @@ use tracing::{debug, error, info, warn};
 use super::load::{self, Found};
 use super::segment::{self, MAGIC};
 use super::short::ShortWriter;
+use super::sizes::{SEGMENT_BYTES, Sizes};
 use super::snapshot::{Snapshot, delete_covered, keep_spare, release_spare, snapshot};
 use super::{Notice, Source, Stage, Store, StoreCounts, StoreFacts, dir};
 use crate::base::change::Change;
@@ -24,8 +25,6 @@ use crate::base::mono;
 use crate::base::options::SyncMode;
 use crate::base::record::Record;
 
-/// A segment is closed at this size.
-const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 /// Bounds of the wait for more appends before a write. Even on a fast disk, a write with its sync costs as much CPU as several posts.
 const GROUP_WAIT_MIN: Duration = Duration::from_millis(1);
 const GROUP_WAIT_MAX: Duration = Duration::from_millis(20);
@@ -41,10 +40,6 @@ const QUEUE_BYTES: usize = 64 * 1024 * 1024;
 const _: () = assert!(QUEUE_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
 /// A snapshot is written at least this often when anything was appended.
 const SNAPSHOT_EVERY: Duration = Duration::from_secs(15 * 60);
-/// The log may grow to this, or to four times the last snapshot.
-const LOG_MIN_BYTES: u64 = 64 * 1024 * 1024;
-/// Each start leaves a segment; more than these make a snapshot due.
-const SEGMENTS_MAX: usize = 8;
 /// Pause after a failed snapshot or segment.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 
@@ -80,20 +75,26 @@ struct Queue {
 }
 
 impl Log {
-    /// Loads what `dir` holds into `visit`, then starts the writer. `source` gives the records for snapshots.
+    /// Loads what `dir` holds into `visit`, which answers whether a record's key is new, then starts the writer. `source` gives the records for
+    /// snapshots.
     /// # Errors
     /// When the directory cannot be read or the first segment cannot be made. On a full or read-only disk the log starts without a segment,
     /// as after a later failure.
     pub(crate) fn open(
         dir: &Path,
         sync: SyncMode,
-        visit: &mut dyn FnMut(Record),
+        visit: &mut dyn FnMut(Record) -> bool,
         source: Source,
         counts: StoreCounts,
     ) -> Result<Self, StoreError> {
         // Left by a crash during a snapshot.
         let _ = fs::remove_file(dir.join("snapshot.tmp"));
-        let found = load::load(dir, visit)?;
+        let mut state_bytes = 0;
+        let mut found = load::load(dir, &mut |record| {
+            let size = record.size() as u64;
+            state_bytes += if visit(record) { size } else { 0 };
+        })?;
+        found.sizes.state_bytes = state_bytes;
         let segment = match Segment::create(dir, found.next) {
             Err(error) if !dir::cannot_grow(&error) => return Err(StoreError::io(dir)(error)),
             segment => segment,
@@ -112,7 +113,7 @@ impl Log {
     ) -> Result<Self, StoreError> {
         counts.corrupt_files.add(found.loaded.corrupt_files);
         counts.torn_bytes.add(found.loaded.torn_bytes);
-        let facts = StoreFacts { healthy: true, log_bytes: found.log_bytes, snapshots: 0 };
+        let facts = StoreFacts { healthy: true, log_bytes: found.sizes.log_bytes, snapshots: 0 };
         let shared = Arc::new(Shared {
             dir: dir.to_owned(),
             sync,
@@ -289,10 +290,7 @@ struct LogWriter {
     written_at: Option<Duration>,
     snapshotting: bool,
     snapshot_at: Duration,
-    snapshot_bytes: u64,
-    /// Bytes and count of segments that no snapshot covers yet.
-    log_bytes: u64,
-    segments: usize,
+    sizes: Sizes,
     dirty: bool,
     must_snapshot: bool,
     /// A forced snapshot is not tried before this.
@@ -317,10 +315,8 @@ impl LogWriter {
             written_at: None,
             snapshotting: false,
             snapshot_at: mono::now(),
-            snapshot_bytes: found.snapshot_bytes,
-            log_bytes: found.log_bytes,
-            segments: found.segments + 1,
-            dirty: found.segments > 0,
+            sizes: Sizes { segments: found.sizes.segments + 1, ..found.sizes },
+            dirty: found.sizes.segments > 0,
             must_snapshot: found.loaded.corrupt_files > 0,
             retry_at: Duration::ZERO,
         };
@@ -421,6 +417,8 @@ impl LogWriter {
             round.notices.into_iter().for_each(|notice| (notice.call)(false));
             return;
         };
+        let new = round.writes.iter().flatten().filter(|change| change.is_new);
+        self.sizes.state_bytes += new.map(|change| change.record.size() as u64).sum::<u64>();
         let frames = segment.frames(round.writes);
         let (length, written) = (frames.len() as u64, segment.write(&frames));
         self.shared.counts.appended_bytes.add(length);
@@ -434,11 +432,11 @@ impl LogWriter {
         let done = synced.is_ok();
         late.into_iter().for_each(|notice| (notice.call)(done));
         self.dirty = true;
-        self.log_bytes += length;
+        self.sizes.log_bytes += length;
         if let Err(error) = synced {
             self.failed(&error);
         }
-        lock(&self.shared.facts).log_bytes = self.log_bytes;
+        lock(&self.shared.facts).log_bytes = self.sizes.log_bytes;
     }
 
     /// Syncs what nobody waits for, once it is due or if it must be `now`.
@@ -497,7 +495,7 @@ impl LogWriter {
         match Segment::create(&self.shared.dir, self.next) {
             Ok(segment) => {
                 self.segment = Some(segment);
-                self.segments += 1;
+                self.sizes.segments += 1;
             }
             Err(error) => self.failed(&error),
         }
@@ -511,12 +509,10 @@ impl LogWriter {
         }
         let since = mono::now().saturating_sub(self.snapshot_at);
         let aged = SNAPSHOT_EVERY <= since && self.dirty;
-        let large = LOG_MIN_BYTES.max(4 * self.snapshot_bytes) < self.log_bytes;
-        let many = SEGMENTS_MAX < self.segments;
         // After a failure only the pause counts: each try costs a segment.
         let due = match self.must_snapshot {
             true => self.retry_at <= mono::now(),
-            false => aged || large || many,
+            false => aged || self.sizes.need_snapshot(),
         };
         if !due {
             return;
@@ -544,9 +540,8 @@ impl LogWriter {
         match result {
             Ok(snapshot) => {
                 delete_covered(&self.shared.dir, snapshot.number);
-                self.snapshot_bytes = snapshot.bytes;
-                self.log_bytes = self.segment.as_ref().map_or(0, |segment| segment.length);
-                self.segments = 1;
+                let log_bytes = self.segment.as_ref().map_or(0, |segment| segment.length);
+                self.sizes = Sizes { state_bytes: snapshot.bytes, log_bytes, segments: 1 };
                 keep_spare(&self.shared.dir);
                 let mut facts = lock(&self.shared.facts);
                 if !facts.healthy && self.segment.is_some() {
@@ -554,7 +549,7 @@ impl LogWriter {
                     info!("storage works again");
                 }
                 facts.snapshots += 1;
-                facts.log_bytes = self.log_bytes;
+                facts.log_bytes = log_bytes;
             }
             Err(error) => {
                 warn!(error = %error, "snapshot failed, will retry");
@@ -572,6 +567,7 @@ impl LogWriter {
 #[cfg(test)]
 mod tests {
     use super::super::Loaded;
+    use super::super::sizes::SEGMENTS_MAX;
     use super::*;
     use crate::base::change::tests::{changes, repeated};
     use crate::base::record::Stamp;
@@ -599,7 +595,10 @@ mod tests {
 
     fn open(dir: &Path, source: Source) -> (Log, Vec<Record>) {
         let mut found = Vec::new();
-        let mut visit = |record| found.push(record);
+        let mut visit = |record| {
+            found.push(record);
+            false
+        };
         let log = Log::open(dir, SyncMode::Group, &mut visit, source, counts());
         (log.unwrap(), found)
     }
@@ -636,7 +635,7 @@ mod tests {
     fn a_snapshot_that_fails_is_not_tried_without_pause() {
         let dir = tempfile::tempdir().unwrap();
         // More segments than there may be without a snapshot.
-        for n in 0..=SEGMENTS_MAX as u64 + 1 {
+        for n in 0..=SEGMENTS_MAX + 1 {
             append(&open(dir.path(), nothing()).0, &[record(n)]);
             let _ = fs::remove_file(dir.path().join("snapshot.tmp"));
             let _ = fs::create_dir(dir.path().join("snapshot.tmp"));
@@ -769,17 +768,42 @@ mod tests {
         let mut most = 0;
         for start in 0..11 {
             let (log, _) = open(dir.path(), Arc::clone(&source));
-            let many = SEGMENTS_MAX < dir::numbers(dir.path(), "wal-").unwrap().len();
+            let many = SEGMENTS_MAX < dir::numbers(dir.path(), "wal-").unwrap().len() as u64;
             append(&log, &[record(start)]);
             if many {
                 wait_for_snapshot(&log);
             }
             most = most.max(dir::numbers(dir.path(), "wal-").unwrap().len());
         }
-        assert_eq!(most, SEGMENTS_MAX);
+        assert_eq!(most as u64, SEGMENTS_MAX);
         let (found, loaded) = loaded(dir.path());
         assert_eq!(loaded.corrupt_files, 0);
         assert!((0..11).all(|n| found.contains(&record(n))));
+    }
+
+    #[test]
+    fn a_log_of_new_records_gets_no_snapshot_also_after_a_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let open_as = |is_new: bool| {
+            Log::open(dir.path(), SyncMode::Off, &mut |_| is_new, nothing(), counts()).unwrap()
+        };
+        let segments = || dir::numbers(dir.path(), "wal-").unwrap();
+        let (log, body) = (open_as(true), Bytes::from(vec![1; 1 << 20]));
+        for n in 0..=SEGMENT_BYTES >> 20 {
+            let change = Change::new(Record { body: body.clone(), ..record(n) }, None);
+            log.append(vec![Change { is_new: true, ..change }], None);
+            append(&log, &[record(n)]);
+        }
+        drop(log);
+        // A snapshot would have begun a further segment.
+        assert_eq!(segments(), [1, 2]);
+        let log = open_as(true);
+        (0..2).for_each(|n| append(&log, &[record(n)]));
+        drop(log);
+        assert_eq!(segments(), [1, 2, 3]);
+        let log = open_as(false);
+        append(&log, &[record(0)]);
+        wait_for_snapshot(&log);
     }
 
     #[test]

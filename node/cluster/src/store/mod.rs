@@ -5,6 +5,7 @@ mod load;
 mod log;
 pub(crate) mod segment;
 mod short;
+mod sizes;
 mod snapshot;
 
 use std::sync::Arc;

@@ -56,7 +56,7 @@ pub(crate) fn encode(changes: &[Change]) -> Vec<PushBatch> {
 
 fn shorten(changes: &[Change]) -> Bytes {
     let mut batch = MixedBatch { whole: Vec::new(), repeats: Vec::with_capacity(changes.len()) };
-    for change @ Change { record, renewal, is_repeat } in changes {
+    for change @ Change { record, renewal, is_repeat, .. } in changes {
         match renewal.filter(|_| *is_repeat) {
             None => batch.whole.push(record.into()),
             Some((renewal, fixed_hash)) => batch.repeats.push(Repeat {
