@@ -2,6 +2,7 @@
 
 mod hash;
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -33,18 +34,19 @@ pub struct Labels {
 impl Labels {
     /// Sorts the pairs; of equal names the last one wins, as in a JSON object.
     #[must_use]
-    pub fn new<N: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (N, V)>) -> Self {
-        let pairs = Vec::from_iter(pairs);
-        Self::sorted(pairs.iter().map(|(name, value)| (name.as_ref(), value.as_ref())).collect())
+    pub fn new<'a, N: Into<Cow<'a, str>>, V: Into<Cow<'a, str>>>(
+        pairs: impl IntoIterator<Item = (N, V)>,
+    ) -> Self {
+        Self::sorted(pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect())
     }
 
     /// Not generic: each copy of a sort is 8 KB of code.
-    fn sorted(mut pairs: Vec<(&str, &str)>) -> Self {
-        pairs.sort_by_key(|(name, _)| *name);
+    fn sorted(mut pairs: Vec<(Cow<'_, str>, Cow<'_, str>)>) -> Self {
+        pairs.sort_by(|one, other| one.0.cmp(&other.0));
         let bytes = pairs.iter().map(|(name, value)| name.len() + value.len()).sum();
         let mut builder = Builder::with_room(pairs.len(), bytes);
         for same in pairs.chunk_by(|one, next| one.0 == next.0) {
-            let (name, value) = same[same.len() - 1];
+            let (name, value) = &same[same.len() - 1];
             builder.push(name, value);
         }
         builder.finish()
@@ -206,13 +208,15 @@ impl<'a> IntoIterator for &'a Labels {
     }
 }
 
-impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for Labels {
+impl<'a, N: Into<Cow<'a, str>>, V: Into<Cow<'a, str>>> FromIterator<(N, V)> for Labels {
     fn from_iter<I: IntoIterator<Item = (N, V)>>(pairs: I) -> Self {
         Self::new(pairs)
     }
 }
 
-impl<N: AsRef<str>, V: AsRef<str>, const LEN: usize> From<[(N, V); LEN]> for Labels {
+impl<'a, N: Into<Cow<'a, str>>, V: Into<Cow<'a, str>>, const LEN: usize> From<[(N, V); LEN]>
+    for Labels
+{
     fn from(pairs: [(N, V); LEN]) -> Self {
         Self::new(pairs)
     }

@@ -138,7 +138,8 @@ async fn a_notification_is_repeated_after_repeat_interval_though_the_log_is_kept
 
 /// Acknowledges an alert for eight hours, by its alertname, instance and severity.
 pub(super) async fn acknowledge(node: &TestNode, values: &[&str]) -> Box<str> {
-    let labels = Labels::new(["alertname", "instance", "severity"].into_iter().zip(values));
+    let labels =
+        Labels::new(["alertname", "instance", "severity"].into_iter().zip(values.iter().copied()));
     let ends_at = time::add(node.handle.now(), ACKNOWLEDGEMENT_LENGTH);
     let silence = SilenceInput::acknowledgement(&labels, "ann", "", ends_at);
     node.handle.set_silence(silence).await.unwrap().id
