@@ -8,24 +8,27 @@ use serde_json::ser::{Formatter, Serializer};
 
 /// The index of the first special byte; the length when there is none. Written so that the compiler tests many bytes at once.
 pub fn first_special(bytes: &[u8], is_special: impl Fn(u8) -> bool) -> usize {
-    let marks = |chunk: &[u8; 16]| {
-        let mut marks = [0; 16];
-        for (mark, byte) in marks.iter_mut().zip(chunk) {
-            *mark = if is_special(*byte) { u8::MAX } else { 0 };
-        }
-        u128::from_le_bytes(marks)
-    };
     let (chunks, rest) = bytes.as_chunks::<16>();
     for (at, chunk) in chunks.iter().enumerate() {
-        let marks = marks(chunk);
+        let marks = marks(chunk, &is_special);
         if marks != 0 {
             return at * 16 + marks.trailing_zeros() as usize / 8;
         }
     }
-    if covering(rest).is_some_and(|chunk| marks(&chunk) == 0) {
+    if covering(rest).is_some_and(|chunk| marks(&chunk, &is_special) == 0) {
         return bytes.len();
     }
     chunks.len() * 16 + rest.iter().position(|byte| is_special(*byte)).unwrap_or(rest.len())
+}
+
+/// All bits of each special byte are set. A call would cost more than the test.
+#[inline(always)]
+fn marks(chunk: &[u8; 16], is_special: impl Fn(u8) -> bool) -> u128 {
+    let mut marks = [0; 16];
+    for (mark, byte) in marks.iter_mut().zip(chunk) {
+        *mark = if is_special(*byte) { u8::MAX } else { 0 };
+    }
+    u128::from_le_bytes(marks)
 }
 
 /// Sixteen bytes with all of 4 to 15, and no others: most names and values are that short.

@@ -242,6 +242,8 @@ impl<'a> JsonReader<'a> {
         Ok(Cow::Borrowed(&rest[..length]))
     }
 
+    // Inlined, it makes every literal save registers and reserve a large frame.
+    #[inline(never)]
     fn escaped_literal(&mut self) -> Result<String, JsonError> {
         self.at += 1;
         let mut text = String::new();
