@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hashbrown::hash_map::Entry;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
@@ -252,8 +253,9 @@ impl Survey {
         if self.age == Age::Old && !is_old {
             return None;
         }
-        let first = !self.seen.contains_key(&alert);
-        let is_counted = self.seen.entry(alert).or_default();
+        let seen = self.seen.entry(alert);
+        let first = matches!(seen, Entry::Vacant(_));
+        let is_counted = seen.or_default();
         let inhibited = view.inhibited_by.is_some();
         let known = &self.acknowledgements;
         let acknowledgements = view.silenced_by.iter().filter(|id| known.contains(*id)).count();
