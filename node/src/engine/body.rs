@@ -635,6 +635,15 @@ pub(super) mod tests {
     }
 
     #[test]
+    fn a_block_that_has_grown_for_a_large_record_is_not_kept() {
+        let (small, next) = (copy(b"small"), copy(b"next"));
+        assert_eq!(small.as_ptr_range().end, next.as_ptr());
+        let large = copy(&[1; 100_000]);
+        let _after = copy(b"after");
+        assert!(large.is_unique());
+    }
+
+    #[test]
     fn the_hand_written_encoding_is_that_of_the_message() {
         let at = |second, nano| Timestamp::new(second, nano).unwrap();
         let times = Times {

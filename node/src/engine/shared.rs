@@ -88,6 +88,7 @@ impl Shared {
 
     /// Whether the limit of alerts with the same alertname lets this one in; refusals are counted.
     pub(super) fn admits(&self, labels: &Labels, alert: Fingerprint, now: Timestamp) -> bool {
+        // Spares each post the lock of the alerts.
         if self.options.alerts_per_alertname_limit == 0 {
             return true;
         }
