@@ -18,8 +18,9 @@ SECTIONS {
         *(.text._ZN2h2* .text.*$h2..*)
         /* Reports of defects. */
         *(.text.*gimli* .text.*fmt..Debug*)
-        /* Each kind of list has its own copy of these, and short lists need none of it. */
+        /* Stable sorts: a copy for each kind of list, which short lists do not need. */
         *(.text.*slice4sort*stable*)
+        /* A copy for each type, of which a node uses few. */
         *(.text.*serde_core* .text.*serde_json*)
     }
 } INSERT AFTER .text;

@@ -15,11 +15,13 @@ pub(super) struct Sizes {
 }
 
 impl Sizes {
-    /// The log may grow to one segment, or to four times the state; beyond [`SEGMENTS_MAX`] only to about the size of the state. So a snapshot
-    /// writes no more than the log has since the last one, and a storm of new alerts needs none.
+    /// The log may grow to one segment, or to four times the state; beyond [`SEGMENTS_MAX`] only to about the size of the state. So a storm of
+    /// new alerts needs no snapshot, and a larger state gets them less often.
     pub(super) fn need_snapshot(&self) -> bool {
+        // Segments are not quite full, and the last one has only begun.
+        let segments_of_state = self.state_bytes / SEGMENT_BYTES + 2;
         SEGMENT_BYTES.max(4 * self.state_bytes) < self.log_bytes
-            || SEGMENTS_MAX.max(self.state_bytes / SEGMENT_BYTES + 2) < self.segments
+            || SEGMENTS_MAX.max(segments_of_state) < self.segments
     }
 }
 
