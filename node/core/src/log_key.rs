@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tocsin_go::json::first_special;
+use tocsin_go::json::ByteSet;
 use tocsin_go::quote::unquoted;
 
 use crate::label::Labels;
@@ -54,7 +54,7 @@ fn colon(text: &str) -> Option<usize> {
 fn literal(text: &str) -> Option<usize> {
     let mut at = 1;
     loop {
-        at += first_special(text.as_bytes().get(at..)?, |byte| (byte == b'"') | (byte == b'\\'));
+        at += const { &ByteSet::of(b"\"\\") }.first_in(text.as_bytes().get(at..)?);
         if *text.as_bytes().get(at)? == b'"' {
             return Some(at + 1);
         }

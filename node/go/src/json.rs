@@ -1,60 +1,64 @@
-//! JSON as Go's `encoding/json` writes it. Every API answer and notification is written here, so texts are scanned sixteen bytes at
-//! a time.
+//! JSON as Go's `encoding/json` writes it. Every API answer and notification is written here.
 
 use std::io;
 
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
-/// The index of the first special byte; the length when there is none. Written so that the compiler tests many bytes at once.
-pub fn first_special(bytes: &[u8], is_special: impl Fn(u8) -> bool) -> usize {
+/// Bytes to search for. A table: most names and values are too short for vectors.
+pub struct ByteSet([bool; 256]);
+
+impl ByteSet {
+    /// These bytes.
+    pub const fn of(bytes: &[u8]) -> Self {
+        Self([false; 256]).and(bytes)
+    }
+
+    const fn and(mut self, mut bytes: &[u8]) -> Self {
+        while let [byte, rest @ ..] = bytes {
+            (self.0[*byte as usize], bytes) = (true, rest);
+        }
+        self
+    }
+
+    /// The index of the first of them; the length when there is none.
+    #[inline]
+    pub fn first_in(&self, bytes: &[u8]) -> usize {
+        bytes.iter().position(|byte| self.0[usize::from(*byte)]).unwrap_or(bytes.len())
+    }
+}
+
+/// Quotes, backslashes and control characters, which every JSON string escapes.
+const fn is_no_literal(byte: u8) -> bool {
+    (byte < b' ') | (byte == b'"') | (byte == b'\\')
+}
+
+const NO_LITERAL: ByteSet = {
+    let (mut set, mut byte) = ([false; 256], 0_u8);
+    while byte.is_ascii() {
+        (set[byte as usize], byte) = (is_no_literal(byte), byte + 1);
+    }
+    ByteSet(set)
+};
+
+/// `<`, `>`, `&`, and what may begin U+2028 or U+2029: Go escapes them, too.
+const MARKUP: &[u8] = b"<>&\xe2";
+
+/// The index of the first quote, backslash or control character; the length when there is none. For readers, whose text goes on beyond it.
+/// Written so that the compiler tests sixteen bytes at once.
+pub fn literal_length(bytes: &[u8]) -> usize {
     let (chunks, rest) = bytes.as_chunks::<16>();
     for (at, chunk) in chunks.iter().enumerate() {
-        let marks = marks(chunk, &is_special);
+        let mut marks = [0; 16];
+        for (mark, byte) in marks.iter_mut().zip(chunk) {
+            *mark = if is_no_literal(*byte) { u8::MAX } else { 0 };
+        }
+        let marks = u128::from_le_bytes(marks);
         if marks != 0 {
             return at * 16 + marks.trailing_zeros() as usize / 8;
         }
     }
-    if covering(rest).is_some_and(|chunk| marks(&chunk, &is_special) == 0) {
-        return bytes.len();
-    }
-    chunks.len() * 16 + rest.iter().position(|byte| is_special(*byte)).unwrap_or(rest.len())
-}
-
-/// All bits of each special byte are set. A call would cost more than the test.
-#[inline(always)]
-fn marks(chunk: &[u8; 16], is_special: impl Fn(u8) -> bool) -> u128 {
-    let mut marks = [0; 16];
-    for (mark, byte) in marks.iter_mut().zip(chunk) {
-        *mark = if is_special(*byte) { u8::MAX } else { 0 };
-    }
-    u128::from_le_bytes(marks)
-}
-
-/// Sixteen bytes with all of 4 to 15, and no others: most names and values are that short.
-#[inline]
-fn covering(bytes: &[u8]) -> Option<[u8; 16]> {
-    let halves = match (bytes.first_chunk::<8>(), bytes.last_chunk::<8>()) {
-        (Some(first), Some(last)) => [*first, *last],
-        _ => {
-            [[*bytes.first_chunk::<4>()?, *bytes.last_chunk::<4>()?]
-                .as_flattened()
-                .try_into()
-                .ok()?; 2]
-        }
-    };
-    halves.as_flattened().try_into().ok()
-}
-
-/// Quotes, backslashes and control characters, which every JSON string escapes.
-#[inline]
-pub fn is_no_literal(byte: u8) -> bool {
-    (byte < b' ') | (byte == b'"') | (byte == b'\\')
-}
-
-/// `<`, `>`, `&`, and what may begin U+2028 or U+2029: Go escapes them, too.
-fn is_markup(byte: u8) -> bool {
-    (byte == b'<') | (byte == b'>') | (byte == b'&') | (byte == 0xe2)
+    chunks.len() * 16 + NO_LITERAL.first_in(rest)
 }
 
 /// Whether a text needs no escapes.
@@ -63,7 +67,7 @@ pub fn is_plain(text: &str) -> bool {
 }
 
 fn plain_length(bytes: &[u8]) -> usize {
-    first_special(bytes, |byte| is_no_literal(byte) | is_markup(byte))
+    const { &NO_LITERAL.and(MARKUP) }.first_in(bytes)
 }
 
 /// Appends text as it is.
@@ -197,7 +201,7 @@ impl Formatter for Encoder {
         let mut rest = fragment.as_bytes();
         let mut escaped = Vec::new();
         while !rest.is_empty() {
-            let (plain, special) = rest.split_at(first_special(rest, is_markup));
+            let (plain, special) = rest.split_at(const { &ByteSet::of(MARKUP) }.first_in(rest));
             out.write_all(plain)?;
             let taken = push_special(&mut escaped, special);
             out.write_all(&escaped)?;
@@ -215,13 +219,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_special_byte_is_found_at_every_place_of_every_length() {
-        for length in 0..50 {
-            for place in 0..=length {
-                let text =
-                    Vec::from_iter((0..length).map(|at| if at == place { b'"' } else { b'a' }));
-                assert_eq!(first_special(&text, is_no_literal), place, "of {length}");
-            }
+    fn each_byte_at_each_place_ends_a_literal_or_not() {
+        for (byte, place) in (0..=u8::MAX).flat_map(|byte| (0..40).map(move |place| (byte, place)))
+        {
+            let mut text = [b'a'; 40];
+            text[place] = byte;
+            let ends = byte < b' ' || byte == b'"' || byte == b'\\';
+            assert_eq!(literal_length(&text), if ends { place } else { 40 }, "{byte}");
         }
     }
 
@@ -274,6 +278,7 @@ mod tests {
         ) {
             let expected = bytes.iter().position(|byte| is_marked(*byte)).unwrap_or(bytes.len());
             prop_assert_eq!(plain_length(&bytes), expected);
+            prop_assert_eq!(literal_length(&bytes), NO_LITERAL.first_in(&bytes));
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use tocsin_go::json::{first_special, is_no_literal};
+use tocsin_go::json::literal_length;
 
 /// A body as text; invalid UTF-8 becomes U+FFFD, as in Go. Valid text is checked eight bytes at a time, which
 /// `from_utf8_lossy` alone does not do.
@@ -234,7 +234,7 @@ impl<'a> JsonReader<'a> {
     #[inline]
     fn text_literal(&mut self) -> Result<Cow<'a, str>, JsonError> {
         let rest = &self.text[self.at + 1..];
-        let length = first_special(rest.as_bytes(), is_no_literal);
+        let length = literal_length(rest.as_bytes());
         if rest.as_bytes().get(length) != Some(&b'"') {
             return self.escaped_literal().map(Cow::Owned);
         }
@@ -249,7 +249,7 @@ impl<'a> JsonReader<'a> {
         let mut text = String::new();
         loop {
             let rest = &self.text[self.at..];
-            let plain = &rest[..first_special(rest.as_bytes(), is_no_literal)];
+            let plain = &rest[..literal_length(rest.as_bytes())];
             text.push_str(plain);
             self.at += plain.len();
             match self.byte() {
