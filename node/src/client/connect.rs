@@ -10,11 +10,10 @@ use bytes::Bytes;
 use http::Uri;
 use http::header::{ACCEPT, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
 use http_body_util::Full;
-use hyper::body::Incoming;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::client::legacy::connect::proxy::{SocksV4, SocksV5, Tunnel};
 use hyper_util::client::legacy::connect::{Connected, Connection};
-use hyper_util::client::legacy::{self, Client};
+use hyper_util::client::legacy::{self, Client, ResponseFuture};
 use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::pki_types::ServerName;
@@ -98,10 +97,7 @@ impl Connections {
     /// again only if none of it was sent.
     /// # Errors
     /// When the network fails, without a URL in the text.
-    pub(crate) async fn request(
-        &self,
-        mut request: http::Request<Full<Bytes>>,
-    ) -> Result<http::Response<Incoming>, legacy::Error> {
+    pub(crate) fn request(&self, mut request: http::Request<Full<Bytes>>) -> ResponseFuture {
         let proxy = match request.uri().scheme_str() {
             // Tunnels have it in their CONNECT request.
             Some("http") if !self.proxies.always_tunnels => self.proxies.intercept(request.uri()),
@@ -113,7 +109,7 @@ impl Connections {
         if let Some(login) = proxy.and_then(Intercept::basic_auth) {
             headers.entry(PROXY_AUTHORIZATION).or_insert(login.clone());
         }
-        self.client.request(request).await
+        self.client.request(request)
     }
 }
 

@@ -129,9 +129,7 @@ impl Client {
         let connections = self.connections().map_err(|error| SendError::network(what, error))?;
         let mut span = Span::request(&request.method);
         span.inject(&mut request.headers);
-        let place = request.url[Position::BeforeHost..Position::AfterPort].to_owned();
-        let response = self.follow(&connections, request).await;
-        match response {
+        match self.follow(&connections, &request).await {
             Ok(response) => {
                 let status = response.status().as_u16();
                 span.set("http.response.status_code", usize::from(status));
@@ -144,7 +142,8 @@ impl Client {
                 span.fail(error.to_string());
                 let refused = error.downcast_ref().is_some_and(legacy::Error::is_connect);
                 let failure = SendError::network(what, error);
-                Err(if refused { failure.unreachable_at(&place) } else { failure.uncertain() })
+                let place = &request.url[Position::BeforeHost..Position::AfterPort];
+                Err(if refused { failure.unreachable_at(place) } else { failure.uncertain() })
             }
         }
     }
@@ -153,11 +152,11 @@ impl Client {
     async fn follow(
         &self,
         connections: &Connections,
-        mut request: Request,
+        first: &Request,
     ) -> Result<http::Response<Incoming>, BoxError> {
-        let first = request.url.clone();
-        let (mut redirects, mut repeats) = (0, 0);
+        let (mut redirected, mut redirects, mut repeats) = (None::<Box<Request>>, 0, 0);
         loop {
+            let request = redirected.as_deref().unwrap_or(first);
             let response = match connections.request(request.message()?).await {
                 Err(error) if repeats < REPEATS_MAX && is_unprocessed(&error) => {
                     repeats += 1;
@@ -168,13 +167,13 @@ impl Client {
             if !self.config.follow_redirects {
                 return Ok(response);
             }
-            let next = redirect::next(&request, &first, response.status(), response.headers())?;
+            let next = redirect::next(request, &first.url, response.status(), response.headers())?;
             let Some(next) = next else { return Ok(response) };
             if redirects == REDIRECTS_MAX {
                 return Err("stopped after 10 redirects".into());
             }
             self.deny.check(&next.url)?;
-            (request, redirects) = (next, redirects + 1);
+            (redirected, redirects) = (Some(Box::new(next)), redirects + 1);
         }
     }
 
