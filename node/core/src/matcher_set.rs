@@ -1,7 +1,6 @@
 //! Many matchers evaluated in one pass over an alert's labels: the cost grows with the labels, not with the rules.
 
-use std::collections::HashMap;
-
+use hashbrown::HashMap;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::label::Lookup;
@@ -58,6 +57,9 @@ impl MatcherSet {
         let empty = xxh3_64(b"");
         let mut evaluation =
             Evaluation { holds: self.absent.clone(), values: vec![empty; self.values] };
+        if self.names.is_empty() {
+            return evaluation;
+        }
         labels.each(&mut |name, value| {
             let Some(label) = self.names.get(name) else { return };
             if let Some(at) = label.value_at {
