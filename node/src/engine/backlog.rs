@@ -11,8 +11,9 @@ use jiff::Timestamp;
 use tocsin_core::group::Due;
 use tocsin_core::route::RouteIndex;
 
-/// Running flushes of a route from which on it is paced.
-const PACED_FROM: usize = 256;
+/// Running flushes of a route from which on it is paced: twice the requests to an integration. One that has to wait for a permit reads its group
+/// a second time.
+const PACED_FROM: usize = 128;
 /// The pace, 2,000 a second: so many flushes begin in each period, and any number that take less than a period.
 const PERIOD_FLUSHES: usize = 50;
 const PERIOD_MS: i64 = 25;
@@ -129,7 +130,7 @@ mod tests {
     fn a_route_whose_flushes_wait_is_paced_and_no_other() {
         let mut backlog = Backlog::default();
         (0..1_000).for_each(|_| backlog.push(due(11)));
-        assert_eq!(pop_all(&mut backlog, 1_010).len(), 256);
+        assert_eq!(pop_all(&mut backlog, 1_010).len(), 128);
         assert_eq!(backlog.next_due(at(1_010)), Some(at(1_025)));
         backlog.push(due(21));
         backlog.end(RouteIndex(1), Duration::from_secs(1));
@@ -142,6 +143,6 @@ mod tests {
         backlog.end(RouteIndex(1), Duration::from_millis(1));
         assert_eq!(pop_all(&mut backlog, 1_026).len(), 1, "one that did not wait does not count");
         assert_eq!(pop_all(&mut backlog, 0).len(), 50, "the clock was set back");
-        assert_eq!(std::iter::from_fn(|| backlog.pop(at(0), false)).count(), 642);
+        assert_eq!(std::iter::from_fn(|| backlog.pop(at(0), false)).count(), 770);
     }
 }

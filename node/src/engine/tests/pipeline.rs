@@ -932,7 +932,7 @@ receivers: [{{name: both, webhook_configs: [url: "http://{address}/", url: "URL/
     let storm: Vec<_> = (0..400).map(|host| format!("Down/{host}")).collect();
     node.fire(&Vec::from_iter(storm.iter().map(String::as_str))).await;
     world.run(&[&node], hms(0, 0, 30)).await;
-    assert_eq!(node.shared.tasks.len(), 256);
+    assert_eq!(node.shared.tasks.len(), 128);
     world.run(&[&node], hms(0, 0, 1)).await;
     assert_eq!((node.shared.tasks.len(), world.heard().len()), (400, 400));
 }
