@@ -200,6 +200,12 @@ impl Routes {
         self.routes.iter().any(|route| *route.receiver == *receiver)
     }
 
+    /// Whether a route has `continue`. Without it each alert takes one route, and is in one group.
+    #[must_use]
+    pub fn has_continue(&self) -> bool {
+        self.routes.iter().any(|route| route.continues)
+    }
+
     /// The first route of a receiver, also if no alert takes it.
     #[must_use]
     pub fn of_receiver(&self, receiver: &str) -> Option<RouteIndex> {

@@ -101,7 +101,7 @@ impl Handle {
     /// The first `max` of the alerts in the order of notifications; those that no longer exist are left out.
     #[must_use]
     pub fn in_order(&self, alerts: &[Fingerprint], max: usize) -> Vec<Fingerprint> {
-        self.shared.alerts.ordered(alerts, max)
+        self.shared.alerts.ordered(alerts, max, |_| true)
     }
 
     /// As [`Handle::each_alert`], with the receivers that [`GroupsView::receivers`] has.

@@ -18,6 +18,11 @@ impl Joined {
         Self(bytes.into())
     }
 
+    /// Its first and last byte: reading them fetches a short one into the processor's cache.
+    pub(super) fn ends(&self) -> [Option<u8>; 2] {
+        [self.0.first().copied(), self.0.last().copied()]
+    }
+
     pub(super) fn parts(&self) -> (&[u8], &[u8]) {
         let mut rest = &self.0[..];
         let length = usize::try_from(take_varint(&mut rest)).unwrap_or_default();

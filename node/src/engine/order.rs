@@ -15,6 +15,10 @@ impl SortKeys {
         Self { bytes: Vec::new(), items: Vec::with_capacity(items) }
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.items.len()
+    }
+
     /// Adds an item; `key` appends its key.
     pub(super) fn push(&mut self, item: Fingerprint, key: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();

@@ -308,7 +308,7 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
     let context = QueryContext::new(shared, &live);
     let mut groups = Vec::new();
     let mut receivers: HashMap<Fingerprint, Vec<Box<str>>> = HashMap::new();
-    let several = live.routes().iter().any(|(_, route)| route.continues);
+    let several = live.routes().has_continue();
     for mut group in all_groups(shared, &context, query) {
         let members = std::mem::take(&mut group.alerts);
         for &member in members.iter().filter(|_| several) {
@@ -317,7 +317,8 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
         if !query.muted && !group.muted_by.is_empty() {
             continue;
         }
-        group.alerts = ordered(&context, &query.alerts, &members);
+        let is_wanted = |alert: &AlertRef<'_>| context.wants(&query.alerts, alert);
+        group.alerts = shared.alerts.ordered(&members, usize::MAX, is_wanted);
         if !group.alerts.is_empty() {
             group.route_labels = route_labels(&context, &group, &members);
             groups.push(group);
@@ -340,21 +341,6 @@ fn view(group: &Group, route: &Route, muted_by: Vec<String>) -> GroupView {
         key: Arc::clone(&group.key),
         due: group.due(),
     }
-}
-
-/// The members that are wanted, in the order of notifications.
-fn ordered(
-    context: &QueryContext<'_>,
-    query: &AlertQuery,
-    members: &[Fingerprint],
-) -> Vec<Fingerprint> {
-    let mut found = Vec::new();
-    context.shared.alerts.each(members, |alert| {
-        if context.wants(query, &alert) {
-            found.push(alert.fingerprint());
-        }
-    });
-    if found.len() < 2 { found } else { context.shared.alerts.ordered(&found, usize::MAX) }
 }
 
 fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Fingerprint]) -> Kv {

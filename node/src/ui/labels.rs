@@ -261,7 +261,8 @@ pub(super) fn take_shared(
         [] | [_] => Vec::new(),
         [first, rest @ ..] => {
             let everywhere = |chip: &&Chip| rest.iter().all(|row| row.chips.contains(chip));
-            first.chips.iter().filter(everywhere).cloned().collect()
+            let unknown = first.chips.iter().filter(|chip| !known.contains(chip));
+            unknown.filter(everywhere).cloned().collect()
         }
     };
     for part in all.chunks(256) {
@@ -275,6 +276,5 @@ pub(super) fn take_shared(
     for row in rows {
         row.chips.retain(|chip| !shared.contains(chip) && !known.contains(chip));
     }
-    shared.retain(|chip| !known.contains(chip));
     shared
 }

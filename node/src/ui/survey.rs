@@ -128,8 +128,8 @@ impl TextCounts {
 #[derive(Default)]
 pub(super) struct Survey {
     pub(super) groups: Vec<SurveyGroup>,
-    /// The alerts so far, and whether each is in `total`: it may be muted in one group and not in the next.
-    seen: HashMap<Fingerprint, bool>,
+    /// The alerts so far, and whether each is in `total`: it may be muted in one group and not in the next. `None` if no alert comes twice.
+    seen: Option<HashMap<Fingerprint, bool>>,
     /// Alerts that pass the filter.
     pub(super) total: usize,
     pub(super) active: usize,
@@ -177,6 +177,7 @@ impl Survey {
         let query = GroupQuery { alerts, muted: true };
         let mut groups = app.engine.groups_unread(&query);
         GroupView::sort(&mut groups);
+        self.seen = app.engine.config().routes.has_continue().then(HashMap::new);
         self.groups.reserve_exact(groups.len());
         for group in groups {
             let mut facts = Vec::with_capacity(group.alerts.len());
@@ -253,9 +254,9 @@ impl Survey {
         if self.age == Age::Old && !is_old {
             return None;
         }
-        let seen = self.seen.entry(alert);
-        let first = matches!(seen, Entry::Vacant(_));
-        let is_counted = seen.or_default();
+        let seen = self.seen.as_mut().map(|seen| seen.entry(alert));
+        let first = !matches!(seen, Some(Entry::Occupied(_)));
+        let is_counted = seen.map(Entry::or_default);
         let inhibited = view.inhibited_by.is_some();
         let known = &self.acknowledgements;
         let acknowledgements = view.silenced_by.iter().filter(|id| known.contains(*id)).count();
@@ -287,7 +288,7 @@ impl Survey {
         });
         let (rank, is_folded) =
             (severity.rank, is_old && severity.may_fold && self.age == Age::Recent);
-        if !std::mem::replace(is_counted, true) {
+        if !is_counted.is_some_and(|is_counted| std::mem::replace(is_counted, true)) {
             self.total += 1;
             severity.count += 1;
             if is_folded {

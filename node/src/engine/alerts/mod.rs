@@ -82,37 +82,39 @@ impl AlertTable {
     pub fn each_ordered(&self, alerts: &[Fingerprint], read: impl FnMut(AlertRef<'_>)) {
         match alerts {
             [_] => self.each(alerts, read),
-            _ => self.each(&self.ordered(alerts, usize::MAX), read),
+            _ => self.each(&self.ordered(alerts, usize::MAX, |_| true), read),
         }
     }
 
-    /// The first `max` of the alerts in the order of notifications, [`tocsin_core::label::alert_order`]. Those that are gone are left out.
+    /// The first `max` of the wanted alerts in the order of notifications, [`tocsin_core::label::alert_order`]. Those that are gone are left out.
     #[must_use]
-    pub fn ordered(&self, alerts: &[Fingerprint], max: usize) -> Vec<Fingerprint> {
-        let mut ordered = Vec::with_capacity(alerts.len().min(max));
+    pub fn ordered(
+        &self,
+        alerts: &[Fingerprint],
+        max: usize,
+        is_wanted: impl Fn(&AlertRef<'_>) -> bool,
+    ) -> Vec<Fingerprint> {
         // Two labels decide between most alerts; all are copied only of the others.
-        for equal in self.sort_keys(alerts, |key, alert| alert.push_rank(key)).first(max) {
+        let mut ranks = SortKeys::with_capacity(alerts.len());
+        self.each(alerts, |alert| {
+            if is_wanted(&alert) {
+                ranks.push(alert.fingerprint(), |key| alert.push_rank(key));
+            }
+        });
+        let mut ordered = Vec::with_capacity(ranks.len().min(max));
+        for equal in ranks.first(max) {
             if equal.len() == 1 {
                 ordered.extend(equal);
             } else if ordered.len() < max {
-                let labels =
-                    |key: &mut _, alert: AlertRef<'_>| order::push_labels(key, alert.labels());
-                let mut keys = self.sort_keys(&Vec::from_iter(equal), labels);
-                ordered.extend(keys.first(max - ordered.len()).flatten());
+                let mut labels = SortKeys::with_capacity(equal.len());
+                self.each(&Vec::from_iter(equal), |alert| {
+                    labels.push(alert.fingerprint(), |key| order::push_labels(key, alert.labels()));
+                });
+                ordered.extend(labels.first(max - ordered.len()).flatten());
             }
         }
         ordered.truncate(max);
         ordered
-    }
-
-    fn sort_keys(
-        &self,
-        alerts: &[Fingerprint],
-        push_key: impl Fn(&mut Vec<u8>, AlertRef<'_>),
-    ) -> SortKeys {
-        let mut keys = SortKeys::with_capacity(alerts.len());
-        self.each(alerts, |alert| keys.push(alert.fingerprint(), |key| push_key(key, alert)));
-        keys
     }
 
     /// Reads every record.
@@ -537,7 +539,10 @@ mod tests {
             proptest::prop_assert_eq!(&seen, &sets);
             for max in 0..=sets.len() {
                 let first = sets[..max].iter().map(Labels::fingerprint);
-                proptest::prop_assert_eq!(table.alerts.ordered(&members, max), Vec::from_iter(first));
+                proptest::prop_assert_eq!(table.alerts.ordered(&members, max, |_| true), Vec::from_iter(first));
+                let wanted = sets.iter().filter(|set| set.has("a")).take(max).map(Labels::fingerprint);
+                let found = table.alerts.ordered(&members, max, |alert| !alert.label("a").is_empty());
+                proptest::prop_assert_eq!(found, Vec::from_iter(wanted));
             }
         }
     }

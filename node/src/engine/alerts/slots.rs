@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::hash::BuildHasher;
+use std::hint::black_box;
 use std::iter::once;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
@@ -82,11 +83,17 @@ impl AlertSlots {
     /// fetched together, so that it waits for them once.
     pub(super) fn get_all(&self, alerts: &[Fingerprint]) -> impl Iterator<Item = AlertRef<'_>> {
         alerts.chunks(FETCHED_TOGETHER).flat_map(|few| {
-            let found: [_; FETCHED_TOGETHER] = std::array::from_fn(|at| self.get(*few.get(at)?));
-            for AlertRef { slot, .. } in found.iter().flatten() {
-                std::hint::black_box(slot.rest().last().copied());
+            // Each step needs what the one before has fetched: the index, the slot, its texts.
+            let likely = |alert| self.index.iter_hash(self.hasher.hash_one(alert)).next();
+            let places: [_; FETCHED_TOGETHER] = std::array::from_fn(|at| likely(few.get(at)?));
+            let slots = places.map(|place| Some(self.slot(*place?)));
+            for slot in slots.iter().flatten() {
+                black_box((slot.fingerprint, slot.flags));
             }
-            found.into_iter().flatten()
+            for slot in slots.iter().flatten() {
+                black_box(slot.texts.ends());
+            }
+            few.iter().filter_map(|alert| self.get(*alert))
         })
     }
 
