@@ -219,6 +219,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_special_byte_is_found_at_every_place_of_every_length() {
+        for length in 0..50 {
+            for place in 0..=length {
+                let text =
+                    Vec::from_iter((0..length).map(|at| if at == place { b'"' } else { b'a' }));
+                assert_eq!(literal_length(&text), place, "of {length}");
+                assert_eq!(plain_length(&text), place, "of {length}");
+            }
+        }
+    }
+
+    #[test]
     fn each_byte_at_each_place_ends_a_literal_or_not() {
         for (byte, place) in (0..=u8::MAX).flat_map(|byte| (0..40).map(move |place| (byte, place)))
         {
