@@ -11,9 +11,10 @@ use jiff::Timestamp;
 use tocsin_core::group::Due;
 use tocsin_core::route::RouteIndex;
 
-/// Running flushes of a route from which on it is paced: twice the requests to an integration. One that has to wait for a permit reads its group
-/// a second time.
-const PACED_FROM: usize = 128;
+use super::flush::REQUESTS_MAX;
+
+/// Running flushes of a route from which on it is paced. One that has to wait for a permit reads its group a second time.
+const PACED_FROM: usize = 2 * REQUESTS_MAX;
 /// The pace, 2,000 a second: so many flushes begin in each period, and any number that take less than a period.
 const PERIOD_FLUSHES: usize = 50;
 const PERIOD_MS: i64 = 25;

@@ -23,7 +23,7 @@ use crate::notify::{self, Context, PostponedMail};
 use crate::trace::{Kind, Span};
 
 /// Requests to one integration that may be under way, or answered and not yet in the log: a crash repeats no more than these.
-pub(super) const REQUESTS_MAX: usize = 64;
+pub(in crate::engine) const REQUESTS_MAX: usize = 64;
 
 /// An address that takes no connection is tried at least this often.
 const RETRY_UNREACHABLE_EVERY: Duration = Duration::from_secs(10);

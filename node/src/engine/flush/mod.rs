@@ -36,12 +36,11 @@ use crate::message;
 use crate::notify::Context;
 use crate::trace::{Kind, Span};
 
-use delivery::REQUESTS_MAX;
 use evaluation::{Findings, GroupContent};
 use retry::GiveUp;
 
 pub(super) use active::ActiveDeliveries;
-pub(super) use delivery::Delivery;
+pub(super) use delivery::{Delivery, REQUESTS_MAX};
 pub(super) use lives::UnnotedFlushes;
 pub(super) use turns::follow_turns;
 pub(super) use waiting::{Topic, WaitTable};
