@@ -184,6 +184,21 @@ fn post_two(node: &Solo) {
 }
 
 #[test]
+fn an_alert_in_two_groups_is_counted_once() {
+    let node = Solo::start(&[], "/-/ready");
+    let alert =
+        |team| json!({"labels": {"alertname": "Down", "severity": "critical", "team": team}});
+    let alerts = json!([alert("db"), alert("ops")]);
+    let answer = http::post_json(node.port, "/api/v2/alerts", &alerts.to_string());
+    assert_eq!(answer.expect("the node answers").status, 200);
+    let page = eventually("the pager has both, the team one", Duration::from_secs(30), || {
+        let page = node.page("/alerts");
+        (page.contains("data-count=\"2\"") && page.contains("data-count=\"1\"")).then_some(page)
+    });
+    assert!(page.contains("<b>2</b> active"), "{page}");
+}
+
+#[test]
 fn muted_alerts_are_muted_however_they_are_grouped() {
     let node = Solo::start(&[], "/-/ready");
     post_two(&node);
