@@ -144,6 +144,32 @@ impl Route {
     }
 }
 
+/// A route with the tree in which its number counts. After a reload that number may name another route.
+#[derive(Debug, Clone)]
+pub struct RouteRef {
+    /// The tree.
+    pub routes: Arc<Routes>,
+    /// Its number there.
+    pub index: RouteIndex,
+    route: Arc<Route>,
+}
+
+impl RouteRef {
+    /// `None` if the tree has no such route.
+    #[must_use]
+    pub fn new(routes: &Arc<Routes>, index: RouteIndex) -> Option<Self> {
+        Some(Self { route: Arc::clone(routes.get(index)?), routes: Arc::clone(routes), index })
+    }
+}
+
+impl std::ops::Deref for RouteRef {
+    type Target = Route;
+
+    fn deref(&self) -> &Route {
+        &self.route
+    }
+}
+
 /// The tree.
 #[derive(Debug, Clone)]
 pub struct Routes {

@@ -57,7 +57,7 @@ impl GroupsWriter {
             push(out, "],\"labels\":");
             push_labels(out, group.labels().iter());
             push(out, ",\"receiver\":");
-            push_receiver(out, &group.receiver);
+            push_receiver(out, &group.route.receiver);
             push(out, ",\"routeLabels\":");
             push_labels(out, group.route_labels.iter());
             out.push(b'}');

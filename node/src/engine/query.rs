@@ -10,7 +10,7 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::out_of_hours;
-use tocsin_core::route::{Route, RouteIndex, Routes};
+use tocsin_core::route::{Route, RouteRef, Routes};
 use tocsin_go::regex::Regex;
 
 use super::Shared;
@@ -90,10 +90,8 @@ impl AlertView<'_> {
 pub struct GroupView {
     labels: GroupLabels,
     read_labels: OnceLock<Arc<Labels>>,
-    /// The name of its receiver.
-    pub receiver: Box<str>,
-    /// Its route.
-    pub route: RouteIndex,
+    /// Its route, which names its receiver.
+    pub route: RouteRef,
     /// The labels of its route, rendered for its alerts.
     pub route_labels: Kv,
     /// The time intervals that mute it now.
@@ -118,15 +116,21 @@ impl GroupView {
         groups.sort_by_cached_key(|group| {
             key.clear();
             order::push_labels(&mut key, group.labels().iter());
-            order::push_text(&mut key, Some(&group.receiver));
+            order::push_text(&mut key, Some(&group.route.receiver));
             key.clone()
         });
+    }
+
+    /// Whether an alert may be in several of the groups of one query.
+    #[must_use]
+    pub fn may_share_alerts(groups: &[Self]) -> bool {
+        groups.first().is_some_and(|group| group.route.routes.has_continue())
     }
 
     /// See [`group_sum`].
     #[must_use]
     pub fn sum(&self) -> u64 {
-        group_sum(&self.key, &self.receiver)
+        group_sum(&self.key, &self.route.receiver)
     }
 }
 
@@ -178,7 +182,7 @@ impl<'a> QueryContext<'a> {
     }
 
     /// For each route, by its index, whether its receiver is wanted; `None` if all are.
-    fn wanted_routes(&self, query: &AlertQuery) -> Option<Vec<bool>> {
+    fn wanted_routes(&self, query: &AlertQuery, routes: &Routes) -> Option<Vec<bool>> {
         if query.receiver.is_none() && query.receiver_matchers.is_empty() {
             return None;
         }
@@ -192,7 +196,7 @@ impl<'a> QueryContext<'a> {
                 query.receiver_matchers.iter().all(|one| one.filters(&labels))
             }
         };
-        Some(self.live.routes().iter().map(|(_, route)| wanted(route)).collect())
+        Some(routes.iter().map(|(_, route)| wanted(route)).collect())
     }
 }
 
@@ -205,7 +209,7 @@ fn leads_to(routes: &Routes, wanted: &[bool], alert: &AlertRef<'_>) -> bool {
 pub(super) fn alerts(shared: &Shared, query: &AlertQuery) -> Vec<Fingerprint> {
     let live = shared.live.load_full();
     let context = QueryContext::new(shared, &live);
-    let routes = context.wanted_routes(query);
+    let routes = context.wanted_routes(query, live.routes());
     let mut found = Vec::new();
     let equal = query.matchers.iter().filter(|one| one.op() == MatchOp::Equal);
     let equal = equal.map(|one| (one.name(), one.value())).filter(|(_, value)| !value.is_empty());
@@ -283,17 +287,17 @@ pub(super) fn members(shared: &Shared, query: &GroupQuery) -> Vec<GroupView> {
 
 /// The groups whose receivers are wanted, with all their members; both in no order. It only copies: flushes wait for the lock.
 fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -> Vec<GroupView> {
-    let wanted = context.wanted_routes(&query.alerts);
-    let is_wanted = |group: &Group| {
-        wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
-    };
     let mut muted_by: HashMap<u32, Vec<String>> = HashMap::new();
     shared.dispatch.read(|groups| {
+        let wanted = context.wanted_routes(&query.alerts, groups.routes());
+        let is_wanted = |group: &Group| {
+            wanted.as_ref().is_none_or(|wanted| wanted.get(group.route.0 as usize) == Some(&true))
+        };
         let mut views = Vec::new();
         for group in groups.iter().filter(|group| is_wanted(group)) {
-            let Some(route) = groups.routes().get(group.route) else { continue };
+            let Some(route) = RouteRef::new(groups.routes(), group.route) else { continue };
             let muted_by = muted_by.entry(group.route.0).or_insert_with(|| {
-                let closed = out_of_hours(route, &context.live.config.intervals, context.now);
+                let closed = out_of_hours(&route, &context.live.config.intervals, context.now);
                 closed.map(|closed| closed.by).unwrap_or_default()
             });
             views.push(view(group, route, muted_by.clone()));
@@ -308,11 +312,12 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
     let context = QueryContext::new(shared, &live);
     let mut groups = Vec::new();
     let mut receivers: HashMap<Fingerprint, Vec<Box<str>>> = HashMap::new();
-    let several = live.routes().has_continue();
-    for mut group in all_groups(shared, &context, query) {
+    let all = all_groups(shared, &context, query);
+    let several = GroupView::may_share_alerts(&all);
+    for mut group in all {
         let members = std::mem::take(&mut group.alerts);
         for &member in members.iter().filter(|_| several) {
-            receivers.entry(member).or_default().push(group.receiver.clone());
+            receivers.entry(member).or_default().push(group.route.receiver.clone());
         }
         if !query.muted && !group.muted_by.is_empty() {
             continue;
@@ -329,13 +334,12 @@ pub(super) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
     GroupsView { groups, receivers }
 }
 
-fn view(group: &Group, route: &Route, muted_by: Vec<String>) -> GroupView {
+fn view(group: &Group, route: RouteRef, muted_by: Vec<String>) -> GroupView {
     GroupView {
         labels: group.labels.clone(),
         read_labels: OnceLock::new(),
-        receiver: route.receiver.clone(),
+        route,
         route_labels: Kv::default(),
-        route: group.route,
         muted_by,
         alerts: group.own_members().collect(),
         key: Arc::clone(&group.key),
@@ -344,11 +348,12 @@ fn view(group: &Group, route: &Route, muted_by: Vec<String>) -> GroupView {
 }
 
 fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Fingerprint]) -> Kv {
-    let route = context.live.routes().get(group.route).filter(|route| !route.labels.is_empty());
-    let Some(route) = route else { return Kv::default() };
+    if group.route.labels.is_empty() {
+        return Kv::default();
+    }
     let mut alerts = Vec::with_capacity(members.len());
     context.shared.alerts.each_ordered(members, |alert| {
         alerts.push(alert.message(!context.fires(&alert)));
     });
-    context.live.route_labels(route, group.labels(), &alerts)
+    context.live.route_labels(&group.route, group.labels(), &alerts)
 }

@@ -141,7 +141,7 @@ pub(super) async fn check(shared: &Shared) -> Result<u64, ReloadError> {
     Ok(load_again(shared).await?.config.cfg_hash)
 }
 
-async fn load_again(shared: &Shared) -> Result<Live, ReloadError> {
+pub(super) async fn load_again(shared: &Shared) -> Result<Live, ReloadError> {
     let old = shared.live.load_full();
     let parts = |templates| Parts { templates, ..old.parts().clone() };
     load(&shared.options, parts, shared.stop.child_token()).await

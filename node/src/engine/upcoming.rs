@@ -8,6 +8,7 @@ use tocsin_core::ends;
 use tocsin_core::group::Group;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::out_of_hours;
+use tocsin_core::route::Route;
 
 use super::Shared;
 use super::alerts::AlertRef;
@@ -46,10 +47,11 @@ impl Shared {
                         return;
                     }
                     let routes = groups.routes().matching(&alert).into_iter();
-                    let groups = routes.filter_map(|route| groups.find(route, &alert));
-                    found.extend(groups.filter_map(|group| {
-                        let (at, receiver) =
-                            self.notifies_at(group, &alert, &live, &mut notified)?;
+                    found.extend(routes.filter_map(|index| {
+                        let (group, route) =
+                            (groups.find(index, &alert)?, groups.routes().get(index)?);
+                        let at = self.notifies_at(group, route, &alert, &live, &mut notified)?;
+                        let receiver = route.receiver.clone();
                         let (alert, group_key) = (alert.fingerprint(), Arc::clone(&group.key));
                         Some(UpcomingNotification { alert, receiver, group_key, at: at.max(now) })
                     }));
@@ -63,17 +65,17 @@ impl Shared {
     fn notifies_at(
         &self,
         group: &Group,
+        route: &Route,
         alert: &AlertRef<'_>,
         live: &Live,
         notified: &mut NotifiedReader<'_>,
-    ) -> Option<(Timestamp, Box<str>)> {
+    ) -> Option<Timestamp> {
         let due = group.due().filter(|_| !group.is_flushing())?;
-        let route = live.routes().get(group.route)?;
         let mut integrations = entry_keys(&group.key, &route.receiver, live).peekable();
         integrations.peek()?;
         let is_muted = out_of_hours(route, &live.config.intervals, due).is_some()
             || !self.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
         let is_known = integrations.any(|key| notified.get(&key).lists(alert.hash_xx()));
-        (!is_muted && !is_known).then(|| (due, route.receiver.clone()))
+        (!is_muted && !is_known).then_some(due)
     }
 }

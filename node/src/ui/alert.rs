@@ -73,9 +73,9 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let groups: Vec<_> =
         groups.iter().filter(|group| group.alerts.contains(&fingerprint)).collect();
     let attempts = history::attempts(app, request.now, |target| {
-        groups
-            .iter()
-            .any(|group| *group.key == *target.group_key && *group.receiver == *target.receiver)
+        groups.iter().any(|group| {
+            *group.key == *target.group_key && *group.route.receiver == *target.receiver
+        })
     });
     let (lives, coming) = (engine.lives().of(fingerprint), engine.upcoming(&[fingerprint]));
     let state = (&set, &silenced_by[..], inhibitor.is_some());
@@ -131,7 +131,7 @@ fn explained(
     let explain = |group: &&GroupView| {
         let mut state = group_state(app, group, now);
         let is_here =
-            |key: &str, receiver: &str| *group.key == *key && *group.receiver == *receiver;
+            |key: &str, receiver: &str| *group.key == *key && *group.route.receiver == *receiver;
         let life = lives.iter().find(|life| is_here(&life.group_key, &life.receiver));
         let noted =
             life.filter(|life| !life.life.has_ended()).and_then(|life| life.life.notified_at());

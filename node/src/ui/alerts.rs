@@ -7,6 +7,7 @@ use askama::Template;
 use http::Response;
 use jiff::Timestamp;
 use tocsin_core::matcher::Matcher;
+use tocsin_core::route::RouteRef;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::web::Body;
 
@@ -289,19 +290,19 @@ fn shown_group(
     let to = params.link_with(|params| {
         let is_own =
             |one: &Matcher| *one == Matcher::equal(one.name(), group.labels.get(one.name()));
-        let own: Vec<_> = cover::of_group(app, params, group).into_iter().filter(is_own).collect();
+        let own: Vec<_> = cover::of_group(params, group).into_iter().filter(is_own).collect();
         params.matchers.extend(own);
         params.matchers.sort();
         params.matchers.dedup();
         // Two routes may lead to one receiver.
         params.of = group.id();
-        if let [(_, receiver)] = &*group.receivers {
-            params.receiver = quote_meta(receiver);
+        if let [(_, route)] = &*group.routes {
+            params.receiver = quote_meta(&route.receiver);
         }
     });
     let is_taken = group.facts.iter().all(|fact| fact.is_taken);
-    let state = |(key, receiver): &(Arc<str>, Box<str>)| {
-        let mut state = receiver_state(app, (key, receiver), &group.labels, request.now);
+    let state = |(key, route): &(Arc<str>, RouteRef)| {
+        let mut state = receiver_state(app, (key, &route.receiver), &group.labels, request.now);
         if state.text == NOT_NOTIFIED && is_taken && group.is_whole {
             state.text = "will not be notified";
         }
@@ -323,7 +324,7 @@ fn shown_group(
         rank,
         is_named: !group.labels.get("alertname").is_empty(),
         since: When::distance(since, request.now),
-        receivers: group.receivers.iter().map(state).collect(),
+        receivers: group.routes.iter().map(state).collect(),
         count: group.facts.len(),
         rows,
         more,
@@ -340,7 +341,7 @@ fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (St
     let mut labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
     let name = group.labels.get("alertname");
     if !name.is_empty() {
-        labels.extend(group.receivers.iter().map(|(_, receiver)| format!("for {receiver}")));
+        labels.extend(group.routes.iter().map(|(_, route)| format!("for {}", route.receiver)));
         labels.extend(rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty()));
         return (name.to_owned(), labels.join(" · "));
     }

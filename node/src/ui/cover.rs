@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::route::RouteRef;
 use tocsin_go::regex::quote_meta;
 
 use super::labels::{severity_class, severity_rank};
@@ -29,13 +30,13 @@ pub(super) fn link(params: &AlertsParams, group: &str) -> String {
 }
 
 /// Matchers that select the alerts of a group, also those to come, as far as its labels and routes say.
-pub(super) fn of_group(app: &App, params: &AlertsParams, group: &SurveyGroup) -> Vec<Matcher> {
+pub(super) fn of_group(params: &AlertsParams, group: &SurveyGroup) -> Vec<Matcher> {
     if params.custom {
         let equal = |name: &String| Matcher::equal(name.as_str(), group.labels.get(name));
         return params.group.iter().map(equal).collect();
     }
-    let config = app.engine.config();
-    group.routes.iter().flat_map(|route| config.routes.selection(*route, &group.labels).0).collect()
+    let selection = |route: &RouteRef| route.routes.selection(route.index, &group.labels).0;
+    group.routes.iter().flat_map(|(_, route)| selection(route)).collect()
 }
 
 /// The alerts that a link has chosen.
@@ -64,7 +65,7 @@ impl ChosenAlerts {
         let params = AlertsParams::read(&Query::parse(view), app.engine.matcher_mode());
         let (groups, mut known) = (Survey::take(app, &params).groups, params.matchers.clone());
         if !params.of.is_empty() {
-            known.extend(groups.iter().flat_map(|group| of_group(app, &params, group)));
+            known.extend(groups.iter().flat_map(|group| of_group(&params, group)));
         }
         let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert).collect();
         Some(Self { alerts, known: Some(known) })

@@ -100,16 +100,15 @@ pub(super) fn group_state(app: &App, group: &GroupView, now: Timestamp) -> Group
         firing += 1;
         suppressed += usize::from(view.is_suppressed());
     });
-    let route = config.routes.get(group.route);
-    let integrations = integrations(app, &group.key, &group.receiver, now);
+    let route = &group.route;
+    let integrations = integrations(app, &group.key, &route.receiver, now);
     let last = integrations.iter().filter_map(|one| one.1).max();
-    let repeat = last.zip(route).map(|(last, route)| time::add(last, route.repeat_interval));
+    let repeat = last.map(|last| time::add(last, route.repeat_interval));
     let facts = GroupFacts {
-        receiver: group.receiver.to_string(),
+        receiver: route.receiver.to_string(),
         has_integrations: !integrations.is_empty(),
-        muted: route.and_then(|route| {
-            let closed = out_of_hours(route, &config.intervals, now)?;
-            Some((closed.to_string(), opens_soon(route, &config.intervals, now).map(When::moment)))
+        muted: out_of_hours(route, &config.intervals, now).map(|closed| {
+            (closed.to_string(), opens_soon(route, &config.intervals, now).map(When::moment))
         }),
         failing: integrations
             .iter()
@@ -119,12 +118,12 @@ pub(super) fn group_state(app: &App, group: &GroupView, now: Timestamp) -> Group
     let (kind, verdict) = facts.of_group(firing > 0 && suppressed == firing);
     GroupState {
         chips: chips(group.labels().iter()),
-        receiver: group.receiver.to_string(),
-        to: view_of(group.labels(), &group.receiver),
-        route: group.route.0,
-        route_text: match route.map(|route| route.key.trim_start_matches("{}/")) {
-            None | Some("{}") => "default".to_owned(),
-            Some(key) => key.replace("}/{", "} → {"),
+        receiver: route.receiver.to_string(),
+        to: view_of(group.labels(), &route.receiver),
+        route: route.index.0,
+        route_text: match route.key.trim_start_matches("{}/") {
+            "{}" => "default".to_owned(),
+            key => key.replace("}/{", "} → {"),
         },
         facts,
         verdict,

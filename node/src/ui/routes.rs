@@ -120,7 +120,7 @@ fn show(
         routes,
         intervals: &config.intervals,
         now: request.now,
-        counts: counts(app),
+        counts: counts(app, routes),
         hits: hits.iter().copied().collect(),
         nodes: Vec::new(),
     };
@@ -162,15 +162,15 @@ fn read_labels(app: &App, text: &str) -> Result<Option<Labels>, String> {
     Ok(Some(Labels::new(parsed.iter().map(|matcher| (matcher.name(), matcher.value())))))
 }
 
-/// Number of groups and alerts of each route.
-fn counts(app: &App) -> HashMap<RouteIndex, (usize, usize)> {
+/// Number of groups and alerts of each route; none while a reload replaces the routes.
+fn counts(app: &App, routes: &Arc<Routes>) -> HashMap<RouteIndex, (usize, usize)> {
     let query = GroupQuery { alerts: AlertQuery::default(), muted: true };
     let mut counts: HashMap<RouteIndex, (usize, usize)> = HashMap::new();
     for group in app.engine.groups_unread(&query) {
         let mut firing = 0;
         app.engine.each_wanted(&query.alerts, &group.alerts, |_| firing += 1);
-        if firing > 0 {
-            let count = counts.entry(group.route).or_default();
+        if firing > 0 && Arc::ptr_eq(&group.route.routes, routes) {
+            let count = counts.entry(group.route.index).or_default();
             *count = (count.0 + 1, count.1 + firing);
         }
     }

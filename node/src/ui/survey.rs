@@ -12,7 +12,7 @@ use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::mute::out_of_hours;
-use tocsin_core::route::RouteIndex;
+use tocsin_core::route::RouteRef;
 use tocsin_core::time;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -57,10 +57,8 @@ impl Fact {
 /// Alerts that are shown together.
 pub(super) struct SurveyGroup {
     pub(super) labels: Arc<Labels>,
-    /// Receivers of these same alerts, each after the key of its group in the notification log.
-    pub(super) receivers: Vec<(Arc<str>, Box<str>)>,
-    /// The routes to them.
-    pub(super) routes: Vec<RouteIndex>,
+    /// The routes of these same alerts, each after the key of its group in the notification log.
+    pub(super) routes: Vec<(Arc<str>, RouteRef)>,
     /// Such as `during weekend`; empty unless time intervals mute it.
     muted_by: String,
     /// Alerts that are muted although their group is not.
@@ -177,7 +175,7 @@ impl Survey {
         let query = GroupQuery { alerts, muted: true };
         let mut groups = app.engine.groups_unread(&query);
         GroupView::sort(&mut groups);
-        self.seen = app.engine.config().routes.has_continue().then(HashMap::new);
+        self.seen = GroupView::may_share_alerts(&groups).then(HashMap::new);
         self.groups.reserve_exact(groups.len());
         for group in groups {
             let mut facts = Vec::with_capacity(group.alerts.len());
@@ -188,20 +186,10 @@ impl Survey {
             if !facts.is_empty() {
                 facts.sort_unstable_by_key(|fact| fact.alert);
                 let is_whole = facts.len() == group.alerts.len();
-                let hash = xxh3_64([&*group.key, &group.receiver].concat().as_bytes());
+                let hash = xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes());
                 let (muted_by, labels) = (why_muted(app, &group), Arc::clone(group.labels()));
-                let (receivers, routes) = (vec![(group.key, group.receiver)], vec![group.route]);
-                let muted = Muted::default();
-                self.add(SurveyGroup {
-                    labels,
-                    receivers,
-                    routes,
-                    muted_by,
-                    muted,
-                    facts,
-                    is_whole,
-                    hash,
-                });
+                let (routes, muted) = (vec![(group.key, group.route)], Muted::default());
+                self.add(SurveyGroup { labels, routes, muted_by, muted, facts, is_whole, hash });
             }
         }
     }
@@ -224,11 +212,10 @@ impl Survey {
             let labels = Labels::new(pairs);
             let hash = xxh3_64(labels.to_string().as_bytes());
             let muted = facts.iter().filter_map(|fact| muted.remove_entry(&fact.alert)).collect();
-            let (receivers, routes, muted_by) = (Vec::new(), Vec::new(), String::new());
+            let (routes, muted_by) = (Vec::new(), String::new());
             let labels = Arc::new(labels);
             self.groups.push(SurveyGroup {
                 labels,
-                receivers,
                 routes,
                 muted_by,
                 muted,
@@ -300,7 +287,7 @@ impl Survey {
         (!is_folded).then_some(Fact { alert, rank, starts_at, is_taken: taken })
     }
 
-    /// Adds a group. If an earlier one with the same labels has the same alerts, only its receiver is added there. Groups come sorted
+    /// Adds a group. If an earlier one with the same labels has the same alerts, only its route is added there. Groups come sorted
     /// by labels.
     fn add(&mut self, group: SurveyGroup) {
         let same = |other: &SurveyGroup| {
@@ -310,10 +297,7 @@ impl Survey {
         };
         let before = self.groups.iter_mut().rev().take_while(|other| other.labels == group.labels);
         match before.into_iter().find(|other| same(other)) {
-            Some(other) => {
-                other.receivers.extend(group.receivers);
-                other.routes.extend(group.routes);
-            }
+            Some(other) => other.routes.extend(group.routes),
             None => self.groups.push(group),
         }
     }
@@ -367,11 +351,7 @@ fn why_muted(app: &App, group: &GroupView) -> String {
     if group.muted_by.is_empty() {
         return String::new();
     }
-    let config = app.engine.config();
-    let closed = config
-        .routes
-        .get(group.route)
-        .and_then(|route| out_of_hours(route, &config.intervals, app.engine.now()));
+    let closed = out_of_hours(&group.route, &app.engine.config().intervals, app.engine.now());
     closed.map(|closed| closed.to_string()).unwrap_or_default()
 }
 

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use super::world::{TestNode, TestReceiver, World, epoch, hms, input};
-use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError, log};
+use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError, log, reload};
 use crate::options::Options;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::mute::Suppression;
 use tocsin_core::nflog::Entry;
 use tocsin_core::time;
+use tocsin_go::regex::Regex;
 use tokio::net::TcpSocket;
 
 const PLAIN: &str = r#"
@@ -475,6 +476,40 @@ async fn a_reload_keeps_the_time_of_a_first_notification() {
     world.run(&[&node], hms(0, 10, 0)).await;
     let heard = world.heard();
     assert_eq!(heard, ["340 /a: firing Down/a Down/b"], "looked at once, counted on from there");
+}
+
+#[tokio::test(start_paused = true)]
+async fn until_a_reload_has_made_new_groups_the_old_ones_keep_their_routes() {
+    let world = World::new().await;
+    let configure = |routes: &str| {
+        world.configure(&format!(
+            "route: {{receiver: db, routes: [{routes}]}}
+receivers:
+- {{name: db, webhook_configs: [{{url: 'URL/db'}}]}}
+- {{name: ops, webhook_configs: [{{url: 'URL/ops'}}]}}"
+        ));
+    };
+    configure("{receiver: db, continue: true, labels: {team: db}}, {receiver: ops}");
+    let node = world.node().await;
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 0, 10)).await;
+    let answers = || {
+        let alerts = AlertQuery { receiver: Regex::anchored("db").ok(), ..AlertQuery::default() };
+        let of_db = node.handle.groups_now(&GroupQuery { alerts, muted: true }).groups;
+        let of_db =
+            of_db.iter().map(|group| format!("{} {:?}", group.route.receiver, group.route_labels));
+        let receivers = node.handle.groups_now(&GroupQuery::default()).receivers;
+        let upcoming = node.shared.upcoming(&node.handle.find_alerts(&AlertQuery::default()));
+        let upcoming = upcoming.into_iter().map(|one| one.receiver);
+        (Vec::from_iter(of_db), Vec::from_iter(receivers.into_values()), Vec::from_iter(upcoming))
+    };
+    let before = answers();
+    let both = vec!["db".into(), "ops".into()];
+    assert_eq!((before.0.len(), &before.1[..], &before.2), (1, &[both.clone()][..], &both));
+
+    configure("{receiver: ops}, {receiver: db}");
+    node.shared.replace_live(Arc::new(reload::load_again(&node.shared).await.unwrap()));
+    assert_eq!(answers(), before);
 }
 
 #[tokio::test(start_paused = true)]
