@@ -313,6 +313,14 @@ fn events_are_lines_of_standard_output() {
 }
 
 #[test]
+fn node_takes_no_huge_pages_whatever_the_system_prefers() {
+    let node = Node::start(&[]);
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.pid()));
+    let status = status.expect("it lives");
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
+}
+
+#[test]
 fn privileged_start_is_said_once_and_nothing_else_is_needed() {
     let mut node = Node::start(&[]);
     let root = rustix::process::geteuid().is_root();

@@ -22,8 +22,8 @@ const UNSAFE: [(&str, usize); 3] = [
     ("lb/src/sockets/inherit.rs", 1),
     // A descriptor that systemd passes has no owner yet, and only this makes it a socket.
     ("node/service/src/systemd.rs", 1),
-    // The allocator: the four functions of its trait, each a call into mimalloc, one that gives memory back, and their tests.
-    ("node/service/src/memory.rs", 18),
+    // The allocator: the four functions of its trait, each a call into mimalloc, one that gives memory back, a constructor, and tests.
+    ("node/service/src/memory.rs", 19),
 ];
 
 #[test]
@@ -48,7 +48,7 @@ fn count_unsafe(directory: &Path, found: &mut BTreeMap<String, usize>) {
             count_unsafe(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = std::fs::read_to_string(&path).expect("readable");
-            let words = ["unsafe {", "unsafe fn", "unsafe impl", "unsafe extern"];
+            let words = ["unsafe {", "unsafe fn", "unsafe impl", "unsafe extern", "[unsafe("];
             let count: usize = words.iter().map(|word| text.matches(word).count()).sum();
             if count > 0 {
                 let name = path.strip_prefix(root()).expect("below").display().to_string();

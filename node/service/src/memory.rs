@@ -8,8 +8,7 @@ use libmimalloc_sys as mi;
 /// How soon a thread that has worked calls [`return_unused`].
 pub const RETURN_AFTER: Duration = Duration::from_secs(1);
 
-/// mimalloc. Measured with `tocsin lb`: 18.7 µs of CPU a request against 22.1 with the system's. Without huge pages, of which an
-/// idle node would hold 15 MB.
+/// mimalloc. Measured with `tocsin lb`: 18.7 µs of CPU a request against 22.1 with the system's.
 ///
 /// The crate `mimalloc` asks for every block with an alignment, for which the library often takes one of the next larger size.
 pub struct Allocator;
@@ -55,6 +54,20 @@ unsafe extern "C" {
     /// May be called on any thread at any time.
     safe fn mi_collect(force: bool);
 }
+
+/// Turns transparent huge pages off for this process: they double the memory of a small node. The allocator's feature `no_thp` only
+/// does not ask for them, and Debian and RHEL give them unasked.
+extern "C" fn refuse_huge_pages() {
+    // A sandbox may forbid it, which costs only that memory.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+}
+
+/// The allocator takes its first pages before `main`. Its constructor has the number 101 or none; smaller ones run earlier.
+// SAFETY: the function makes one system call, and needs nothing to be set up.
+#[expect(unsafe_code, reason = "the section holds functions that run before `main`")]
+#[unsafe(link_section = ".init_array.00100")]
+#[used]
+static BEFORE_THE_ALLOCATOR: extern "C" fn() = refuse_huge_pages;
 
 /// Gives free pages back to the system: those that this thread keeps for itself, and those of no thread. On its own the allocator does
 /// so only while it is busy, not after a burst.
