@@ -19,7 +19,6 @@ use crate::store::segment;
 use crate::wire::bridge::{Bridge, BridgeTransport};
 use crate::wire::frame::{self, FRAME_MAX};
 use crate::wire::message::Message;
-use crate::writes::batch;
 
 /// Decodes frames and messages; encoding a message and decoding it again must give the same.
 pub fn frames(data: &[u8]) {
@@ -29,10 +28,7 @@ pub fn frames(data: &[u8]) {
         let Ok(message) = message else { continue };
         if let Message::Push(push) = &message {
             let state = State::new(0, Vec::new(), &Registry::new());
-            // The second time, short records find the whole ones.
-            for _ in 0..2 {
-                state.merge_all(batch::decode(push.batches.clone(), 0, &state).records, 0);
-            }
+            state.merge_all(push.clone().into_records(), 0);
         }
         let (kind, payload) = message.encode();
         let mut bytes = BytesMut::new();

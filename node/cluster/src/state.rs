@@ -266,20 +266,17 @@ impl Writer<'_> {
     }
 
     /// As [`Writer::put_at`], for a writer that need not have the body decoded: `store` puts the record into its table, in place of [`Table::put`].
-    /// It answers whether the record only moves the end of the one before, so that peers may get it short: see [`Table::renewal`].
-    pub fn put_decoded(
-        &mut self,
-        draft: Draft,
-        hlc: u64,
-        store: impl FnOnce(&Record) -> bool,
-    ) -> Stamp {
-        self.store(draft, hlc, |_, record| Ok(store(record)))
+    pub fn put_decoded(&mut self, draft: Draft, hlc: u64, store: impl FnOnce(&Record)) -> Stamp {
+        self.store(draft, hlc, |_, record| {
+            store(record);
+            Ok(())
+        })
     }
 
     /// As [`Writer::put`], with the time of an earlier [`Writer::moment`], for results that are known only later. Does not replace a record
     /// written since.
     pub fn put_at(&mut self, draft: Draft, hlc: u64) -> Stamp {
-        self.store(draft, hlc, |table, record| table.put(record, true).map(|()| false))
+        self.store(draft, hlc, |table, record| table.put(record, true))
     }
 
     /// Imports a record written outside the cluster at `written_at_ms`. Does not replace a newer one.
@@ -323,12 +320,11 @@ impl Writer<'_> {
         self.inner.hlc.next(self.now_ms)
     }
 
-    /// `put` answers [`Change::is_repeat`].
     fn store(
         &mut self,
         draft: Draft,
         hlc: u64,
-        put: impl FnOnce(&dyn Table, &Record) -> Result<bool, Malformed>,
+        put: impl FnOnce(&dyn Table, &Record) -> Result<(), Malformed>,
     ) -> Stamp {
         self.inner.hlc.see(hlc);
         let slot = self.inner.slot(draft.kind);
@@ -348,7 +344,7 @@ impl Writer<'_> {
         }
         let is_new = current.is_none();
         match slot.put(&record, current.map(|(stamp, _)| stamp), put) {
-            Ok(is_repeat) => self.put.push(Change { is_repeat, is_new, ..slot.change(record) }),
+            Ok(()) => self.put.push(Change { is_new, ..slot.change(record) }),
             Err(error) => count_malformed(&record, &error, self.counts),
         }
         stamp
@@ -429,13 +425,13 @@ impl Slot {
         Change::new(record, renewal)
     }
 
-    fn put<R>(
+    fn put(
         &mut self,
         record: &Record,
         current: Option<Stamp>,
-        put: impl FnOnce(&dyn Table, &Record) -> Result<R, Malformed>,
-    ) -> Result<R, Malformed> {
-        let answer = put(&*self.table, record)?;
+        put: impl FnOnce(&dyn Table, &Record) -> Result<(), Malformed>,
+    ) -> Result<(), Malformed> {
+        put(&*self.table, record)?;
         let hash = key_hash(&record.key);
         let bucket = &mut self.digests[bucket_of(hash)];
         if let Some(current) = current {
@@ -443,7 +439,7 @@ impl Slot {
         }
         *bucket ^= fingerprint(hash, record.stamp);
         self.next_expiry = self.next_expiry.min(record.expires_at_ms);
-        Ok(answer)
+        Ok(())
     }
 
     fn expire(&mut self, now_ms: i64) -> u64 {
@@ -625,11 +621,10 @@ mod tests {
         let bag = Arc::new(Bag::new(kind::ALERT));
         let tables: Vec<(_, Arc<dyn Table>)> = vec![(kind::ALERT, Arc::clone(&bag) as _)];
         let state = State::new(7, tables, &Registry::new());
-        let store = |record: &Record| bag.put(record, true).is_ok();
+        let store = |record: &Record| bag.put(record, true).unwrap();
         let (_, put) =
             state.write(10, |writer| writer.put_decoded(draft("a", 0, 500), from_ms(10), store));
         assert_eq!(state.read(kind::ALERT, b"a"), Some(put[0].record.clone()));
-        assert!(put[0].is_repeat);
         let other = self::state();
         other.merge_all(records(&put), 10);
         assert_eq!(state.roots(), other.roots());

@@ -128,7 +128,6 @@ impl HistoryTable {
             let now = writer.moment();
             writer.put_decoded(draft, now, |record| {
                 self.store(key.text(), record, &history);
-                false
             });
         }
     }

@@ -102,7 +102,6 @@ impl LogTable {
         writer.put_decoded(draft(key, &entry, expires_at), moment, |record| {
             let entry = PackedEntry::new(key, entry, self.clock.now());
             self.lock().rows.put(key.text(), record, entry);
-            false
         });
     }
 

@@ -1,11 +1,11 @@
-//! A record on its way to the log and to the peers, with what both need to make it short. Knows neither.
+//! A record on its way to the log, with what the log needs to store it in short form.
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::record::{Record, key_hash};
 
-/// The part of a record that its writer repeats to move its end; the log and the peers then get little more than the rest.
+/// The part of a record that its writer repeats to move its end; the log then gets little more than the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Renewal {
     /// Bytes at the start of the body that such a repeat leaves as they are.
@@ -20,8 +20,6 @@ pub(crate) struct Change {
     pub(crate) record: Record,
     /// For kinds that are renewed, with its [`fixed_hash`].
     pub(crate) renewal: Option<(Renewal, u64)>,
-    /// This node wrote it, and it only moves the end of the record before, which peers should have.
-    pub(crate) is_repeat: bool,
     /// It replaces no record.
     pub(crate) is_new: bool,
 }
@@ -29,7 +27,7 @@ pub(crate) struct Change {
 impl Change {
     pub(crate) fn new(record: Record, renewal: Option<Renewal>) -> Self {
         let renewal = renewal.and_then(|one| Some((one, fixed_hash(&record, one.fixed_len)?)));
-        Self { record, renewal, is_repeat: false, is_new: false }
+        Self { record, renewal, is_new: false }
     }
 
     /// The body after its fixed part.
@@ -38,7 +36,7 @@ impl Change {
     }
 }
 
-/// Hash of all that a short record leaves to its base: kind, key, rank and so many bytes of the body. Nodes compare it.
+/// Hash of all that a short record leaves to its base: kind, key, rank and so many bytes of the body.
 pub(crate) fn fixed_hash(record: &Record, fixed_len: usize) -> Option<u64> {
     let kind_and_rank = u64::from(record.kind) << 32 | u64::from(record.stamp.rank);
     Some(xxh3_64_with_seed(record.body.get(..fixed_len)?, key_hash(&record.key) ^ kind_and_rank))

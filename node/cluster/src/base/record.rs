@@ -132,7 +132,7 @@ pub(crate) struct WireRecord {
 }
 
 /// Many records in one entry of the log or one part of a push. A snapshot's last entry carries `count` alone. Field 3 is that of
-/// `store/short.rs`, field 4 that of `writes/batch.rs`.
+/// `store/short.rs`. Field 4 is reserved: release 36facf8 reads short records of peers from it.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Batch {
     #[prost(message, repeated, tag = "1")]

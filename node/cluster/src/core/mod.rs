@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tocsin_service::metrics::Registry;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -19,7 +20,7 @@ use crate::base::clocks::Clocks;
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::options::Options;
-use crate::base::record::Record;
+use crate::base::record::{self, Record};
 use crate::core::net::Net;
 use crate::members::member::{Members, Status, StatusChange};
 use crate::members::metrics::Counts;
@@ -28,7 +29,6 @@ use crate::members::owner::{Behind, have_same_ranks};
 use crate::members::view::{Member, MemberState, Ready, View};
 use crate::state::{State, Writer};
 use crate::store::{Identity, Notice, Stage, Store};
-use crate::writes::batch;
 use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
 use crate::writes::wait::{Deadlines, FIRST_COPY_TIMEOUT, Need, Outcome, Wait};
@@ -82,6 +82,13 @@ impl Replica for Core {
     fn receive(&self, records: Vec<Record>) -> usize {
         self.receive_then(records, None)
     }
+}
+
+/// The batches in which changes are pushed to peers.
+fn encode(changes: &[Change]) -> Vec<Bytes> {
+    record::split(changes, |change| &change.record)
+        .map(|part| record::batch(part.iter().map(|change| &change.record)))
+        .collect()
 }
 
 fn ms(time: Duration) -> i64 {
@@ -189,7 +196,7 @@ impl Core {
             Need::History => (0, Duration::ZERO),
         };
         let links = self.links();
-        let batches = if links.is_empty() { Vec::new() } else { batch::encode(&put) };
+        let batches = if links.is_empty() { Vec::new() } else { encode(&put) };
         if need == Need::History {
             links.iter().for_each(|link| link.push(&batches, None));
             self.store.append(put, None);

@@ -137,7 +137,7 @@ async fn handshake(core: &Arc<Core>, io: Io, from: SocketAddr) -> io::Result<Opt
     reader.max = FRAME_MAX;
     let data = hello.data;
     let writer = stream::FrameWriter::new(write, hello.frame_max);
-    let opened = stream::Opened { reader, writer, peer, status: hello.status, reads_short: false };
+    let opened = stream::Opened { reader, writer, peer, status: hello.status };
     Ok(Some(Session { opened, data }))
 }
 

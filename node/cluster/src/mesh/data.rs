@@ -12,12 +12,10 @@ use super::stream::{self, Reader, closed};
 use super::sync;
 use crate::base::lock::lock;
 use crate::base::mono;
-use crate::base::record::key_hash;
 use crate::core::Core;
 use crate::members::member;
 use crate::store::{Notice, Stage};
-use crate::wire::message::{Ack, LacksBase, Message, Push};
-use crate::writes::batch;
+use crate::wire::message::{Ack, Message, Push};
 use crate::writes::push::Link;
 
 /// Bytes of records in one Push.
@@ -34,12 +32,11 @@ pub(crate) async fn run_outgoing(
     tx: &mpsc::Sender<Message>,
     peer: &member::PeerInfo,
     link: &Link,
-    reads_short: bool,
 ) -> io::Result<()> {
     let (sync_tx, mut sync_rx) = mpsc::channel(16);
     tokio::select! {
         ended = read_answers(core, reader, link, &sync_tx) => ended,
-        ended = push(link, tx, reads_short) => ended,
+        ended = push(link, tx) => ended,
         ended = sync_when_due(core, tx, &mut sync_rx, peer, link) => ended,
         ended = watch_acks(core, link) => ended,
     }
@@ -55,7 +52,6 @@ async fn read_answers(
         let (message, size) = stream::read(reader).await?;
         match message {
             Message::Ack(ack) => link.acked(ack.seq),
-            Message::LacksBase(_) => link.resend_whole(mono::now()),
             message if message.is_sync() => {
                 core.counts.syncs_received.add(size);
                 sync_tx.send(message).await.map_err(closed)?;
@@ -65,9 +61,9 @@ async fn read_answers(
     }
 }
 
-async fn push(link: &Link, tx: &mpsc::Sender<Message>, reads_short: bool) -> io::Result<()> {
+async fn push(link: &Link, tx: &mpsc::Sender<Message>) -> io::Result<()> {
     loop {
-        while let Some((seq, batches)) = link.take(PUSH_BYTES, reads_short) {
+        while let Some((seq, batches)) = link.take(PUSH_BYTES) {
             tx.send(Message::Push(Push { seq, batches })).await.map_err(closed)?;
         }
         link.wake.notified().await;
@@ -171,11 +167,8 @@ pub(crate) async fn serve_incoming(
         match message {
             Message::Push(push) => {
                 core.counts.pushes_received.add(size);
-                let pushed = batch::decode(push.batches, key_hash(peer.id.as_bytes()), &core.state);
-                if pushed.lacks_base {
-                    tx.send(Message::LacksBase(LacksBase {})).await.map_err(closed)?;
-                }
-                core.receive_then(pushed.records, Some(acknowledge(push.seq, &acks)));
+                let notice = acknowledge(push.seq, &acks);
+                core.receive_then(push.into_records(), Some(notice));
             }
             message if message.is_sync() => {
                 core.counts.syncs_received.add(size);

@@ -254,7 +254,7 @@ async fn handshake(
     };
     core.counts.streams_dialled.inc();
     let writer = stream::FrameWriter::new(writer, welcome.frame_max);
-    Ok(Opened { reader, writer, peer, status: welcome.status, reads_short: welcome.reads_short })
+    Ok(Opened { reader, writer, peer, status: welcome.status })
 }
 
 /// The advertised address, or the dialled one if that is unspecified.
@@ -375,7 +375,7 @@ async fn data_session(
     let (tx, rx) = mpsc::channel(8);
     let writing = core.spawn(stream::write_all(Arc::clone(core), opened.writer, rx));
     let _closes = Closes { core, peer, number, writing };
-    let ended = data::run_outgoing(core, &mut reader, &tx, peer, &link, opened.reads_short).await;
+    let ended = data::run_outgoing(core, &mut reader, &tx, peer, &link).await;
     core.counts.read_ended(&ended);
     debug!(peer = peer.id, error = ?ended.err(), "data connection ended");
     Some(())

@@ -41,8 +41,6 @@ pub(crate) struct Opened {
     pub(crate) writer: FrameWriter,
     pub(crate) peer: member::PeerInfo,
     pub(crate) status: Option<WireStatus>,
-    /// See [`Welcome::reads_short`]; nothing is pushed on incoming connections.
-    pub(crate) reads_short: bool,
 }
 
 /// The first message on an outgoing connection.
@@ -73,7 +71,6 @@ pub(crate) fn welcome(core: &Core, proto_max: u32) -> Welcome {
         version: core.options.version.clone(),
         status: Some(WireStatus::from(&core.status())),
         frame_max: FRAME_MAX as u64,
-        reads_short: true,
     }
 }
 

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::{alone, claims, notifiers, records};
-use crate::{Bag, Malformed, Record, Renewal, Stamp, Table};
+use crate::{Bag, Malformed, Record, Stamp, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -47,10 +47,6 @@ impl Table for SimTable {
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
         self.0.walk(visit);
-    }
-
-    fn renewal(&self, body: &[u8]) -> Option<Renewal> {
-        crate::base::change::tests::renewal(body)
     }
 
     fn remove(&self, key: &[u8]) {

@@ -8,10 +8,9 @@ use bytes::Bytes;
 use tokio::time::sleep;
 
 use super::net::Hub;
-use super::{Sim, SimNode, each_seed, ip};
-use crate::base::change::tests::repeated;
+use super::{Sim, each_seed, ip};
 use crate::base::record::kind;
-use crate::{Draft, Need, Record, Table as _, Writer};
+use crate::{Draft, Need};
 
 #[test]
 fn what_was_acknowledged_survives_faults_and_all_agree_in_the_end() {
@@ -69,41 +68,6 @@ async fn reaches_one_peer(seed: u64) {
     let took = sim.recover().await;
     assert!(took < Duration::from_secs(10), "seed {seed}: whole only after {took:?}");
     sim.check_acked();
-}
-
-/// Writes a record with a later end, said to be a repeat; answers the bytes that were pushed to each peer meanwhile.
-async fn repeat(sim: &Sim, text: u8) -> u64 {
-    let SimNode { cluster, tables, .. } = sim.node(0);
-    let now = sim.now_ms() / 1000;
-    let Record { kind, key, expires_at_ms, body, .. } = repeated(0, text, now, now + 3600);
-    let draft = Draft { kind, key, rank: 0, expires_at_ms, body };
-    let store = |record: &Record| tables[&kind].put(record, true).is_ok();
-    let sent = || cluster.core.counts.pushes_sent.bytes.get();
-    let before = sent();
-    let write = |writer: &mut Writer<'_>| {
-        let moment = writer.moment();
-        writer.put_decoded(draft, moment, store)
-    };
-    assert_eq!(cluster.write(Need::Silences, write).await.1.peers, 2, "seed {}", sim.seed);
-    for peer in [1, 2] {
-        let found = sim.node(peer).cluster.read(kind, &[0]);
-        assert_eq!(found, cluster.read(kind, &[0]), "seed {}: acknowledged by {peer}", sim.seed);
-    }
-    (sent() - before) / 2
-}
-
-#[test]
-fn a_repeat_is_short_and_is_acknowledged_only_by_a_peer_that_has_it_whole() {
-    each_seed(10, |seed| async move {
-        let mut sim = Sim::with_network(seed, 3, |hub| hub.slow_down(2, 60)).await;
-        sim.recover().await;
-        for text in [1, 2] {
-            assert!(400 < repeat(&sim, text).await, "seed {seed}: peers lack this text");
-            assert!(400 < repeat(&sim, text).await, "seed {seed}: they may lack more");
-            sleep(Duration::from_secs(2)).await;
-            assert!(repeat(&sim, text).await < 70, "seed {seed}");
-        }
-    });
 }
 
 #[test]

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::frame::Frame;
-use crate::base::record::{Kind, Stamp};
+use crate::base::record::{self, Kind, Record, Stamp};
 use crate::members::member::Status;
 use crate::members::outage::Outage;
 use crate::members::view::ConfigHash;
@@ -85,9 +85,7 @@ pub(crate) struct Welcome {
     /// See [`Hello::frame_max`].
     #[prost(uint64, tag = "8")]
     pub(crate) frame_max: u64,
-    /// Whether pushes to the sender may have short records.
-    #[prost(bool, tag = "9")]
-    pub(crate) reads_short: bool,
+    // Tag 9 is reserved: release 36facf8 pushes short records to a peer that sets it.
 }
 
 /// Why a handshake is refused.
@@ -148,15 +146,19 @@ pub(crate) struct Push {
     pub(crate) batches: Vec<Bytes>,
 }
 
+impl Push {
+    /// Skips unreadable batches: their records come with the next digest sync.
+    pub(crate) fn into_records(self) -> Vec<Record> {
+        let batches = self.batches.into_iter().filter_map(|batch| record::decode(batch).ok());
+        batches.flat_map(|(records, _)| records).collect()
+    }
+}
+
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Ack {
     #[prost(uint64, tag = "1")]
     pub(crate) seq: u64,
 }
-
-/// A push had a short record whose base the sender lacks. Sent before any [`Ack`] of that push.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct LacksBase {}
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Root {
@@ -327,7 +329,7 @@ messages! {
     19 => LeaveAck(Leave),
     20 => SyncFingerprints(SyncFingerprints),
     21 => Want(Want),
-    22 => LacksBase(LacksBase),
+    // 22 is reserved: release 36facf8 reads it as a response to a short record.
 }
 
 impl Message {

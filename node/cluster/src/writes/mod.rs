@@ -1,6 +1,5 @@
 //! Waiting for others: writes for disk and peers, notification attempts for claims.
 
-pub(crate) mod batch;
 pub(crate) mod claim;
 pub(crate) mod push;
 pub(crate) mod wait;

@@ -184,7 +184,7 @@ impl AlertTable {
         writer.put_decoded(draft, now, |record| {
             let only_prolonged =
                 self.slots.lock().store(fingerprint, record, AlertParts::of(alert));
-            self.stored(only_prolonged)
+            self.stored(only_prolonged);
         });
     }
 
@@ -195,12 +195,11 @@ impl AlertTable {
         writer.put_after(draft(fingerprint, alert, keep), known);
     }
 
-    /// Wakes the loop unless an alert was only prolonged; passes that on.
-    fn stored(&self, only_prolonged: bool) -> bool {
+    /// Wakes the loop unless an alert was only prolonged.
+    fn stored(&self, only_prolonged: bool) {
         if !only_prolonged {
             self.changed.notify_one();
         }
-        only_prolonged
     }
 
     /// Waits until [`AlertTable::take_changed`] has something.

@@ -183,7 +183,7 @@ async fn a_reload_after_the_death_of_a_peer_repeats_no_resolved_alert() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_repeated_alert_reaches_each_peer_in_some_60_bytes() {
+async fn a_repeated_alert_reaches_each_peer() {
     let world = World::new().await;
     let nodes = three(&world).await;
     let all: Vec<_> = nodes.iter().collect();
@@ -191,15 +191,9 @@ async fn a_repeated_alert_reaches_each_peer_in_some_60_bytes() {
         let alert = input("Down/a", epoch()).labels.fingerprint();
         node.shared.cluster.read(tocsin_cluster::kind::ALERT, &alert.0.to_be_bytes())
     };
-    let sent = || {
-        nodes[0]
-            .count(r#"alertmanager_cluster_messages_sent_size_total{msg_type="update"}"#)
-            .unwrap()
-    };
     nodes[0].fire(&["Down/a"]).await;
     world.until(&all, |node| node.shared.dispatch.read(|groups| groups.len()) == 1).await;
-    let (first, before) = (record(&nodes[0]), sent());
+    let first = record(&nodes[0]);
     nodes[0].fire(&["Down/a"]).await;
     world.until(&all, |node| record(node) != first && record(node) == record(&nodes[0])).await;
-    assert!((2 * 40..=2 * 75).contains(&(sent() - before)), "{} bytes", sent() - before);
 }
