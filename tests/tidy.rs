@@ -97,7 +97,7 @@ const FLOORS: [(&str, Floors); 3] = [
             &["wire"],
             &["core"],
             &["mesh"],
-            &["life"],
+            &["lifecycle"],
         ],
     ),
     (

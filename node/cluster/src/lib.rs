@@ -8,7 +8,7 @@
 //!
 //! | Folder | Holds |
 //! |---|---|
-//! | `life` | the handle [`Cluster`]; start, readiness, claims, goodbye |
+//! | `lifecycle` | the handle [`Cluster`]; start, readiness, claims, goodbye |
 //! | `mesh` | connections: dialled, accepted, what runs on them; digest sync and gossip |
 //! | `core` | what all parts of one node share |
 //! | `wire` | byte streams, TLS, frames, messages |
@@ -21,7 +21,7 @@ mod base;
 mod core;
 #[doc(hidden)]
 pub mod fuzz;
-mod life;
+mod lifecycle;
 mod members;
 mod mesh;
 #[cfg(test)]
@@ -39,7 +39,7 @@ pub use base::error::{ClusterError, StoreError};
 pub use base::hlc::hlc_ms;
 pub use base::options::{Certificates, OWN_FLAGS, Options, SyncMode, Trust};
 pub use base::record::{Draft, Kind, Record, Stamp, kind};
-pub use life::cluster::Cluster;
+pub use lifecycle::cluster::Cluster;
 pub use members::metrics::{ClusterFacts, PeerFacts};
 pub use members::outage::Outage;
 pub use members::owner::{Behind, Rank};

@@ -13,19 +13,21 @@ use tocsin_core::matcher::Mode;
 use tocsin_core::report::Report;
 use tocsin_core::silence::{Silence, SilenceInput};
 
-use super::counts::ApiVersion;
-use super::edit::{self, SilenceError, SilenceSet, SilenceWritten};
-use super::history::HistoryTable;
-use super::ingest::{self, Posted};
-use super::life::{AlertLife, LifeKey, LifeTable};
-use super::log::LogTable;
-use super::numbers::Numbers;
-use super::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
-use super::reload::{self, ReloadError};
-use super::reload_all::{self, ClusterReload};
+use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
+use super::read::totals::Numbers;
+use super::read::upcoming::UpcomingNotification;
+use super::reload::all_nodes::{self, ClusterReload};
+use super::reload::this_node::{self, ReloadError};
+use super::reload::watcher;
+use super::state::Shared;
+use super::state::metrics::ApiVersion;
+use super::tables::history::HistoryTable;
+use super::tables::life::{AlertLife, LifeKey, LifeTable};
+use super::tables::nflog::LogTable;
 use super::trial::{self, Trial};
-use super::upcoming::UpcomingNotification;
-use super::{Shared, auto_reload, heartbeats};
+use super::write::heartbeats;
+use super::write::ingest::{self, Posted};
+use super::write::silence_edits::{self, SilenceError, SilenceSet, SilenceWritten};
 use crate::config::Config;
 use crate::options::Options;
 use crate::trace::Sink;
@@ -140,7 +142,7 @@ impl Handle {
     /// # Errors
     /// [`SilenceError`].
     pub async fn set_silence(&self, input: SilenceInput) -> Result<SilenceSet, SilenceError> {
-        edit::set(&self.shared, input).await
+        silence_edits::set(&self.shared, input).await
     }
 
     /// The silences that say who has taken an alert, by their identities; ended ones too.
@@ -164,7 +166,7 @@ impl Handle {
         &self,
         ids: &[impl AsRef<str>],
     ) -> Result<SilenceWritten, SilenceError> {
-        edit::expire(&self.shared, ids).await
+        silence_edits::expire(&self.shared, ids).await
     }
 
     /// The sources of heartbeats that this node watches, forgotten ones too.
@@ -280,12 +282,12 @@ impl Handle {
     /// # Errors
     /// [`ReloadError`]; the old configuration stays in effect.
     pub async fn reload(&self) -> Result<(), ReloadError> {
-        reload::reload(&self.shared, None).await
+        this_node::reload(&self.shared, None).await
     }
 
     /// Reloads whenever files have changed. `at_start` is their hash from before they were first loaded.
     pub(crate) async fn watch_files(self, at_start: u64) {
-        auto_reload::watch(&self.shared, at_start).await;
+        watcher::watch(&self.shared, at_start).await;
     }
 
     /// Sends a test notification to every integration of a receiver and answers the results; `None` if no route names
@@ -296,18 +298,18 @@ impl Handle {
 
     /// Has all live nodes check their files and, if all are good, load them.
     pub async fn reload_all(&self) -> ClusterReload {
-        reload_all::reload_all(&self.shared).await
+        all_nodes::reload_all(&self.shared).await
     }
 
     /// Does what [`Handle::reload_all`] on any node asks of this one, and publishes its failed reloads; never ends.
     pub(crate) async fn answer_reloads(self) {
-        reload_all::answer_reloads(self.shared).await;
+        all_nodes::answer_reloads(self.shared).await;
     }
 
     /// The live nodes whose last reload failed, each with its mistakes.
     #[must_use]
     pub fn failed_reloads(&self) -> Vec<(String, Vec<String>)> {
-        reload_all::failed(&self.shared)
+        all_nodes::failed(&self.shared)
     }
 
     /// When the configuration was loaded with success last.
@@ -332,17 +334,5 @@ impl Handle {
     #[must_use]
     pub fn numbers(&self) -> Numbers {
         self.shared.numbers()
-    }
-}
-
-impl Shared {
-    pub(super) fn matcher_mode(&self) -> Mode {
-        if self.options.features.classic_mode {
-            Mode::Classic
-        } else if self.options.features.utf8_strict_mode {
-            Mode::Utf8
-        } else {
-            Mode::Fallback
-        }
     }
 }

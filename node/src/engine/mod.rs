@@ -4,91 +4,65 @@
 //! Records change only inside [`Cluster::write`], which calls the tables. `LoopEvent` lists all that wakes the loop.
 //! A flush runs beside the loop and ends with `LoopEvent::Flushed`. Everybody else uses [`Handle`].
 
-mod alerts;
-mod auto_reload;
-mod backlog;
-mod body;
-mod counts;
-mod dispatch;
-mod edit;
-mod ends;
 mod flush;
 mod handle;
-mod heartbeats;
-mod history;
-mod ingest;
-mod joined;
-mod keyed;
-mod life;
-mod listed;
-mod live;
-mod log;
-mod notified;
-mod numbers;
-mod order;
-mod pairs;
-mod query;
-mod record;
+mod read;
 mod reload;
-mod reload_all;
-mod shared;
-mod silences;
-mod snapshot;
+mod state;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod trial;
-mod upcoming;
-mod wake;
+mod write;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use tocsin_cluster::{Bag, Cluster, Kind, Stamp, Table, kind};
-use tocsin_core::group::{GroupId, GroupKeys};
-use tocsin_core::label::Fingerprint;
-use tocsin_core::route::RouteIndex;
+use tocsin_cluster::Cluster;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
-pub use alerts::{AlertRef, AlertTable};
-pub(crate) use auto_reload::watched_files;
-pub use counts::ApiVersion;
-pub(crate) use counts::Counts;
-pub use edit::{SilenceError, SilenceSet, SilenceWritten};
 pub use handle::Handle;
-pub(crate) use heartbeats::SOURCES_MAX;
-pub use history::{Failing, HistoryTable, Latest};
-pub use ingest::Posted;
-pub use life::{AlertLife, LifeKey, LifeTable};
-pub(crate) use listed::lists as silence_lists;
-pub use log::{LogTable, Logged};
-pub use numbers::{AlertStates, Numbers};
-pub use pairs::Iter as PairIter;
-pub use query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
-pub use reload::ReloadError;
-pub(crate) use reload::load;
-pub use reload_all::{ClusterReload, NodeReload};
-pub use silences::SilenceTable;
-pub use snapshot::{Counted, counted};
+pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
+pub use read::totals::{AlertStates, Numbers};
+pub use read::upcoming::UpcomingNotification;
+pub use reload::all_nodes::ClusterReload;
+pub use reload::this_node::ReloadError;
+pub(crate) use reload::this_node::load;
+pub(crate) use reload::watcher::watched_files;
+pub use state::metrics::ApiVersion;
+pub(crate) use state::metrics::Counts;
+pub use tables::Tables;
+pub use tables::alerts::{AlertRef, AlertTable};
+pub use tables::history::{Failing, HistoryTable, Latest};
+pub use tables::life::{AlertLife, LifeKey, LifeTable};
+pub use tables::nflog::{LogTable, Logged};
+pub use tables::pairs::Iter as PairIter;
+pub use tables::reloads::NodeReload;
+pub use tables::silences::SilenceTable;
+pub use tables::snapshot::{Counted, counted};
 pub use trial::Trial;
-pub use upcoming::UpcomingNotification;
+pub(crate) use write::file_silences::lists as silence_lists;
+pub(crate) use write::heartbeats::SOURCES_MAX;
+pub use write::ingest::Posted;
+pub use write::silence_edits::{SilenceError, SilenceSet, SilenceWritten};
 
-use dispatch::{Begin, Dispatch, GroupingContext};
 use flush::{ActiveDeliveries, Flush, Topic, UnnotedFlushes};
-use heartbeats::Heartbeats;
-use listed::ListedSilences;
-use live::Live;
-use notified::NotifiedTable;
-use reload_all::ReloadTable;
-use shared::Shared;
+use state::config::Live;
+use state::dispatch::{self, Begin, Dispatch, GroupingContext};
+use state::inbox::LoopEvent;
+use state::{Shared, event_data};
+use tables::snapshot;
+use write::file_silences::ListedSilences;
+use write::heartbeats::Heartbeats;
 
 use crate::events::{EventData, Recorder};
 use crate::options::Options;
@@ -98,7 +72,7 @@ const INSERT_MAX: usize = 256;
 /// Before a flush, at most this many alerts are put into groups, so that a flood of posts does not delay it.
 const FLUSH_INSERTS_MAX: usize = 100_000;
 /// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
-/// are then in memory at a time. When they do not keep up: see [`backlog`].
+/// are then in memory at a time. When they do not keep up: see `state::backlog`.
 const FLUSHES_BEGUN_MAX: usize = 4;
 /// Events that the inbox holds; further senders wait.
 const INBOX_SIZE: usize = 1024;
@@ -106,90 +80,6 @@ const INBOX_SIZE: usize = 1024;
 const STOP_GRACE: Duration = Duration::from_secs(11);
 /// The period of [`LoopEvent::Upkeep`].
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
-
-/// The tables. They exist before the cluster, which fills them from the disk.
-#[derive(Clone)]
-pub struct Tables {
-    alerts: Arc<AlertTable>,
-    silences: Arc<SilenceTable>,
-    log: Arc<LogTable>,
-    history: Arc<HistoryTable>,
-    notified: Arc<NotifiedTable>,
-    lives: Arc<LifeTable>,
-    heartbeats: Arc<Bag>,
-    reloads: Arc<ReloadTable>,
-    group_keys: Arc<GroupKeys>,
-}
-
-impl Tables {
-    /// Empty tables.
-    #[must_use]
-    pub fn new(clock: &Arc<dyn Clock>) -> Self {
-        let group_keys = Arc::default();
-        let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys));
-        let history = Arc::new(HistoryTable::new(&group_keys));
-        let notified =
-            Arc::new(NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys));
-        let alerts = Arc::new(AlertTable::new(Arc::clone(clock), Arc::clone(&notified)));
-        Self {
-            alerts,
-            silences: Arc::default(),
-            log,
-            history,
-            notified,
-            lives: Arc::default(),
-            heartbeats: Arc::new(Bag::new(kind::HEARTBEAT)),
-            reloads: Arc::default(),
-            group_keys,
-        }
-    }
-
-    /// For [`Cluster::start`].
-    #[must_use]
-    pub fn by_kind(&self) -> Vec<(Kind, Arc<dyn Table>)> {
-        vec![
-            (kind::ALERT, Arc::clone(&self.alerts) as Arc<dyn Table>),
-            (kind::SILENCE, Arc::clone(&self.silences) as _),
-            (kind::LOG, Arc::clone(&self.log) as _),
-            (kind::HISTORY, Arc::clone(&self.history) as _),
-            (kind::NOTIFIED, Arc::clone(&self.notified) as _),
-            (kind::LIFE, Arc::clone(&self.lives) as _),
-            (kind::HEARTBEAT, Arc::clone(&self.heartbeats) as _),
-            (kind::RELOAD, Arc::clone(&self.reloads) as _),
-        ]
-    }
-}
-
-/// All that wakes the loop.
-enum LoopEvent {
-    AlertsChanged,
-    /// Peers have written to the notification log.
-    LogChanged,
-    /// A silence was changed or ended.
-    SilencesChanged,
-    GroupDue,
-    Flushed(Flushed),
-    /// A configuration takes effect; the sender waits for it.
-    Reload(Arc<Live>, oneshot::Sender<()>),
-    /// Silences of files may be due, heartbeats may have ended.
-    Upkeep,
-    /// What is no longer needed is to be forgotten.
-    Maintenance,
-    /// The files that Alertmanager reads are to be written.
-    Snapshot,
-}
-
-/// The result of a flush.
-#[derive(Debug)]
-struct Flushed {
-    group: GroupId,
-    route: RouteIndex,
-    took: Duration,
-    /// Resolved members, each with the stamp that the flush saw: they leave the group unless they have changed since.
-    removed: Vec<(Fingerprint, Option<Stamp>)>,
-    /// Nothing fires that is not muted.
-    is_quiet: bool,
-}
 
 /// The loop. `Engine::new` makes it with the handle that readers use.
 pub struct Engine {
@@ -269,7 +159,7 @@ impl Engine {
     /// deliveries that wait for peers. Requests already written may then finish.
     pub async fn run(mut self, stop: CancellationToken) {
         let shared = Arc::clone(&self.shared);
-        shared.recorder.record(record::startup);
+        shared.recorder.record(event_data::startup);
         let Shared { options, cluster, silences, .. } = &*shared;
         snapshot::import(&options.storage_path, cluster, silences);
         if self.wait_ready(&stop).await {

@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 use tocsin_core::label::Labels;
 use tocsin_core::nflog::integration_name;
 
-use super::Shared;
-use super::live::LiveIntegration;
+use super::state::Shared;
+use super::state::config::LiveIntegration;
 use crate::client::report;
 use crate::message::{Alert, AlertStatus, Kv};
 use crate::notify::{Batch, Context};
@@ -26,7 +26,7 @@ pub struct Trial {
     pub error: Option<String>,
 }
 
-/// See [`super::Handle::test_receiver`].
+/// See [`crate::engine::Handle::test_receiver`].
 pub(super) async fn test(shared: &Shared, receiver: &str) -> Option<Vec<Trial>> {
     let live = shared.live.load_full();
     let integrations = live.integrations(receiver);

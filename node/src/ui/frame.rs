@@ -12,7 +12,7 @@ use tocsin_service::web::Body;
 
 use super::assets::{SCRIPT, STYLE};
 use super::banners::{Banner, banners, called};
-use super::live::PageVersions;
+use super::sse::PageVersions;
 use super::when::When;
 use crate::app::{App, HttpRequest};
 

@@ -22,13 +22,13 @@ mod inhibitions;
 mod labels;
 mod life;
 mod link;
-mod live;
 mod message;
 mod params;
 mod report;
 mod routes;
 mod settings;
 mod silences;
+mod sse;
 mod status;
 mod survey;
 mod timeline;
@@ -40,7 +40,7 @@ use crate::api::ApiError;
 
 crate::api::routes! { |app, request, body|
     "/": [] => { GET => Ok(alerts::page(app, request)), }
-    "/ui/events": ["events"] => { GET => Ok(live::stream(app, request.query.last("since"))), }
+    "/ui/events": ["events"] => { GET => Ok(sse::stream(app, request.query.last("since"))), }
     "/ui/alerts": ["alerts"] => {
         GET => Ok(alerts::page(app, request)),
         POST => Ok(acknowledge::on_list(app, request, body).await),

@@ -12,7 +12,7 @@ use tocsin_node::config::Config;
 use tocsin_service::duration::format_duration;
 
 use super::history::Histories;
-use super::lives::Lives;
+use super::life::Lives;
 use super::query::States;
 use super::taken::is_acknowledgement;
 use crate::amtool::cli::AlertExplainFlags;

@@ -4,7 +4,7 @@ pub(super) mod ack;
 pub(super) mod add;
 pub(super) mod explain;
 mod history;
-mod lives;
+mod life;
 pub(super) mod query;
 pub(super) mod report;
 mod taken;

@@ -21,7 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::base::lock::lock;
 use crate::base::record::kind;
-use crate::life::ready::run;
+use crate::lifecycle::ready::run;
 use crate::store::Store;
 use crate::{Bag, Cluster, Draft, Need, Options, Record, Table};
 use disk::Disk;

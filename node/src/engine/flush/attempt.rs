@@ -19,8 +19,8 @@ use super::delivery::{Decision, Delivery};
 use super::evaluation::GroupContent;
 use super::retry::random_unit;
 use crate::client::{SendError, report};
-use crate::engine::live::LiveIntegration;
-use crate::engine::record;
+use crate::engine::state::config::LiveIntegration;
+use crate::engine::state::event_data;
 use crate::events::{self, EventData, NotifiedAlert};
 use crate::notify::{self, Context, ReceiverData, Sent};
 use crate::trace::{Kind, Span};
@@ -231,7 +231,8 @@ impl PendingAttempt {
     /// The event of a notification that has arrived.
     fn event(&mut self, flush: &Flush, integration: &LiveIntegration) -> EventData {
         let Flush { shared, route, batch, .. } = flush;
-        let group = record::group(&shared.recorder, route, batch.id, &batch.key, &flush.labels());
+        let group =
+            event_data::group(&shared.recorder, route, batch.id, &batch.key, &flush.labels());
         EventData::Notification(Box::new(events::Notification {
             alerts: std::mem::take(&mut self.recorded),
             group_info: group,

@@ -17,13 +17,11 @@ use super::evaluation::GroupContent;
 use super::retry::{GiveUp, Retries, random_unit};
 use super::waiting::{Topic, Wait};
 use crate::client::{FailureReason, SendError};
-use crate::engine::live::LiveIntegration;
-use crate::engine::log::Logged;
+use crate::engine::state::backlog::REQUESTS_MAX;
+use crate::engine::state::config::LiveIntegration;
+use crate::engine::tables::nflog::Logged;
 use crate::notify::{self, Context, PostponedMail};
 use crate::trace::{Kind, Span};
-
-/// Requests to one integration that may be under way, or answered and not yet in the log: a crash repeats no more than these.
-pub(in crate::engine) const REQUESTS_MAX: usize = 64;
 
 /// An address that takes no connection is tried at least this often.
 const RETRY_UNREACHABLE_EVERY: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tocsin_core::notification::{Content, MemberState, Notified, Policy};
 
-use crate::engine::log::Logged;
+use crate::engine::tables::nflog::Logged;
 
 /// What that depends on.
 #[derive(Debug, Clone, Copy)]

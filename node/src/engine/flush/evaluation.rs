@@ -10,9 +10,9 @@ use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::notification::{MemberState, MuteCause};
 
 use super::Flush;
+use super::life::LookedAt;
 use super::mutes::{MutedMember, Mutes};
-use crate::engine::life::LookedAt;
-use crate::engine::record;
+use crate::engine::state::event_data;
 use crate::events::{EventData, NotifiedAlert};
 use crate::message;
 
@@ -163,7 +163,7 @@ impl Flush {
         self.shared.alerts.each_ordered(&group, |alert| {
             let hash = alert.hash_xx();
             if let Some(state) = states.get(&hash) {
-                recorded.push(record::notified(&alert, state, listed.contains(&hash)));
+                recorded.push(event_data::notified(&alert, state, listed.contains(&hash)));
             }
         });
         recorded

@@ -6,11 +6,12 @@ mod attempt;
 mod delivery;
 mod due;
 mod evaluation;
-mod lives;
+mod life;
 mod mutes;
 mod remember;
 mod retry;
 mod turns;
+mod unnoted;
 mod waiting;
 
 use std::panic::AssertUnwindSafe;
@@ -30,8 +31,11 @@ use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{debug, error};
 
-use super::live::{Live, LiveIntegration};
-use super::{Flushed, LoopEvent, Shared};
+use super::state::Shared;
+use super::state::backlog::REQUESTS_MAX;
+use super::state::config::{Live, LiveIntegration};
+use super::state::inbox::Flushed;
+use super::state::inbox::LoopEvent;
 use crate::message;
 use crate::notify::Context;
 use crate::trace::{Kind, Span};
@@ -40,9 +44,9 @@ use evaluation::{Findings, GroupContent};
 use retry::GiveUp;
 
 pub(super) use active::ActiveDeliveries;
-pub(super) use delivery::{Delivery, REQUESTS_MAX};
-pub(super) use lives::UnnotedFlushes;
+pub(super) use delivery::Delivery;
 pub(super) use turns::follow_turns;
+pub(super) use unnoted::UnnotedFlushes;
 pub(super) use waiting::{Topic, WaitTable};
 
 /// The least time that a flush has for its deliveries.

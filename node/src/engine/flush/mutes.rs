@@ -10,10 +10,10 @@ use tocsin_core::notification::{MemberState, MuteCause};
 use tocsin_core::silence::Silence;
 
 use super::Flush;
-use crate::engine::Shared;
-use crate::engine::alerts::AlertRef;
-use crate::engine::life::MuteSource;
-use crate::engine::record;
+use super::life::MuteSource;
+use crate::engine::state::Shared;
+use crate::engine::state::event_data;
+use crate::engine::tables::alerts::AlertRef;
 use crate::events::EventData;
 
 /// The moment, and what was found on the way.
@@ -96,14 +96,14 @@ impl<'a> Mutes<'a> {
     fn inhibitor(&mut self, alert: &AlertRef<'_>) -> Option<Fingerprint> {
         let (rule, source) = alert.inhibition(self.now, &self.evidence)?;
         if self.flush.shared.recorder.is_on() {
-            self.events.push(record::inhibited_event(rule, source, alert));
+            self.events.push(event_data::inhibited_event(rule, source, alert));
         }
         Some(source)
     }
 
     fn record(&mut self, silences: &[Arc<Silence>], alert: &AlertRef<'_>) {
         if self.flush.shared.recorder.is_on() {
-            let events = silences.iter().map(|silence| record::silenced_event(silence, alert));
+            let events = silences.iter().map(|silence| event_data::silenced_event(silence, alert));
             self.events.extend(events);
         }
     }

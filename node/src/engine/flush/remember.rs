@@ -10,8 +10,8 @@ use tracing::warn;
 use super::Flush;
 use super::evaluation::EndedMember;
 use crate::client::report;
-use crate::engine::alerts::tombstone;
-use crate::engine::edit;
+use crate::engine::tables::alerts::tombstone;
+use crate::engine::write::silence_edits;
 
 impl Flush {
     /// Remembers for each integration which alerts were over at this flush although no notification says so, and keeps what mutes hold back.
@@ -44,7 +44,7 @@ impl Flush {
         let over = &self.found.acknowledgements_over;
         if !over.is_empty()
             && self.is_owner()
-            && let Err(error) = edit::expire(&self.shared, over).await
+            && let Err(error) = silence_edits::expire(&self.shared, over).await
         {
             // The next flush tries again.
             warn!(group_key = %self.batch.key, error = %report(&error), "acknowledgement cannot be ended");

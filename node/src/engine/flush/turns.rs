@@ -6,7 +6,7 @@ use tocsin_cluster::TurnChange;
 use tokio::sync::broadcast::error::TryRecvError;
 
 use super::Topic;
-use crate::engine::Shared;
+use crate::engine::state::Shared;
 
 /// The least time from a peer's failed attempt until a delivery looks whether it is its turn: the peer's record of the attempt arrives meanwhile.
 const TURN_DELAY: Duration = Duration::from_millis(100);

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use super::world::{TestNode, TestReceiver, World, epoch, hms, input};
-use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError, log, reload};
+use crate::engine::reload::this_node;
+use crate::engine::tables::nflog;
+use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError};
 use crate::options::Options;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::mute::Suppression;
@@ -195,7 +197,7 @@ async fn an_alert_that_a_peer_notified_as_resolved_does_not_fire_again_while_end
     let (firing, resolved) = (Vec::new(), logged.entry.firing.clone());
     let entry = Entry { timestamp: node.handle.now(), firing, resolved, ..logged.entry };
     let expires_at = time::add(node.handle.now(), hms(8, 0, 0));
-    shared.cluster.put(|writer| writer.put(log::draft(&key, &entry, expires_at)));
+    shared.cluster.put(|writer| writer.put(nflog::draft(&key, &entry, expires_at)));
     shared.cluster.clock_leaps(hms(0, 0, 0));
     world.run(&[&node], hms(0, 15, 0)).await;
     assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
@@ -508,7 +510,7 @@ receivers:
     assert_eq!((before.0.len(), &before.1[..], &before.2), (1, &[both.clone()][..], &both));
 
     configure("{receiver: ops}, {receiver: db}");
-    node.shared.replace_live(Arc::new(reload::load_again(&node.shared).await.unwrap()));
+    node.shared.replace_live(Arc::new(this_node::load_again(&node.shared).await.unwrap()));
     assert_eq!(answers(), before);
 }
 

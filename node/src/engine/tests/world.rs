@@ -22,7 +22,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::client::Deny;
-use crate::engine::{ApiVersion, Engine, Handle, Posted, Shared, Tables, reload};
+use crate::engine::reload::this_node;
+use crate::engine::state::Shared;
+use crate::engine::{ApiVersion, Engine, Handle, Posted, Tables};
 use crate::notify::Parts;
 use crate::options::Options;
 
@@ -295,7 +297,7 @@ impl World {
                 Parts::new(templates, clock, external_url, deny)
             }
         };
-        let live = reload::load(&options, parts, deliveries.child_token()).await.unwrap();
+        let live = this_node::load(&options, parts, deliveries.child_token()).await.unwrap();
         let tables = Tables::new(&clock);
         let joined = CancellationToken::new();
         let cluster =

@@ -1,0 +1,223 @@
+//! What looks at groups find, written into the lives of their alerts.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use prost::Message as _;
+use tocsin_cluster::{Draft, kind};
+use tocsin_core::group::GroupLabels;
+use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
+use tocsin_core::life::{self, Event, Life, Look, MuteSign, MutedBy, What};
+use tocsin_core::message_id::group_sum;
+use tocsin_core::mute::{OutOfHours, Suppression};
+use tocsin_core::nflog::integration_name;
+use tocsin_core::route::Route;
+use tocsin_core::silence::Silence;
+use tocsin_core::time;
+
+use crate::engine::state::Shared;
+use crate::engine::tables::alerts::AlertRef;
+use crate::engine::tables::body::{self, LifeBody, LifeStory};
+use crate::engine::tables::life::{LifeKey, Seen, days, events};
+
+/// A group that its owner has looked at.
+pub(super) struct LookedGroup<'a> {
+    pub(super) key: &'a str,
+    pub(super) labels: &'a GroupLabels,
+    pub(super) route: &'a Route,
+    pub(super) at: Timestamp,
+    /// The time intervals that mute it.
+    pub(super) closed: Option<&'a OutOfHours>,
+}
+
+/// A member as the look has found it.
+#[derive(Debug)]
+pub(super) struct LookedAt {
+    pub(super) alert: Fingerprint,
+    /// By which messages list it.
+    pub(super) hash: u64,
+    pub(super) has_ended: bool,
+    pub(super) muted_by: Option<MuteSource>,
+}
+
+/// What mutes a member.
+#[derive(Debug)]
+pub(super) enum MuteSource {
+    /// A silence: of several, that which ends last.
+    Silence(Arc<Silence>),
+    /// The time intervals of its route.
+    Hours,
+    /// The alert that inhibits it.
+    Alert(Fingerprint),
+}
+
+/// A message about the group that has arrived.
+pub(super) struct SentMessage {
+    at: Timestamp,
+    integration: String,
+    /// Sorted.
+    firing: Vec<u64>,
+    resolved: Vec<u64>,
+}
+
+impl SentMessage {
+    /// `kind` and `index` of the integration; the hashes of the alerts that the message lists.
+    pub(super) fn new(
+        at: Timestamp,
+        (kind, index): (&str, u32),
+        firing: &[u64],
+        resolved: &[u64],
+    ) -> Self {
+        let sorted = |hashes: &[u64]| {
+            let mut hashes = hashes.to_vec();
+            hashes.sort_unstable();
+            hashes
+        };
+        let (firing, resolved) = (sorted(firing), sorted(resolved));
+        Self { at, integration: integration_name(kind, index), firing, resolved }
+    }
+
+    fn event(&self, hash: u64) -> Option<Event> {
+        let resolved = self.resolved.binary_search(&hash).is_ok();
+        let what = What::Notified { integration: self.integration.as_str().into(), resolved };
+        self.lists(hash).then_some(Event { at: self.at, what })
+    }
+
+    fn lists(&self, hash: u64) -> bool {
+        [&self.firing, &self.resolved].iter().any(|hashes| hashes.binary_search(&hash).is_ok())
+    }
+}
+
+impl Shared {
+    /// Writes what a look at a group has found, and the messages that have arrived since, into the lives of its alerts.
+    /// A look that finds nothing new costs no more than a comparison for each member.
+    pub(super) fn note_lives(
+        &self,
+        group: &LookedGroup<'_>,
+        members: &[LookedAt],
+        messages: &[SentMessage],
+    ) {
+        let target = group_sum(group.key, &group.route.receiver).to_be_bytes();
+        let seen = members.iter().map(|member| {
+            let mut key = LifeKey::default();
+            key[..8].copy_from_slice(&member.alert.0.to_be_bytes());
+            key[8..].copy_from_slice(&target);
+            let sign = member.muted_by.as_ref().map(MuteSource::sign);
+            let sum = life::sum(member.has_ended, sign);
+            let is_notified = messages.iter().any(|message| message.lists(member.hash));
+            Seen { member, key, sum, is_notified }
+        });
+        let outdated = self.lives.outdated(seen, group.at);
+        if outdated.is_empty() {
+            return;
+        }
+        let expires_at = time::add(self.clock.now(), life::kept_for(self.lives.len()));
+        let labels = group.labels.read(group.key);
+        let mut drafts = Vec::with_capacity(outdated.len());
+        for (Seen { member, key, .. }, mut life, is_old) in outdated {
+            let inhibitor = member.muted_by.as_ref().and_then(|by| self.inhibitor(by));
+            // An alert without a record has been over for long.
+            self.alerts.with(member.alert, |alert| {
+                let times = alert.times();
+                let muted_by = member.muted_by.as_ref();
+                let look = Look {
+                    at: group.at,
+                    fired_at: times.starts_at,
+                    ended_at: member.has_ended.then_some(times.ends_at),
+                    mute: muted_by.and_then(|by| by.mute(group, inhibitor, &alert)),
+                    muted_at: muted_by.and_then(MuteSource::since).unwrap_or(group.at),
+                };
+                let notified = messages.iter().filter_map(|message| message.event(member.hash));
+                if life.note(look, notified) || is_old {
+                    let body = group.encode(&labels, &alert, &life);
+                    let (key, expires_at_ms) = (body::copy(&key), expires_at.as_millisecond());
+                    drafts.push(Draft { kind: kind::LIFE, key, rank: 0, expires_at_ms, body });
+                }
+            });
+        }
+        if !drafts.is_empty() {
+            self.cluster.put(|writer| {
+                for draft in drafts {
+                    writer.put(draft);
+                }
+            });
+        }
+    }
+
+    fn inhibitor(&self, by: &MuteSource) -> Option<Labels> {
+        let MuteSource::Alert(alert) = by else { return None };
+        self.alerts.with(*alert, |alert| alert.labels().collect())
+    }
+}
+
+impl MuteSource {
+    fn sign(&self) -> MuteSign<'_> {
+        match self {
+            Self::Silence(one) => MuteSign::Silence(&one.id, one.ends_at.as_millisecond()),
+            Self::Hours => MuteSign::Hours,
+            Self::Alert(_) => MuteSign::Inhibition,
+        }
+    }
+
+    fn since(&self) -> Option<Timestamp> {
+        match self {
+            Self::Silence(silence) => Some(silence.starts_at),
+            Self::Hours | Self::Alert(_) => None,
+        }
+    }
+
+    fn mute(
+        &self,
+        group: &LookedGroup<'_>,
+        inhibitor: Option<Labels>,
+        alert: &AlertRef<'_>,
+    ) -> Option<MutedBy> {
+        Some(match self {
+            Self::Silence(silence) => {
+                let Silence { id, created_by, ends_at, .. } = &**silence;
+                MutedBy::Silence {
+                    id: id.clone(),
+                    by: created_by.clone(),
+                    until: *ends_at,
+                    comment: silence.reason().into(),
+                    is_acknowledgement: silence.is_acknowledgement(),
+                }
+            }
+            Self::Hours => {
+                let closed = group.closed?;
+                let names = closed.by.join(", ").into();
+                match closed.why {
+                    Suppression::ActiveInterval => MutedBy::Outside(names),
+                    _ => MutedBy::During(names),
+                }
+            }
+            Self::Alert(_) => MutedBy::Inhibition(named(&inhibitor.unwrap_or_default(), alert)),
+        })
+    }
+}
+
+/// The name of an alert, and the labels in which it differs from the one that it inhibits.
+fn named(source: &Labels, target: &AlertRef<'_>) -> Box<str> {
+    let mut text = source.get("alertname").to_owned();
+    for (name, value) in source.iter() {
+        if name != "alertname" && target.get(name) != value {
+            text += &format!(" {name}={value:?}");
+        }
+    }
+    text.trim_start().into()
+}
+
+impl LookedGroup<'_> {
+    fn encode(&self, labels: &Labels, alert: &AlertRef<'_>, life: &Life) -> Bytes {
+        let of_group = (0..).zip(alert.labels()).filter(|(_, (name, _))| labels.has(name));
+        let story = LifeStory {
+            group: of_group.map(|(place, _)| place).collect(),
+            events: events(life),
+            dropped: life.dropped(),
+            days: days(life),
+        };
+        let Route { receiver, key, .. } = self.route;
+        LifeBody::encode_parts(alert.labels(), receiver, key, &story.encode_to_vec())
+    }
+}

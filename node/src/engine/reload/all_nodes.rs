@@ -1,0 +1,138 @@
+//! Reloads across the cluster. Nodes do not know each other's web addresses, so they talk through records:
+//!
+//! | Key | Written by | Says |
+//! |---|---|---|
+//! | `ask/STEP-ID` | the node that got the command | which nodes are to `check` their files, or to `load` them |
+//! | `answer/STEP-ID/NODE` | each of these | what is wrong with its files |
+//! | `failed/NODE` | every node | why its last reload failed, so that all show the same warning |
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+use tocsin_cluster::{Draft, MemberState, kind};
+use tocsin_core::time;
+
+use super::this_node;
+use crate::engine::state::Shared;
+use crate::engine::tables::body::ReloadBody;
+use crate::engine::tables::reloads::NodeReload;
+
+/// How long nodes have for a step.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// How long requests are kept. Answers are kept twice as long, or a request would be open again.
+const REQUEST_KEEP: Duration = Duration::from_secs(60);
+/// How long a failure is kept without renewal.
+const FAILURE_KEEP: Duration = Duration::from_secs(24 * 3600);
+
+const CHECK: &str = "check";
+const LOAD: &str = "load";
+
+/// What a reload of all nodes has done.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterReload {
+    /// Whether all live nodes have passed the check, and so were told to load their files.
+    pub is_checked: bool,
+    /// All members, by name.
+    pub nodes: Vec<(String, NodeReload)>,
+    /// Configured peers that this node has never reached.
+    pub unreached: usize,
+}
+
+/// See [`crate::engine::Handle::reload_all`].
+pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
+    let view = shared.cluster.view();
+    let live: Vec<String> = view.present().map(|member| member.name.clone()).collect();
+    let mut nodes = ask(shared, CHECK, &live).await;
+    let is_checked = nodes.iter().all(|(_, answer)| matches!(answer, NodeReload::Good(_)));
+    if is_checked {
+        nodes = ask(shared, LOAD, &live).await;
+    }
+    let down = view
+        .members
+        .iter()
+        .filter(|member| matches!(member.state, MemberState::Dead | MemberState::Unreachable));
+    nodes.extend(down.map(|member| (member.name.clone(), NodeReload::Down)));
+    nodes.sort_by(|(a, _), (b, _)| a.cmp(b));
+    ClusterReload { is_checked, unreached: view.known.saturating_sub(nodes.len()), nodes }
+}
+
+async fn ask(shared: &Shared, step: &str, nodes: &[String]) -> Vec<(String, NodeReload)> {
+    let request = format!("{step}-{}", uuid::Uuid::new_v4().simple());
+    let mut changes = shared.reloads.own.subscribe();
+    let body = ReloadBody { nodes: nodes.to_vec(), ..ReloadBody::default() };
+    write(shared, format!("ask/{request}"), &body, REQUEST_KEEP);
+    let answer = |node: &String| shared.reloads.answer(&request, node);
+    let all = async {
+        while !nodes.iter().all(|node| answer(node).is_some()) && changes.changed().await.is_ok() {}
+    };
+    // Those that are late count as silent.
+    let _ = tokio::time::timeout(ANSWER_WITHIN, all).await;
+    nodes.iter().map(|node| (node.clone(), answer(node).unwrap_or(NodeReload::Silent))).collect()
+}
+
+/// See [`crate::engine::Handle::answer_reloads`].
+pub(in crate::engine) async fn answer_reloads(shared: Arc<Shared>) {
+    let mut changes = shared.reloads.own.subscribe();
+    let node = shared.cluster.name();
+    loop {
+        for step in [CHECK, LOAD] {
+            // Files are read once for all who have asked meanwhile.
+            let requests = shared.reloads.open(step, node);
+            if requests.is_empty() {
+                continue;
+            }
+            let result = match step == LOAD {
+                true => this_node::reload(&shared, None)
+                    .await
+                    .map(|()| shared.live.load().config.cfg_hash),
+                false => this_node::check(&shared).await,
+            };
+            let body = match result {
+                Ok(config_hash) => ReloadBody { config_hash, ..ReloadBody::default() },
+                Err(error) => ReloadBody { mistakes: error.lines(), ..ReloadBody::default() },
+            };
+            // Before the answer, so that who gets it finds the warning too.
+            publish_failure(&shared);
+            for request in requests {
+                write(&shared, format!("answer/{request}/{node}"), &body, REQUEST_KEEP * 2);
+            }
+        }
+        publish_failure(&shared);
+        // Also now and then, to renew the failure.
+        let _ = tokio::time::timeout(FAILURE_KEEP / 4, changes.changed()).await;
+    }
+}
+
+/// Makes this node's record say how its last reload went; the record may be from before its start.
+fn publish_failure(shared: &Shared) {
+    let key = format!("failed/{}", shared.cluster.name());
+    let mistakes = shared.reloads.own.borrow().clone();
+    if shared.reloads.get(&key).unwrap_or_default().mistakes != mistakes {
+        write(shared, key, &ReloadBody { mistakes, ..ReloadBody::default() }, FAILURE_KEEP);
+    } else if !mistakes.is_empty() {
+        shared.cluster.put(|writer| writer.renew(kind::RELOAD, key.as_bytes(), FAILURE_KEEP));
+    }
+}
+
+/// See [`crate::engine::Handle::failed_reloads`].
+pub(in crate::engine) fn failed(shared: &Shared) -> Vec<(String, Vec<String>)> {
+    let view = shared.cluster.view();
+    let mistakes = |member: &tocsin_cluster::Member| match member.me {
+        true => shared.reloads.own.borrow().clone(),
+        false => {
+            shared.reloads.get(&format!("failed/{}", member.name)).unwrap_or_default().mistakes
+        }
+    };
+    let all = view.present().map(|member| (member.name.clone(), mistakes(member)));
+    all.filter(|(_, mistakes)| !mistakes.is_empty()).collect()
+}
+
+fn write(shared: &Shared, key: String, body: &ReloadBody, keep: Duration) {
+    let expires_at_ms = time::add(shared.clock.now(), keep).as_millisecond();
+    let (key, body) = (Bytes::from(key), body.encode_to_vec().into());
+    shared
+        .cluster
+        .put(|writer| writer.put(Draft { kind: kind::RELOAD, key, rank: 0, expires_at_ms, body }));
+}

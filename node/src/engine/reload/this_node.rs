@@ -1,0 +1,160 @@
+//! Loading a configuration: parsed, checked and built before anything changes.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tocsin_go::duration::format_go_duration;
+use tocsin_service::mistake::{Mistake, Mistakes};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info, warn};
+
+use super::watcher::watched_files;
+use crate::client::{BuildError, report};
+use crate::config::{self, Config};
+use crate::engine::state::Shared;
+use crate::engine::state::config::Live;
+use crate::engine::state::inbox::LoopEvent;
+use crate::message::Templates;
+use crate::notify::{Parts, SmtpAccounts};
+use crate::options::Options;
+
+/// Mistakes of a reload that are kept.
+const LINES_MAX: usize = 100;
+const LINE_MAX_CHARS: usize = 1000;
+
+/// Why a configuration did not take effect. The old one stays.
+#[derive(Debug, thiserror::Error)]
+pub enum ReloadError {
+    /// The file, or a file that it names; prints the first mistake and a count.
+    #[error("{}", .0.summary())]
+    Config(Mistakes),
+    /// A template file.
+    #[error("failed to parse templates: {0}")]
+    Templates(String),
+    /// Integrations, each with its name, or tracing.
+    #[error("{}", .0.iter().map(|error| report(error)).collect::<Vec<_>>().join("; "))]
+    Build(Vec<BuildError>),
+    /// The node is stopping.
+    #[error("the node is stopping")]
+    Stopping,
+}
+
+impl ReloadError {
+    /// Each mistake in a line, for peers and pages: bounded, and without the lines of the file.
+    pub(in crate::engine) fn lines(&self) -> Vec<String> {
+        let mut lines: Vec<String> = match self {
+            Self::Config(mistakes) => mistakes.iter().map(Mistake::headline).collect(),
+            Self::Build(errors) => errors.iter().map(|error| report(error)).collect(),
+            Self::Templates(_) | Self::Stopping => vec![self.to_string()],
+        };
+        if LINES_MAX < lines.len() {
+            let more = lines.split_off(LINES_MAX).len();
+            lines.push(format!("and {more} more"));
+        }
+        lines.iter().map(|line| line.chars().take(LINE_MAX_CHARS).collect()).collect()
+    }
+}
+
+/// Reads the configuration and builds its integrations.
+/// # Errors
+/// [`ReloadError`].
+pub(crate) async fn load(
+    options: &Options,
+    parts: impl FnOnce(Arc<Templates>) -> Parts,
+    stop: CancellationToken,
+) -> Result<Live, ReloadError> {
+    let flags = options.clone();
+    let read = move || {
+        let mut config =
+            config::load(&flags.config_file, flags.features).map_err(ReloadError::Config)?;
+        config::add_silences(&mut config, &flags).map_err(ReloadError::Config)?;
+        let templates = templates(&config);
+        if let Ok(templates) = &templates {
+            config.warnings.extend(config.try_out(templates));
+        }
+        for warning in &config.warnings {
+            warning.log();
+        }
+        warn_of_repeats(&config);
+        Ok::<_, ReloadError>((Arc::new(config), Arc::new(templates?)))
+    };
+    let read = tokio::task::spawn_blocking(read).await;
+    let (config, templates) = read.map_err(|_| ReloadError::Stopping)??;
+    let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
+    let smtp_accounts =
+        Arc::new(accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default());
+    Live::build(config, Parts { smtp_accounts, ..parts(templates) }, stop)
+        .map_err(ReloadError::Build)
+}
+
+fn templates(config: &Config) -> Result<Templates, ReloadError> {
+    Templates::load(&config.templates).map_err(|error| ReloadError::Templates(error.to_string()))
+}
+
+/// Warns of routes whose repeat interval has no effect, in upstream's words.
+fn warn_of_repeats(config: &Config) {
+    let shown = |time: Duration| format_go_duration(time.try_into().unwrap_or_default());
+    for (_, route) in config.routes.iter() {
+        let repeat_interval = shown(route.repeat_interval);
+        if route.repeat_interval < route.group_interval {
+            warn!(
+                component = "configuration",
+                repeat_interval,
+                group_interval = shown(route.group_interval),
+                route = %route.key,
+                "repeat_interval is less than group_interval. \
+                 Notifications will not repeat until the next group_interval."
+            );
+        }
+    }
+}
+
+/// See [`crate::engine::Handle::reload`]. With `settled`, the hash of files that had stopped changing, nothing happens if they change again.
+pub(in crate::engine) async fn reload(
+    shared: &Shared,
+    settled: Option<u64>,
+) -> Result<(), ReloadError> {
+    let _turn = shared.reloading.acquire().await.map_err(|_| ReloadError::Stopping)?;
+    let file = shared.options.config_file.display();
+    info!(component = "configuration", file = %file, "Loading configuration file");
+    let before = watched_files(&shared.options).await;
+    let loaded = load_again(shared).await;
+    if settled.is_some() && [before, watched_files(&shared.options).await] != [settled; 2] {
+        info!(component = "configuration", file = %file, "files changed while they were read, will retry");
+        return Ok(());
+    }
+    shared.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
+    match apply(shared, loaded).await {
+        Ok(()) => {
+            shared.reloads.set_own(Vec::new());
+            info!(component = "configuration", file = %file, "Completed loading of configuration file");
+            Ok(())
+        }
+        Err(failure) => {
+            shared.counts.reload_failed();
+            shared.reloads.set_own(failure.lines());
+            error!(component = "configuration", file = %file, err = %failure, "Loading configuration file failed");
+            Err(failure)
+        }
+    }
+}
+
+/// Whether a reload would succeed now, and with the hash of which configuration. Changes nothing.
+pub(in crate::engine) async fn check(shared: &Shared) -> Result<u64, ReloadError> {
+    Ok(load_again(shared).await?.config.cfg_hash)
+}
+
+pub(in crate::engine) async fn load_again(shared: &Shared) -> Result<Live, ReloadError> {
+    let old = shared.live.load_full();
+    let parts = |templates| Parts { templates, ..old.parts().clone() };
+    load(&shared.options, parts, shared.stop.child_token()).await
+}
+
+async fn apply(shared: &Shared, loaded: Result<Live, ReloadError>) -> Result<(), ReloadError> {
+    let (done, applied) = oneshot::channel();
+    let event = LoopEvent::Reload(Arc::new(loaded?), done);
+    shared.inbox.send(event).await.map_err(|_| ReloadError::Stopping)?;
+    applied.await.map_err(|_| ReloadError::Stopping)
+}

@@ -1,0 +1,74 @@
+//! What this node knows of posts that it may have missed: the evidence by which [`tocsin_core::ends`] says whether an
+//! alert has ended.
+
+use std::cell::LazyCell;
+use std::sync::atomic::Ordering;
+
+use jiff::Timestamp;
+use tocsin_core::ends::{Evidence, Outage};
+use tocsin_core::label::Fingerprint;
+use tocsin_core::nflog::EntryKey;
+
+use super::Shared;
+
+impl Shared {
+    pub(in crate::engine) fn evidence(&self) -> Evidence {
+        let view = self.cluster.view();
+        let at = |ms| Timestamp::from_millisecond(ms).ok();
+        let outage = view.outage(self.clock.now().as_millisecond()).and_then(|outage| {
+            Some(Outage {
+                began_at: at(self.up_until_ms.load(Ordering::Relaxed)).unwrap_or(Timestamp::MIN),
+                over_at: at(outage.over_ms)?,
+                grace_until: at(outage.grace_until_ms)?,
+            })
+        });
+        Evidence {
+            split: view.split,
+            alone: view.live <= 1,
+            last_post: at(self.last_post_ms.load(Ordering::Relaxed)).unwrap_or(self.started_at),
+            outage,
+            grace: self.options.cluster.expiry_hold,
+        }
+    }
+
+    /// Sets `up_until_ms` to the last record from before the start, or from before the first of several starts in a
+    /// row.
+    pub(in crate::engine) fn learn_when_up(&self) {
+        let outage = self.cluster.view().outage(self.clock.now().as_millisecond());
+        let first =
+            outage.and_then(|outage| Timestamp::from_millisecond(outage.first_start_ms).ok());
+        let start = first.map_or(self.started_at, |first| first.min(self.started_at));
+        if let Some(last) = self.alerts.last_update(start).max(self.log.last(start)) {
+            self.up_until_ms.store(last.as_millisecond(), Ordering::Relaxed);
+        }
+    }
+
+    /// Unless there was an outage, ends until the last sweep have been notified since. Not those until now: the machine
+    /// may just have woken from sleep.
+    pub(in crate::engine) fn note_that_up(&self) {
+        let before = self.swept_ms.swap(self.clock.now().as_millisecond(), Ordering::Relaxed);
+        if before != i64::MIN && self.evidence().outage.is_none() {
+            self.up_until_ms.store(before, Ordering::Relaxed);
+        }
+    }
+
+    /// Settles the ends of these alerts that the integrations of `keys` were notified of: posts that this node may have missed do not undo them.
+    pub(in crate::engine) fn settle_ends(
+        &self,
+        members: &[Fingerprint],
+        keys: impl FnOnce() -> Vec<EntryKey>,
+    ) {
+        let (evidence, now) = (self.evidence(), self.clock.now());
+        if evidence.is_complete() {
+            return;
+        }
+        let (keys, mut notified) = (LazyCell::new(keys), self.notified.reader());
+        self.alerts.settle_ends(members, |alert| {
+            let times = alert.times();
+            times.is_past_end(now) && !times.settled && {
+                let hash = alert.hash_xx();
+                keys.iter().any(|key| notified.settles(key, hash, &times, &evidence))
+            }
+        });
+    }
+}

@@ -1,0 +1,335 @@
+//! The table of notification histories: the last attempts of each integration for each group.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use prost::Message;
+use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
+use tocsin_core::group::GroupKeys;
+use tocsin_core::history::{Attempt, History, Outcome};
+use tocsin_core::nflog::{Entry, EntryKey, Reason};
+
+use super::body::{self, AttemptBody, HistoryBody, UnconfirmedBody};
+use super::keyed::{self, KeyedRows};
+use super::nflog;
+use crate::notify::Integration;
+
+/// Unconfirmed attempts with different alerts that are kept; the oldest go first.
+const UNCONFIRMED_KEPT: usize = 4;
+/// Their alerts together, so that the record stays below what a file or a message holds.
+const UNCONFIRMED_ALERTS_MAX: usize = 4_000_000;
+
+/// The last attempts by key. They stay encoded, since only people read them.
+pub struct HistoryTable {
+    rows: Mutex<KeyedRows<Box<[u8]>>>,
+    /// By `:<receiver>/<integration>/<index>`.
+    latest: Mutex<BTreeMap<Box<str>, Latest>>,
+    version: AtomicU64,
+}
+
+/// The last results of an integration, whatever the group.
+#[derive(Debug, Clone, Default)]
+pub struct Latest {
+    /// When a notification last arrived.
+    pub sent: Option<Timestamp>,
+    /// Set while the last attempt of all has failed.
+    pub failing: Option<Failing>,
+}
+
+/// Attempts of an integration fail.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Failing {
+    /// Since when.
+    pub since: Timestamp,
+    /// The last attempt.
+    pub at: Timestamp,
+    /// Why that one failed.
+    pub why: Box<str>,
+}
+
+impl Latest {
+    /// Histories come in any order.
+    fn add(&mut self, history: &History) {
+        let Some(Attempt { at, text, .. }) = history.last() else { return };
+        let known = self.failing.take();
+        let failing = match (history.failing_since(), known) {
+            (None, known) => {
+                self.sent = self.sent.max(Some(*at));
+                known
+            }
+            (Some(since), Some(known)) if *at < known.at => {
+                Some(Failing { since: since.min(known.since), ..known })
+            }
+            (Some(since), known) => {
+                let since = known.map_or(since, |known| known.since.min(since));
+                Some(Failing { since, at: *at, why: text.clone() })
+            }
+        };
+        let sent = self.sent.unwrap_or(Timestamp::MIN);
+        let failing = failing.filter(|failing| sent < failing.at);
+        self.failing = failing.map(|failing| Failing { since: failing.since.max(sent), ..failing });
+    }
+}
+
+impl HistoryTable {
+    pub(in crate::engine) fn new(group_keys: &Arc<GroupKeys>) -> Self {
+        let rows = Mutex::new(KeyedRows::new(Arc::clone(group_keys)));
+        Self { rows, latest: Mutex::default(), version: AtomicU64::new(0) }
+    }
+
+    /// The last attempts of an integration for a group.
+    #[must_use]
+    pub fn get(&self, key: &EntryKey) -> Option<History> {
+        stored(&self.lock().get(key.text())?.value)
+    }
+
+    /// Attempts since the entry `last` that may have arrived although they failed: a request that timed out, a mail
+    /// that reached half of its addresses. Oldest first, each as the entry that the log would have.
+    pub(in crate::engine) fn unconfirmed(
+        &self,
+        key: &EntryKey,
+        last: Option<&Entry>,
+    ) -> Vec<Entry> {
+        let body = self.lock().get(key.text()).map(|row| UnconfirmedBody::decode(&*row.value));
+        let all = body.and_then(Result::ok).unwrap_or_default().unconfirmed.into_iter();
+        let entries = all.filter_map(|body| Some(nflog::from_body(body).ok()?.1));
+        entries.filter(|entry| last.is_none_or(|last| last.timestamp < entry.timestamp)).collect()
+    }
+
+    /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
+    pub fn all(&self) -> impl Iterator<Item = (String, History)> {
+        let keys = self.lock().keys();
+        keys.filter_map(|key| {
+            let history = stored(&self.lock().get(&key)?.value)?;
+            Some((key, history))
+        })
+    }
+
+    /// The last results of an integration.
+    #[must_use]
+    pub fn latest(&self, receiver: &str, integration: &Integration) -> Option<Latest> {
+        let key = format!(":{receiver}/{}/{}", integration.kind, integration.index);
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner).get(key.as_str()).cloned()
+    }
+
+    /// Changes with every history, but not with a further failure: open pages would load again at every retry.
+    pub(in crate::engine) fn version(&self) -> u64 {
+        self.version.load(Ordering::Relaxed)
+    }
+
+    /// Adds an attempt of this node. `unconfirmed`: the entry that the log would have if the attempt arrived although it failed.
+    pub(in crate::engine) fn write(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &EntryKey,
+        attempt: Attempt,
+        unconfirmed: Option<Entry>,
+    ) {
+        if let Some((draft, history)) = self.draft(key, attempt, unconfirmed) {
+            let now = writer.moment();
+            writer.put_decoded(draft, now, |record| {
+                self.store(key.text(), record, &history);
+            });
+        }
+    }
+
+    /// The history with one more attempt, and its record.
+    fn draft(
+        &self,
+        key: &EntryKey,
+        attempt: Attempt,
+        unconfirmed: Option<Entry>,
+    ) -> Option<(Draft, History)> {
+        let mut all = match attempt.outcome {
+            Outcome::Sent => Vec::new(),
+            Outcome::Retried | Outcome::Failed => self.unconfirmed(key, None),
+        };
+        if let Some(entry) = unconfirmed {
+            all.retain(|old| (&old.firing, &old.resolved) != (&entry.firing, &entry.resolved));
+            all.push(entry);
+            drop_oldest(&mut all);
+        }
+        let mut history = self.get(key).unwrap_or_default();
+        history.push(attempt);
+        let draft = Draft {
+            kind: kind::HISTORY,
+            key: body::copy(key.text().as_bytes()),
+            rank: 0,
+            expires_at_ms: history.expires_at()?.as_millisecond(),
+            body: encode(key, &history, &all),
+        };
+        Some((draft, history))
+    }
+
+    /// `history` is what the record says.
+    fn store(&self, key: &str, record: &Record, history: &History) {
+        let (_, integration) = keyed::split(key);
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        match latest.get_mut(integration) {
+            Some(known) => known.add(history),
+            None => latest.entry(integration.into()).or_default().add(history),
+        }
+        drop(latest);
+        let old = self.lock().put(key, record, record.body[..].into());
+        let fails = |history: &History| history.failing_since().is_some();
+        if !(fails(history) && old.and_then(|old| stored(&old)).as_ref().is_some_and(fails)) {
+            self.version.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, KeyedRows<Box<[u8]>>> {
+        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table for HistoryTable {
+    fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
+        self.lock().stamp(key)
+    }
+
+    fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
+        self.store(body::text(&record.key)?, record, &read(body::decode(&record.body)?)?);
+        Ok(())
+    }
+
+    fn read(&self, key: &[u8]) -> Option<Record> {
+        self.lock().record(kind::HISTORY, key, |_, body| Some(body::copy(body)))
+    }
+
+    fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
+        self.lock().walk(visit);
+    }
+
+    fn remove(&self, key: &[u8]) {
+        self.lock().remove(key);
+    }
+}
+
+fn drop_oldest(unconfirmed: &mut Vec<Entry>) {
+    let alerts =
+        |all: &[Entry]| all.iter().map(|one| one.firing.len() + one.resolved.len()).sum::<usize>();
+    while UNCONFIRMED_KEPT < unconfirmed.len()
+        || (1 < unconfirmed.len() && UNCONFIRMED_ALERTS_MAX < alerts(unconfirmed))
+    {
+        unconfirmed.remove(0);
+    }
+}
+
+fn encode(key: &EntryKey, history: &History, unconfirmed: &[Entry]) -> Bytes {
+    let attempts = history.iter().map(|attempt| AttemptBody {
+        at: Some(attempt.at.into()),
+        node: attempt.node.as_ref().to_owned(),
+        reason: attempt.reason.as_str().to_owned(),
+        outcome: match attempt.outcome {
+            Outcome::Sent => 0,
+            Outcome::Retried => 1,
+            Outcome::Failed => 2,
+        },
+        text: attempt.text.as_ref().to_owned(),
+        firing: attempt.firing,
+        resolved: attempt.resolved,
+    });
+    let unconfirmed = unconfirmed.iter().map(|entry| nflog::to_body(key, entry)).collect();
+    let (dropped, failing_since) = (history.dropped(), history.failing_since().map(Into::into));
+    body::encode(&HistoryBody { attempts: attempts.collect(), unconfirmed, dropped, failing_since })
+}
+
+/// Never `None`: the body was read when it was stored.
+fn stored(body: &[u8]) -> Option<History> {
+    body::decode(body).and_then(read).ok()
+}
+
+fn read(body: HistoryBody) -> Result<History, Malformed> {
+    let attempts = body.attempts.into_iter().map(attempt).collect::<Result<_, _>>()?;
+    let since = body.failing_since.map(|since| body::moment(Some(since), "failing_since"));
+    Ok(History::new(attempts, body.dropped, since.transpose()?))
+}
+
+fn attempt(body: AttemptBody) -> Result<Attempt, Malformed> {
+    let at: Timestamp = body::moment(body.at, "at")?;
+    Ok(Attempt {
+        at,
+        node: body.node.into(),
+        reason: reason(&body.reason),
+        outcome: match body.outcome {
+            0 => Outcome::Sent,
+            1 => Outcome::Retried,
+            _ => Outcome::Failed,
+        },
+        text: body.text.into(),
+        firing: body.firing,
+        resolved: body.resolved,
+    })
+}
+
+/// Unknown words, of a newer version, count as the first notification.
+fn reason(words: &str) -> Reason {
+    let all = [Reason::NewAlerts, Reason::AllResolved, Reason::SomeResolved, Reason::Repeat];
+    all.into_iter().find(|reason| reason.as_str() == words).unwrap_or(Reason::First)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An attempt by the second webhook of `ops`, for a group of that name.
+    fn attempt(histories: &HistoryTable, group: &str, second: i64, outcome: Outcome) {
+        let group_key = format!("{{}}:{{alertname=\"{group}\"}}");
+        let key = EntryKey::new(&group_key, "ops", "webhook", 1);
+        let attempt = Attempt {
+            at: Timestamp::from_second(second).unwrap(),
+            node: "a".into(),
+            reason: Reason::First,
+            outcome,
+            text: "refused".into(),
+            firing: 1,
+            resolved: 0,
+        };
+        let (draft, _) = histories.draft(&key, attempt, None).unwrap();
+        let Draft { kind, key, expires_at_ms, body, .. } = draft;
+        let record = Record { kind, key, stamp: Stamp::default(), expires_at_ms, body };
+        histories.put(&record, true).unwrap();
+    }
+
+    #[test]
+    fn unconfirmed_attempts_are_bounded_by_number_and_by_alerts() {
+        let kept = |sizes: &[usize]| {
+            let entry = |alerts: &usize| {
+                let (timestamp, flush_at, resolved, data) = Default::default();
+                Entry { timestamp, flush_at, firing: vec![0; *alerts], resolved, data }
+            };
+            let mut all = sizes.iter().map(entry).collect();
+            drop_oldest(&mut all);
+            Vec::from_iter(all.iter().map(|one| one.firing.len()))
+        };
+        assert_eq!(kept(&[1, 2, 3, 4, 5]), [2, 3, 4, 5]);
+        assert_eq!(kept(&[3, 4, 5, 3_999_991]), [4, 5, 3_999_991]);
+        assert_eq!(kept(&[1, 4_000_001]), [4_000_001]);
+    }
+
+    #[test]
+    fn an_integration_fails_until_it_takes_something_of_any_group() {
+        let histories = HistoryTable::new(&Arc::default());
+        let failing = || {
+            let latest = histories.latest.lock().unwrap();
+            let failing = latest[":ops/webhook/1"].failing.as_ref();
+            failing.map(|one| (one.since.as_second(), one.at.as_second(), one.why.to_string()))
+        };
+        attempt(&histories, "Down", 10, Outcome::Sent);
+        assert_eq!(failing(), None);
+        attempt(&histories, "Slow", 20, Outcome::Retried);
+        assert_eq!(failing(), Some((20, 20, "refused".to_owned())));
+        attempt(&histories, "Down", 15, Outcome::Sent);
+        assert!(failing().is_some(), "what was sent before says nothing");
+        let version = histories.version();
+        (21..40).for_each(|second| attempt(&histories, "Slow", second, Outcome::Retried));
+        assert_eq!(histories.version(), version, "open pages need not load again");
+        attempt(&histories, "Late", 25, Outcome::Failed);
+        assert_eq!(failing(), Some((20, 39, "refused".to_owned())));
+        attempt(&histories, "Down", 50, Outcome::Sent);
+        assert_eq!(failing(), None);
+    }
+}

@@ -1,0 +1,82 @@
+//! The replicated tables and their encodings. They know neither configuration nor groups.
+
+pub(super) mod alerts;
+pub(super) mod body;
+pub(super) mod history;
+mod joined;
+mod keyed;
+pub(super) mod life;
+pub(super) mod nflog;
+pub(super) mod notified;
+pub(super) mod order;
+pub(super) mod pairs;
+pub(super) mod reloads;
+pub(super) mod silences;
+pub(super) mod snapshot;
+
+use std::sync::Arc;
+
+use tocsin_cluster::{Bag, Kind, Table, kind};
+use tocsin_core::group::GroupKeys;
+use tocsin_service::clock::Clock;
+
+use alerts::AlertTable;
+use history::HistoryTable;
+use life::LifeTable;
+use nflog::LogTable;
+use notified::NotifiedTable;
+use reloads::ReloadTable;
+use silences::SilenceTable;
+
+/// The tables. They exist before the cluster, which fills them from the disk.
+#[derive(Clone)]
+pub struct Tables {
+    pub(super) alerts: Arc<AlertTable>,
+    pub(super) silences: Arc<SilenceTable>,
+    pub(super) log: Arc<LogTable>,
+    pub(super) history: Arc<HistoryTable>,
+    pub(super) notified: Arc<NotifiedTable>,
+    pub(super) lives: Arc<LifeTable>,
+    pub(super) heartbeats: Arc<Bag>,
+    pub(super) reloads: Arc<ReloadTable>,
+    pub(super) group_keys: Arc<GroupKeys>,
+}
+
+impl Tables {
+    /// Empty tables.
+    #[must_use]
+    pub fn new(clock: &Arc<dyn Clock>) -> Self {
+        let group_keys = Arc::default();
+        let log = Arc::new(LogTable::new(Arc::clone(clock), &group_keys));
+        let history = Arc::new(HistoryTable::new(&group_keys));
+        let notified =
+            Arc::new(NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys));
+        let alerts = Arc::new(AlertTable::new(Arc::clone(clock), Arc::clone(&notified)));
+        Self {
+            alerts,
+            silences: Arc::default(),
+            log,
+            history,
+            notified,
+            lives: Arc::default(),
+            heartbeats: Arc::new(Bag::new(kind::HEARTBEAT)),
+            reloads: Arc::default(),
+            group_keys,
+        }
+    }
+
+    /// For [`Cluster::start`].
+    #[must_use]
+    pub fn by_kind(&self) -> Vec<(Kind, Arc<dyn Table>)> {
+        vec![
+            (kind::ALERT, Arc::clone(&self.alerts) as Arc<dyn Table>),
+            (kind::SILENCE, Arc::clone(&self.silences) as _),
+            (kind::LOG, Arc::clone(&self.log) as _),
+            (kind::HISTORY, Arc::clone(&self.history) as _),
+            (kind::NOTIFIED, Arc::clone(&self.notified) as _),
+            (kind::LIFE, Arc::clone(&self.lives) as _),
+            (kind::HEARTBEAT, Arc::clone(&self.heartbeats) as _),
+            (kind::RELOAD, Arc::clone(&self.reloads) as _),
+        ]
+    }
+}

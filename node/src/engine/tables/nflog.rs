@@ -1,0 +1,283 @@
+//! The table of the notification log: the last notification of each integration for each group.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use hashbrown::HashSet;
+use jiff::Timestamp;
+use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
+use tocsin_core::group::GroupKeys;
+use tocsin_core::nflog::{DataValue, Entry, EntryKey};
+use tocsin_core::time::PackedTime;
+use tocsin_service::clock::Clock;
+use tokio::sync::Notify;
+
+use super::body::{self, DataBody, DataValueBody, LogBody, ReceiverBody};
+use super::keyed::{KeyedRow, KeyedRows};
+
+/// The entries by key. The `flush_at` of an entry is never later than its arrival here.
+pub struct LogTable {
+    inner: Mutex<LogRows>,
+    clock: Arc<dyn Clock>,
+    changed: Notify,
+}
+
+struct LogRows {
+    rows: KeyedRows<PackedEntry>,
+    /// Keys of entries that peers have written; never more than there are rows. `None` until [`LogTable::list_changes`].
+    changed: Option<HashSet<EntryKey>>,
+}
+
+/// An entry with the data of its record.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Logged {
+    /// The last notification.
+    pub entry: Entry,
+    /// When it was written here or came from a peer, by the local clock.
+    pub arrived_at: Timestamp,
+    /// The stamp of its record.
+    pub stamp: Stamp,
+    /// When the record expires, in milliseconds since 1970.
+    pub expires_at_ms: i64,
+}
+
+impl LogTable {
+    pub(in crate::engine) fn new(clock: Arc<dyn Clock>, group_keys: &Arc<GroupKeys>) -> Self {
+        let rows = LogRows { rows: KeyedRows::new(Arc::clone(group_keys)), changed: None };
+        Self { inner: Mutex::new(rows), clock, changed: Notify::new() }
+    }
+
+    /// The last notification of an integration for a group.
+    #[must_use]
+    pub fn get(&self, key: &EntryKey) -> Option<Logged> {
+        self.lock().rows.get(key.text()).map(logged)
+    }
+
+    /// The tick that led to that notification.
+    pub(in crate::engine) fn flush_at(&self, key: &EntryKey) -> Option<Timestamp> {
+        Some(self.lock().rows.get(key.text())?.value.flush_at.get())
+    }
+
+    /// How many entries there are.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.lock().rows.len()
+    }
+
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Every entry, each as it is when it is read.
+    pub fn all(&self) -> impl Iterator<Item = (EntryKey, Logged)> {
+        let keys = self.lock().rows.keys();
+        keys.filter_map(|key| {
+            self.lock().rows.get(&key).and_then(|row| Some((row.value.key(&key)?, logged(row))))
+        })
+    }
+
+    /// The hashes of all alerts that some integration was notified of as firing.
+    pub(in crate::engine) fn firing(&self) -> HashSet<u64> {
+        self.lock().rows.values().flat_map(|entry| entry.hashes().0).copied().collect()
+    }
+
+    /// The last notification before that moment, of any group.
+    pub(in crate::engine) fn last(&self, before: Timestamp) -> Option<Timestamp> {
+        let inner = self.lock();
+        inner.rows.values().map(|entry| entry.timestamp.get()).filter(|at| *at < before).max()
+    }
+
+    /// Writes a notification of this node, whose request was written at `moment`.
+    pub(in crate::engine) fn write(
+        &self,
+        writer: &mut Writer<'_>,
+        key: &EntryKey,
+        entry: Entry,
+        expires_at: Timestamp,
+        moment: u64,
+    ) {
+        writer.put_decoded(draft(key, &entry, expires_at), moment, |record| {
+            let entry = PackedEntry::new(key, entry, self.clock.now());
+            self.lock().rows.put(key.text(), record, entry);
+        });
+    }
+
+    /// From now on [`LogTable::take_changed`] lists what peers write.
+    pub(in crate::engine) fn list_changes(&self) {
+        self.lock().changed.get_or_insert_default();
+    }
+
+    /// Waits until [`LogTable::take_changed`] has something.
+    pub(in crate::engine) async fn wait_changed(&self) {
+        self.changed.notified().await;
+    }
+
+    /// The keys of the entries that peers have written since the last call.
+    pub(in crate::engine) fn take_changed(&self) -> HashSet<EntryKey> {
+        self.lock().changed.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, LogRows> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table for LogTable {
+    fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
+        self.lock().rows.stamp(key)
+    }
+
+    fn put(&self, record: &Record, local: bool) -> Result<(), Malformed> {
+        let (key, entry) = from_body(body::decode(&record.body)?)?;
+        if key.text().as_bytes() != record.key {
+            return Err(Malformed("entry has another key than its record".to_owned()));
+        }
+        let entry = PackedEntry::new(&key, entry, self.clock.now());
+        let mut inner = self.lock();
+        inner.rows.put(key.text(), record, entry);
+        if let Some(changed) = inner.changed.as_mut().filter(|_| !local) {
+            changed.insert(key);
+            self.changed.notify_one();
+        }
+        Ok(())
+    }
+
+    fn read(&self, key: &[u8]) -> Option<Record> {
+        let body = |key: &str, entry: &PackedEntry| Some(encode(&entry.key(key)?, &entry.get()));
+        self.lock().rows.record(kind::LOG, key, body)
+    }
+
+    fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
+        self.lock().rows.walk(visit);
+    }
+
+    fn remove(&self, key: &[u8]) {
+        self.lock().rows.remove(key);
+    }
+}
+
+/// An [`Entry`] in half of its memory: there may be several for each alert, for days.
+struct PackedEntry {
+    timestamp: PackedTime,
+    flush_at: PackedTime,
+    arrived_at: PackedTime,
+    group_key_len: u32,
+    firing_len: u32,
+    /// The firing ones, then the resolved ones.
+    hashes: Box<[u64]>,
+    #[expect(clippy::box_collection, reason = "few entries have any")]
+    data: Option<Box<BTreeMap<String, DataValue>>>,
+}
+
+impl PackedEntry {
+    fn new(key: &EntryKey, entry: Entry, now: Timestamp) -> Self {
+        let small = |length| u32::try_from(length).expect("records are bounded far below 4 GiB");
+        Self {
+            timestamp: entry.timestamp.into(),
+            flush_at: entry.flush_at.min(now).into(),
+            arrived_at: now.into(),
+            group_key_len: small(key.group_key().len()),
+            firing_len: small(entry.firing.len()),
+            hashes: [entry.firing, entry.resolved].concat().into(),
+            data: (!entry.data.is_empty()).then(|| Box::new(entry.data)),
+        }
+    }
+
+    /// Never `None` for the text of the key that it was made with.
+    fn key(&self, text: &str) -> Option<EntryKey> {
+        EntryKey::read(text, self.group_key_len as usize)
+    }
+
+    /// Firing and resolved.
+    fn hashes(&self) -> (&[u64], &[u64]) {
+        self.hashes.split_at(self.firing_len as usize)
+    }
+
+    fn get(&self) -> Entry {
+        let (firing, resolved) = self.hashes();
+        Entry {
+            timestamp: self.timestamp.get(),
+            flush_at: self.flush_at.get(),
+            firing: firing.to_vec(),
+            resolved: resolved.to_vec(),
+            data: self.data.as_deref().cloned().unwrap_or_default(),
+        }
+    }
+}
+
+fn logged(row: &KeyedRow<PackedEntry>) -> Logged {
+    let KeyedRow { stamp, expires_at_ms, ref value, .. } = *row;
+    Logged { entry: value.get(), arrived_at: value.arrived_at.get(), stamp, expires_at_ms }
+}
+
+/// The record of an entry.
+pub(in crate::engine) fn draft(key: &EntryKey, entry: &Entry, expires_at: Timestamp) -> Draft {
+    Draft {
+        kind: kind::LOG,
+        key: body::copy(key.text().as_bytes()),
+        rank: 0,
+        expires_at_ms: expires_at.as_millisecond(),
+        body: encode(key, entry),
+    }
+}
+
+fn encode(key: &EntryKey, entry: &Entry) -> Bytes {
+    body::encode(&to_body(key, entry))
+}
+
+/// The stored form of an entry.
+pub(in crate::engine) fn to_body(key: &EntryKey, entry: &Entry) -> LogBody {
+    let data = entry.data.iter().map(|(name, value)| {
+        let value = match value {
+            DataValue::Text(text) => DataValueBody::Text(text.clone()),
+            DataValue::Int(number) => DataValueBody::Int(*number),
+            DataValue::Double(number) => DataValueBody::Double(*number),
+        };
+        (name.clone(), DataBody { value: Some(value) })
+    });
+    LogBody {
+        group_key: key.group_key().as_bytes().to_vec(),
+        receiver: Some(ReceiverBody {
+            group_name: key.receiver().to_owned(),
+            integration: key.integration().to_owned(),
+            index: key.index(),
+        }),
+        timestamp: Some(entry.timestamp.into()),
+        firing: entry.firing.clone(),
+        resolved: entry.resolved.clone(),
+        data: data.collect(),
+        flush_at: Some(entry.flush_at.into()),
+    }
+}
+
+/// Reads the stored form of an entry, of ours or of any version of upstream.
+/// # Errors
+/// [`Malformed`] when something that must be there is not.
+pub(in crate::engine) fn from_body(body: LogBody) -> Result<(EntryKey, Entry), Malformed> {
+    let receiver = body.receiver.ok_or_else(|| Malformed("receiver is missing".to_owned()))?;
+    let timestamp = body::moment(body.timestamp, "timestamp")?;
+    let flush_at = match body.flush_at {
+        Some(at) => body::moment(Some(at), "flush_at")?,
+        None => timestamp,
+    };
+    let ReceiverBody { group_name, integration, index } = receiver;
+    let key = EntryKey::new(body::text(&body.group_key)?, &group_name, &integration, index);
+    let data = body.data.into_iter().filter_map(|(name, data)| {
+        Some(match data.value? {
+            DataValueBody::Text(text) => (name, DataValue::Text(text)),
+            DataValueBody::Int(number) => (name, DataValue::Int(number)),
+            DataValueBody::Double(number) => (name, DataValue::Double(number)),
+        })
+    });
+    let entry = Entry {
+        timestamp,
+        flush_at,
+        firing: body.firing,
+        resolved: body.resolved,
+        data: data.collect(),
+    };
+    Ok((key, entry))
+}

@@ -1,0 +1,318 @@
+//! The table of silences, with compiled matchers and an index of which silence which alerts.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use prost::Message;
+use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
+use tocsin_core::label::{Fingerprint, Labels, Lookup};
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::silence::{RawMatcher, Silence, Silencer, State};
+use tocsin_service::metrics::Counter;
+use tokio::sync::Notify;
+
+use super::body::{self, MatcherBody, MatcherSetBody, MeshSilence, SilenceBody};
+
+/// All silences, ended ones until their record expires.
+///
+/// An ended silence is kept longer than users see it, so that no older copy with a later end can revive it: functions
+/// that take `since` leave out what ended before.
+#[derive(Default)]
+pub struct SilenceTable {
+    inner: Mutex<SilenceRows>,
+    changed: Notify,
+    /// Silences whose matchers do not compile: in records, and in upstream's file.
+    uncompiled: [Arc<Counter>; 2],
+}
+
+/// Why a stored silence cannot be used.
+#[derive(Debug)]
+pub(in crate::engine) enum Unusable {
+    Malformed(Malformed),
+    /// A matcher does not compile.
+    Matcher(Malformed),
+}
+
+impl From<Malformed> for Unusable {
+    fn from(malformed: Malformed) -> Self {
+        Self::Malformed(malformed)
+    }
+}
+
+impl From<Unusable> for Malformed {
+    fn from(unusable: Unusable) -> Self {
+        match unusable {
+            Unusable::Malformed(malformed) | Unusable::Matcher(malformed) => malformed,
+        }
+    }
+}
+
+#[derive(Default)]
+struct SilenceRows {
+    rows: HashMap<Box<str>, SilenceRow>,
+    silencer: Silencer,
+    /// Rises with every change.
+    version: u64,
+}
+
+struct SilenceRow {
+    stamp: Stamp,
+    expires_at_ms: i64,
+    silence: Arc<Silence>,
+}
+
+impl SilenceTable {
+    /// The silence with that identity, unless it ended before `since`.
+    #[must_use]
+    pub fn get(&self, id: &str, since: Timestamp) -> Option<Arc<Silence>> {
+        let inner = self.lock();
+        let silence = &inner.rows.get(id)?.silence;
+        (since < silence.ends_at).then(|| Arc::clone(silence))
+    }
+
+    /// Every silence that did not end before `since`, in no order.
+    #[must_use]
+    pub fn all(&self, since: Timestamp) -> Vec<Arc<Silence>> {
+        let inner = self.lock();
+        let known = inner.rows.values().map(|row| &row.silence);
+        known.filter(|silence| since < silence.ends_at).map(Arc::clone).collect()
+    }
+
+    /// How many there are that did not end before `since`.
+    #[must_use]
+    pub fn len(&self, since: Timestamp) -> usize {
+        self.lock().rows.values().filter(|row| since < row.silence.ends_at).count()
+    }
+
+    /// How many are in the index of matchers.
+    pub(in crate::engine) fn indexed(&self) -> usize {
+        self.lock().silencer.len()
+    }
+
+    /// How many are active, pending and expired, those that ended before `since` not counted.
+    #[must_use]
+    pub fn counts(&self, now: Timestamp, since: Timestamp) -> [usize; 3] {
+        let mut counts = [0; 3];
+        for row in self.lock().rows.values().filter(|row| since < row.silence.ends_at) {
+            let place = match row.silence.state(now) {
+                State::Active => 0,
+                State::Pending => 1,
+                State::Expired => 2,
+            };
+            counts[place] += 1;
+        }
+        counts
+    }
+
+    /// The active silences that match the alert, ordered by identity.
+    #[must_use]
+    pub fn silenced_by(
+        &self,
+        alert: Fingerprint,
+        labels: &dyn Lookup,
+        now: Timestamp,
+    ) -> Vec<Box<str>> {
+        self.lock().silencer.silenced_by(alert, labels, now)
+    }
+
+    /// How many silences did not compile, of records and of upstream's file.
+    pub(in crate::engine) fn uncompiled(&self) -> &[Arc<Counter>; 2] {
+        &self.uncompiled
+    }
+
+    /// Counts a silence of upstream's file that does not compile.
+    pub(in crate::engine) fn uncompiled_in_file(&self) {
+        self.uncompiled[1].inc();
+    }
+
+    /// Forgets which silences match an alert.
+    pub(in crate::engine) fn forget(&self, alert: Fingerprint) {
+        self.lock().silencer.forget(alert);
+    }
+
+    /// Waits until a silence is changed or removed.
+    pub(in crate::engine) async fn wait_changed(&self) {
+        self.changed.notified().await;
+    }
+
+    /// Changes with every silence.
+    pub(in crate::engine) fn version(&self) -> u64 {
+        self.lock().version
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SilenceRows> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Table for SilenceTable {
+    fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
+        let inner = self.lock();
+        let row = inner.rows.get(body::text(key).ok()?)?;
+        Some((row.stamp, row.expires_at_ms))
+    }
+
+    fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
+        let id = body::text(&record.key)?;
+        let silence = decode(&record.body).inspect_err(|error| {
+            let matcher = matches!(error, Unusable::Matcher(_));
+            self.uncompiled[0].add(u64::from(matcher));
+        });
+        let silence = Arc::new(silence?);
+        if *silence.id != *id {
+            return Err(Malformed("silence has another identity than its record".to_owned()));
+        }
+        let mut inner = self.lock();
+        inner.version += 1;
+        inner.silencer.put(Arc::clone(&silence));
+        // A new one cannot unmute anything.
+        if inner.rows.contains_key(id) {
+            self.changed.notify_one();
+        }
+        let row = SilenceRow { stamp: record.stamp, expires_at_ms: record.expires_at_ms, silence };
+        inner.rows.insert(id.into(), row);
+        Ok(())
+    }
+
+    fn read(&self, key: &[u8]) -> Option<Record> {
+        let inner = self.lock();
+        let row = inner.rows.get(body::text(key).ok()?)?;
+        let expires_at = Timestamp::from_millisecond(row.expires_at_ms).unwrap_or_default();
+        Some(Record {
+            kind: kind::SILENCE,
+            key: Bytes::copy_from_slice(key),
+            stamp: row.stamp,
+            expires_at_ms: row.expires_at_ms,
+            body: encode(&row.silence, expires_at).encode_to_vec().into(),
+        })
+    }
+
+    fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
+        for (key, row) in &self.lock().rows {
+            visit(key.as_bytes(), row.stamp, row.expires_at_ms);
+        }
+    }
+
+    fn remove(&self, key: &[u8]) {
+        let Ok(id) = body::text(key) else { return };
+        let mut inner = self.lock();
+        inner.rows.remove(id);
+        inner.silencer.remove(id);
+        inner.version += 1;
+    }
+}
+
+/// Bytes of the stored form, which `--silences.max-silence-size-bytes` bounds.
+pub(in crate::engine) fn size(silence: &Silence, expires_at: Timestamp) -> usize {
+    encode(silence, expires_at).encoded_len()
+}
+
+/// The record of a silence. That of an `ended` one stands against every other record of the same identity, so that
+/// nothing revives it.
+pub(in crate::engine) fn draft(silence: &Silence, expires_at: Timestamp, ended: bool) -> Draft {
+    Draft {
+        kind: kind::SILENCE,
+        key: silence.id.as_bytes().to_vec().into(),
+        rank: u32::from(ended),
+        expires_at_ms: expires_at.as_millisecond(),
+        body: encode(silence, expires_at).encode_to_vec().into(),
+    }
+}
+
+/// The stored form of a silence.
+pub(in crate::engine) fn encode(silence: &Silence, expires_at: Timestamp) -> MeshSilence {
+    let matcher_sets: Vec<_> = silence.matcher_sets.iter().map(matcher_set).collect();
+    let receiver_matcher_sets = silence.receiver_matcher_sets.iter().map(|set| MatcherSetBody {
+        matchers: set.iter().map(|raw| matcher(&raw.name, raw.op, &raw.value)).collect(),
+    });
+    let body = SilenceBody {
+        id: silence.id.as_ref().to_owned(),
+        matchers: matcher_sets.first().map(|set| set.matchers.clone()).unwrap_or_default(),
+        starts_at: Some(silence.starts_at.into()),
+        ends_at: Some(silence.ends_at.into()),
+        updated_at: Some(silence.updated_at.into()),
+        comments: Vec::new(),
+        created_by: silence.created_by.as_ref().to_owned(),
+        comment: silence.comment.as_ref().to_owned(),
+        annotations: owned(&silence.annotations),
+        receiver_matcher_sets: receiver_matcher_sets.collect(),
+        matcher_sets,
+    };
+    MeshSilence { silence: Some(body), expires_at: Some(expires_at.into()) }
+}
+
+fn matcher_set(set: &Matchers) -> MatcherSetBody {
+    let matchers = set.iter().map(|one| matcher(one.name(), one.op(), one.value()));
+    MatcherSetBody { matchers: matchers.collect() }
+}
+
+fn matcher(name: &str, op: MatchOp, pattern: &str) -> MatcherBody {
+    let op = match (op.is_equal(), op.is_regex()) {
+        (true, false) => 0,
+        (true, true) => 1,
+        (false, false) => 2,
+        (false, true) => 3,
+    };
+    MatcherBody { op, name: name.to_owned(), pattern: pattern.to_owned() }
+}
+
+fn owned(labels: &Labels) -> std::collections::BTreeMap<String, String> {
+    labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+/// Reads a stored silence, also one of any version of upstream.
+/// # Errors
+/// [`Unusable`] says whether only a matcher does not compile.
+pub(in crate::engine) fn decode(bytes: &[u8]) -> Result<Silence, Unusable> {
+    from_mesh(body::decode(bytes)?)
+}
+
+/// As [`decode`], from the message.
+/// # Errors
+/// As [`decode`].
+pub(in crate::engine) fn from_mesh(mesh: MeshSilence) -> Result<Silence, Unusable> {
+    let mut silence = mesh.silence.ok_or_else(|| Malformed("silence is missing".to_owned()))?;
+    if silence.matcher_sets.is_empty() && !silence.matchers.is_empty() {
+        let matchers = std::mem::take(&mut silence.matchers);
+        silence.matcher_sets.push(MatcherSetBody { matchers });
+    }
+    let (mut comment, mut created_by) = (silence.comment, silence.created_by);
+    if let Some(first) = silence.comments.into_iter().next() {
+        (comment, created_by) = (first.comment, first.author);
+    }
+    let mut matcher_sets = Vec::with_capacity(silence.matcher_sets.len());
+    for set in &silence.matcher_sets {
+        matcher_sets.push(compile(set)?);
+    }
+    let raw = |set: MatcherSetBody| set.matchers.into_iter().map(raw_matcher).collect();
+    Ok(Silence {
+        id: silence.id.into(),
+        matcher_sets,
+        receiver_matcher_sets: silence.receiver_matcher_sets.into_iter().map(raw).collect(),
+        starts_at: body::moment(silence.starts_at, "starts_at")?,
+        ends_at: body::moment(silence.ends_at, "ends_at")?,
+        updated_at: body::moment(silence.updated_at, "updated_at")?,
+        created_by: created_by.into(),
+        comment: comment.into(),
+        annotations: Labels::new(silence.annotations),
+    })
+}
+
+fn compile(set: &MatcherSetBody) -> Result<Matchers, Unusable> {
+    let compile = |body: &MatcherBody| {
+        Matcher::new(body.name.as_str(), op(body.op), body.pattern.as_str())
+            .map_err(|error| Malformed(format!("matcher of {}: {error}", body.name)))
+            .map_err(Unusable::Matcher)
+    };
+    set.matchers.iter().map(compile).collect()
+}
+
+fn raw_matcher(body: MatcherBody) -> RawMatcher {
+    RawMatcher { op: op(body.op), name: body.name.into(), value: body.pattern.into() }
+}
+
+fn op(number: i32) -> MatchOp {
+    MatchOp::from_flags(number == 0 || number == 1, number == 1 || number == 3)
+}

@@ -1,0 +1,246 @@
+//! Upstream's files `silences` and `nflog` in the storage directory: read at every start and written at every
+//! maintenance, so that users can change from Alertmanager to Tocsin and back. What is read never replaces newer
+//! records of the cluster.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use prost::Message;
+use tocsin_cluster::{Cluster, Draft, Malformed};
+use tocsin_core::time;
+use tracing::{info, warn};
+
+use super::body::{self, MeshEntry, MeshSilence};
+use super::nflog;
+use super::nflog::LogTable;
+use super::silences;
+use super::silences::{SilenceTable, Unusable};
+
+/// Records that are imported under one lock.
+const IMPORT_STEP: usize = 512;
+
+/// A record with the time at which it was written, in milliseconds since 1970.
+type DatedDraft = (Draft, i64);
+
+/// The number of entries in one of the files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counted {
+    /// All entries.
+    pub entries: usize,
+    /// Those past their end, which a start drops.
+    pub expired: usize,
+}
+
+/// Counts the entries of `silences` and of `nflog` in a directory; `None` for a missing file.
+/// # Errors
+/// A file that cannot be read or understood.
+pub fn counted(directory: &Path, now: Timestamp) -> io::Result<[Option<Counted>; 2]> {
+    Ok([
+        count_file(&directory.join("silences"), now, |mesh| Ok(silence(mesh)?))?,
+        count_file(&directory.join("nflog"), now, entry)?,
+    ])
+}
+
+fn count_file<M: Message + Default>(
+    path: &Path,
+    now: Timestamp,
+    record: impl Fn(M) -> Result<DatedDraft, Malformed>,
+) -> io::Result<Option<Counted>> {
+    let bytes = match std::fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        bytes => bytes?,
+    };
+    let mut counted = Counted { entries: 0, expired: 0 };
+    for message in messages(&bytes) {
+        let (draft, _) = message.and_then(&record).map_err(io::Error::other)?;
+        counted.entries += 1;
+        counted.expired += usize::from(draft.expires_at_ms <= now.as_millisecond());
+    }
+    Ok(Some(counted))
+}
+
+/// Reads both files, if they are there. A damaged one is read up to the damage and renamed to `*.corrupt`. A silence whose
+/// matchers do not compile is left out, as upstream does.
+pub(in crate::engine) fn import(directory: &Path, cluster: &Cluster, silences: &SilenceTable) {
+    import_file(directory, "silences", cluster, |mesh| match silence(mesh) {
+        Ok(written) => Ok(Some(written)),
+        Err(Unusable::Malformed(error)) => Err(error),
+        Err(Unusable::Matcher(error)) => {
+            warn!(component = "silences", %error, "silence in the snapshot of Alertmanager is left out");
+            silences.uncompiled_in_file();
+            Ok(None)
+        }
+    });
+    import_file(directory, "nflog", cluster, |mesh| entry(mesh).map(Some));
+}
+
+fn import_file<M: Message + Default>(
+    directory: &Path,
+    component: &'static str,
+    cluster: &Cluster,
+    record: impl Fn(M) -> Result<Option<DatedDraft>, Malformed>,
+) {
+    let path = directory.join(component);
+    let bytes = match std::fs::read(&path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return,
+        Err(error) => {
+            warn!(component, file = %path.display(), %error, "snapshot of Alertmanager cannot be read");
+            return;
+        }
+    };
+    let (mut count, mut damage) = (0, None);
+    let records = messages(&bytes).map(|message| message.and_then(&record));
+    let records = records.map_while(|record| record.map_err(|error| damage = Some(error)).ok());
+    let mut records = records.fuse().flatten();
+    // In steps: heartbeats and posts wait for the lock, and all records together are several times the size of the file.
+    loop {
+        let step = Vec::from_iter(records.by_ref().take(IMPORT_STEP));
+        if step.is_empty() {
+            break;
+        }
+        count += step.len();
+        cluster
+            .put(|writer| step.into_iter().for_each(|(draft, at_ms)| writer.import(draft, at_ms)));
+    }
+    info!(component, file = %path.display(), records = count, "snapshot of Alertmanager read");
+    let Some(error) = damage else { return };
+    let aside = path.with_extension("corrupt");
+    warn!(component, file = %path.display(), aside = %aside.display(), %error, "snapshot of Alertmanager is damaged, set aside");
+    if let Err(error) = std::fs::rename(&path, &aside) {
+        warn!(component, file = %path.display(), %error, "snapshot of Alertmanager cannot be set aside");
+    }
+}
+
+/// The messages of a file. Nothing after an error can be read.
+fn messages<M: Message + Default>(mut bytes: &[u8]) -> impl Iterator<Item = Result<M, Malformed>> {
+    std::iter::from_fn(move || {
+        let message = (!bytes.is_empty()).then(|| M::decode_length_delimited(&mut bytes))?;
+        Some(message.map_err(|error| Malformed(error.to_string())))
+    })
+}
+
+fn silence(mesh: MeshSilence) -> Result<DatedDraft, Unusable> {
+    let expires_at = body::moment(mesh.expires_at, "expires_at")?;
+    let silence = silences::from_mesh(mesh)?;
+    let written_at = silence.updated_at.as_millisecond();
+    let ended = silence.ends_at <= silence.updated_at;
+    Ok((silences::draft(&silence, expires_at, ended), written_at))
+}
+
+fn entry(mesh: MeshEntry) -> Result<DatedDraft, Malformed> {
+    let expires_at = body::moment(mesh.expires_at, "expires_at")?;
+    let body = mesh.entry.ok_or_else(|| Malformed("entry is missing".to_owned()))?;
+    let (key, entry) = nflog::from_body(body)?;
+    Ok((nflog::draft(&key, &entry, expires_at), entry.timestamp.as_millisecond()))
+}
+
+/// Writes both files; answers their sizes in bytes.
+pub(in crate::engine) fn export(
+    directory: &Path,
+    silences: &SilenceTable,
+    log: &LogTable,
+    now: Timestamp,
+    retention: Duration,
+) -> io::Result<[u64; 2]> {
+    let silences = silences.all(time::sub(now, retention)).into_iter();
+    let silences = silences.map(|one| silences::encode(&one, one.expires_at(retention)));
+    let entries = log.all().filter(|(_, logged)| now.as_millisecond() < logged.expires_at_ms);
+    let entries = entries.map(|(key, logged)| {
+        let expires_at = Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default();
+        let entry = nflog::to_body(&key, &logged.entry);
+        MeshEntry { entry: Some(entry), expires_at: Some(expires_at.into()) }
+    });
+    Ok([
+        replace(&directory.join("silences"), silences)?,
+        replace(&directory.join("nflog"), entries)?,
+    ])
+}
+
+/// Replaces a file as a whole: after a crash it has either the old content or the new one. Answers its size.
+fn replace(path: &Path, messages: impl Iterator<Item = impl Message>) -> io::Result<u64> {
+    let temporary = path.with_extension("tmp");
+    let mut file = BufWriter::new(File::create(&temporary)?);
+    for message in messages {
+        file.write_all(&message.encode_length_delimited_to_vec())?;
+    }
+    let file = file.into_inner()?;
+    file.sync_all()?;
+    std::fs::rename(&temporary, path)?;
+    Ok(file.metadata()?.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tocsin_core::label::Labels;
+    use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+    use tocsin_core::silence::Silence;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(1_700_000_000 + second).unwrap()
+    }
+
+    fn example() -> Silence {
+        let matcher = |op, value: &str| Matcher::new("alertname", op, value).unwrap();
+        Silence {
+            id: "4e3ec3f4-4b02-437c-97e9-2e3e1077b38f".into(),
+            matcher_sets: vec![Matchers(vec![
+                matcher(MatchOp::Equal, "A"),
+                matcher(MatchOp::NotRegex, "b.*"),
+            ])],
+            receiver_matcher_sets: Vec::new(),
+            starts_at: at(0),
+            ends_at: at(3600),
+            updated_at: at(1),
+            created_by: "me".into(),
+            comment: "c".into(),
+            annotations: Labels::new([("ticket", "7")]),
+        }
+    }
+
+    fn read(bytes: &[u8]) -> Result<Vec<DatedDraft>, Malformed> {
+        messages(bytes).map(|mesh| Ok(silence(mesh?)?)).collect()
+    }
+
+    #[test]
+    fn a_silence_comes_back_as_written() {
+        let bytes = silences::encode(&example(), at(7200)).encode_length_delimited_to_vec();
+        let records = read(&bytes).unwrap();
+        let [(draft, written_at)] = &records[..] else { panic!("{records:?}") };
+        assert_eq!(silences::decode(&draft.body).unwrap(), example());
+        assert_eq!((draft.rank, *written_at), (0, at(1).as_millisecond()));
+        assert_eq!(draft.expires_at_ms, at(7200).as_millisecond());
+    }
+
+    #[test]
+    fn a_silence_of_0_25_has_its_matchers_in_the_old_field() {
+        let mut mesh = silences::encode(&example(), at(7200));
+        let silence = mesh.silence.as_mut().unwrap();
+        silence.matcher_sets.clear();
+        silence.annotations.clear();
+        let read = silences::from_mesh(mesh).unwrap();
+        assert_eq!(read.matcher_sets, example().matcher_sets);
+    }
+
+    #[test]
+    fn damage_is_noticed() {
+        let mut bytes = silences::encode(&example(), at(7200)).encode_length_delimited_to_vec();
+        bytes.pop();
+        assert!(read(&bytes).is_err());
+        assert_eq!(read(&[]).unwrap(), []);
+        assert!(read(&[0]).is_err(), "a record without a silence");
+    }
+
+    #[test]
+    fn a_matcher_that_does_not_compile_is_no_damage() {
+        let mut mesh = silences::encode(&example(), at(7200));
+        let silence_body = mesh.silence.as_mut().unwrap();
+        silence_body.matcher_sets[0].matchers[0] =
+            body::MatcherBody { op: 1, name: "a".to_owned(), pattern: "(".to_owned() };
+        assert!(matches!(silence(mesh), Err(Unusable::Matcher(_))));
+    }
+}

@@ -1,0 +1,194 @@
+//! Remembers the sources of `--alerts.heartbeat` and stores the alerts about them, by the rules of [`tocsin_core::heartbeat`]. Every
+//! node does all of it for the sources that its own flags name; they write the same alert, which is notified once as any other.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tocsin_cluster::{Draft, Need, Table as _, Writer, kind};
+use tocsin_core::ends::{self, Evidence};
+use tocsin_core::heartbeat::{self, Doubt, HeartbeatSource, NAME_ANNOTATION, Pulse};
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::matcher::MatchOp;
+use tocsin_core::time;
+use tracing::{error, info, warn};
+
+use super::ingest;
+use crate::engine::state::Shared;
+use crate::engine::tables::alerts::tombstone;
+use crate::engine::tables::body::{self, HeartbeatBody};
+
+/// How long a source is kept that no node watches.
+const SOURCE_KEEP: Duration = Duration::from_secs(30 * 24 * 3600);
+/// Further sources are not watched.
+pub(crate) const SOURCES_MAX: usize = 10_000;
+
+/// What this node has seen for itself.
+#[derive(Default)]
+pub(in crate::engine) struct Heartbeats {
+    overdue_since: HashMap<Fingerprint, Timestamp>,
+    split_at: Option<Timestamp>,
+    stalls: u64,
+    is_full: bool,
+}
+
+impl Heartbeats {
+    pub(in crate::engine) fn update(&mut self, shared: &Shared, now: Timestamp) {
+        if shared.options.alerts_heartbeats.is_empty() {
+            return;
+        }
+        let cluster = &shared.cluster;
+        if cluster.view().may_be_partitioned() {
+            self.split_at = Some(now);
+        }
+        let sources = sources(shared, now);
+        self.learn(shared, &sources, now);
+        // After a stall, posts and records of peers are still waiting to be read.
+        let stalls = std::mem::replace(&mut self.stalls, cluster.stalls());
+        if stalls != self.stalls || !*cluster.caught_up().borrow() {
+            return;
+        }
+        let (evidence, before) = (shared.evidence(), std::mem::take(&mut self.overdue_since));
+        for source in sources {
+            let id = source.labels.fingerprint();
+            let since = before.get(&id).map_or(now, |since| now.min(*since));
+            if Pulse::Overdue <= source.pulse(now) {
+                self.overdue_since.insert(id, since);
+            }
+            let doubt = Doubt { since, split_at: self.split_at };
+            match cluster.put(|writer| step(shared, writer, id, &evidence, doubt, now)) {
+                Some(Pulse::Overdue) => warn!(source = %source.labels, "heartbeat lost"),
+                Some(Pulse::Alive) => info!(source = %source.labels, "heartbeat is back"),
+                _ => {}
+            }
+        }
+    }
+
+    /// Makes a record for each firing heartbeat that has none.
+    fn learn(&mut self, shared: &Shared, known: &[HeartbeatSource], now: Timestamp) {
+        let room = SOURCES_MAX
+            .saturating_sub(known.iter().filter(|one| one.forgotten_at.is_none()).count());
+        if room == 0 && !self.is_full {
+            error!(
+                limit = SOURCES_MAX,
+                "too many sources of heartbeats, further ones are not watched; narrow --alerts.heartbeat"
+            );
+        }
+        self.is_full = room == 0;
+        let (watched, mut new) = (&shared.options.alerts_heartbeats, HashMap::new());
+        for matchers in watched {
+            let equal =
+                matchers.iter().filter(|one| one.op() == MatchOp::Equal && !one.value().is_empty());
+            let equal: Vec<_> = equal.map(|one| (one.name(), one.value())).collect();
+            shared.alerts.scan_having(&equal, |alert| {
+                let fires =
+                    !alert.times().is_past_end(now) && heartbeat::is_heartbeat(watched, &alert);
+                if fires
+                    && new.len() < room
+                    && shared.heartbeats.stamp(&key(alert.fingerprint())).is_none()
+                {
+                    new.insert(alert.fingerprint(), Labels::copy(&alert));
+                }
+            });
+        }
+        for labels in new.values() {
+            shared.cluster.put(|writer| writer.put(draft(labels, None, now)));
+            info!(source = %labels, "heartbeat is watched");
+        }
+    }
+}
+
+/// Updates a source and the alert about it, under the lock of the state. Answers its pulse if the alert was written.
+fn step(
+    shared: &Shared,
+    writer: &mut Writer<'_>,
+    id: Fingerprint,
+    evidence: &Evidence,
+    doubt: Doubt,
+    now: Timestamp,
+) -> Option<Pulse> {
+    let source = source(shared, id, evidence, now)?;
+    let pulse = source.pulse(now);
+    match (pulse, source.forgotten_at) {
+        (Pulse::Forgotten, _) => {}
+        (_, Some(_)) => _ = writer.put(draft(&source.labels, None, now)),
+        (_, None) => writer.renew(kind::HEARTBEAT, &key(id), SOURCE_KEEP),
+    }
+    let alert = source.change(evidence, doubt, now)?;
+    let keep = tombstone(shared.live.load().largest_group_interval, shared.options.data_retention);
+    match source.lost.filter(|_| pulse == Pulse::Lost) {
+        // The heartbeat may be back on the other side of a split.
+        Some(lost) => shared.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),
+        None => ingest::store(shared, writer, alert.labels.fingerprint(), alert, now, keep),
+    }
+    Some(pulse)
+}
+
+/// The sources that this node watches, the worst last: one that returns leaves a shared alert to the next in the same pass.
+pub(in crate::engine) fn sources(shared: &Shared, now: Timestamp) -> Vec<HeartbeatSource> {
+    let (mut ids, evidence) = (Vec::new(), shared.evidence());
+    shared.heartbeats.walk(&mut |key, _, _| ids.extend(key.try_into().map(u64::from_be_bytes)));
+    let mut sources: Vec<_> =
+        ids.into_iter().filter_map(|id| source(shared, Fingerprint(id), &evidence, now)).collect();
+    sources.sort_by_key(|source| source.pulse(now));
+    sources
+}
+
+/// See [`crate::engine::Handle::forget_heartbeat`].
+pub(in crate::engine) async fn forget(shared: &Shared, id: Fingerprint) -> bool {
+    let now = shared.clock.now();
+    let Some(source) = source(shared, id, &shared.evidence(), now) else { return false };
+    // The node that took the last post may have a clock that is ahead.
+    let at = source.heartbeat.map_or(now, |beat| beat.updated_at.max(now));
+    shared
+        .cluster
+        .write(Need::Silences, |writer| writer.put(draft(&source.labels, Some(at), now)))
+        .await;
+    info!(source = %source.labels, "heartbeat forgotten");
+    true
+}
+
+fn source(
+    shared: &Shared,
+    id: Fingerprint,
+    evidence: &Evidence,
+    now: Timestamp,
+) -> Option<HeartbeatSource> {
+    let bytes = shared.heartbeats.read(&key(id))?.body;
+    let mut rest = &bytes[..];
+    let labels = Labels::new(body::take_pairs(&mut rest, body::LABELS).ok()?);
+    let stored: HeartbeatBody = body::decode(rest).ok()?;
+    if !heartbeat::is_heartbeat(&shared.options.alerts_heartbeats, &labels) {
+        return None;
+    }
+    let own = (NAME_ANNOTATION, labels.get("alertname"));
+    let lost = shared.alerts.with(heartbeat::lost_labels(&labels).fingerprint(), |alert| {
+        (alert.times(), alert.annotations().all(|annotation| annotation != own))
+    });
+    let lost =
+        lost.filter(|(times, _)| !times.explicit_end && !ends::has_ended(times, evidence, now));
+    Some(HeartbeatSource {
+        forgotten_at: stored
+            .forgotten_at
+            .and_then(|at| body::moment(Some(at), "forgotten_at").ok()),
+        heartbeat: shared.alerts.with(id, |alert| alert.times()),
+        lost: lost.map(|(times, _)| times),
+        is_shared: lost.is_some_and(|(_, is_shared)| is_shared),
+        labels,
+    })
+}
+
+fn draft(labels: &Labels, forgotten_at: Option<Timestamp>, now: Timestamp) -> Draft {
+    let body = HeartbeatBody { forgotten_at: forgotten_at.map(Into::into) };
+    Draft {
+        kind: kind::HEARTBEAT,
+        key: key(labels.fingerprint()).to_vec().into(),
+        rank: 0,
+        expires_at_ms: time::add(now, SOURCE_KEEP).as_millisecond(),
+        body: body.encode_with(labels.iter()),
+    }
+}
+
+pub(in crate::engine) fn key(id: Fingerprint) -> [u8; 8] {
+    id.0.to_be_bytes()
+}

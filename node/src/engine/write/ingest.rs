@@ -1,0 +1,127 @@
+//! Posted alerts: each is checked, merged with the stored one under the lock of the state, and written. The post is
+//! answered once the batch is safe.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use tocsin_cluster::{Need, Table as _, Writer};
+use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
+use tocsin_core::label::Fingerprint;
+use tocsin_core::time;
+use tracing::{error, warn};
+
+use super::heartbeats;
+use crate::engine::state::Shared;
+use crate::engine::state::event_data;
+use crate::engine::state::metrics::ApiVersion;
+use crate::engine::tables::alerts::tombstone;
+
+/// The most bytes of text in one alert or silence: much longer records do not fit into a message between nodes.
+pub(in crate::engine) const RECORD_MAX_BYTES: usize = 1 << 20;
+
+/// How many reasons for refusals are answered.
+const REASONS_MAX: usize = 100;
+
+/// What became of a posted batch.
+#[derive(Debug, Default)]
+pub struct Posted {
+    /// Why alerts were refused: the limit of alerts, then the first hundred reasons in the order of the batch. All other alerts are stored.
+    pub invalid: Vec<String>,
+    /// The batch is in memory, but neither on disk nor on a peer as promised.
+    pub degraded: bool,
+}
+
+/// Stores the valid alerts of a batch.
+pub(in crate::engine) async fn post(
+    shared: &Shared,
+    version: ApiVersion,
+    inputs: Vec<AlertInput>,
+) -> Posted {
+    let now = shared.clock.now();
+    let live = shared.live.load_full();
+    let rules = IntakeRules {
+        resolve_timeout: live.config.resolve_timeout,
+        names: shared.matcher_mode().names(),
+        size_max: RECORD_MAX_BYTES,
+        offset: TimeZone::system().to_offset(now).into(),
+    };
+    let mut posted = Posted::default();
+    let mut accepted = Vec::with_capacity(inputs.len());
+    for input in inputs {
+        let fires = input.ends_at.is_none_or(|end| now < end);
+        shared.counts.received(version, fires);
+        match input.accept(&rules, now) {
+            Ok(alert) => accepted.push((alert.labels.fingerprint(), alert)),
+            Err(invalid) => {
+                shared.counts.invalid(version);
+                if posted.invalid.len() < REASONS_MAX {
+                    posted.invalid.push(invalid.to_string());
+                }
+            }
+        }
+    }
+    shared.posted_at(now);
+    if accepted.is_empty() {
+        return posted;
+    }
+    let keep = tombstone(live.largest_group_interval, shared.options.data_retention);
+    let write = |writer: &mut Writer<'_>| {
+        let mut refused = 0;
+        for (fingerprint, alert) in accepted {
+            if shared.is_full() && !is_known(shared, fingerprint) {
+                shared.counts.invalid(version);
+                refused += 1;
+            } else if shared.admits(&alert.labels, fingerprint, now) {
+                store(shared, writer, fingerprint, alert, now, keep);
+            } else {
+                let alertname = alert.labels.get("alertname");
+                warn!(component = "provider", alertname, %fingerprint, "alert refused: too many alerts of that name");
+            }
+        }
+        refused
+    };
+    let (refused, outcome) = shared.cluster.write(Need::Alerts, write).await;
+    if refused > 0 {
+        let max = shared.options.alerts_max;
+        error!(
+            component = "provider",
+            refused, max, "new alerts refused: the limit of --alerts.max-alerts is reached"
+        );
+        let why = format!(
+            "the limit of {max} stored alerts is reached (--alerts.max-alerts): {refused} new ones of this post are refused"
+        );
+        posted.invalid.insert(0, why);
+    }
+    posted.degraded = outcome.degraded.is_some();
+    posted
+}
+
+/// Whether the alert is stored, or is a watched heartbeat, whose source outlives its record.
+fn is_known(shared: &Shared, alert: Fingerprint) -> bool {
+    shared.alerts.with(alert, |_| ()).is_some()
+        || shared.heartbeats.stamp(&heartbeats::key(alert)).is_some()
+}
+
+/// Merges an alert with the stored one and writes it; its record outlives it by `keep`.
+pub(in crate::engine) fn store(
+    shared: &Shared,
+    writer: &mut Writer<'_>,
+    fingerprint: Fingerprint,
+    posted: Alert,
+    now: Timestamp,
+    keep: Duration,
+) {
+    let stored = shared.alerts.with(fingerprint, |alert| alert.times());
+    let alert = match &stored {
+        Some(stored) => posted.merged_with(stored, now),
+        None => posted,
+    };
+    // For readers of events, an alert that ended this long ago is a new one.
+    let forgotten = time::sub(now, shared.options.alerts_gc_interval);
+    if stored.is_none_or(|stored| stored.ends_at < forgotten) {
+        shared.recorder.record(|| event_data::created_event(fingerprint, &alert, now));
+    }
+    shared.counts.stored.inc();
+    shared.alerts.write(writer, fingerprint, &alert, keep);
+}

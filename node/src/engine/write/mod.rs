@@ -1,0 +1,6 @@
+//! Writes of alerts and silences: by clients, from files, and for missing heartbeats.
+
+pub(super) mod file_silences;
+pub(super) mod heartbeats;
+pub(super) mod ingest;
+pub(super) mod silence_edits;

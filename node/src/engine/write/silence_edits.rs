@@ -1,0 +1,205 @@
+//! Changes of silences: decided by the rules of the core under the lock of the state, answered once every live node has
+//! them.
+
+use std::time::Duration;
+
+use tocsin_cluster::{Need, Outcome};
+use tocsin_core::silence::rules::original;
+use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput};
+use tracing::info;
+
+use super::ingest::RECORD_MAX_BYTES;
+use crate::engine::state::Shared;
+use crate::engine::tables::silences;
+use crate::events::EventData;
+
+/// How long a change waits for a node that has just started and may not know all silences.
+const READY_WAIT: Duration = Duration::from_secs(5);
+/// Silences that end in one write. Posts wait for each write, and quiet groups are read again after it.
+const ENDED_TOGETHER: usize = 1024;
+
+/// A silence that was stored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SilenceSet {
+    /// Its identity: a new one unless the edit could keep it.
+    pub id: Box<str>,
+    /// See [`SilenceWritten::degraded`].
+    pub degraded: bool,
+}
+
+/// A change of a silence that was stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SilenceWritten {
+    /// Not every live node has it yet, or no disk.
+    pub degraded: bool,
+}
+
+/// Why a silence was not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum SilenceError {
+    /// The input is refused.
+    #[error(transparent)]
+    Invalid(#[from] InvalidSilence),
+    /// There is none with that identity.
+    #[error("silence not found")]
+    NotFound,
+    /// Neither the disk nor a peer has the change: it would be lost with this process.
+    #[error("silence could not be stored")]
+    Lost,
+}
+
+/// See [`crate::engine::Handle::set_silence`].
+pub(in crate::engine) async fn set(
+    shared: &Shared,
+    input: SilenceInput,
+) -> Result<SilenceSet, SilenceError> {
+    if !input.id.is_empty() {
+        wait_ready(shared).await;
+    }
+    let now = shared.clock.now();
+    let names = shared.matcher_mode().names();
+    let limits = Limits {
+        count: Some(shared.options.silences_max).filter(|most| *most > 0),
+        size_bytes: Some(match shared.options.silence_max_size_bytes {
+            0 => RECORD_MAX_BYTES,
+            most => most.min(RECORD_MAX_BYTES),
+        }),
+    };
+    let (retention, since) = (shared.options.data_retention, shared.silences_since());
+    let write = |writer: &mut tocsin_cluster::Writer<'_>| {
+        let current = shared.silences.get(&input.id, since);
+        let new_id = || uuid::Uuid::new_v4().to_string().into();
+        let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
+        let rules = shared.options.silence_rules();
+        rules.shorten(&mut edit, now);
+        if let Some(rule) = rules.broken(&edit, current.as_deref(), now)
+            && !is_migrated(shared, edit.silence())
+        {
+            return Err(InvalidSilence::Rule(rule));
+        }
+        limits.check_count(&edit, || shared.silences.len(since))?;
+        let expires_at = edit.silence().expires_at(retention);
+        limits.check_size(silences::size(edit.silence(), expires_at))?;
+        if let Edit::Create { ended: Some(ended), .. } = &edit {
+            writer.put(silences::draft(ended, ended.expires_at(retention), true));
+        }
+        writer.put(silences::draft(edit.silence(), expires_at, false));
+        Ok(edit)
+    };
+    let (edit, outcome): (Result<Edit, InvalidSilence>, _) =
+        shared.cluster.write(Need::Silences, write).await;
+    let edit = edit.map_err(|error| match error {
+        InvalidSilence::NotFound => SilenceError::NotFound,
+        other => SilenceError::Invalid(other),
+    })?;
+    report_edit(shared, &edit);
+    let degraded = degraded(outcome)?;
+    Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
+}
+
+/// Ends silences. [`SilenceError::NotFound`] only if none of them is known.
+pub(in crate::engine) async fn expire(
+    shared: &Shared,
+    ids: &[impl AsRef<str>],
+) -> Result<SilenceWritten, SilenceError> {
+    wait_ready(shared).await;
+    let (mut is_any_known, mut written) = (false, SilenceWritten { degraded: false });
+    for ids in ids.chunks(ENDED_TOGETHER) {
+        let now = shared.clock.now();
+        let (retention, since) = (shared.options.data_retention, shared.silences_since());
+        let write = |writer: &mut tocsin_cluster::Writer<'_>| {
+            let expire = |id: &str| {
+                let current = shared.silences.get(id, since)?;
+                is_any_known = true;
+                let ended = current.expired(now)?;
+                writer.put(silences::draft(&ended, ended.expires_at(retention), true));
+                Some(ended)
+            };
+            Vec::from_iter(ids.iter().map(AsRef::as_ref).filter_map(expire))
+        };
+        let (ended, outcome) = shared.cluster.write(Need::Silences, write).await;
+        ended.iter().for_each(|ended| report_end(shared, ended));
+        written.degraded |= !ended.is_empty() && degraded(outcome)?;
+    }
+    is_any_known.then_some(written).ok_or(SilenceError::NotFound)
+}
+
+/// `migrate` posts each state of an original once. People who extend or recreate a copy post a known one.
+fn is_migrated(shared: &Shared, silence: &Silence) -> bool {
+    original(silence).is_some_and(|state| {
+        let known = shared.silences.all(shared.silences_since());
+        known.iter().all(|known| original(known) != Some(state))
+    })
+}
+
+/// A node that is not ready may not know what its peers have stored.
+async fn wait_ready(shared: &Shared) {
+    let mut ready = shared.cluster.ready();
+    let ready = ready.wait_for(tocsin_cluster::Ready::is_ready);
+    // After the time limit, what is known decides.
+    let _ = tokio::time::timeout(READY_WAIT, ready).await;
+}
+
+fn degraded(outcome: Outcome) -> Result<bool, SilenceError> {
+    if outcome.degraded.is_some() && !outcome.on_disk && outcome.peers == 0 {
+        return Err(SilenceError::Lost);
+    }
+    Ok(outcome.degraded.is_some())
+}
+
+/// Tells the log and the event recorder that a silence was ended.
+pub(in crate::engine) fn report_end(shared: &Shared, ended: &Silence) {
+    if shared.options.log_silences {
+        log("expire silence", ended);
+    }
+    record_update(shared, ended);
+}
+
+/// Tells the log and the event recorder of an edit.
+pub(in crate::engine) fn report_edit(shared: &Shared, edit: &Edit) {
+    if shared.options.log_silences {
+        log_edit(edit);
+    }
+    match edit {
+        Edit::Update(silence) => record_update(shared, silence),
+        Edit::Create { silence, ended } => {
+            if let Some(ended) = ended {
+                record_update(shared, ended);
+            }
+            shared.recorder.record(|| EventData::SilenceCreated { silence: silence.into() });
+        }
+    }
+}
+
+fn record_update(shared: &Shared, silence: &Silence) {
+    shared.recorder.record(|| EventData::SilenceUpdated { silence: silence.into() });
+}
+
+fn log_edit(edit: &Edit) {
+    match edit {
+        Edit::Update(silence) => log("update silence", silence),
+        Edit::Create { silence, ended } => {
+            if let Some(ended) = ended {
+                log("expire silence", ended);
+            }
+            log("create silence", silence);
+        }
+    }
+}
+
+fn log(what: &'static str, silence: &Silence) {
+    let matchers = silence.matcher_sets.iter().flat_map(|set| set.iter());
+    let matchers: Vec<_> = matchers
+        .map(|matcher| format!("{}{}{}", matcher.name(), matcher.op().as_str(), matcher.value()))
+        .collect();
+    info!(
+        component = "silences",
+        Id = %silence.id,
+        CreatedBy = %silence.created_by,
+        Comment = %silence.comment,
+        StartsAt = %silence.starts_at,
+        EndsAt = %silence.ends_at,
+        Matchers = matchers.join(","),
+        "{what}"
+    );
+}
