@@ -125,7 +125,7 @@ pub async fn run(
         move |templates| Parts { has_pages, ..Parts::new(templates, clock, external_url, deny) }
     };
     let files = engine::watched_files(&options).await;
-    let live =
+    let active =
         engine::load(&options, parts, deliveries.child_token()).await.map_err(NodeError::Config)?;
     let tables = Tables::new(&clock);
     let joined = CancellationToken::new();
@@ -142,7 +142,7 @@ pub async fn run(
         tokio::spawn(async move { show_status(&system, &cluster, &external_url).await })
     };
     let (engine, handle) =
-        Engine::new(options, clock, tables, Arc::clone(&cluster), external_url, live, deliveries);
+        Engine::new(options, clock, tables, Arc::clone(&cluster), external_url, active, deliveries);
     let watching = files.map(|files| tokio::spawn(handle.clone().watch_files(files)));
     let serving = CancellationToken::new();
     let web = tokio::spawn(web::serve(handle.clone(), listeners, serving.clone()));
@@ -176,8 +176,8 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
     let external_url = external_url(options, &[])?.into();
     let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
     let parts = |templates| Parts::new(templates, clock, external_url, deny);
-    let live = engine::load(options, parts, CancellationToken::new()).await;
-    live.map(drop).map_err(NodeError::Config)?;
+    let active = engine::load(options, parts, CancellationToken::new()).await;
+    active.map(drop).map_err(NodeError::Config)?;
     web::gate(options).map(drop).map_err(NodeError::Web)
 }
 

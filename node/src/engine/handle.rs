@@ -14,7 +14,7 @@ use tocsin_core::report::Report;
 use tocsin_core::silence::{Silence, SilenceInput};
 
 use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
-use super::read::totals::Numbers;
+use super::read::totals::Totals;
 use super::read::upcoming::UpcomingNotification;
 use super::reload::all_nodes::{self, ClusterReload};
 use super::reload::this_node::{self, ReloadError};
@@ -118,7 +118,7 @@ impl Handle {
 
     /// The exporter of spans, if tracing is configured.
     pub(crate) fn spans(&self) -> Option<Arc<Sink>> {
-        self.shared.live.load().spans().cloned()
+        self.shared.active.load().spans().cloned()
     }
 
     /// All silences that `wanted` accepts, in no order.
@@ -127,7 +127,7 @@ impl Handle {
         let shared = &self.shared;
         let since = shared.silences_since();
         let all = || shared.silences.all(since);
-        shared.counts.silence_query(all, |silence| wanted(silence))
+        shared.metrics.silence_query(all, |silence| wanted(silence))
     }
 
     /// The silence with that identity.
@@ -135,7 +135,7 @@ impl Handle {
     pub fn silence(&self, id: &str) -> Option<Arc<Silence>> {
         let since = self.shared.silences_since();
         let find = || self.shared.silences.get(id, since).into_iter().collect();
-        self.shared.counts.silence_query(find, |_| true).pop()
+        self.shared.metrics.silence_query(find, |_| true).pop()
     }
 
     /// Creates a silence or edits one.
@@ -189,7 +189,7 @@ impl Handle {
     /// The configuration in effect.
     #[must_use]
     pub fn config(&self) -> Arc<Config> {
-        Arc::clone(&self.shared.live.load().config)
+        Arc::clone(&self.shared.active.load().config)
     }
 
     /// Numbers that change with the tables of alerts, silences and histories. Posts that only prolong an alert do not
@@ -315,13 +315,13 @@ impl Handle {
     /// When the configuration was loaded with success last.
     #[must_use]
     pub fn reloaded_at(&self) -> Option<Timestamp> {
-        self.shared.counts.reloaded_at()
+        self.shared.metrics.reloaded_at()
     }
 
     /// Notifications begun for a receiver since the start, and those of them that were given up.
     #[must_use]
     pub fn notifications(&self, receiver: &str) -> [u64; 2] {
-        self.shared.counts.notifications(receiver)
+        self.shared.metrics.notifications(receiver)
     }
 
     /// Whether new alerts are refused, because the limit of stored ones is reached.
@@ -332,7 +332,7 @@ impl Handle {
 
     /// What there is now.
     #[must_use]
-    pub fn numbers(&self) -> Numbers {
-        self.shared.numbers()
+    pub fn totals(&self) -> Totals {
+        self.shared.totals()
     }
 }

@@ -32,14 +32,14 @@ use tracing::{debug, info, warn};
 
 pub use handle::Handle;
 pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
-pub use read::totals::{AlertStates, Numbers};
+pub use read::totals::{AlertStates, Totals};
 pub use read::upcoming::UpcomingNotification;
 pub use reload::all_nodes::ClusterReload;
 pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;
 pub use state::metrics::ApiVersion;
-pub(crate) use state::metrics::Counts;
+pub(crate) use state::metrics::EngineMetrics;
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};
 pub use tables::history::{Failing, HistoryTable, Latest};
@@ -56,7 +56,7 @@ pub use write::ingest::Posted;
 pub use write::silence_edits::{SilenceError, SilenceSet, SilenceWritten};
 
 use flush::{ActiveDeliveries, Flush, Topic, UnnotedFlushes};
-use state::config::Live;
+use state::config::ActiveConfig;
 use state::dispatch::{self, Begin, Dispatch, GroupingContext};
 use state::inbox::LoopEvent;
 use state::{Shared, event_data};
@@ -109,7 +109,7 @@ impl Engine {
         tables: Tables,
         cluster: Arc<Cluster>,
         external_url: Arc<str>,
-        live: Live,
+        active: ActiveConfig,
         stop: CancellationToken,
     ) -> (Self, Handle) {
         let (sender, inbox) = mpsc::channel(INBOX_SIZE);
@@ -121,14 +121,14 @@ impl Engine {
             started_at: clock.now(),
             started: Instant::now(),
             recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),
-            counts: Counts::new(cluster.registry(), options.features, &tables.silences),
+            metrics: EngineMetrics::new(cluster.registry(), options.features, &tables.silences),
             options,
             clock,
             external_url,
-            dispatch: Dispatch::new(Arc::clone(live.routes()), Arc::clone(&tables.group_keys)),
+            dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
             group_keys: tables.group_keys,
             stop,
-            live: ArcSwap::from_pointee(live),
+            active: ArcSwap::from_pointee(active),
             alerts: tables.alerts,
             silences: tables.silences,
             log: tables.log,
@@ -139,14 +139,14 @@ impl Engine {
             reloads: tables.reloads,
             cluster,
             dispatching: watch::Sender::new(false),
-            active: ActiveDeliveries::default(),
+            sending: ActiveDeliveries::default(),
             unnoted: UnnotedFlushes::default(),
             reloading: Semaphore::new(1),
             files_tried: AtomicU64::default(),
             inbox: sender,
             tasks: TaskTracker::new(),
         });
-        shared.take_effect(&shared.live.load_full());
+        shared.take_effect(&shared.active.load_full());
         let handle = Handle::new(Arc::clone(&shared));
         let (listed, heartbeats) = Default::default();
         let retiring = TaskTracker::new();
@@ -212,8 +212,8 @@ impl Engine {
             tokio::select! {
                 () = stop.cancelled() => return false,
                 changed = ready.changed() => if changed.is_err() { return false },
-                Some(event) = self.inbox.recv() => if let LoopEvent::Reload(live, done) = event {
-                    self.shared.replace_live(live);
+                Some(event) = self.inbox.recv() => if let LoopEvent::Reload(active, done) = event {
+                    self.shared.activate(active);
                     // The request for the reload may be gone.
                     let _ = done.send(());
                 },
@@ -239,8 +239,8 @@ impl Engine {
     fn warn_of_long_waits(&self) {
         let cluster = &self.shared.cluster;
         let wait = cluster.rank_wait(cluster.view().known.saturating_sub(1));
-        let live = self.shared.live.load_full();
-        let smallest = live.routes().iter().map(|(_, route)| route.group_interval).min();
+        let active = self.shared.active.load_full();
+        let smallest = active.routes().iter().map(|(_, route)| route.group_interval).min();
         if let Some(interval) = smallest.filter(|interval| !wait.is_zero() && *interval <= wait) {
             warn!(
                 ?wait,
@@ -251,26 +251,26 @@ impl Engine {
     }
 
     fn rebuild(&self, cold: bool) {
-        let live = self.shared.live.load_full();
-        self.shared.dispatch.rebuild(&self.grouping(&live, cold));
+        let active = self.shared.active.load_full();
+        self.shared.dispatch.rebuild(&self.grouping(&active, cold));
         self.shared.wake_restored();
     }
 
     /// Starts the task that resumes deliveries of the configuration in effect.
     fn resume_deliveries(&mut self) {
-        let task = flush::resume_deliveries(self.shared.live.load_full());
+        let task = flush::resume_deliveries(self.shared.active.load_full());
         if let Some(former) = self.resuming.replace(tokio::spawn(task)) {
             self.retiring.spawn(former);
         }
     }
 
-    fn grouping<'a>(&'a self, live: &'a Live, cold: bool) -> GroupingContext<'a> {
+    fn grouping<'a>(&'a self, active: &'a ActiveConfig, cold: bool) -> GroupingContext<'a> {
         let shared = &self.shared;
         GroupingContext {
             alerts: &shared.alerts,
             log: &shared.log,
             notified: &shared.notified,
-            live,
+            active,
             now: shared.clock.now(),
             evidence: shared.evidence(),
             cold,
@@ -336,8 +336,8 @@ impl Engine {
                     self.shared.wake(&[flushed.group]);
                 }
             }
-            LoopEvent::Reload(live, done) => {
-                let old = self.shared.replace_live(live);
+            LoopEvent::Reload(active, done) => {
+                let old = self.shared.activate(active);
                 self.update_listed();
                 self.rebuild(false);
                 old.stop.cancel();
@@ -357,23 +357,23 @@ impl Engine {
     /// Puts the `count` oldest of the changed alerts into groups.
     fn insert(&self, count: usize) {
         for done in (0..count).step_by(INSERT_MAX) {
-            let (begun, live) = (Instant::now(), self.shared.live.load_full());
-            let known = self.grouping(&live, false);
+            let (begun, active) = (Instant::now(), self.shared.active.load_full());
+            let known = self.grouping(&active, false);
             let quiet = self.shared.dispatch.insert_changed(&known, INSERT_MAX.min(count - done));
             self.shared.wake_changed(quiet);
-            self.shared.counts.processed(begun.elapsed());
+            self.shared.metrics.processed(begun.elapsed());
         }
     }
 
     /// Peers have notified: the groups here take over their times, and deliveries that wait for them go on.
     fn follow_log(&self) {
-        let live = self.shared.live.load_full();
+        let active = self.shared.active.load_full();
         let Shared { log, dispatch, .. } = &*self.shared;
         let changed = log.take_changed();
         let may_settle = !changed.is_empty() && !self.shared.evidence().is_complete();
         for key in changed {
             let (group_key, receiver) = (key.group_key(), key.receiver());
-            if let Some(flush_at) = dispatch::notified_at(group_key, receiver, &live, log) {
+            if let Some(flush_at) = dispatch::notified_at(group_key, receiver, &active, log) {
                 dispatch.rearm(group_key, receiver, flush_at);
                 if may_settle {
                     // Its other entries have been here before.
@@ -381,7 +381,7 @@ impl Engine {
                         .settle_ends(&dispatch.members_by_key(group_key), || vec![key.clone()]);
                 }
             }
-            live.waiting.wake(Topic::entry(key.text()));
+            active.waiting.wake(Topic::entry(key.text()));
         }
     }
 
@@ -398,9 +398,9 @@ impl Engine {
         let is_flood = FLUSH_INSERTS_MAX <= changed;
         let begin = if is_flood { Begin::All } else { Begin::Paced { max: FLUSHES_BEGUN_MAX } };
         self.follow_log();
-        let live = self.shared.live.load_full();
+        let active = self.shared.active.load_full();
         for batch in self.shared.dispatch.take_due(self.shared.clock.now(), begin) {
-            if let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&live), batch) {
+            if let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&active), batch) {
                 tokio::spawn(flush.run());
             }
         }

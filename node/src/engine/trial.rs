@@ -7,7 +7,7 @@ use tocsin_core::label::Labels;
 use tocsin_core::nflog::integration_name;
 
 use super::state::Shared;
-use super::state::config::LiveIntegration;
+use super::state::config::ActiveIntegration;
 use crate::client::report;
 use crate::message::{Alert, AlertStatus, Kv};
 use crate::notify::{Batch, Context};
@@ -28,16 +28,16 @@ pub struct Trial {
 
 /// See [`crate::engine::Handle::test_receiver`].
 pub(super) async fn test(shared: &Shared, receiver: &str) -> Option<Vec<Trial>> {
-    let live = shared.live.load_full();
-    let integrations = live.integrations(receiver);
-    if integrations.is_empty() || !live.routes().leads_to(receiver) {
+    let active = shared.active.load_full();
+    let integrations = active.integrations(receiver);
+    if integrations.is_empty() || !active.routes().leads_to(receiver) {
         return None;
     }
     let alert = alert(shared, receiver);
     Some(join_all(integrations.iter().map(|one| send(one, alert.clone()))).await)
 }
 
-async fn send(integration: &LiveIntegration, alert: Alert) -> Trial {
+async fn send(integration: &ActiveIntegration, alert: Alert) -> Trial {
     let labels = Labels::from([("alertname", alert.labels.get("alertname"))]);
     let key = format!("test:{}", integration.name);
     let context = Context::new(key.into(), labels.into(), Kv::default());

@@ -6,7 +6,7 @@ use tocsin_service::metrics::{Family, Gauge, Registry};
 
 use super::{Snapshot, float};
 use crate::{
-    engine::{AlertStates, Numbers},
+    engine::{AlertStates, Totals},
     options::Options,
 };
 
@@ -22,16 +22,16 @@ type EngineValue = fn(&Snapshot) -> u64;
 /// Gauges that are one number.
 const GAUGES: [(&str, &str, EngineValue); 11] = [
     ("alertmanager_dispatcher_aggregation_groups", "Number of active aggregation groups", |s| {
-        s.numbers.groups
+        s.totals.groups
     }),
     ("tocsin_alerts_stored", "Stored alerts, including recently resolved ones.", |s| {
-        s.numbers.stored_alerts
+        s.totals.stored_alerts
     }),
-    ("tocsin_notify_owned_groups", "Groups that this node owns.", |s| s.numbers.owned_groups),
+    ("tocsin_notify_owned_groups", "Groups that this node owns.", |s| s.totals.owned_groups),
     (
         "tocsin_notify_held_expiries",
         "Alerts whose end has passed and that count as firing, since their sources may be unheard.",
-        |s| s.numbers.held_expiries,
+        |s| s.totals.held_expiries,
     ),
     (
         "alertmanager_config_hash",
@@ -39,23 +39,23 @@ const GAUGES: [(&str, &str, EngineValue); 11] = [
          cryptographically strong hash.",
         |s| s.config_hash,
     ),
-    ("alertmanager_receivers", "Number of configured receivers.", |s| s.numbers.receivers),
-    ("alertmanager_integrations", "Number of configured integrations.", |s| s.numbers.integrations),
+    ("alertmanager_receivers", "Number of configured receivers.", |s| s.totals.receivers),
+    ("alertmanager_integrations", "Number of configured integrations.", |s| s.totals.integrations),
     ("alertmanager_inhibition_rules", "Number of configured inhibition rules.", |s| {
-        s.numbers.inhibition_rules
+        s.totals.inhibition_rules
     }),
     ("alertmanager_silences_state_size", "The number of silences in the state map.", |s| {
-        s.numbers.silences.iter().sum()
+        s.totals.silences.iter().sum()
     }),
     (
         "alertmanager_silences_version_index_size",
         "The number of entries in the version index.",
-        |s| s.numbers.silences.iter().sum(),
+        |s| s.totals.silences.iter().sum(),
     ),
     (
         "alertmanager_silences_matcher_index_size",
         "The number of entries in the matcher cache index.",
-        |s| s.numbers.silences_indexed,
+        |s| s.totals.silences_indexed,
     ),
 ];
 
@@ -116,9 +116,9 @@ impl EngineMetrics {
     }
 
     pub(super) fn show(&self, snapshot: &Snapshot) {
-        let numbers = &snapshot.numbers;
-        self.show_alerts(numbers);
-        for (state, count) in ["active", "pending", "expired"].into_iter().zip(numbers.silences) {
+        let totals = &snapshot.totals;
+        self.show_alerts(totals);
+        for (state, count) in ["active", "pending", "expired"].into_iter().zip(totals.silences) {
             self.silences.with(&[state]).set(float(count));
         }
         for (gauge, value) in &self.gauges {
@@ -127,11 +127,11 @@ impl EngineMetrics {
     }
 
     /// Absent until the groups have been made, as upstream's are until its dispatcher runs.
-    fn show_alerts(&self, numbers: &Numbers) {
+    fn show_alerts(&self, totals: &Totals) {
         self.alerts.clear();
-        let Some(all) = numbers.alerts else { return };
+        let Some(all) = totals.alerts else { return };
         if self.by_group {
-            for (key, states) in &numbers.alerts_by_group {
+            for (key, states) in &totals.alerts_by_group {
                 each_state(*states, |state, count| {
                     self.alerts.with(&[state, key]).set(float(count));
                 });

@@ -20,7 +20,7 @@ use tocsin_service::metrics::{
 };
 
 use crate::{
-    engine::{Handle, Numbers},
+    engine::{Handle, Totals},
     options::Options,
     version::BUILD,
 };
@@ -127,7 +127,7 @@ impl Metrics {
         }
     }
 
-    /// Counts an answer. `size` is unknown for answers that are written while they are sent; as in upstream, sizes of API v2 are not
+    /// EngineMetrics an answer. `size` is unknown for answers that are written while they are sent; as in upstream, sizes of API v2 are not
     /// counted.
     pub(crate) fn answered(
         &self,
@@ -168,7 +168,7 @@ impl Metrics {
         let cluster = engine.cluster();
         let config = engine.config();
         let snapshot = || Snapshot {
-            numbers: engine.numbers(),
+            totals: engine.totals(),
             facts: cluster.facts(),
             view: cluster.view(),
             config_hash: config.file_hash,
@@ -212,7 +212,7 @@ impl Metrics {
 
 /// The state of all parts of the node at one time.
 struct Snapshot {
-    numbers: Numbers,
+    totals: Totals,
     facts: ClusterFacts,
     view: Arc<View>,
     /// Hash of the text of the file.

@@ -6,11 +6,11 @@ use tocsin_cluster::{Certificates, Cluster, ClusterStatus, MemberState, PeerFact
 use tocsin_service::clock::{Clock, SystemClock};
 
 use super::*;
-use crate::engine::{AlertStates, Counts, SilenceTable};
+use crate::engine::{AlertStates, EngineMetrics, SilenceTable};
 use crate::notify::testing::authority;
 
 fn snapshot() -> Snapshot {
-    let numbers = Numbers { alerts: Some(AlertStates::default()), ..Numbers::default() };
+    let totals = Totals { alerts: Some(AlertStates::default()), ..Totals::default() };
     let view = View {
         status: ClusterStatus::Ready,
         name: "a".to_owned(),
@@ -19,7 +19,7 @@ fn snapshot() -> Snapshot {
         ..View::default()
     };
     Snapshot {
-        numbers,
+        totals,
         facts: ClusterFacts { peers: vec![peer()], ..ClusterFacts::default() },
         view: Arc::new(view),
         config_hash: 7,
@@ -42,7 +42,10 @@ fn peer() -> PeerFacts {
 }
 
 /// With those of a cluster, and of an engine that has these integrations.
-async fn metrics(options: &Options, integrations: &[(&'static str, &str)]) -> (Metrics, Counts) {
+async fn metrics(
+    options: &Options,
+    integrations: &[(&'static str, &str)],
+) -> (Metrics, EngineMetrics) {
     let has_network = !options.cluster.listen.is_empty();
     let authority = authority("localhost", false);
     let (cert, key) = (authority.ca, authority.key.serialize_pem());
@@ -64,7 +67,7 @@ async fn metrics(options: &Options, integrations: &[(&'static str, &str)]) -> (M
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let cluster = Cluster::start(cluster, Vec::new(), clock.into(), Default::default()).await;
     let registry = Arc::clone(cluster.unwrap().registry());
-    let counts = Counts::new(&registry, options.features, &SilenceTable::default());
+    let counts = EngineMetrics::new(&registry, options.features, &SilenceTable::default());
     counts.configured(&integrations.iter().copied().collect());
     (Metrics::new(registry, options), counts)
 }

@@ -174,7 +174,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let find = |name: &str| facts.peers.iter().find(|peer| peer.name == name);
     let peers = view.members.iter().map(|member| peer(member, &view, find(&member.name)));
     let config = engine.config();
-    let (numbers, failed) = (engine.numbers(), engine.failed_reloads());
+    let (numbers, failed) = (engine.totals(), engine.failed_reloads());
     let heartbeats = heartbeats::list(app, request.now);
     let topics = if heartbeats.is_some() { "alerts cluster log silences" } else { f.topics };
     answer(
@@ -210,7 +210,7 @@ pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
 }
 
 fn numbers_of(
-    numbers: &crate::engine::Numbers,
+    numbers: &crate::engine::Totals,
     facts: &tocsin_cluster::ClusterFacts,
 ) -> Vec<(&'static str, String)> {
     let [active, pending, expired] = numbers.silences;

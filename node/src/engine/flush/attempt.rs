@@ -19,7 +19,7 @@ use super::delivery::{Decision, Delivery};
 use super::evaluation::GroupContent;
 use super::retry::random_unit;
 use crate::client::{SendError, report};
-use crate::engine::state::config::LiveIntegration;
+use crate::engine::state::config::ActiveIntegration;
 use crate::engine::state::event_data;
 use crate::events::{self, EventData, NotifiedAlert};
 use crate::notify::{self, Context, ReceiverData, Sent};
@@ -54,7 +54,7 @@ impl Delivery {
     ) -> Option<(Box<PendingAttempt>, notify::Batch)> {
         let Flush { shared, batch, .. } = &*self.flush;
         let notifier = &self.integration().notifier;
-        let active = shared.active.begin(key).await?;
+        let active = shared.sending.begin(key).await?;
         let twice = shared.options.cluster.peer_timeout * 2;
         let request = ClaimRequest {
             kind: kind::LOG,
@@ -113,14 +113,14 @@ impl Delivery {
         batch: notify::Batch,
     ) -> AttemptResult {
         let flush = Arc::clone(&self.flush);
-        let Flush { shared, live, route, deadline, .. } = &*flush;
+        let Flush { shared, active, route, deadline, .. } = &*flush;
         let context =
             self.context.take().map_or_else(|| flush.context(&batch.alerts), |kept| *kept);
         // The log stamps a success with this moment, so that an attempt begun later always wins.
         let (began, moment) = (Instant::now(), shared.cluster.put(|writer| writer.moment()));
         pending.grant.sending();
         let stopped = async {
-            live.stop.cancelled().await;
+            active.stop.cancelled().await;
             tokio::time::sleep(GRACE).await;
         };
         let result = tokio::select! {
@@ -130,8 +130,8 @@ impl Delivery {
             () = stopped => None,
         };
         if !matches!(result, Some(Err(SendError::Waiting(_)))) {
-            let counts = shared.counts.integration(self.integration().kind, &route.receiver);
-            counts.attempt(began.elapsed(), !matches!(result, Some(Ok(_))));
+            let metrics = shared.metrics.integration(self.integration().kind, &route.receiver);
+            metrics.attempt(began.elapsed(), !matches!(result, Some(Ok(_))));
         }
         // Labels of the route stay as they were rendered first.
         if !route.labels.is_empty() || context.kept().is_some() {
@@ -229,7 +229,7 @@ impl PendingAttempt {
     }
 
     /// The event of a notification that has arrived.
-    fn event(&mut self, flush: &Flush, integration: &LiveIntegration) -> EventData {
+    fn event(&mut self, flush: &Flush, integration: &ActiveIntegration) -> EventData {
         let Flush { shared, route, batch, .. } = flush;
         let group =
             event_data::group(&shared.recorder, route, batch.id, &batch.key, &flush.labels());

@@ -18,7 +18,7 @@ use super::retry::{GiveUp, Retries, random_unit};
 use super::waiting::{Topic, Wait};
 use crate::client::{FailureReason, SendError};
 use crate::engine::state::backlog::REQUESTS_MAX;
-use crate::engine::state::config::LiveIntegration;
+use crate::engine::state::config::ActiveIntegration;
 use crate::engine::tables::nflog::Logged;
 use crate::notify::{self, Context, PostponedMail};
 use crate::trace::{Kind, Span};
@@ -99,12 +99,12 @@ impl Delivery {
     }
 
     fn wait(self, wait: Wait) {
-        let live = Arc::clone(&self.flush.live);
-        if live.stop.is_cancelled() {
+        let active = Arc::clone(&self.flush.active);
+        if active.stop.is_cancelled() {
             return self.resume();
         }
         let until = wait.until.min(self.flush.deadline);
-        live.waiting.add(self, Wait { until, ..wait });
+        active.waiting.add(self, Wait { until, ..wait });
     }
 
     /// Lets go of the flush.
@@ -112,7 +112,7 @@ impl Delivery {
         self.release_retry_permit();
     }
 
-    pub(super) fn integration(&self) -> &LiveIntegration {
+    pub(super) fn integration(&self) -> &ActiveIntegration {
         &self.flush.integrations()[self.place]
     }
 
@@ -190,7 +190,7 @@ impl Delivery {
         let _span = Span::child("notify.DedupStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)
             .with("alerting.alerts.count", group.members.len());
-        let logged = shared.counts.log_query(|| shared.log.get(key));
+        let logged = shared.metrics.log_query(|| shared.log.get(key));
         let policy = flush.policy(self.integration());
         // An alert that was over when the flush began, and fires again, is a new outage.
         let notified = shared.notified.get(key).after_flush(members, &policy, batch.tick);
@@ -236,7 +236,7 @@ impl Delivery {
     }
 
     fn try_permit(&mut self) -> bool {
-        let waiting = &self.flush.live.waiting;
+        let waiting = &self.flush.active.waiting;
         self.has_permit =
             self.has_permit || waiting.try_permit(self.integration().permit, REQUESTS_MAX);
         self.has_permit
@@ -248,7 +248,7 @@ impl Delivery {
 
     pub(super) fn release_permit(&mut self) {
         if std::mem::take(&mut self.has_permit)
-            && let Some(next) = self.flush.live.waiting.release(self.integration().permit)
+            && let Some(next) = self.flush.active.waiting.release(self.integration().permit)
         {
             Self { has_permit: true, ..next }.resume();
         }
@@ -256,7 +256,7 @@ impl Delivery {
 
     fn release_retry_permit(&mut self) {
         if let Some(permit) = self.retry_permit.take()
-            && let Some(next) = self.flush.live.waiting.release(permit)
+            && let Some(next) = self.flush.active.waiting.release(permit)
         {
             let pause = next.pause_for_all();
             Self { retry_permit: Some(permit), ..next }.wait(pause);
@@ -270,7 +270,7 @@ impl Delivery {
         };
         if self.flush.is_notified(key) {
             Wait::pause(Duration::ZERO)
-        } else if self.retry_permit.is_some() || self.flush.live.waiting.try_permit(permit, 1) {
+        } else if self.retry_permit.is_some() || self.flush.active.waiting.try_permit(permit, 1) {
             self.retry_permit = Some(permit);
             self.pause_for_all()
         } else {
@@ -286,12 +286,12 @@ impl Delivery {
     /// Wakes the deliveries for which this one has tried an address, unless that is still `unreachable`.
     fn note_reached(&mut self, unreachable: Option<Topic>) {
         if let Some(permit) = self.retry_permit.filter(|permit| unreachable != Some(*permit)) {
-            self.flush.live.waiting.wake(permit);
+            self.flush.active.waiting.wake(permit);
             self.release_retry_permit();
         }
     }
 
-    /// Counts the notification, unless an attempt has been made.
+    /// EngineMetrics the notification, unless an attempt has been made.
     fn begin(&mut self) {
         if 0 < self.retries.attempts() {
             return;
@@ -303,19 +303,19 @@ impl Delivery {
             .with("alerting.integration.name", kind)
             .with("alerting.label.values", [kind, receiver].as_slice())
             .with("alerting.alerts.count", batch.members.len());
-        shared.counts.integration(kind, receiver).begun();
+        shared.metrics.integration(kind, receiver).begun();
         if let Some(why) = self.takeover {
-            shared.counts.takeover(why);
+            shared.metrics.takeover(why);
         }
     }
 
     fn give_up(&mut self, why: GiveUp) {
         self.begin();
-        let Flush { shared, live, route, batch, has_failed, .. } = &*self.flush;
+        let Flush { shared, active, route, batch, has_failed, .. } = &*self.flush;
         let (reason, error) = self.retries.failure(&self.integration().name, why);
         let (receiver, group_key) = (&route.receiver, &batch.key);
-        shared.counts.integration(self.integration().kind, receiver).failure(reason);
-        if live.stop.is_cancelled() {
+        shared.metrics.integration(self.integration().kind, receiver).failure(reason);
+        if active.stop.is_cancelled() {
             debug!(%receiver, %group_key, %error, "Notify for alerts failed");
         } else {
             error!(%receiver, %group_key, %error, "Notify for alerts failed");
@@ -326,16 +326,16 @@ impl Delivery {
     /// Goes on with a postponed mail beyond this flush and any reload. A notification counts as failed at most once.
     fn note_partly_sent(&self, has_missed: bool, postponed: Option<Box<PostponedMail>>) {
         let Flush { shared, route, .. } = &*self.flush;
-        let counts = || shared.counts.integration(self.integration().kind, &route.receiver);
+        let metrics = || shared.metrics.integration(self.integration().kind, &route.receiver);
         if has_missed {
-            counts().failure(FailureReason::Other);
+            metrics().failure(FailureReason::Other);
         }
         let Some(mail) = postponed else { return };
-        let (counts, stop) = (counts(), shared.stop.clone());
+        let (metrics, stop) = (metrics(), shared.stop.clone());
         shared.tasks.spawn(async move {
             let has_arrived = stop.run_until_cancelled(Box::pin(mail.deliver())).await;
             if has_arrived == Some(false) && !has_missed {
-                counts.failure(FailureReason::Other);
+                metrics.failure(FailureReason::Other);
             }
         });
     }

@@ -33,7 +33,7 @@ use tracing::{debug, error};
 
 use super::state::Shared;
 use super::state::backlog::REQUESTS_MAX;
-use super::state::config::{Live, LiveIntegration};
+use super::state::config::{ActiveConfig, ActiveIntegration};
 use super::state::inbox::Flushed;
 use super::state::inbox::LoopEvent;
 use crate::message;
@@ -56,7 +56,7 @@ const DEADLINE_MIN: Duration = Duration::from_secs(10);
 /// of alerts, nor the group's labels, nor keys of the log.
 pub(super) struct Flush {
     shared: Arc<Shared>,
-    live: Arc<Live>,
+    active: Arc<ActiveConfig>,
     route: Arc<Route>,
     batch: Batch,
     began: Instant,
@@ -74,21 +74,25 @@ pub(super) struct Flush {
 }
 
 /// Lets the deliveries of a configuration go on after their waits. Ends when that is stopped and none waits.
-pub(super) async fn resume_deliveries(live: Arc<Live>) {
-    let stop = &live.stop;
+pub(super) async fn resume_deliveries(active: Arc<ActiveConfig>) {
+    let stop = &active.stop;
     let resume = |delivery: Delivery| async move {
         // Otherwise each would wait for that as a task.
         stop.run_until_cancelled(delivery.flush.shared.cluster.wait_caught_up()).await;
         delivery.resume();
     };
-    live.waiting.run(stop, resume).await;
+    active.waiting.run(stop, resume).await;
 }
 
 impl Flush {
     /// `None` when the route of the batch is gone.
-    pub(super) fn new(shared: Arc<Shared>, live: Arc<Live>, batch: Batch) -> Option<Self> {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        active: Arc<ActiveConfig>,
+        batch: Batch,
+    ) -> Option<Self> {
         let (cluster, began) = (&shared.cluster, Instant::now());
-        let route = live.routes().get(batch.route)?.clone();
+        let route = active.routes().get(batch.route)?.clone();
         let peers_first = cluster.rank_wait(cluster.rank(batch.key.as_bytes()).own);
         Some(Self {
             began,
@@ -97,12 +101,12 @@ impl Flush {
             members: Box::default(),
             found: Findings::default(),
             has_failed: AtomicBool::new(false),
-            span: Span::root(live.spans(), "dispatch.AggregationGroup.flush")
+            span: Span::root(active.spans(), "dispatch.AggregationGroup.flush")
                 .with("alerting.aggregation_group.key", &*batch.key)
                 .with("alerting.alerts.count", batch.members.len()),
             _running: shared.tasks.token(),
             shared,
-            live,
+            active,
             route,
             batch,
         })
@@ -134,7 +138,7 @@ impl Flush {
         let evaluation = self.evaluate(&batch.members, self.may_send_at_once());
         for reason in Suppression::ALL {
             let alerts = evaluation.seen.iter().filter(|(_, why)| *why == Some(reason));
-            shared.counts.suppressed(reason, alerts.count());
+            shared.metrics.suppressed(reason, alerts.count());
         }
         shared.dispatch.mark(batch.id, &evaluation.seen);
         for event in evaluation.events {
@@ -192,7 +196,7 @@ impl Flush {
     /// Why no further attempt may begin.
     fn is_over(&self) -> Option<GiveUp> {
         let late = || (self.deadline <= Instant::now()).then_some(GiveUp::Deadline);
-        self.live.stop.is_cancelled().then_some(GiveUp::Stopped).or_else(late)
+        self.active.stop.is_cancelled().then_some(GiveUp::Stopped).or_else(late)
     }
 
     /// The result of `work`, unless the flush is over first.
@@ -200,7 +204,7 @@ impl Flush {
         self.is_over().map_or(Ok(()), Err)?;
         tokio::select! {
             biased;
-            () = self.live.stop.cancelled() => Err(GiveUp::Stopped),
+            () = self.active.stop.cancelled() => Err(GiveUp::Stopped),
             () = tokio::time::sleep_until(self.deadline) => Err(GiveUp::Deadline),
             result = work => Ok(result),
         }
@@ -212,17 +216,17 @@ impl Flush {
 
     fn context(&self, alerts: &[message::Alert]) -> Context {
         let labels = self.labels();
-        let route_labels = self.live.route_labels(&self.route, &labels, alerts);
+        let route_labels = self.active.route_labels(&self.route, &labels, alerts);
         Context::new(Arc::clone(&self.batch.key), labels, route_labels)
     }
 
     /// Those of the receiver.
-    fn integrations(&self) -> &[LiveIntegration] {
-        self.live.integrations(&self.route.receiver)
+    fn integrations(&self) -> &[ActiveIntegration] {
+        self.active.integrations(&self.route.receiver)
     }
 
     /// The key of an integration's entry in the notification log.
-    fn entry_key(&self, integration: &LiveIntegration) -> EntryKey {
+    fn entry_key(&self, integration: &ActiveIntegration) -> EntryKey {
         integration.entry_key(&self.batch.key, &self.route.receiver)
     }
 
@@ -243,14 +247,14 @@ impl Flush {
         self.shared.cluster.rank(self.batch.key.as_bytes()).is_owner()
     }
 
-    fn policy(&self, integration: &LiveIntegration) -> Policy {
+    fn policy(&self, integration: &ActiveIntegration) -> Policy {
         integration.policy(&self.route, self.shared.options.muted_ends_now)
     }
 
     /// Whether an integration could send at once, and so needs the texts of the alerts.
     fn may_send_at_once(&self) -> bool {
         let has_permit =
-            |one: &LiveIntegration| self.live.waiting.permits(one.permit) < REQUESTS_MAX;
+            |one: &ActiveIntegration| self.active.waiting.permits(one.permit) < REQUESTS_MAX;
         self.integrations().iter().any(has_permit) && self.is_owner()
     }
 }

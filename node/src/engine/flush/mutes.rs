@@ -40,8 +40,8 @@ pub(super) struct MutedMember {
 impl<'a> Mutes<'a> {
     /// Time intervals are asked about the tick, all else about now.
     pub(super) fn new(flush: &'a Flush) -> Self {
-        let Flush { shared, live, route, batch, .. } = flush;
-        let closed = out_of_hours(route, &live.config.intervals, batch.tick);
+        let Flush { shared, active, route, batch, .. } = flush;
+        let closed = out_of_hours(route, &active.config.intervals, batch.tick);
         let (now, evidence) = (shared.clock.now(), shared.evidence());
         Self { flush, now, evidence, closed, events: Vec::new(), over: Vec::new() }
     }
@@ -73,9 +73,9 @@ impl<'a> Mutes<'a> {
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.
     fn silences(&mut self, alert: &AlertRef<'_>) -> (Vec<Arc<Silence>>, bool) {
-        let Shared { silences, counts, .. } = &*self.flush.shared;
+        let Shared { silences, metrics, .. } = &*self.flush.shared;
         let find = || silences.silenced_by(alert.fingerprint(), alert, self.now);
-        let found = counts.silence_query_time.of(find);
+        let found = metrics.silence_query_time.of(find);
         let mut found: Vec<_> = found.iter().filter_map(|id| silences.get(id, self.now)).collect();
         let (times, mut is_acknowledged) = (alert.times(), false);
         found.retain(|silence| {

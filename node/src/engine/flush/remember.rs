@@ -53,9 +53,9 @@ impl Flush {
 
     /// Keeps the records for as long as a mute holds back what they say.
     fn keep(&self, key: &EntryKey, expires_at: Timestamp) {
-        let Self { shared, live, .. } = self;
+        let Self { shared, active, .. } = self;
         let log = time::since(expires_at, shared.clock.now());
-        let alerts = tombstone(live.largest_group_interval, shared.options.data_retention);
+        let alerts = tombstone(active.largest_group_interval, shared.options.data_retention);
         shared.cluster.put(|writer| {
             writer.renew(kind::LOG, key.text().as_bytes(), log);
             writer.renew(kind::NOTIFIED, key.text().as_bytes(), log);

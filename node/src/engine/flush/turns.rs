@@ -23,7 +23,7 @@ pub(in crate::engine) async fn follow_turns(shared: &Shared) {
         }));
         tokio::time::sleep(TURN_DELAY).await;
         for change in changes {
-            shared.live.load().waiting.wake(match change {
+            shared.active.load().waiting.wake(match change {
                 Some(TurnChange::Failed(key)) => Topic::failure(&key),
                 Some(TurnChange::Ranks) | None => Topic::RANKS,
             });

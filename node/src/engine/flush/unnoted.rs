@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::Flush;
 use super::life::{LookedGroup, SentMessage};
-use crate::engine::state::config::LiveIntegration;
+use crate::engine::state::config::ActiveIntegration;
 
 const NOTE_AFTER: Duration = Duration::from_secs(5);
 /// Lives in one write, for which posts wait.
@@ -76,7 +76,7 @@ impl Flush {
     fn messages(&self, keys: &[EntryKey]) -> Vec<SentMessage> {
         // The tick of another node may differ a little; what is known is not written twice.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
-        let message = |(one, key): (&LiveIntegration, _)| {
+        let message = |(one, key): (&ActiveIntegration, _)| {
             let logged = self.shared.log.get(key)?;
             let Entry { timestamp, flush_at, firing, resolved, .. } = &logged.entry;
             let resolved = if one.send_resolved { &resolved[..] } else { &[] };

@@ -14,7 +14,7 @@ use tocsin_core::route::{Route, RouteRef, Routes};
 use tocsin_go::regex::Regex;
 
 use crate::engine::state::Shared;
-use crate::engine::state::config::Live;
+use crate::engine::state::config::ActiveConfig;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::order;
 use crate::message::Kv;
@@ -147,14 +147,14 @@ pub struct GroupsView {
 /// What is the same for all alerts of a query.
 struct QueryContext<'a> {
     shared: &'a Shared,
-    live: &'a Live,
+    active: &'a ActiveConfig,
     now: Timestamp,
     evidence: Evidence,
 }
 
 impl<'a> QueryContext<'a> {
-    fn new(shared: &'a Shared, live: &'a Live) -> Self {
-        Self { shared, live, now: shared.clock.now(), evidence: shared.evidence() }
+    fn new(shared: &'a Shared, active: &'a ActiveConfig) -> Self {
+        Self { shared, active, now: shared.clock.now(), evidence: shared.evidence() }
     }
 
     fn fires(&self, alert: &AlertRef<'_>) -> bool {
@@ -187,7 +187,8 @@ impl<'a> QueryContext<'a> {
             return None;
         }
         let labels = |name: &str| {
-            let known = self.live.config.receivers.iter().find(|receiver| *receiver.name == *name);
+            let known =
+                self.active.config.receivers.iter().find(|receiver| *receiver.name == *name);
             known.map(|receiver| receiver.labels.clone()).unwrap_or_default()
         };
         let wanted = |route: &Route| {
@@ -207,14 +208,14 @@ fn leads_to(routes: &Routes, wanted: &[bool], alert: &AlertRef<'_>) -> bool {
 
 /// See [`crate::engine::Handle::find_alerts`].
 pub(in crate::engine) fn alerts(shared: &Shared, query: &AlertQuery) -> Vec<Fingerprint> {
-    let live = shared.live.load_full();
-    let context = QueryContext::new(shared, &live);
-    let routes = context.wanted_routes(query, live.routes());
+    let active = shared.active.load_full();
+    let context = QueryContext::new(shared, &active);
+    let routes = context.wanted_routes(query, active.routes());
     let mut found = Vec::new();
     let equal = query.matchers.iter().filter(|one| one.op() == MatchOp::Equal);
     let equal = equal.map(|one| (one.name(), one.value())).filter(|(_, value)| !value.is_empty());
     shared.alerts.scan_having(&equal.collect::<Vec<_>>(), |alert| {
-        let leads = |wanted: &Vec<bool>| leads_to(live.routes(), wanted, &alert);
+        let leads = |wanted: &Vec<bool>| leads_to(active.routes(), wanted, &alert);
         if context.wants(query, &alert) && routes.as_ref().is_none_or(leads) {
             found.push(alert.fingerprint());
         }
@@ -230,9 +231,9 @@ pub(in crate::engine) fn each(
     receivers: Option<&HashMap<Fingerprint, Vec<Box<str>>>>,
     visit: &mut dyn FnMut(&AlertView<'_>),
 ) {
-    let live = shared.live.load_full();
-    let context = QueryContext::new(shared, &live);
-    let routes = live.routes();
+    let active = shared.active.load_full();
+    let context = QueryContext::new(shared, &active);
+    let routes = active.routes();
     let mut names: Vec<&str> = Vec::new();
     shared.alerts.each(alerts, |alert| {
         if !context.fires(&alert) {
@@ -263,8 +264,8 @@ pub(in crate::engine) fn each_wanted(
     alerts: &[Fingerprint],
     visit: &mut dyn FnMut(&AlertView<'_>),
 ) {
-    let live = shared.live.load_full();
-    let context = QueryContext::new(shared, &live);
+    let active = shared.active.load_full();
+    let context = QueryContext::new(shared, &active);
     shared.alerts.each(alerts, |alert| {
         if context.wants(query, &alert) {
             visit(&AlertView {
@@ -279,8 +280,8 @@ pub(in crate::engine) fn each_wanted(
 
 /// See [`crate::engine::Handle::groups_unread`].
 pub(in crate::engine) fn members(shared: &Shared, query: &GroupQuery) -> Vec<GroupView> {
-    let live = shared.live.load_full();
-    let mut groups = all_groups(shared, &QueryContext::new(shared, &live), query);
+    let active = shared.active.load_full();
+    let mut groups = all_groups(shared, &QueryContext::new(shared, &active), query);
     groups.retain(|group| query.muted || group.muted_by.is_empty());
     groups
 }
@@ -297,7 +298,7 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
         for group in groups.iter().filter(|group| is_wanted(group)) {
             let Some(route) = RouteRef::new(groups.routes(), group.route) else { continue };
             let muted_by = muted_by.entry(group.route.0).or_insert_with(|| {
-                let closed = out_of_hours(&route, &context.live.config.intervals, context.now);
+                let closed = out_of_hours(&route, &context.active.config.intervals, context.now);
                 closed.map(|closed| closed.by).unwrap_or_default()
             });
             views.push(view(group, route, muted_by.clone()));
@@ -308,8 +309,8 @@ fn all_groups(shared: &Shared, context: &QueryContext<'_>, query: &GroupQuery) -
 
 /// See [`crate::engine::Handle::groups`].
 pub(in crate::engine) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsView {
-    let live = shared.live.load_full();
-    let context = QueryContext::new(shared, &live);
+    let active = shared.active.load_full();
+    let context = QueryContext::new(shared, &active);
     let mut groups = Vec::new();
     let mut receivers: HashMap<Fingerprint, Vec<Box<str>>> = HashMap::new();
     let all = all_groups(shared, &context, query);
@@ -355,5 +356,5 @@ fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Finger
     context.shared.alerts.each_ordered(members, |alert| {
         alerts.push(alert.message(!context.fires(&alert)));
     });
-    context.live.route_labels(&group.route, group.labels(), &alerts)
+    context.active.route_labels(&group.route, group.labels(), &alerts)
 }

@@ -31,7 +31,7 @@ impl AlertStates {
 
 /// What there is at one moment.
 #[derive(Debug, Clone, Default)]
-pub struct Numbers {
+pub struct Totals {
     /// Firing alerts in groups; `None` until the groups are made.
     pub alerts: Option<AlertStates>,
     /// The same for each group, by key, when `group-key-in-metrics` is on.
@@ -59,25 +59,25 @@ pub struct Numbers {
 }
 
 impl Shared {
-    pub(in crate::engine) fn numbers(&self) -> Numbers {
-        let live = self.live.load_full();
-        let (receivers, integrations) = live.counts();
+    pub(in crate::engine) fn totals(&self) -> Totals {
+        let active = self.active.load_full();
+        let (receivers, integrations) = active.counts();
         let silences = self.silences.counts(self.clock.now(), self.silences_since());
         let made = *self.dispatching.borrow();
-        Numbers {
+        Totals {
             silences: silences.map(|count| count as u64),
             silences_indexed: self.silences.indexed() as u64,
             log_entries: self.log.len() as u64,
             stored_alerts: self.alerts.len() as u64,
             receivers: receivers as u64,
             integrations: integrations as u64,
-            inhibition_rules: live.config.inhibit.len() as u64,
-            ..if made { self.numbers_of_groups() } else { Numbers::default() }
+            inhibition_rules: active.config.inhibit.len() as u64,
+            ..if made { self.totals_of_groups() } else { Totals::default() }
         }
     }
 
-    /// Counts each firing alert once: as suppressed if one of its groups says so, else as active if one does.
-    fn numbers_of_groups(&self) -> Numbers {
+    /// EngineMetrics each firing alert once: as suppressed if one of its groups says so, else as active if one does.
+    fn totals_of_groups(&self) -> Totals {
         let (mut keys, mut members) = (Vec::new(), Vec::new());
         // Only copied: flushes wait for this lock, at every scrape.
         self.dispatch.read(|groups| {
@@ -109,14 +109,7 @@ impl Shared {
             }
         }
         let alerts = Some(all);
-        Numbers {
-            alerts,
-            alerts_by_group,
-            groups,
-            owned_groups,
-            held_expiries,
-            ..Numbers::default()
-        }
+        Totals { alerts, alerts_by_group, groups, owned_groups, held_expiries, ..Totals::default() }
     }
 
     /// All alerts that fire, sorted, each with whether it is past its end. Reading the table in its own order spares a miss of the

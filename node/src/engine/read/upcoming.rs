@@ -11,7 +11,7 @@ use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
 
 use crate::engine::state::Shared;
-use crate::engine::state::config::Live;
+use crate::engine::state::config::ActiveConfig;
 use crate::engine::state::dispatch::entry_keys;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::notified::NotifiedReader;
@@ -35,7 +35,7 @@ pub struct UpcomingNotification {
 impl Shared {
     /// Those of these alerts, in their order and that of the routes.
     pub(in crate::engine) fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
-        let live = self.live.load_full();
+        let active = self.active.load_full();
         let (now, evidence) = (self.clock.now(), self.evidence());
         let (mut found, mut notified) = (Vec::new(), self.notified.reader());
         for chunk in alerts.chunks(CHUNK) {
@@ -50,7 +50,7 @@ impl Shared {
                     found.extend(routes.filter_map(|index| {
                         let (group, route) =
                             (groups.find(index, &alert)?, groups.routes().get(index)?);
-                        let at = self.notifies_at(group, route, &alert, &live, &mut notified)?;
+                        let at = self.notifies_at(group, route, &alert, &active, &mut notified)?;
                         let receiver = route.receiver.clone();
                         let (alert, group_key) = (alert.fingerprint(), Arc::clone(&group.key));
                         Some(UpcomingNotification { alert, receiver, group_key, at: at.max(now) })
@@ -67,13 +67,13 @@ impl Shared {
         group: &Group,
         route: &Route,
         alert: &AlertRef<'_>,
-        live: &Live,
+        active: &ActiveConfig,
         notified: &mut NotifiedReader<'_>,
     ) -> Option<Timestamp> {
         let due = group.due().filter(|_| !group.is_flushing())?;
-        let mut integrations = entry_keys(&group.key, &route.receiver, live).peekable();
+        let mut integrations = entry_keys(&group.key, &route.receiver, active).peekable();
         integrations.peek()?;
-        let is_muted = out_of_hours(route, &live.config.intervals, due).is_some()
+        let is_muted = out_of_hours(route, &active.config.intervals, due).is_some()
             || !self.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
         let is_known = integrations.any(|key| notified.get(&key).lists(alert.hash_xx()));
         (!is_muted && !is_known).then_some(due)

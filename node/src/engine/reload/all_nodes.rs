@@ -86,7 +86,7 @@ pub(in crate::engine) async fn answer_reloads(shared: Arc<Shared>) {
             let result = match step == LOAD {
                 true => this_node::reload(&shared, None)
                     .await
-                    .map(|()| shared.live.load().config.cfg_hash),
+                    .map(|()| shared.active.load().config.cfg_hash),
                 false => this_node::check(&shared).await,
             };
             let body = match result {

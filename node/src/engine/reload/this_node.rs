@@ -14,7 +14,7 @@ use super::watcher::watched_files;
 use crate::client::{BuildError, report};
 use crate::config::{self, Config};
 use crate::engine::state::Shared;
-use crate::engine::state::config::Live;
+use crate::engine::state::config::ActiveConfig;
 use crate::engine::state::inbox::LoopEvent;
 use crate::message::Templates;
 use crate::notify::{Parts, SmtpAccounts};
@@ -64,7 +64,7 @@ pub(crate) async fn load(
     options: &Options,
     parts: impl FnOnce(Arc<Templates>) -> Parts,
     stop: CancellationToken,
-) -> Result<Live, ReloadError> {
+) -> Result<ActiveConfig, ReloadError> {
     let flags = options.clone();
     let read = move || {
         let mut config =
@@ -85,7 +85,7 @@ pub(crate) async fn load(
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let smtp_accounts =
         Arc::new(accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default());
-    Live::build(config, Parts { smtp_accounts, ..parts(templates) }, stop)
+    ActiveConfig::build(config, Parts { smtp_accounts, ..parts(templates) }, stop)
         .map_err(ReloadError::Build)
 }
 
@@ -133,7 +133,7 @@ pub(in crate::engine) async fn reload(
             Ok(())
         }
         Err(failure) => {
-            shared.counts.reload_failed();
+            shared.metrics.reload_failed();
             shared.reloads.set_own(failure.lines());
             error!(component = "configuration", file = %file, err = %failure, "Loading configuration file failed");
             Err(failure)
@@ -146,13 +146,16 @@ pub(in crate::engine) async fn check(shared: &Shared) -> Result<u64, ReloadError
     Ok(load_again(shared).await?.config.cfg_hash)
 }
 
-pub(in crate::engine) async fn load_again(shared: &Shared) -> Result<Live, ReloadError> {
-    let old = shared.live.load_full();
+pub(in crate::engine) async fn load_again(shared: &Shared) -> Result<ActiveConfig, ReloadError> {
+    let old = shared.active.load_full();
     let parts = |templates| Parts { templates, ..old.parts().clone() };
     load(&shared.options, parts, shared.stop.child_token()).await
 }
 
-async fn apply(shared: &Shared, loaded: Result<Live, ReloadError>) -> Result<(), ReloadError> {
+async fn apply(
+    shared: &Shared,
+    loaded: Result<ActiveConfig, ReloadError>,
+) -> Result<(), ReloadError> {
     let (done, applied) = oneshot::channel();
     let event = LoopEvent::Reload(Arc::new(loaded?), done);
     shared.inbox.send(event).await.map_err(|_| ReloadError::Stopping)?;

@@ -20,20 +20,20 @@ use crate::notify::{Notifier, Parts};
 use crate::trace::Sink;
 
 /// The configuration in effect. A reload replaces it and cancels its `stop`.
-pub(crate) struct Live {
+pub(crate) struct ActiveConfig {
     pub(in crate::engine) config: Arc<Config>,
     pub(in crate::engine) largest_group_interval: Duration,
     /// Ends its deliveries; requests already written may finish.
     pub(in crate::engine) stop: CancellationToken,
     pub(in crate::engine) waiting: WaitTable<Delivery>,
-    receivers: HashMap<Box<str>, Vec<LiveIntegration>>,
+    receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
     parts: Parts,
     /// The exporter of spans, if tracing is configured.
     spans: Option<Arc<Sink>>,
 }
 
 /// One integration of a receiver, ready to send.
-pub(in crate::engine) struct LiveIntegration {
+pub(in crate::engine) struct ActiveIntegration {
     /// `receiver/kind[index]`.
     pub(in crate::engine) name: String,
     pub(in crate::engine) kind: &'static str,
@@ -45,7 +45,7 @@ pub(in crate::engine) struct LiveIntegration {
     pub(in crate::engine) permit: Topic,
 }
 
-impl Live {
+impl ActiveConfig {
     /// Builds the integrations of every receiver. One that no route names may still have to hear of ends; it is left out if it cannot be built.
     /// # Errors
     /// Every integration that cannot be built, and tracing if it cannot.
@@ -56,7 +56,7 @@ impl Live {
     ) -> Result<Self, Vec<BuildError>> {
         let (mut receivers, mut failures) = (HashMap::new(), Vec::new());
         for receiver in &config.receivers {
-            let build = |integration| LiveIntegration::build(&receiver.name, integration, &parts);
+            let build = |integration| ActiveIntegration::build(&receiver.name, integration, &parts);
             let built = receiver.integrations.iter().map(build);
             if !config.routes.leads_to(&receiver.name) {
                 info!(receiver = %receiver.name, "no route references the receiver: no new alerts get to it");
@@ -88,7 +88,7 @@ impl Live {
     }
 
     /// The integrations of a receiver.
-    pub(in crate::engine) fn integrations(&self, receiver: &str) -> &[LiveIntegration] {
+    pub(in crate::engine) fn integrations(&self, receiver: &str) -> &[ActiveIntegration] {
         self.receivers.get(receiver).map(Vec::as_slice).unwrap_or_default()
     }
 
@@ -142,7 +142,7 @@ impl Live {
     }
 }
 
-impl LiveIntegration {
+impl ActiveIntegration {
     /// The key of its entry for a group in the notification log.
     pub(in crate::engine) fn entry_key(&self, group_key: &str, receiver: &str) -> EntryKey {
         EntryKey::new(group_key, receiver, self.kind, self.index)

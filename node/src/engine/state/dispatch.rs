@@ -17,7 +17,7 @@ use tocsin_core::route::Routes;
 use tocsin_core::time;
 
 use super::backlog::Backlog;
-use super::config::Live;
+use super::config::ActiveConfig;
 use super::event_data;
 use super::inbox::Flushed;
 use crate::engine::tables::alerts::{AlertRef, AlertTable};
@@ -57,7 +57,7 @@ pub(in crate::engine) struct GroupingContext<'a> {
     pub(in crate::engine) alerts: &'a AlertTable,
     pub(in crate::engine) log: &'a LogTable,
     pub(in crate::engine) notified: &'a NotifiedTable,
-    pub(in crate::engine) live: &'a Live,
+    pub(in crate::engine) active: &'a ActiveConfig,
     pub(in crate::engine) now: Timestamp,
     pub(in crate::engine) evidence: Evidence,
     /// No peer was ready at the start: notifications that are overdue by the log are sent at once.
@@ -184,8 +184,8 @@ impl Dispatch {
     /// Makes all groups for a configuration. All alerts are in their groups before the first timer starts.
     pub(in crate::engine) fn rebuild(&self, known: &GroupingContext<'_>) {
         let mut inner = self.lock();
-        let mut groups = inner.groups.reloaded(Arc::clone(known.live.routes()));
-        let unresolved = known.notified.unresolved_by_hash(|key| known.live.sends_resolved(key));
+        let mut groups = inner.groups.reloaded(Arc::clone(known.active.routes()));
+        let unresolved = known.notified.unresolved_by_hash(|key| known.active.sends_resolved(key));
         let (mut notified, mut reader) = (Vec::new(), known.notified.reader());
         known.alerts.regroup(|alert| {
             if !unresolved.is_empty()
@@ -248,7 +248,7 @@ fn joins(
     if !times.is_past_end(known.now) {
         return true;
     }
-    let (keys, hash) = (keys_of(groups, alert, known.live), alert.hash_xx());
+    let (keys, hash) = (keys_of(groups, alert, known.active), alert.hash_xx());
     let settles = |key: &EntryKey| notified.settles(key, hash, &times, evidence);
     times.settled |= !evidence.is_complete() && keys.iter().any(settles);
     !ends::has_ended(&times, evidence, known.now)
@@ -289,12 +289,12 @@ fn adopt(groups: &mut Groups, member: &Member, keys: &[Arc<str>], known: &Groupi
 }
 
 /// The keys of all integrations to which an alert goes.
-fn keys_of(groups: &Groups, alert: &AlertRef<'_>, live: &Live) -> Vec<EntryKey> {
+fn keys_of(groups: &Groups, alert: &AlertRef<'_>, active: &ActiveConfig) -> Vec<EntryKey> {
     let routes = groups.routes().matching(alert).into_iter();
     let routes = routes.filter_map(|index| groups.routes().get(index));
     let keys = routes.flat_map(|route| {
         let key = route.group_key(&route.group_labels(alert));
-        entry_keys(&key, &route.receiver, live).collect::<Vec<_>>()
+        entry_keys(&key, &route.receiver, active).collect::<Vec<_>>()
     });
     keys.collect()
 }
@@ -314,7 +314,7 @@ fn last_notification(
     known: &GroupingContext<'_>,
 ) -> Option<LastNotification> {
     let route = groups.routes().get(group.route)?;
-    let keys = entry_keys(&group.key, &route.receiver, known.live);
+    let keys = entry_keys(&group.key, &route.receiver, known.active);
     let entries = keys.filter_map(|key| Some((known.log.get(&key)?, key)));
     let (newest, key) = entries.max_by_key(|(logged, _)| logged.entry.timestamp)?;
     let notified = known.notified.get(&key);
@@ -346,17 +346,17 @@ fn last_notification(
 pub(in crate::engine) fn notified_at(
     group_key: &str,
     receiver: &str,
-    live: &Live,
+    active: &ActiveConfig,
     log: &LogTable,
 ) -> Option<Timestamp> {
-    entry_keys(group_key, receiver, live).filter_map(|key| log.flush_at(&key)).max()
+    entry_keys(group_key, receiver, active).filter_map(|key| log.flush_at(&key)).max()
 }
 
 /// The key of each integration of a group's receiver.
 pub(in crate::engine) fn entry_keys<'a>(
     group_key: &'a str,
     receiver: &'a str,
-    live: &'a Live,
+    active: &'a ActiveConfig,
 ) -> impl Iterator<Item = EntryKey> + 'a {
-    live.integrations(receiver).iter().map(move |one| one.entry_key(group_key, receiver))
+    active.integrations(receiver).iter().map(move |one| one.entry_key(group_key, receiver))
 }

@@ -9,7 +9,7 @@ use tocsin_core::label::Fingerprint;
 use tocsin_core::route::RouteIndex;
 use tokio::sync::oneshot;
 
-use super::config::Live;
+use super::config::ActiveConfig;
 
 /// All that wakes the loop.
 pub(in crate::engine) enum LoopEvent {
@@ -21,7 +21,7 @@ pub(in crate::engine) enum LoopEvent {
     GroupDue,
     Flushed(Flushed),
     /// A configuration takes effect; the sender waits for it.
-    Reload(Arc<Live>, oneshot::Sender<()>),
+    Reload(Arc<ActiveConfig>, oneshot::Sender<()>),
     /// Silences of files may be due, heartbeats may have ended.
     Upkeep,
     /// What is no longer needed is to be forgotten.

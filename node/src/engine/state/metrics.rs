@@ -26,7 +26,7 @@ pub enum ApiVersion {
 }
 
 /// The engine's counters.
-pub(crate) struct Counts {
+pub(crate) struct EngineMetrics {
     /// By version; firing, resolved.
     received: [[Arc<Counter>; 2]; 2],
     invalid: [Arc<Counter>; 2],
@@ -48,7 +48,7 @@ pub(crate) struct Counts {
     takeovers: Arc<Family<Counter>>,
 }
 
-impl Counts {
+impl EngineMetrics {
     pub(crate) fn new(registry: &Registry, features: Features, silences: &SilenceTable) -> Self {
         let received = registry.counters(
             "alertmanager_alerts_received_total",
@@ -226,7 +226,7 @@ impl Counts {
         &self,
         kind: &'static str,
         receiver: &str,
-    ) -> Arc<IntegrationCounts> {
+    ) -> Arc<IntegrationMetrics> {
         self.integrations.of(kind, receiver)
     }
 
@@ -261,7 +261,7 @@ impl QueryCounts {
         }
     }
 
-    /// Counts and times one query.
+    /// EngineMetrics and times one query.
     pub(in crate::engine) fn of<T>(&self, query: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let found = query();
@@ -335,13 +335,13 @@ struct IntegrationFamilies {
     requests_failed: Arc<Family<Counter>>,
     latency: Arc<Family<Histogram>>,
     /// By kind and receiver, those that are no longer configured too.
-    known: Mutex<BTreeMap<KindAndReceiver, Arc<IntegrationCounts>>>,
+    known: Mutex<BTreeMap<KindAndReceiver, Arc<IntegrationMetrics>>>,
 }
 
 type KindAndReceiver = (&'static str, Box<str>);
 
 /// What one integration has done.
-pub(in crate::engine) struct IntegrationCounts {
+pub(in crate::engine) struct IntegrationMetrics {
     notifications: Arc<Counter>,
     /// In the order of [`FailureReason::ALL`].
     failed: [Arc<Counter>; FailureReason::ALL.len()],
@@ -393,7 +393,7 @@ impl IntegrationFamilies {
         all
     }
 
-    fn of(&self, kind: &'static str, receiver: &str) -> Arc<IntegrationCounts> {
+    fn of(&self, kind: &'static str, receiver: &str) -> Arc<IntegrationMetrics> {
         let mut known = lock(&self.known);
         let one = known.entry((kind, receiver.into())).or_insert_with(|| {
             let labels = [kind, receiver];
@@ -402,9 +402,9 @@ impl IntegrationFamilies {
         Arc::clone(one)
     }
 
-    fn with(&self, labels: &[&str]) -> IntegrationCounts {
+    fn with(&self, labels: &[&str]) -> IntegrationMetrics {
         let failed = |why: FailureReason| self.failed.with(&[labels, &[why.as_str()]].concat());
-        IntegrationCounts {
+        IntegrationMetrics {
             notifications: self.notifications.with(labels),
             failed: FailureReason::ALL.map(failed),
             requests: self.requests.with(labels),
@@ -438,21 +438,21 @@ impl IntegrationFamilies {
     }
 }
 
-impl IntegrationCounts {
-    /// Counts a notification that begins.
+impl IntegrationMetrics {
+    /// EngineMetrics a notification that begins.
     pub(in crate::engine) fn begun(&self) {
         self.notifications.inc();
         self.own_begun.inc();
     }
 
-    /// Counts an attempt.
+    /// EngineMetrics an attempt.
     pub(in crate::engine) fn attempt(&self, took: Duration, failed: bool) {
         self.requests.inc();
         self.requests_failed.add(u64::from(failed));
         self.latency.observe(took.as_secs_f64());
     }
 
-    /// Counts a notification that was given up.
+    /// EngineMetrics a notification that was given up.
     pub(in crate::engine) fn failure(&self, reason: FailureReason) {
         if let Some(place) = FailureReason::ALL.iter().position(|other| *other == reason) {
             self.failed[place].inc();

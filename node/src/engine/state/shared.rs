@@ -22,10 +22,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
-use super::config::Live;
+use super::config::ActiveConfig;
 use super::dispatch::Dispatch;
 use super::inbox::LoopEvent;
-use super::metrics::Counts;
+use super::metrics::EngineMetrics;
 use crate::engine::flush::{ActiveDeliveries, UnnotedFlushes};
 use crate::engine::tables::alerts::AlertTable;
 use crate::engine::tables::history::HistoryTable;
@@ -60,14 +60,14 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) heartbeats: Arc<Bag>,
     pub(in crate::engine) reloads: Arc<ReloadTable>,
     pub(in crate::engine) cluster: Arc<Cluster>,
-    pub(in crate::engine) live: ArcSwap<Live>,
+    pub(in crate::engine) active: ArcSwap<ActiveConfig>,
     pub(in crate::engine) dispatch: Dispatch,
     pub(in crate::engine) group_keys: Arc<GroupKeys>,
     /// Whether the groups have been made.
     pub(in crate::engine) dispatching: watch::Sender<bool>,
-    pub(in crate::engine) active: ActiveDeliveries,
+    pub(in crate::engine) sending: ActiveDeliveries,
     pub(in crate::engine) unnoted: UnnotedFlushes,
-    pub(in crate::engine) counts: Counts,
+    pub(in crate::engine) metrics: EngineMetrics,
     pub(in crate::engine) recorder: Recorder,
     pub(in crate::engine) last_post_ms: AtomicI64,
     /// One reload at a time.
@@ -112,7 +112,7 @@ impl Shared {
         let name = labels.get("alertname");
         let admitted = self.alerts.admits(name, alert, now);
         if !admitted {
-            self.counts.limited(name);
+            self.metrics.limited(name);
         }
         admitted
     }
@@ -121,22 +121,22 @@ impl Shared {
         self.last_post_ms.store(now.as_millisecond(), Ordering::Relaxed);
     }
 
-    pub(in crate::engine) fn replace_live(&self, live: Arc<Live>) -> Arc<Live> {
-        self.take_effect(&live);
-        self.live.swap(live)
+    pub(in crate::engine) fn activate(&self, active: Arc<ActiveConfig>) -> Arc<ActiveConfig> {
+        self.take_effect(&active);
+        self.active.swap(active)
     }
 
     /// Tells the other parts of the engine and the cluster about a configuration.
-    pub(in crate::engine) fn take_effect(&self, live: &Live) {
-        self.recorder.apply(live.config.event_recorder.as_ref(), live.parts());
-        self.alerts.set_rules(live.config.inhibit.clone());
-        self.cluster.set_config_hash(live.config.cfg_hash);
-        let receivers = live.config.receivers.iter();
+    pub(in crate::engine) fn take_effect(&self, active: &ActiveConfig) {
+        self.recorder.apply(active.config.event_recorder.as_ref(), active.parts());
+        self.alerts.set_rules(active.config.inhibit.clone());
+        self.cluster.set_config_hash(active.config.cfg_hash);
+        let receivers = active.config.receivers.iter();
         let integrations = receivers.flat_map(|receiver| {
             receiver.integrations.iter().map(|integration| (integration.kind, &*receiver.name))
         });
-        self.counts.configured(&integrations.collect());
-        self.counts.reloaded(self.clock.now());
+        self.metrics.configured(&integrations.collect());
+        self.metrics.reloaded(self.clock.now());
     }
 
     /// When an entry of the notification log expires that is written now.
@@ -193,7 +193,7 @@ impl Shared {
                 shared.clock.now(),
                 shared.options.data_retention,
             );
-            shared.counts.snapshot(begun.elapsed(), sizes.as_ref().ok());
+            shared.metrics.snapshot(begun.elapsed(), sizes.as_ref().ok());
             if let Err(error) = sizes {
                 warn!(directory = %directory.display(), %error, "snapshot for Alertmanager cannot be written");
             }

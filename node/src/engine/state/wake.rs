@@ -11,7 +11,7 @@ use tocsin_core::mute::opens_at;
 use tocsin_core::time;
 
 use super::Shared;
-use super::config::Live;
+use super::config::ActiveConfig;
 use super::dispatch;
 use crate::engine::tables::alerts::AlertRef;
 
@@ -32,13 +32,13 @@ impl Shared {
     }
 
     fn wake_by(&self, id: GroupId, members: impl FnOnce(&Group) -> Vec<Fingerprint>) {
-        let (live, now) = (self.live.load(), self.clock.now());
+        let (active, now) = (self.active.load(), self.clock.now());
         let at = self.dispatch.read(|groups| {
             let group = groups.get(id).filter(|group| group.is_quiet())?;
-            self.unmuted_at(group, &members(group), &live, (now, group.due()?))
+            self.unmuted_at(group, &members(group), &active, (now, group.due()?))
         });
         if let Some(at) = at {
-            self.wake_at(id, at, &live);
+            self.wake_at(id, at, &active);
         }
     }
 
@@ -52,14 +52,14 @@ impl Shared {
 
     /// After a start or a reload: groups that were quiet within the last `group_wait` are due when they would have been without it.
     pub(in crate::engine) fn wake_restored(&self) {
-        let (live, now) = (self.live.load_full(), self.clock.now());
+        let (active, now) = (self.active.load_full(), self.clock.now());
         let quiet: Vec<_> = self.dispatch.read(|groups| {
             let was_quiet = |group: &Group| {
-                let route = live.routes().get(group.route)?;
+                let route = active.routes().get(group.route)?;
                 let from = time::sub(now, route.group_wait);
                 let from = group.last_tick().map_or(from, |tick| from.max(tick));
                 let members = Vec::from_iter(group.own_members());
-                let at = self.unmuted_at(group, &members, &live, (from, now));
+                let at = self.unmuted_at(group, &members, &active, (from, now));
                 let was_quiet = at != Some(from) && self.fires(&members);
                 was_quiet.then_some((group.id, at))
             };
@@ -69,7 +69,7 @@ impl Shared {
         for (group, at) in quiet {
             self.dispatch.rest(group);
             match at {
-                Some(at) => self.wake_at(group, at, &live),
+                Some(at) => self.wake_at(group, at, &active),
                 None => self.wake(&[group]),
             }
         }
@@ -87,9 +87,10 @@ impl Shared {
     }
 
     /// Something fires in a quiet group that is not muted from `at` on.
-    fn wake_at(&self, group: GroupId, at: Timestamp, live: &Live) {
-        self.dispatch
-            .wake(group, at, |key, receiver| dispatch::notified_at(key, receiver, live, &self.log));
+    fn wake_at(&self, group: GroupId, at: Timestamp, active: &ActiveConfig) {
+        self.dispatch.wake(group, at, |key, receiver| {
+            dispatch::notified_at(key, receiver, active, &self.log)
+        });
     }
 
     /// The earliest moment of a time at which one of these members of a group fires that no silence and no interval mutes, if none of them changes.
@@ -97,11 +98,11 @@ impl Shared {
         &self,
         group: &Group,
         members: &[Fingerprint],
-        live: &Live,
+        active: &ActiveConfig,
         (from, until): (Timestamp, Timestamp),
     ) -> Option<Timestamp> {
-        let route = live.routes().get(group.route)?;
-        let opens_at = opens_at(route, &live.config.intervals, from, until)?;
+        let route = active.routes().get(group.route)?;
+        let opens_at = opens_at(route, &active.config.intervals, from, until)?;
         let (now, evidence) = (self.clock.now(), self.evidence());
         let mut earliest = None;
         self.alerts.each(members, |alert| {

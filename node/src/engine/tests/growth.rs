@@ -92,7 +92,7 @@ fn a_flush_while_posts_may_have_been_missed() {
         scene.run(4, 0).await;
         scene.node.handle.reload().await.unwrap();
         scene.run(0, 1).await;
-        assert_eq!(scene.node.handle.numbers().held_expiries, scene.alerts.len() as u64);
+        assert_eq!(scene.node.handle.totals().held_expiries, scene.alerts.len() as u64);
         scene.heard(0);
     });
 }
@@ -151,7 +151,7 @@ fn the_end_of_acknowledgements() {
     };
     check(taken, async |scene| {
         scene.run(5, 0).await;
-        assert_eq!(scene.node.handle.numbers().silences, [0, 0, scene.alerts.len() as u64]);
+        assert_eq!(scene.node.handle.totals().silences, [0, 0, scene.alerts.len() as u64]);
     });
 }
 

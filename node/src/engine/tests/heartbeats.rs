@@ -118,7 +118,7 @@ async fn a_lost_heartbeat_returns_although_the_limit_of_alerts_is_reached() {
     // A start leaves out the heartbeat's expired record; the alert about it takes the only place.
     node.stop().await;
     let node = world.node_on_disk_with("one", options).await;
-    assert_eq!(node.handle.numbers().stored_alerts, 1);
+    assert_eq!(node.handle.totals().stored_alerts, 1);
     beat(&node, "Beat/a").await;
-    assert_eq!(node.handle.numbers().stored_alerts, 2);
+    assert_eq!(node.handle.totals().stored_alerts, 2);
 }

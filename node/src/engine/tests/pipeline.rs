@@ -510,7 +510,7 @@ receivers:
     assert_eq!((before.0.len(), &before.1[..], &before.2), (1, &[both.clone()][..], &both));
 
     configure("{receiver: ops}, {receiver: db}");
-    node.shared.replace_live(Arc::new(this_node::load_again(&node.shared).await.unwrap()));
+    node.shared.activate(Arc::new(this_node::load_again(&node.shared).await.unwrap()));
     assert_eq!(answers(), before);
 }
 
@@ -878,10 +878,10 @@ async fn the_states_of_alerts_are_counted() {
     world.run(&[&node], hms(0, 1, 0)).await;
     node.fire(&["Down/b"]).await;
     world.run(&[&node], hms(0, 0, 1)).await;
-    let states = node.handle.numbers().alerts.unwrap();
+    let states = node.handle.totals().alerts.unwrap();
     assert_eq!((states.active, states.suppressed, states.unprocessed), (1, 1, 1));
-    assert_eq!(node.handle.numbers().groups, 2);
-    assert_eq!(node.handle.numbers().silences, [1, 0, 0]);
+    assert_eq!(node.handle.totals().groups, 2);
+    assert_eq!(node.handle.totals().silences, [1, 0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -897,7 +897,7 @@ async fn an_alert_counts_once_in_all_and_once_in_each_of_its_groups() {
     node.fire(&["Down/a", "Down/b", "Up/a"]).await;
     world.run(&[&node], hms(0, 0, 2)).await;
     node.resolve(&["Down/b"]).await;
-    let mut numbers = node.handle.numbers();
+    let mut numbers = node.handle.totals();
     let states =
         |active, unprocessed| crate::engine::AlertStates { active, unprocessed, suppressed: 0 };
     assert_eq!((numbers.alerts, numbers.groups, numbers.owned_groups), (Some(states(2, 0)), 2, 2));

@@ -438,7 +438,7 @@ async fn trap_37_nothing_is_notified_before_the_cluster_has_settled() {
     };
     settling.handle.post_alerts(ApiVersion::V2, vec![old]).await;
     assert!(!settling.handle.cluster().ready().borrow().is_ready());
-    assert_eq!(settling.handle.numbers().alerts, None, "no groups yet");
+    assert_eq!(settling.handle.totals().alerts, None, "no groups yet");
     assert_eq!(world.heard(), [""; 0]);
 }
 

@@ -35,11 +35,11 @@ pub(in crate::engine) struct ListedSilences {
 impl ListedSilences {
     /// New silences come before old ones end, so that a change leaves no gap.
     pub(in crate::engine) fn update(&mut self, shared: &Shared, now: Timestamp) {
-        let live = shared.live.load_full();
-        let own: BTreeSet<_> = live.config.silences.iter().map(|entry| entry.id).collect();
+        let active = shared.active.load_full();
+        let own: BTreeSet<_> = active.config.silences.iter().map(|entry| entry.id).collect();
         self.publish(&shared.cluster, &own, now);
         self.due.retain(|entry, _| own.contains(entry));
-        for entry in &live.config.silences {
+        for entry in &active.config.silences {
             let due = self.due.entry(entry.id).or_default();
             entry.schedule.update(due, now);
             due.iter().for_each(|occurrence| create(shared, entry, occurrence, now));

@@ -115,7 +115,8 @@ fn step(
         (_, None) => writer.renew(kind::HEARTBEAT, &key(id), SOURCE_KEEP),
     }
     let alert = source.change(evidence, doubt, now)?;
-    let keep = tombstone(shared.live.load().largest_group_interval, shared.options.data_retention);
+    let keep =
+        tombstone(shared.active.load().largest_group_interval, shared.options.data_retention);
     match source.lost.filter(|_| pulse == Pulse::Lost) {
         // The heartbeat may be back on the other side of a split.
         Some(lost) => shared.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),

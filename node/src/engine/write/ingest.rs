@@ -39,9 +39,9 @@ pub(in crate::engine) async fn post(
     inputs: Vec<AlertInput>,
 ) -> Posted {
     let now = shared.clock.now();
-    let live = shared.live.load_full();
+    let active = shared.active.load_full();
     let rules = IntakeRules {
-        resolve_timeout: live.config.resolve_timeout,
+        resolve_timeout: active.config.resolve_timeout,
         names: shared.matcher_mode().names(),
         size_max: RECORD_MAX_BYTES,
         offset: TimeZone::system().to_offset(now).into(),
@@ -50,11 +50,11 @@ pub(in crate::engine) async fn post(
     let mut accepted = Vec::with_capacity(inputs.len());
     for input in inputs {
         let fires = input.ends_at.is_none_or(|end| now < end);
-        shared.counts.received(version, fires);
+        shared.metrics.received(version, fires);
         match input.accept(&rules, now) {
             Ok(alert) => accepted.push((alert.labels.fingerprint(), alert)),
             Err(invalid) => {
-                shared.counts.invalid(version);
+                shared.metrics.invalid(version);
                 if posted.invalid.len() < REASONS_MAX {
                     posted.invalid.push(invalid.to_string());
                 }
@@ -65,12 +65,12 @@ pub(in crate::engine) async fn post(
     if accepted.is_empty() {
         return posted;
     }
-    let keep = tombstone(live.largest_group_interval, shared.options.data_retention);
+    let keep = tombstone(active.largest_group_interval, shared.options.data_retention);
     let write = |writer: &mut Writer<'_>| {
         let mut refused = 0;
         for (fingerprint, alert) in accepted {
             if shared.is_full() && !is_known(shared, fingerprint) {
-                shared.counts.invalid(version);
+                shared.metrics.invalid(version);
                 refused += 1;
             } else if shared.admits(&alert.labels, fingerprint, now) {
                 store(shared, writer, fingerprint, alert, now, keep);
@@ -122,6 +122,6 @@ pub(in crate::engine) fn store(
     if stored.is_none_or(|stored| stored.ends_at < forgotten) {
         shared.recorder.record(|| event_data::created_event(fingerprint, &alert, now));
     }
-    shared.counts.stored.inc();
+    shared.metrics.stored.inc();
     shared.alerts.write(writer, fingerprint, &alert, keep);
 }
