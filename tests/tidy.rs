@@ -134,35 +134,81 @@ fn without_tests<'a>(module: &[&str], text: &'a str) -> &'a str {
     tests.map_or(text, |(at, _)| &text[..at])
 }
 
+fn floor(floors: Floors, folder: &str) -> Option<usize> {
+    floors.iter().position(|floor| floor.contains(&folder))
+}
+
+fn may_import(floors: Floors, own: &str, target: &str) -> bool {
+    own == target || floor(floors, target).is_some_and(|below| Some(below) < floor(floors, own))
+}
+
 /// What a file names that it must not. `module` is its path from the root of the crate.
 fn upward(floors: Floors, module: &[&str], text: &str) -> Vec<String> {
-    let floor = |folder: &str| floors.iter().position(|floor| floor.contains(&folder));
-    let Some(own) = module.first().and_then(|folder| floor(folder)) else { return Vec::new() };
+    let Some(own) = module.first().filter(|own| floor(floors, own).is_some()) else {
+        return Vec::new();
+    };
     let names = imports::imports(text, module).into_iter();
-    let forbidden = names.filter(|name| {
-        let folder = name.path[0].as_str();
-        folder != module[0] && floor(folder).is_none_or(|floor| own <= floor)
-    });
+    let forbidden = names.filter(|name| !may_import(floors, own, &name.path[0]));
     forbidden.map(|name| format!("{}: {}", name.line, name.path.join("::"))).collect()
 }
 
 #[test]
 fn folders_use_only_those_below() {
     let mut wrong = Vec::new();
-    for (crate_source, floors) in FLOORS {
-        let (source, mut files) = (root().join(crate_source), Vec::new());
-        walk(&source, &mut files);
-        for file in files {
-            let name = file.strip_prefix(&source).expect("below").with_extension("");
-            let parts = name.iter().map(|part| part.to_str().expect("UTF-8"));
-            let module: Vec<_> = parts.filter(|part| *part != "mod").collect();
-            let text = std::fs::read_to_string(&file).expect("readable");
-            let text = if crate_source == NODE { without_tests(&module, &text) } else { &text };
-            let found = upward(floors, &module, text).into_iter();
-            wrong.extend(found.map(|why| format!("{}:{why}", file.display())));
-        }
+    for (source, floors) in FLOORS {
+        each_module(source, |module, text| {
+            let found = upward(floors, module, text).into_iter();
+            wrong.extend(found.map(|why| format!("{source}/{}:{why}", module.join("/"))));
+        });
     }
     assert!(wrong.is_empty(), "upward, or hidden by lib.rs:\n{}", wrong.join("\n"));
+}
+
+/// The modules of `node/src/engine`, the lowest first.
+const ENGINE_FLOORS: Floors = &[
+    &["tables"],
+    &["state"],
+    &["write"],
+    &["flush"],
+    &["read"],
+    &["reload", "trial"],
+    &["handle"],
+    &["event_loop"],
+];
+
+/// The shared state owns the waiting deliveries, which in turn hold the shared state.
+const ENGINE_EXCEPTIONS: [&str; 2] = ["state/config imports flush", "state/shared imports flush"];
+
+#[test]
+fn engine_modules_use_only_those_below() {
+    let mut found = BTreeSet::new();
+    each_module(NODE, |module, text| {
+        let ["engine", own, ..] = module else { return };
+        for import in imports::imports(text, module) {
+            if let [engine, target, ..] = &import.path[..]
+                && engine == "engine"
+                && !may_import(ENGINE_FLOORS, own, target)
+            {
+                found.insert(format!("{} imports {target}", module[1..].join("/")));
+            }
+        }
+    });
+    assert_eq!(Vec::from_iter(found), ENGINE_EXCEPTIONS);
+}
+
+/// Visits the module path and the text of each file of a crate.
+fn each_module(crate_source: &str, mut visit: impl FnMut(&[&str], &str)) {
+    let source = root().join(crate_source);
+    let mut files = Vec::new();
+    walk(&source, &mut files);
+
+    for file in files {
+        let name = file.strip_prefix(&source).expect("below").with_extension("");
+        let parts = name.iter().map(|part| part.to_str().expect("UTF-8"));
+        let module: Vec<_> = parts.filter(|part| *part != "mod").collect();
+        let text = std::fs::read_to_string(&file).expect("readable");
+        visit(&module, if crate_source == NODE { without_tests(&module, &text) } else { &text });
+    }
 }
 
 #[test]
@@ -296,7 +342,7 @@ fn a_receiver_is_one_file_its_mod_line_and_its_line_in_the_list() {
 /// Whether a file is part of a crate's tests alone.
 fn is_test(file: &Path) -> bool {
     let name = file.file_stem().and_then(|name| name.to_str()).unwrap_or_default();
-    name.ends_with("tests") || file.components().any(|part| part.as_os_str() == "tests")
+    name.ends_with("tests") || file.iter().any(|part| part == "tests" || part == "sim")
 }
 
 fn sources() -> Vec<PathBuf> {

@@ -141,8 +141,7 @@ pub async fn run(
         let external_url = Arc::clone(&external_url);
         tokio::spawn(async move { show_status(&system, &cluster, &external_url).await })
     };
-    let (engine, handle) =
-        Engine::new(options, clock, tables, Arc::clone(&cluster), external_url, active, deliveries);
+    let (engine, handle) = Engine::new(options, tables, Arc::clone(&cluster), active, deliveries);
     let watching = files.map(|files| tokio::spawn(handle.clone().watch_files(files)));
     let serving = CancellationToken::new();
     let web = tokio::spawn(web::serve(handle.clone(), listeners, serving.clone()));

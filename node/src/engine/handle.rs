@@ -17,7 +17,7 @@ use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, Gro
 use super::read::totals::Totals;
 use super::read::upcoming::UpcomingNotification;
 use super::reload::all_nodes::{self, ClusterReload};
-use super::reload::this_node::{self, ReloadError};
+use super::reload::this_node::{self, ReloadError, Reloader};
 use super::reload::watcher;
 use super::state::Shared;
 use super::state::metrics::ApiVersion;
@@ -38,12 +38,16 @@ const GROUPS_WAIT: Duration = Duration::from_secs(10);
 /// A reference to the engine; cheap to clone. Its queries walk over whole tables: only pages and GETs, which have threads of their own, call them.
 #[derive(Clone)]
 pub struct Handle {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
+    reloader: Arc<Reloader>,
+    external_url: Arc<str>,
 }
 
 impl Handle {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+        let external_url = Arc::clone(&shared.active.load().parts().external_url);
+        let reloader = Arc::new(Reloader::new(Arc::clone(&shared)));
+        Self { shared, reloader, external_url }
     }
 
     /// Stores a posted batch and answers once it is safe.
@@ -54,7 +58,7 @@ impl Handle {
     /// When an alert starts, ends and was posted, if it is known.
     #[must_use]
     pub fn alert_times(&self, alert: Fingerprint) -> Option<Times> {
-        self.shared.alerts.with(alert, |alert| alert.times())
+        self.shared.tables.alerts.with(alert, |alert| alert.times())
     }
 
     /// The alerts that a query wants, by fingerprint. Read them with [`Handle::each_alert`].
@@ -70,7 +74,7 @@ impl Handle {
 
     /// The groups that a query wants. Waits until they have been made, but at most ten seconds.
     pub async fn groups(&self, query: &GroupQuery) -> GroupsView {
-        let mut dispatching = self.shared.dispatching.subscribe();
+        let mut dispatching = self.shared.dispatch.has_started();
         let made = dispatching.wait_for(|made| *made);
         // After the time limit, the groups that exist are shown.
         let _ = tokio::time::timeout(GROUPS_WAIT, made).await;
@@ -103,7 +107,7 @@ impl Handle {
     /// The first `max` of the alerts in the order of notifications; those that no longer exist are left out.
     #[must_use]
     pub fn in_order(&self, alerts: &[Fingerprint], max: usize) -> Vec<Fingerprint> {
-        self.shared.alerts.ordered(alerts, max, |_| true)
+        self.shared.tables.alerts.ordered(alerts, max, |_| true)
     }
 
     /// As [`Handle::each_alert`], with the receivers that [`GroupsView::receivers`] has.
@@ -126,7 +130,7 @@ impl Handle {
     pub fn find_silences(&self, mut wanted: impl FnMut(&Silence) -> bool) -> Vec<Arc<Silence>> {
         let shared = &self.shared;
         let since = shared.silences_since();
-        let all = || shared.silences.all(since);
+        let all = || shared.tables.silences.all(since);
         shared.metrics.silence_query(all, |silence| wanted(silence))
     }
 
@@ -134,7 +138,7 @@ impl Handle {
     #[must_use]
     pub fn silence(&self, id: &str) -> Option<Arc<Silence>> {
         let since = self.shared.silences_since();
-        let find = || self.shared.silences.get(id, since).into_iter().collect();
+        let find = || self.shared.tables.silences.get(id, since).into_iter().collect();
         self.shared.metrics.silence_query(find, |_| true).pop()
     }
 
@@ -197,7 +201,11 @@ impl Handle {
     #[must_use]
     pub fn versions(&self) -> [u64; 3] {
         let shared = &self.shared;
-        [shared.alerts.version(), shared.silences.version(), shared.history.version()]
+        [
+            shared.tables.alerts.version(),
+            shared.tables.silences.version(),
+            shared.tables.history.version(),
+        ]
     }
 
     /// The flags.
@@ -215,7 +223,7 @@ impl Handle {
     /// When the process started.
     #[must_use]
     pub fn started_at(&self) -> Timestamp {
-        self.shared.started_at
+        self.shared.uptime.started_at()
     }
 
     /// The present.
@@ -227,7 +235,7 @@ impl Handle {
     /// The URL under which users reach this server, without a slash at the end.
     #[must_use]
     pub fn external_url(&self) -> &str {
-        &self.shared.external_url
+        &self.external_url
     }
 
     /// How matchers are parsed.
@@ -239,25 +247,25 @@ impl Handle {
     /// The notification log.
     #[must_use]
     pub fn log(&self) -> &LogTable {
-        &self.shared.log
+        &self.shared.tables.log
     }
 
     /// The last attempts of each integration for each group.
     #[must_use]
     pub fn history(&self) -> &HistoryTable {
-        &self.shared.history
+        &self.shared.tables.history
     }
 
     /// What happened to each alert in each of its groups.
     #[must_use]
     pub fn lives(&self) -> &LifeTable {
-        &self.shared.lives
+        &self.shared.tables.lives
     }
 
     /// See [`LifeTable::find`].
     #[must_use]
     pub fn find_lives(&self, max: usize, wanted: impl Fn(&Labels, &str) -> bool) -> Vec<LifeKey> {
-        self.shared.lives.find(max, wanted)
+        self.shared.tables.lives.find(max, wanted)
     }
 
     /// The last week of the alerts that `wanted` accepts, summed by the labels that `by` names.
@@ -274,7 +282,7 @@ impl Handle {
                 lives.iter().map(|one| (&*one.receiver, one.life.week(now, fires))),
             );
         };
-        self.shared.lives.each_alert(add);
+        self.shared.tables.lives.each_alert(add);
         report
     }
 
@@ -282,12 +290,12 @@ impl Handle {
     /// # Errors
     /// [`ReloadError`]; the old configuration stays in effect.
     pub async fn reload(&self) -> Result<(), ReloadError> {
-        this_node::reload(&self.shared, None).await
+        this_node::reload(&self.reloader, None).await
     }
 
     /// Reloads whenever files have changed. `at_start` is their hash from before they were first loaded.
     pub(crate) async fn watch_files(self, at_start: u64) {
-        watcher::watch(&self.shared, at_start).await;
+        watcher::watch(&self.reloader, at_start).await;
     }
 
     /// Sends a test notification to every integration of a receiver and answers the results; `None` if no route names
@@ -303,7 +311,7 @@ impl Handle {
 
     /// Does what [`Handle::reload_all`] on any node asks of this one, and publishes its failed reloads; never ends.
     pub(crate) async fn answer_reloads(self) {
-        all_nodes::answer_reloads(self.shared).await;
+        all_nodes::answer_reloads(&self.reloader).await;
     }
 
     /// The live nodes whose last reload failed, each with its mistakes.

@@ -64,7 +64,7 @@ fn alert(shared: &Shared, receiver: &str) -> Alert {
         annotations: [("summary", summary.as_str())].into_iter().collect(),
         starts_at: shared.clock.now().into(),
         ends_at: None,
-        generator_url: shared.external_url.as_ref().to_owned(),
+        generator_url: shared.active.load().parts().external_url.as_ref().to_owned(),
         fingerprint: Labels::new(labels).fingerprint().to_string(),
     }
 }

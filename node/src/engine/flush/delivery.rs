@@ -190,10 +190,10 @@ impl Delivery {
         let _span = Span::child("notify.DedupStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)
             .with("alerting.alerts.count", group.members.len());
-        let logged = shared.metrics.log_query(|| shared.log.get(key));
+        let logged = shared.metrics.log_query(|| shared.tables.log.get(key));
         let policy = flush.policy(self.integration());
         // An alert that was over when the flush began, and fires again, is a new outage.
-        let notified = shared.notified.get(key).after_flush(members, &policy, batch.tick);
+        let notified = shared.tables.notified.get(key).after_flush(members, &policy, batch.tick);
         let facts = DueFacts {
             now: shared.clock.now(),
             tick: batch.tick,

@@ -109,10 +109,10 @@ impl Flush {
         shared.settle_ends(members, || self.entry_keys());
         let mut evaluation = Evaluation::default();
         evaluation.content.has_texts = with_texts;
-        evaluation.content.silences_version = shared.silences.version();
+        evaluation.content.silences_version = shared.tables.silences.version();
         evaluation.found.looked_at.reserve_exact(members.len());
         let mut mutes = Mutes::new(self);
-        shared.alerts.each_ordered(members, |alert| {
+        shared.tables.alerts.each_ordered(members, |alert| {
             let MutedMember { mut state, suppression, muted_by } = mutes.of(&alert);
             let member = EndedMember {
                 alert: alert.fingerprint(),
@@ -142,7 +142,7 @@ impl Flush {
 
     /// Whether silences have changed since an evaluation, and with them what mutes one of its alerts. Others may never stop changing.
     pub(super) fn is_muted_otherwise(&self, before: &GroupContent) -> bool {
-        if before.silences_version == self.shared.silences.version() {
+        if before.silences_version == self.shared.tables.silences.version() {
             return false;
         }
         let now = self.evaluate(&self.shared.dispatch.members(self.batch.id), false).content;
@@ -160,7 +160,7 @@ impl Flush {
             members.iter().map(|member| (member.hash, member)).collect();
         let mut recorded = Vec::new();
         let group = self.shared.dispatch.members(self.batch.id);
-        self.shared.alerts.each_ordered(&group, |alert| {
+        self.shared.tables.alerts.each_ordered(&group, |alert| {
             let hash = alert.hash_xx();
             if let Some(state) = states.get(&hash) {
                 recorded.push(event_data::notified(&alert, state, listed.contains(&hash)));

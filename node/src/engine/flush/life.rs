@@ -108,17 +108,17 @@ impl Shared {
             let is_notified = messages.iter().any(|message| message.lists(member.hash));
             Seen { member, key, sum, is_notified }
         });
-        let outdated = self.lives.outdated(seen, group.at);
+        let outdated = self.tables.lives.outdated(seen, group.at);
         if outdated.is_empty() {
             return;
         }
-        let expires_at = time::add(self.clock.now(), life::kept_for(self.lives.len()));
+        let expires_at = time::add(self.clock.now(), life::kept_for(self.tables.lives.len()));
         let labels = group.labels.read(group.key);
         let mut drafts = Vec::with_capacity(outdated.len());
         for (Seen { member, key, .. }, mut life, is_old) in outdated {
             let inhibitor = member.muted_by.as_ref().and_then(|by| self.inhibitor(by));
             // An alert without a record has been over for long.
-            self.alerts.with(member.alert, |alert| {
+            self.tables.alerts.with(member.alert, |alert| {
                 let times = alert.times();
                 let muted_by = member.muted_by.as_ref();
                 let look = Look {
@@ -147,7 +147,7 @@ impl Shared {
 
     fn inhibitor(&self, by: &MuteSource) -> Option<Labels> {
         let MuteSource::Alert(alert) = by else { return None };
-        self.alerts.with(*alert, |alert| alert.labels().collect())
+        self.tables.alerts.with(*alert, |alert| alert.labels().collect())
     }
 }
 

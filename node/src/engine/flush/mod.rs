@@ -238,7 +238,7 @@ impl Flush {
     /// Whether a node has notified for this tick.
     fn is_notified(&self, key: &EntryKey) -> bool {
         let Self { shared, route, batch, .. } = self;
-        shared.log.get(key).is_some_and(|logged| {
+        shared.tables.log.get(key).is_some_and(|logged| {
             due::is_done_by(&logged, shared.clock.now(), batch.tick, route.group_interval)
         })
     }

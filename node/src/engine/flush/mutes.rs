@@ -73,7 +73,8 @@ impl<'a> Mutes<'a> {
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.
     fn silences(&mut self, alert: &AlertRef<'_>) -> (Vec<Arc<Silence>>, bool) {
-        let Shared { silences, metrics, .. } = &*self.flush.shared;
+        let Shared { tables, metrics, .. } = &*self.flush.shared;
+        let silences = &tables.silences;
         let find = || silences.silenced_by(alert.fingerprint(), alert, self.now);
         let found = metrics.silence_query_time.of(find);
         let mut found: Vec<_> = found.iter().filter_map(|id| silences.get(id, self.now)).collect();

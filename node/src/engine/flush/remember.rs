@@ -23,11 +23,11 @@ impl Flush {
             if self.is_notified(key) {
                 continue;
             }
-            let (policy, before) = (self.policy(integration), shared.notified.get(key));
+            let (policy, before) = (self.policy(integration), shared.tables.notified.get(key));
             let after = before.after_flush(members, &policy, tick);
-            if !after.says_the_same(&shared.notified.confirmed(key)) {
+            if !after.says_the_same(&shared.tables.notified.confirmed(key)) {
                 shared.cluster.put(|writer| {
-                    shared.notified.write_found(writer, key, &after, expires_at);
+                    shared.tables.notified.write_found(writer, key, &after, expires_at);
                 });
             }
             // An end that a mute holds back waits as long as that; one that the receiver refuses, as long as the log is kept.
@@ -73,7 +73,8 @@ impl Flush {
         }
         let integrations =
             self.integrations().iter().zip(keys).filter(|(one, _)| one.send_resolved);
-        let notified: Vec<_> = integrations.map(|(_, key)| self.shared.notified.get(key)).collect();
+        let notified: Vec<_> =
+            integrations.map(|(_, key)| self.shared.tables.notified.get(key)).collect();
         let leaves = |member: &&EndedMember| {
             !notified.iter().any(|notified| notified.is_unresolved(member.hash))
         };

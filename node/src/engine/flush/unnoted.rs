@@ -77,7 +77,7 @@ impl Flush {
         // The tick of another node may differ a little; what is known is not written twice.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
         let message = |(one, key): (&ActiveIntegration, _)| {
-            let logged = self.shared.log.get(key)?;
+            let logged = self.shared.tables.log.get(key)?;
             let Entry { timestamp, flush_at, firing, resolved, .. } = &logged.entry;
             let resolved = if one.send_resolved { &resolved[..] } else { &[] };
             (since < *flush_at)

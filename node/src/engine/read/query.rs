@@ -162,7 +162,7 @@ impl<'a> QueryContext<'a> {
     }
 
     fn silenced_by(&self, alert: &AlertRef<'_>) -> Vec<Box<str>> {
-        self.shared.silences.silenced_by(alert.fingerprint(), alert, self.now)
+        self.shared.tables.silences.silenced_by(alert.fingerprint(), alert, self.now)
     }
 
     /// Whether an alert fires, passes the matchers, and has a status that is wanted.
@@ -214,7 +214,7 @@ pub(in crate::engine) fn alerts(shared: &Shared, query: &AlertQuery) -> Vec<Fing
     let mut found = Vec::new();
     let equal = query.matchers.iter().filter(|one| one.op() == MatchOp::Equal);
     let equal = equal.map(|one| (one.name(), one.value())).filter(|(_, value)| !value.is_empty());
-    shared.alerts.scan_having(&equal.collect::<Vec<_>>(), |alert| {
+    shared.tables.alerts.scan_having(&equal.collect::<Vec<_>>(), |alert| {
         let leads = |wanted: &Vec<bool>| leads_to(active.routes(), wanted, &alert);
         if context.wants(query, &alert) && routes.as_ref().is_none_or(leads) {
             found.push(alert.fingerprint());
@@ -235,7 +235,7 @@ pub(in crate::engine) fn each(
     let context = QueryContext::new(shared, &active);
     let routes = active.routes();
     let mut names: Vec<&str> = Vec::new();
-    shared.alerts.each(alerts, |alert| {
+    shared.tables.alerts.each(alerts, |alert| {
         if !context.fires(&alert) {
             return;
         }
@@ -266,7 +266,7 @@ pub(in crate::engine) fn each_wanted(
 ) {
     let active = shared.active.load_full();
     let context = QueryContext::new(shared, &active);
-    shared.alerts.each(alerts, |alert| {
+    shared.tables.alerts.each(alerts, |alert| {
         if context.wants(query, &alert) {
             visit(&AlertView {
                 alert,
@@ -324,7 +324,7 @@ pub(in crate::engine) fn groups(shared: &Shared, query: &GroupQuery) -> GroupsVi
             continue;
         }
         let is_wanted = |alert: &AlertRef<'_>| context.wants(&query.alerts, alert);
-        group.alerts = shared.alerts.ordered(&members, usize::MAX, is_wanted);
+        group.alerts = shared.tables.alerts.ordered(&members, usize::MAX, is_wanted);
         if !group.alerts.is_empty() {
             group.route_labels = route_labels(&context, &group, &members);
             groups.push(group);
@@ -353,7 +353,7 @@ fn route_labels(context: &QueryContext<'_>, group: &GroupView, members: &[Finger
         return Kv::default();
     }
     let mut alerts = Vec::with_capacity(members.len());
-    context.shared.alerts.each_ordered(members, |alert| {
+    context.shared.tables.alerts.each_ordered(members, |alert| {
         alerts.push(alert.message(!context.fires(&alert)));
     });
     context.active.route_labels(&group.route, group.labels(), &alerts)

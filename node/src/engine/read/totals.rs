@@ -62,13 +62,13 @@ impl Shared {
     pub(in crate::engine) fn totals(&self) -> Totals {
         let active = self.active.load_full();
         let (receivers, integrations) = active.counts();
-        let silences = self.silences.counts(self.clock.now(), self.silences_since());
-        let made = *self.dispatching.borrow();
+        let silences = self.tables.silences.counts(self.clock.now(), self.silences_since());
+        let made = *self.dispatch.has_started().borrow();
         Totals {
             silences: silences.map(|count| count as u64),
-            silences_indexed: self.silences.indexed() as u64,
-            log_entries: self.log.len() as u64,
-            stored_alerts: self.alerts.len() as u64,
+            silences_indexed: self.tables.silences.indexed() as u64,
+            log_entries: self.tables.log.len() as u64,
+            stored_alerts: self.tables.alerts.len() as u64,
             receivers: receivers as u64,
             integrations: integrations as u64,
             inhibition_rules: active.config.inhibit.len() as u64,
@@ -117,7 +117,7 @@ impl Shared {
     fn firing(&self) -> Vec<(Fingerprint, bool)> {
         let (now, evidence) = (self.clock.now(), self.evidence());
         let mut firing = Vec::new();
-        self.alerts.scan(|alert| {
+        self.tables.alerts.scan(|alert| {
             let times = alert.times();
             if !ends::has_ended(&times, &evidence, now) {
                 firing.push((alert.fingerprint(), times.is_past_end(now)));

@@ -37,10 +37,10 @@ impl Shared {
     pub(in crate::engine) fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
         let active = self.active.load_full();
         let (now, evidence) = (self.clock.now(), self.evidence());
-        let (mut found, mut notified) = (Vec::new(), self.notified.reader());
+        let (mut found, mut notified) = (Vec::new(), self.tables.notified.reader());
         for chunk in alerts.chunks(CHUNK) {
             self.dispatch.read(|groups| {
-                self.alerts.each(chunk, |alert| {
+                self.tables.alerts.each(chunk, |alert| {
                     if ends::has_ended(&alert.times(), &evidence, now)
                         || alert.inhibited_by(now, &evidence).is_some()
                     {
@@ -74,7 +74,7 @@ impl Shared {
         let mut integrations = entry_keys(&group.key, &route.receiver, active).peekable();
         integrations.peek()?;
         let is_muted = out_of_hours(route, &active.config.intervals, due).is_some()
-            || !self.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
+            || !self.tables.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
         let is_known = integrations.any(|key| notified.get(&key).lists(alert.hash_xx()));
         (!is_muted && !is_known).then_some(due)
     }

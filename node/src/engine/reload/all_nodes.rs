@@ -6,7 +6,6 @@
 //! | `answer/STEP-ID/NODE` | each of these | what is wrong with its files |
 //! | `failed/NODE` | every node | why its last reload failed, so that all show the same warning |
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use prost::Message as _;
 use tocsin_cluster::{Draft, MemberState, kind};
 use tocsin_core::time;
 
-use super::this_node;
+use super::this_node::{self, Reloader};
 use crate::engine::state::Shared;
 use crate::engine::tables::body::ReloadBody;
 use crate::engine::tables::reloads::NodeReload;
@@ -60,10 +59,10 @@ pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
 
 async fn ask(shared: &Shared, step: &str, nodes: &[String]) -> Vec<(String, NodeReload)> {
     let request = format!("{step}-{}", uuid::Uuid::new_v4().simple());
-    let mut changes = shared.reloads.own.subscribe();
+    let mut changes = shared.tables.reloads.own.subscribe();
     let body = ReloadBody { nodes: nodes.to_vec(), ..ReloadBody::default() };
     write(shared, format!("ask/{request}"), &body, REQUEST_KEEP);
-    let answer = |node: &String| shared.reloads.answer(&request, node);
+    let answer = |node: &String| shared.tables.reloads.answer(&request, node);
     let all = async {
         while !nodes.iter().all(|node| answer(node).is_some()) && changes.changed().await.is_ok() {}
     };
@@ -73,33 +72,34 @@ async fn ask(shared: &Shared, step: &str, nodes: &[String]) -> Vec<(String, Node
 }
 
 /// See [`crate::engine::Handle::answer_reloads`].
-pub(in crate::engine) async fn answer_reloads(shared: Arc<Shared>) {
-    let mut changes = shared.reloads.own.subscribe();
+pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
+    let shared = &reloader.shared;
+    let mut changes = shared.tables.reloads.own.subscribe();
     let node = shared.cluster.name();
     loop {
         for step in [CHECK, LOAD] {
             // Files are read once for all who have asked meanwhile.
-            let requests = shared.reloads.open(step, node);
+            let requests = shared.tables.reloads.open(step, node);
             if requests.is_empty() {
                 continue;
             }
             let result = match step == LOAD {
-                true => this_node::reload(&shared, None)
+                true => this_node::reload(reloader, None)
                     .await
                     .map(|()| shared.active.load().config.cfg_hash),
-                false => this_node::check(&shared).await,
+                false => this_node::check(shared).await,
             };
             let body = match result {
                 Ok(config_hash) => ReloadBody { config_hash, ..ReloadBody::default() },
                 Err(error) => ReloadBody { mistakes: error.lines(), ..ReloadBody::default() },
             };
             // Before the answer, so that who gets it finds the warning too.
-            publish_failure(&shared);
+            publish_failure(shared);
             for request in requests {
-                write(&shared, format!("answer/{request}/{node}"), &body, REQUEST_KEEP * 2);
+                write(shared, format!("answer/{request}/{node}"), &body, REQUEST_KEEP * 2);
             }
         }
-        publish_failure(&shared);
+        publish_failure(shared);
         // Also now and then, to renew the failure.
         let _ = tokio::time::timeout(FAILURE_KEEP / 4, changes.changed()).await;
     }
@@ -108,8 +108,8 @@ pub(in crate::engine) async fn answer_reloads(shared: Arc<Shared>) {
 /// Makes this node's record say how its last reload went; the record may be from before its start.
 fn publish_failure(shared: &Shared) {
     let key = format!("failed/{}", shared.cluster.name());
-    let mistakes = shared.reloads.own.borrow().clone();
-    if shared.reloads.get(&key).unwrap_or_default().mistakes != mistakes {
+    let mistakes = shared.tables.reloads.own.borrow().clone();
+    if shared.tables.reloads.get(&key).unwrap_or_default().mistakes != mistakes {
         write(shared, key, &ReloadBody { mistakes, ..ReloadBody::default() }, FAILURE_KEEP);
     } else if !mistakes.is_empty() {
         shared.cluster.put(|writer| writer.renew(kind::RELOAD, key.as_bytes(), FAILURE_KEEP));
@@ -120,9 +120,14 @@ fn publish_failure(shared: &Shared) {
 pub(in crate::engine) fn failed(shared: &Shared) -> Vec<(String, Vec<String>)> {
     let view = shared.cluster.view();
     let mistakes = |member: &tocsin_cluster::Member| match member.me {
-        true => shared.reloads.own.borrow().clone(),
+        true => shared.tables.reloads.own.borrow().clone(),
         false => {
-            shared.reloads.get(&format!("failed/{}", member.name)).unwrap_or_default().mistakes
+            shared
+                .tables
+                .reloads
+                .get(&format!("failed/{}", member.name))
+                .unwrap_or_default()
+                .mistakes
         }
     };
     let all = view.present().map(|member| (member.name.clone(), mistakes(member)));

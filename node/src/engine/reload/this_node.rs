@@ -1,12 +1,12 @@
 //! Loading a configuration: parsed, checked and built before anything changes.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tocsin_go::duration::format_go_duration;
 use tocsin_service::mistake::{Mistake, Mistakes};
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
@@ -23,6 +23,21 @@ use crate::options::Options;
 /// Mistakes of a reload that are kept.
 const LINES_MAX: usize = 100;
 const LINE_MAX_CHARS: usize = 1000;
+
+/// The state of this node's reloads.
+pub(in crate::engine) struct Reloader {
+    pub(super) shared: Arc<Shared>,
+    /// Allows one reload at a time.
+    turn: Semaphore,
+    /// The hash of the watched files at the last reload, successful or not.
+    pub(super) files_tried: AtomicU64,
+}
+
+impl Reloader {
+    pub(in crate::engine) fn new(shared: Arc<Shared>) -> Self {
+        Self { shared, turn: Semaphore::new(1), files_tried: AtomicU64::default() }
+    }
+}
 
 /// Why a configuration did not take effect. The old one stays.
 #[derive(Debug, thiserror::Error)]
@@ -113,10 +128,11 @@ fn warn_of_repeats(config: &Config) {
 
 /// See [`crate::engine::Handle::reload`]. With `settled`, the hash of files that had stopped changing, nothing happens if they change again.
 pub(in crate::engine) async fn reload(
-    shared: &Shared,
+    reloader: &Reloader,
     settled: Option<u64>,
 ) -> Result<(), ReloadError> {
-    let _turn = shared.reloading.acquire().await.map_err(|_| ReloadError::Stopping)?;
+    let shared = &reloader.shared;
+    let _turn = reloader.turn.acquire().await.map_err(|_| ReloadError::Stopping)?;
     let file = shared.options.config_file.display();
     info!(component = "configuration", file = %file, "Loading configuration file");
     let before = watched_files(&shared.options).await;
@@ -125,16 +141,16 @@ pub(in crate::engine) async fn reload(
         info!(component = "configuration", file = %file, "files changed while they were read, will retry");
         return Ok(());
     }
-    shared.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
+    reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
     match apply(shared, loaded).await {
         Ok(()) => {
-            shared.reloads.set_own(Vec::new());
+            shared.tables.reloads.set_own(Vec::new());
             info!(component = "configuration", file = %file, "Completed loading of configuration file");
             Ok(())
         }
         Err(failure) => {
             shared.metrics.reload_failed();
-            shared.reloads.set_own(failure.lines());
+            shared.tables.reloads.set_own(failure.lines());
             error!(component = "configuration", file = %file, err = %failure, "Loading configuration file failed");
             Err(failure)
         }

@@ -2,21 +2,21 @@
 
 use std::sync::atomic::Ordering;
 
-use super::this_node;
+use super::this_node::{self, Reloader};
 use crate::config;
-use crate::engine::state::Shared;
 use crate::options::Options;
 
 /// See [`crate::engine::Handle::watch_files`].
-pub(in crate::engine) async fn watch(shared: &Shared, at_start: u64) {
-    shared.files_tried.store(at_start, Ordering::Relaxed);
+pub(in crate::engine) async fn watch(reloader: &Reloader, at_start: u64) {
+    let shared = &reloader.shared;
+    reloader.files_tried.store(at_start, Ordering::Relaxed);
     let mut before = at_start;
     loop {
         tokio::time::sleep(shared.options.config_auto_reload_interval).await;
         let Some(seen) = watched_files(&shared.options).await else { continue };
-        if is_due(seen, before, shared.files_tried.load(Ordering::Relaxed)) {
+        if is_due(seen, before, reloader.files_tried.load(Ordering::Relaxed)) {
             // Logged where it failed.
-            let _ = this_node::reload(shared, Some(seen)).await;
+            let _ = this_node::reload(reloader, Some(seen)).await;
         }
         before = seen;
     }

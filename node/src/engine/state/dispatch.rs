@@ -15,6 +15,7 @@ use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::{MemberState, Policy};
 use tocsin_core::route::Routes;
 use tocsin_core::time;
+use tokio::sync::watch;
 
 use super::backlog::Backlog;
 use super::config::ActiveConfig;
@@ -27,6 +28,7 @@ use crate::events::Recorder;
 
 pub(in crate::engine) struct Dispatch {
     inner: Mutex<DispatchedGroups>,
+    has_started: watch::Sender<bool>,
 }
 
 struct DispatchedGroups {
@@ -67,7 +69,19 @@ pub(in crate::engine) struct GroupingContext<'a> {
 
 impl Dispatch {
     pub(in crate::engine) fn new(routes: Arc<Routes>, keys: Arc<GroupKeys>) -> Self {
-        Self { inner: Mutex::new(DispatchedGroups::new(Groups::new(routes, keys))) }
+        Self {
+            inner: Mutex::new(DispatchedGroups::new(Groups::new(routes, keys))),
+            has_started: watch::Sender::new(false),
+        }
+    }
+
+    /// Publishes that the stored alerts are in their groups.
+    pub(in crate::engine) fn set_started(&self) {
+        self.has_started.send_replace(true);
+    }
+
+    pub(in crate::engine) fn has_started(&self) -> watch::Receiver<bool> {
+        self.has_started.subscribe()
     }
 
     pub(in crate::engine) fn read<R>(&self, read: impl FnOnce(&Groups) -> R) -> R {

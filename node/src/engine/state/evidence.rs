@@ -2,7 +2,7 @@
 //! alert has ended.
 
 use std::cell::LazyCell;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
 use tocsin_core::ends::{Evidence, Outage};
@@ -11,13 +11,43 @@ use tocsin_core::nflog::EntryKey;
 
 use super::Shared;
 
+/// When this node was up and received posts. Times are milliseconds since 1970.
+pub(in crate::engine) struct Uptime {
+    started_at: Timestamp,
+    /// Resolutions until this time were notified. `i64::MIN` until the disk or a peer says more.
+    up_until_ms: AtomicI64,
+    /// The last [`Shared::sweep`].
+    swept_ms: AtomicI64,
+    last_post_ms: AtomicI64,
+}
+
+impl Uptime {
+    pub(super) fn new(started_at: Timestamp) -> Self {
+        Self {
+            started_at,
+            up_until_ms: AtomicI64::new(i64::MIN),
+            swept_ms: AtomicI64::new(i64::MIN),
+            last_post_ms: AtomicI64::new(started_at.as_millisecond()),
+        }
+    }
+
+    pub(in crate::engine) fn started_at(&self) -> Timestamp {
+        self.started_at
+    }
+
+    pub(in crate::engine) fn posted_at(&self, now: Timestamp) {
+        self.last_post_ms.store(now.as_millisecond(), Ordering::Relaxed);
+    }
+}
+
 impl Shared {
     pub(in crate::engine) fn evidence(&self) -> Evidence {
         let view = self.cluster.view();
         let at = |ms| Timestamp::from_millisecond(ms).ok();
         let outage = view.outage(self.clock.now().as_millisecond()).and_then(|outage| {
             Some(Outage {
-                began_at: at(self.up_until_ms.load(Ordering::Relaxed)).unwrap_or(Timestamp::MIN),
+                began_at: at(self.uptime.up_until_ms.load(Ordering::Relaxed))
+                    .unwrap_or(Timestamp::MIN),
                 over_at: at(outage.over_ms)?,
                 grace_until: at(outage.grace_until_ms)?,
             })
@@ -25,7 +55,8 @@ impl Shared {
         Evidence {
             split: view.split,
             alone: view.live <= 1,
-            last_post: at(self.last_post_ms.load(Ordering::Relaxed)).unwrap_or(self.started_at),
+            last_post: at(self.uptime.last_post_ms.load(Ordering::Relaxed))
+                .unwrap_or(self.uptime.started_at),
             outage,
             grace: self.options.cluster.expiry_hold,
         }
@@ -37,18 +68,19 @@ impl Shared {
         let outage = self.cluster.view().outage(self.clock.now().as_millisecond());
         let first =
             outage.and_then(|outage| Timestamp::from_millisecond(outage.first_start_ms).ok());
-        let start = first.map_or(self.started_at, |first| first.min(self.started_at));
-        if let Some(last) = self.alerts.last_update(start).max(self.log.last(start)) {
-            self.up_until_ms.store(last.as_millisecond(), Ordering::Relaxed);
+        let start = first.map_or(self.uptime.started_at, |first| first.min(self.uptime.started_at));
+        if let Some(last) = self.tables.alerts.last_update(start).max(self.tables.log.last(start)) {
+            self.uptime.up_until_ms.store(last.as_millisecond(), Ordering::Relaxed);
         }
     }
 
     /// Unless there was an outage, ends until the last sweep have been notified since. Not those until now: the machine
     /// may just have woken from sleep.
     pub(in crate::engine) fn note_that_up(&self) {
-        let before = self.swept_ms.swap(self.clock.now().as_millisecond(), Ordering::Relaxed);
+        let before =
+            self.uptime.swept_ms.swap(self.clock.now().as_millisecond(), Ordering::Relaxed);
         if before != i64::MIN && self.evidence().outage.is_none() {
-            self.up_until_ms.store(before, Ordering::Relaxed);
+            self.uptime.up_until_ms.store(before, Ordering::Relaxed);
         }
     }
 
@@ -62,8 +94,8 @@ impl Shared {
         if evidence.is_complete() {
             return;
         }
-        let (keys, mut notified) = (LazyCell::new(keys), self.notified.reader());
-        self.alerts.settle_ends(members, |alert| {
+        let (keys, mut notified) = (LazyCell::new(keys), self.tables.notified.reader());
+        self.tables.alerts.settle_ends(members, |alert| {
             let times = alert.times();
             times.is_past_end(now) && !times.settled && {
                 let hash = alert.hash_xx();

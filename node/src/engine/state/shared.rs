@@ -1,12 +1,10 @@
 //! What all parts of the engine share: the tables, the configuration in effect, the groups.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
-use tocsin_cluster::{Bag, Cluster, Need};
-use tocsin_core::group::GroupKeys;
+use tocsin_cluster::{Cluster, Need};
 use tocsin_core::history::Attempt;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
@@ -15,65 +13,35 @@ use tocsin_core::notification::Notified;
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
 use super::config::ActiveConfig;
 use super::dispatch::Dispatch;
+use super::evidence::Uptime;
 use super::inbox::LoopEvent;
 use super::metrics::EngineMetrics;
 use crate::engine::flush::{ActiveDeliveries, UnnotedFlushes};
-use crate::engine::tables::alerts::AlertTable;
-use crate::engine::tables::history::HistoryTable;
-use crate::engine::tables::life::LifeTable;
-use crate::engine::tables::nflog::LogTable;
-use crate::engine::tables::notified::NotifiedTable;
-use crate::engine::tables::reloads::ReloadTable;
-use crate::engine::tables::silences::SilenceTable;
-use crate::engine::tables::snapshot;
+use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;
 
+/// The parts of one engine. Each part guards its own state; `engine/mod.rs` has the lock order.
 pub(in crate::engine) struct Shared {
     pub(in crate::engine) options: Options,
     pub(in crate::engine) clock: Arc<dyn Clock>,
-    /// The start of the process, as users see it.
-    pub(in crate::engine) started_at: Timestamp,
-    pub(in crate::engine) started: Instant,
-    /// Ends until then were notified while the node was up, in milliseconds since 1970. `i64::MIN` until the disk or a
-    /// peer says more.
-    pub(in crate::engine) up_until_ms: AtomicI64,
-    /// The last [`Shared::sweep`], in milliseconds since 1970.
-    pub(in crate::engine) swept_ms: AtomicI64,
-    pub(in crate::engine) external_url: Arc<str>,
-    pub(in crate::engine) alerts: Arc<AlertTable>,
-    pub(in crate::engine) silences: Arc<SilenceTable>,
-    pub(in crate::engine) log: Arc<LogTable>,
-    pub(in crate::engine) history: Arc<HistoryTable>,
-    pub(in crate::engine) notified: Arc<NotifiedTable>,
-    pub(in crate::engine) lives: Arc<LifeTable>,
-    /// The sources of heartbeats.
-    pub(in crate::engine) heartbeats: Arc<Bag>,
-    pub(in crate::engine) reloads: Arc<ReloadTable>,
     pub(in crate::engine) cluster: Arc<Cluster>,
+    pub(in crate::engine) tables: Tables,
     pub(in crate::engine) active: ArcSwap<ActiveConfig>,
     pub(in crate::engine) dispatch: Dispatch,
-    pub(in crate::engine) group_keys: Arc<GroupKeys>,
-    /// Whether the groups have been made.
-    pub(in crate::engine) dispatching: watch::Sender<bool>,
     pub(in crate::engine) sending: ActiveDeliveries,
     pub(in crate::engine) unnoted: UnnotedFlushes,
     pub(in crate::engine) metrics: EngineMetrics,
     pub(in crate::engine) recorder: Recorder,
-    pub(in crate::engine) last_post_ms: AtomicI64,
-    /// One reload at a time.
-    pub(in crate::engine) reloading: Semaphore,
-    /// The hash of the watched files at the last reload, good or bad.
-    pub(in crate::engine) files_tried: AtomicU64,
+    pub(in crate::engine) uptime: Uptime,
     pub(in crate::engine) inbox: mpsc::Sender<LoopEvent>,
     /// The running flushes and postponed mails.
     pub(in crate::engine) tasks: TaskTracker,
@@ -82,6 +50,37 @@ pub(in crate::engine) struct Shared {
 }
 
 impl Shared {
+    pub(in crate::engine) fn new(
+        options: Options,
+        tables: Tables,
+        cluster: Arc<Cluster>,
+        active: ActiveConfig,
+        inbox: mpsc::Sender<LoopEvent>,
+        stop: CancellationToken,
+    ) -> Self {
+        let clock = Arc::clone(&active.parts().clock);
+        tables.alerts.set_limit(options.alerts_per_alertname_limit);
+
+        let shared = Self {
+            uptime: Uptime::new(clock.now()),
+            recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),
+            metrics: EngineMetrics::new(cluster.registry(), options.features, &tables.silences),
+            dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
+            active: ArcSwap::from_pointee(active),
+            sending: ActiveDeliveries::default(),
+            unnoted: UnnotedFlushes::default(),
+            tasks: TaskTracker::new(),
+            options,
+            clock,
+            cluster,
+            tables,
+            inbox,
+            stop,
+        };
+        shared.take_effect(&shared.active.load_full());
+        shared
+    }
+
     pub(in crate::engine) fn matcher_mode(&self) -> Mode {
         if self.options.features.classic_mode {
             Mode::Classic
@@ -95,7 +94,7 @@ impl Shared {
     /// Whether the limit of stored alerts is reached.
     pub(in crate::engine) fn is_full(&self) -> bool {
         let max = self.options.alerts_max;
-        max != 0 && max <= self.alerts.len()
+        max != 0 && max <= self.tables.alerts.len()
     }
 
     /// Whether the limit of alerts with the same alertname lets this one in; refusals are counted.
@@ -110,15 +109,11 @@ impl Shared {
             return true;
         }
         let name = labels.get("alertname");
-        let admitted = self.alerts.admits(name, alert, now);
+        let admitted = self.tables.alerts.admits(name, alert, now);
         if !admitted {
             self.metrics.limited(name);
         }
         admitted
-    }
-
-    pub(in crate::engine) fn posted_at(&self, now: Timestamp) {
-        self.last_post_ms.store(now.as_millisecond(), Ordering::Relaxed);
     }
 
     pub(in crate::engine) fn activate(&self, active: Arc<ActiveConfig>) -> Arc<ActiveConfig> {
@@ -127,9 +122,9 @@ impl Shared {
     }
 
     /// Tells the other parts of the engine and the cluster about a configuration.
-    pub(in crate::engine) fn take_effect(&self, active: &ActiveConfig) {
+    fn take_effect(&self, active: &ActiveConfig) {
         self.recorder.apply(active.config.event_recorder.as_ref(), active.parts());
-        self.alerts.set_rules(active.config.inhibit.clone());
+        self.tables.alerts.set_rules(active.config.inhibit.clone());
         self.cluster.set_config_hash(active.config.cfg_hash);
         let receivers = active.config.receivers.iter();
         let integrations = receivers.flat_map(|receiver| {
@@ -159,9 +154,9 @@ impl Shared {
         let ((), outcome) = self
             .cluster
             .write(Need::Log, |writer| {
-                self.notified.write_sent(writer, key, notified, expires_at, moment);
-                self.log.write(writer, key, entry, expires_at, moment);
-                self.history.write(writer, key, attempt, None);
+                self.tables.notified.write_sent(writer, key, notified, expires_at, moment);
+                self.tables.log.write(writer, key, entry, expires_at, moment);
+                self.tables.history.write(writer, key, attempt, None);
             })
             .await;
         if let Some(why) = outcome.degraded {
@@ -169,21 +164,21 @@ impl Shared {
         }
     }
 
-    /// Writes a failed attempt; see [`HistoryTable::write`].
+    /// Writes a failed attempt; see `HistoryTable::write`.
     pub(in crate::engine) fn write_history(
         &self,
         key: &EntryKey,
         attempt: Attempt,
         unconfirmed: Option<Entry>,
     ) {
-        self.cluster.put(|writer| self.history.write(writer, key, attempt, unconfirmed));
+        self.cluster.put(|writer| self.tables.history.write(writer, key, attempt, unconfirmed));
     }
 
     /// Writes the files that Alertmanager reads, on a thread of its own.
     pub(in crate::engine) fn snapshot(self: &Arc<Self>) -> JoinHandle<()> {
         let shared = Arc::clone(self);
         tokio::task::spawn_blocking(move || {
-            let (silences, log) = (&shared.silences, &shared.log);
+            let (silences, log) = (&shared.tables.silences, &shared.tables.log);
             let begun = tokio::time::Instant::now();
             let directory = &shared.options.storage_path;
             let sizes = snapshot::export(
@@ -208,10 +203,10 @@ impl Shared {
     /// Forgets what is no longer needed.
     pub(in crate::engine) fn sweep(&self) {
         self.note_that_up();
-        self.group_keys.sweep();
+        self.tables.group_keys.sweep();
         self.dispatch.bring_forward(self.clock.now());
-        for alert in self.alerts.take_expired(self.clock.now()) {
-            self.silences.forget(alert);
+        for alert in self.tables.alerts.take_expired(self.clock.now()) {
+            self.tables.silences.forget(alert);
         }
     }
 }

@@ -79,7 +79,7 @@ impl Shared {
     fn fires(&self, members: &[Fingerprint]) -> bool {
         let (now, evidence) = (self.clock.now(), self.evidence());
         let mut fires = false;
-        self.alerts.each(members, |alert| {
+        self.tables.alerts.each(members, |alert| {
             fires |= !ends::has_ended(&alert.times(), &evidence, now)
                 && alert.inhibited_by(now, &evidence).is_none();
         });
@@ -89,7 +89,7 @@ impl Shared {
     /// Something fires in a quiet group that is not muted from `at` on.
     fn wake_at(&self, group: GroupId, at: Timestamp, active: &ActiveConfig) {
         self.dispatch.wake(group, at, |key, receiver| {
-            dispatch::notified_at(key, receiver, active, &self.log)
+            dispatch::notified_at(key, receiver, active, &self.tables.log)
         });
     }
 
@@ -105,7 +105,7 @@ impl Shared {
         let opens_at = opens_at(route, &active.config.intervals, from, until)?;
         let (now, evidence) = (self.clock.now(), self.evidence());
         let mut earliest = None;
-        self.alerts.each(members, |alert| {
+        self.tables.alerts.each(members, |alert| {
             let fires = !ends::has_ended(&alert.times(), &evidence, now);
             let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
             if fires && !was_inhibited && alert.inhibited_by(now, &evidence).is_none() {
@@ -125,8 +125,9 @@ impl Shared {
     ) -> Option<Timestamp> {
         let mut at = from;
         while at <= until {
-            let silenced_by = self.silences.silenced_by(alert.fingerprint(), alert, at);
-            let ends = silenced_by.iter().filter_map(|id| Some(self.silences.get(id, at)?.ends_at));
+            let silenced_by = self.tables.silences.silenced_by(alert.fingerprint(), alert, at);
+            let ends =
+                silenced_by.iter().filter_map(|id| Some(self.tables.silences.get(id, at)?.ends_at));
             match ends.max() {
                 Some(end) => at = end,
                 None => return Some(at),

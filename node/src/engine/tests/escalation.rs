@@ -55,7 +55,7 @@ fn upcoming(node: &TestNode) -> Vec<String> {
     let mut lines = Vec::new();
     for one in node.handle.upcoming(&alerts) {
         if *one.receiver == *"team-lead" {
-            let name = node.shared.alerts.with(one.alert, |alert| {
+            let name = node.shared.tables.alerts.with(one.alert, |alert| {
                 alert.labels().find(|(name, _)| *name == "alertname").unwrap().1.to_owned()
             });
             let minute = time::since(one.at, epoch()).as_secs_f64() / 60.0;

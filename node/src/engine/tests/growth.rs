@@ -46,7 +46,8 @@ impl Scene {
     async fn run(&self, minutes: u64, seconds: u64) {
         self.world.run(&[&self.node], hms(0, minutes, seconds)).await;
         let shared = &self.node.shared;
-        let is_idle = |_: &TestNode| shared.tasks.is_empty() && shared.alerts.changed_len() == 0;
+        let is_idle =
+            |_: &TestNode| shared.tasks.is_empty() && shared.tables.alerts.changed_len() == 0;
         self.world.until(&[&self.node], is_idle).await;
     }
 
@@ -159,7 +160,7 @@ fn the_end_of_acknowledgements() {
 async fn silences_that_change_all_the_time_do_not_stop_a_notification() {
     let scene = Scene::new(2_048).await;
     let (silences, (running, ended)) =
-        (Arc::clone(&scene.node.shared.silences), mpsc::channel::<()>());
+        (Arc::clone(&scene.node.shared.tables.silences), mpsc::channel::<()>());
     std::thread::spawn(move || {
         while ended.recv_timeout(Duration::from_micros(100)) == Err(RecvTimeoutError::Timeout) {
             silences.remove(b"any");

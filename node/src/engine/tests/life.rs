@@ -84,7 +84,7 @@ async fn a_life_is_written_when_something_happens_and_kept_while_nothing_does() 
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(1, 0, 0)).await;
     let key = node.handle.find_lives(1, |_, _| true)[0];
-    let record = || node.shared.lives.read(&key).unwrap();
+    let record = || node.shared.tables.lives.read(&key).unwrap();
     let first = record();
     world.run(&[&node], hms(3 * 24, 0, 0)).await;
     assert_eq!(record(), first);

@@ -17,7 +17,13 @@ async fn start(world: &World, silences: &str) -> TestNode {
 }
 
 fn running(node: &TestNode) -> Vec<Box<str>> {
-    node.shared.silences.all(node.handle.now()).iter().map(|silence| silence.id.clone()).collect()
+    node.shared
+        .tables
+        .silences
+        .all(node.handle.now())
+        .iter()
+        .map(|silence| silence.id.clone())
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]

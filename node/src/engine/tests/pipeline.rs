@@ -693,7 +693,7 @@ async fn an_end_while_the_node_was_down_is_notified_hours_later() {
     node.kill().await;
     world.run(&[], hms(3, 0, 0)).await;
     let node = world.node_on_disk("one").await;
-    assert_eq!(node.shared.alerts.len(), 1, "the other one is forgotten");
+    assert_eq!(node.shared.tables.alerts.len(), 1, "the other one is forgotten");
     world.run(&[&node], hms(0, 20, 0)).await;
     let heard = world.heard();
     assert_eq!(heard.len(), 1, "{heard:?}");
@@ -1007,9 +1007,10 @@ async fn a_page_does_not_wait_for_the_storm_of_another_route() {
 async fn groups_of_the_backlog_are_due_at_once_after_a_reload() {
     let world = World::new().await;
     let node = storm_and_page(&world).await;
-    node.shared
-        .dispatch
-        .take_due(time::add(epoch(), hms(0, 1, 0)), crate::engine::Begin::Paced { max: 0 });
+    node.shared.dispatch.take_due(
+        time::add(epoch(), hms(0, 1, 0)),
+        crate::engine::state::dispatch::Begin::Paced { max: 0 },
+    );
     assert_eq!(node.shared.dispatch.next_due(epoch()), Some(epoch()));
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 10)).await;

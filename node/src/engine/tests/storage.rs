@@ -81,6 +81,6 @@ async fn a_file_of_alertmanager_is_read_up_to_its_damage_and_set_aside() {
     let cut = &whole[..whole.len() - 1];
     std::fs::write(&path, cut).unwrap();
     let node = world.node().await;
-    assert_eq!(node.shared.silences.all(jiff::Timestamp::MIN).len(), 2);
+    assert_eq!(node.shared.tables.silences.all(jiff::Timestamp::MIN).len(), 2);
     assert_eq!(std::fs::read(path.with_extension("corrupt")).unwrap(), cut);
 }

@@ -409,7 +409,7 @@ async fn trap_36_a_node_of_a_later_rank_waits_and_finds_the_notification_sent() 
     waits.sort_unstable();
     assert_eq!(waits, [(0, 0), (1, 15), (2, 30)]);
     one.fire(&["Down/a"]).await;
-    world.until(&all, |node| !node.shared.alerts.is_empty()).await;
+    world.until(&all, |node| !node.shared.tables.alerts.is_empty()).await;
     world.run(&all, hms(0, 2, 0)).await;
     assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
 }

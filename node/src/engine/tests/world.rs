@@ -304,10 +304,8 @@ impl World {
             Cluster::start(cluster, tables.by_kind(), Arc::clone(&clock).into(), joined.clone())
                 .await
                 .unwrap();
-        let url = "http://am".into();
-        let (engine, handle) =
-            Engine::new(options, clock, tables, Arc::clone(&cluster), url, live, deliveries);
-        let shared = Arc::clone(&engine.shared);
+        let (engine, handle) = Engine::new(options, tables, Arc::clone(&cluster), live, deliveries);
+        let shared = Arc::clone(&handle.shared);
         let stop = CancellationToken::new();
         let task = tokio::spawn(engine.run(stop.clone()));
         let node = TestNode { handle, shared, cluster, stop, joined, task };

@@ -64,12 +64,14 @@ impl ListedSilences {
     }
 
     fn end_unlisted(&mut self, shared: &Shared, now: Timestamp) {
-        let version = shared.silences.version();
+        let version = shared.tables.silences.version();
         if self.running.0 != version {
             let of_file =
                 |silence: Arc<Silence>| Some((ListedId::of_silence(&silence.id)?, silence));
-            self.running =
-                (version, shared.silences.all(now).into_iter().filter_map(of_file).collect());
+            self.running = (
+                version,
+                shared.tables.silences.all(now).into_iter().filter_map(of_file).collect(),
+            );
         }
         let running = self.running.1.iter().filter(|(_, silence)| now < silence.ends_at);
         let entries = running.clone().map(|(entry, _)| *entry).collect();
@@ -99,7 +101,7 @@ fn list_of(cluster: &Cluster, node: &str) -> BTreeSet<ListedId> {
 fn create(shared: &Shared, entry: &Listed, occurrence: &Occurrence, now: Timestamp) {
     let created = shared.cluster.put(|writer| {
         let silence =
-            entry.missing(occurrence, now, |id| shared.silences.get(id, Timestamp::MIN))?;
+            entry.missing(occurrence, now, |id| shared.tables.silences.get(id, Timestamp::MIN))?;
         let expires_at = silence.expires_at(shared.options.data_retention);
         writer.put_at(silences::draft(&silence, expires_at, false), EARLIEST_HLC);
         Some(silence)
@@ -111,10 +113,10 @@ fn create(shared: &Shared, entry: &Listed, occurrence: &Occurrence, now: Timesta
 
 fn end(shared: &Shared, id: &str, now: Timestamp) {
     let ended = shared.cluster.put(|writer| {
-        let ended = listed::unlisted(&*shared.silences.get(id, now)?, now)?;
+        let ended = listed::unlisted(&*shared.tables.silences.get(id, now)?, now)?;
         // Rank 1: ended by hand, on a node whose clock is ahead.
         let (stamp, _) =
-            shared.silences.stamp(id.as_bytes()).filter(|(stamp, _)| stamp.rank == 0)?;
+            shared.tables.silences.stamp(id.as_bytes()).filter(|(stamp, _)| stamp.rank == 0)?;
         let draft = silences::draft(&ended, ended.expires_at(shared.options.data_retention), true);
         // An end by hand that has not arrived here wins.
         writer.put_after(draft, Some(stamp));

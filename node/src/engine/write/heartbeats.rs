@@ -80,12 +80,12 @@ impl Heartbeats {
             let equal =
                 matchers.iter().filter(|one| one.op() == MatchOp::Equal && !one.value().is_empty());
             let equal: Vec<_> = equal.map(|one| (one.name(), one.value())).collect();
-            shared.alerts.scan_having(&equal, |alert| {
+            shared.tables.alerts.scan_having(&equal, |alert| {
                 let fires =
                     !alert.times().is_past_end(now) && heartbeat::is_heartbeat(watched, &alert);
                 if fires
                     && new.len() < room
-                    && shared.heartbeats.stamp(&key(alert.fingerprint())).is_none()
+                    && shared.tables.heartbeats.stamp(&key(alert.fingerprint())).is_none()
                 {
                     new.insert(alert.fingerprint(), Labels::copy(&alert));
                 }
@@ -119,7 +119,7 @@ fn step(
         tombstone(shared.active.load().largest_group_interval, shared.options.data_retention);
     match source.lost.filter(|_| pulse == Pulse::Lost) {
         // The heartbeat may be back on the other side of a split.
-        Some(lost) => shared.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),
+        Some(lost) => shared.tables.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),
         None => ingest::store(shared, writer, alert.labels.fingerprint(), alert, now, keep),
     }
     Some(pulse)
@@ -128,7 +128,10 @@ fn step(
 /// The sources that this node watches, the worst last: one that returns leaves a shared alert to the next in the same pass.
 pub(in crate::engine) fn sources(shared: &Shared, now: Timestamp) -> Vec<HeartbeatSource> {
     let (mut ids, evidence) = (Vec::new(), shared.evidence());
-    shared.heartbeats.walk(&mut |key, _, _| ids.extend(key.try_into().map(u64::from_be_bytes)));
+    shared
+        .tables
+        .heartbeats
+        .walk(&mut |key, _, _| ids.extend(key.try_into().map(u64::from_be_bytes)));
     let mut sources: Vec<_> =
         ids.into_iter().filter_map(|id| source(shared, Fingerprint(id), &evidence, now)).collect();
     sources.sort_by_key(|source| source.pulse(now));
@@ -155,7 +158,7 @@ fn source(
     evidence: &Evidence,
     now: Timestamp,
 ) -> Option<HeartbeatSource> {
-    let bytes = shared.heartbeats.read(&key(id))?.body;
+    let bytes = shared.tables.heartbeats.read(&key(id))?.body;
     let mut rest = &bytes[..];
     let labels = Labels::new(body::take_pairs(&mut rest, body::LABELS).ok()?);
     let stored: HeartbeatBody = body::decode(rest).ok()?;
@@ -163,7 +166,7 @@ fn source(
         return None;
     }
     let own = (NAME_ANNOTATION, labels.get("alertname"));
-    let lost = shared.alerts.with(heartbeat::lost_labels(&labels).fingerprint(), |alert| {
+    let lost = shared.tables.alerts.with(heartbeat::lost_labels(&labels).fingerprint(), |alert| {
         (alert.times(), alert.annotations().all(|annotation| annotation != own))
     });
     let lost =
@@ -172,7 +175,7 @@ fn source(
         forgotten_at: stored
             .forgotten_at
             .and_then(|at| body::moment(Some(at), "forgotten_at").ok()),
-        heartbeat: shared.alerts.with(id, |alert| alert.times()),
+        heartbeat: shared.tables.alerts.with(id, |alert| alert.times()),
         lost: lost.map(|(times, _)| times),
         is_shared: lost.is_some_and(|(_, is_shared)| is_shared),
         labels,

@@ -61,7 +61,7 @@ pub(in crate::engine) async fn post(
             }
         }
     }
-    shared.posted_at(now);
+    shared.uptime.posted_at(now);
     if accepted.is_empty() {
         return posted;
     }
@@ -99,8 +99,8 @@ pub(in crate::engine) async fn post(
 
 /// Whether the alert is stored, or is a watched heartbeat, whose source outlives its record.
 fn is_known(shared: &Shared, alert: Fingerprint) -> bool {
-    shared.alerts.with(alert, |_| ()).is_some()
-        || shared.heartbeats.stamp(&heartbeats::key(alert)).is_some()
+    shared.tables.alerts.with(alert, |_| ()).is_some()
+        || shared.tables.heartbeats.stamp(&heartbeats::key(alert)).is_some()
 }
 
 /// Merges an alert with the stored one and writes it; its record outlives it by `keep`.
@@ -112,7 +112,7 @@ pub(in crate::engine) fn store(
     now: Timestamp,
     keep: Duration,
 ) {
-    let stored = shared.alerts.with(fingerprint, |alert| alert.times());
+    let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
     let alert = match &stored {
         Some(stored) => posted.merged_with(stored, now),
         None => posted,
@@ -123,5 +123,5 @@ pub(in crate::engine) fn store(
         shared.recorder.record(|| event_data::created_event(fingerprint, &alert, now));
     }
     shared.metrics.stored.inc();
-    shared.alerts.write(writer, fingerprint, &alert, keep);
+    shared.tables.alerts.write(writer, fingerprint, &alert, keep);
 }

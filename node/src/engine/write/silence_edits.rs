@@ -67,7 +67,7 @@ pub(in crate::engine) async fn set(
     };
     let (retention, since) = (shared.options.data_retention, shared.silences_since());
     let write = |writer: &mut tocsin_cluster::Writer<'_>| {
-        let current = shared.silences.get(&input.id, since);
+        let current = shared.tables.silences.get(&input.id, since);
         let new_id = || uuid::Uuid::new_v4().to_string().into();
         let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
         let rules = shared.options.silence_rules();
@@ -77,7 +77,7 @@ pub(in crate::engine) async fn set(
         {
             return Err(InvalidSilence::Rule(rule));
         }
-        limits.check_count(&edit, || shared.silences.len(since))?;
+        limits.check_count(&edit, || shared.tables.silences.len(since))?;
         let expires_at = edit.silence().expires_at(retention);
         limits.check_size(silences::size(edit.silence(), expires_at))?;
         if let Edit::Create { ended: Some(ended), .. } = &edit {
@@ -109,7 +109,7 @@ pub(in crate::engine) async fn expire(
         let (retention, since) = (shared.options.data_retention, shared.silences_since());
         let write = |writer: &mut tocsin_cluster::Writer<'_>| {
             let expire = |id: &str| {
-                let current = shared.silences.get(id, since)?;
+                let current = shared.tables.silences.get(id, since)?;
                 is_any_known = true;
                 let ended = current.expired(now)?;
                 writer.put(silences::draft(&ended, ended.expires_at(retention), true));
@@ -127,7 +127,7 @@ pub(in crate::engine) async fn expire(
 /// `migrate` posts each state of an original once. People who extend or recreate a copy post a known one.
 fn is_migrated(shared: &Shared, silence: &Silence) -> bool {
     original(silence).is_some_and(|state| {
-        let known = shared.silences.all(shared.silences_since());
+        let known = shared.tables.silences.all(shared.silences_since());
         known.iter().all(|known| original(known) != Some(state))
     })
 }
