@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
-use rustix::time::{ClockId, clock_gettime};
 use tocsin_cluster::{Cluster, View};
 use tocsin_service::clock::Clock;
+use tocsin_service::host::uptime;
 use tracing::{info, warn};
 
 /// An offset from the cluster's median above which a clock is wrong, in milliseconds.
@@ -56,7 +56,6 @@ impl Clock for ClusterClock {
 impl ClusterClock {
     pub(crate) fn new(machine: Arc<dyn Clock>) -> Self {
         let drift_ms = AtomicI64::new(machine.now().as_millisecond());
-        let uptime = || Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
         let begun = uptime();
         Self {
             machine,

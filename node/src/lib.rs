@@ -35,6 +35,8 @@ pub mod message;
 pub mod metrics;
 pub mod notify;
 pub mod options;
+#[cfg(test)]
+mod sim;
 mod trace;
 mod ui;
 mod version;

@@ -24,8 +24,8 @@ pub mod fuzz;
 mod lifecycle;
 mod members;
 mod mesh;
-#[cfg(test)]
-mod sim;
+#[cfg(any(test, feature = "sim"))]
+pub mod sim;
 mod state;
 mod store;
 #[cfg(test)]

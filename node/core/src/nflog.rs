@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use crate::time;
 
 /// The key of an entry, as upstream writes it: `<group key>:<receiver>/<integration>/<index>`. Cheap to clone.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryKey {
     text: Arc<str>,
     /// Where the group key, the receiver and the integration end.

@@ -3,6 +3,7 @@
 pub mod certificate;
 pub mod clock;
 pub mod duration;
+pub mod host;
 pub mod listen;
 pub mod memory;
 pub mod metrics;
@@ -10,6 +11,8 @@ pub mod mistake;
 pub mod network;
 pub mod pem;
 pub mod secret;
+#[cfg(feature = "sim")]
+pub mod sim;
 pub mod systemd;
 pub mod trust;
 pub mod web;

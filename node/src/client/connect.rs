@@ -208,6 +208,12 @@ impl Dial {
 }
 
 async fn tcp(deny: &Deny, host: &str, port: u16) -> Result<Wire, BoxError> {
+    #[cfg(test)]
+    if let Some(dialer) = deny.dialer.clone().filter(|_| host.ends_with(".test")) {
+        let Some(wire) = dialer.dial(host) else { return std::future::pending().await };
+        return Ok(wire?);
+    }
+
     Ok(Box::new(deny.connect(host, port, CONNECT_TIMEOUT).await?))
 }
 

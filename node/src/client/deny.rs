@@ -15,7 +15,12 @@ use url::{Host, Url};
 
 /// Denied networks; none by default.
 #[derive(Debug, Default)]
-pub struct Deny(Vec<Network>);
+pub struct Deny {
+    networks: Vec<Network>,
+    /// Takes the connections to hosts below `.test`.
+    #[cfg(test)]
+    pub(super) dialer: Option<Arc<dyn super::Dialer>>,
+}
 
 /// A text that is no network such as `10.0.0.0/8` or `fd00::/8`.
 #[derive(Debug, thiserror::Error)]
@@ -38,13 +43,22 @@ impl Deny {
             .into_iter()
             .map(|text| text.parse().map_err(|_| BadNetwork { text: text.to_owned() }))
             .collect();
-        Ok(Arc::new(Self(networks?)))
+        Ok(Arc::new(Self {
+            networks: networks?,
+            #[cfg(test)]
+            dialer: None,
+        }))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn simulated(dialer: Arc<dyn super::Dialer>) -> Arc<Self> {
+        Arc::new(Self { networks: Vec::new(), dialer: Some(dialer) })
     }
 
     /// Whether no network is denied.
     #[cfg(feature = "kafka")]
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.networks.is_empty()
     }
 
     /// Checks a URL's host if it is an address; names are checked when they are resolved.
@@ -58,7 +72,7 @@ impl Deny {
 
     /// Checks an address.
     pub(crate) fn check_address(&self, address: IpAddr) -> Result<(), Denied> {
-        let denied = self.0.iter().any(|network| network.contains(address));
+        let denied = self.networks.iter().any(|network| network.contains(address));
         if denied { Err(Denied(address)) } else { Ok(()) }
     }
 

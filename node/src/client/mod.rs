@@ -33,6 +33,8 @@ pub use message::{Answer, Request};
 pub(crate) use oauth::Tokens;
 pub(crate) use proxy::{Proxies, environment};
 use tls::Material;
+#[cfg(test)]
+pub(crate) use wire::Dialer;
 pub(crate) use wire::Wire;
 
 const REDIRECTS_MAX: usize = 10;

@@ -4,7 +4,7 @@ pub(crate) mod net;
 mod refusals;
 mod rounds;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub(crate) struct Core {
     pub(crate) clocks: Clocks,
     pub(crate) deadlines: Deadlines,
     pub(crate) members: Mutex<Members>,
-    pub(crate) links: Mutex<HashMap<String, Arc<Link>>>,
+    pub(crate) links: Mutex<BTreeMap<String, Arc<Link>>>,
     pub(crate) view: watch::Sender<Arc<View>>,
     pub(crate) ready: watch::Sender<Ready>,
     /// False while this node may lack records and must not notify.

@@ -1,6 +1,6 @@
 //! What the connections of one node share.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -23,7 +23,7 @@ const SLOW_FOR: Duration = Duration::from_secs(5);
 
 pub(crate) struct Net {
     /// Outgoing control connections by node id, with their numbers.
-    pub(crate) controls: Mutex<HashMap<String, (u64, mpsc::Sender<Message>)>>,
+    pub(crate) controls: Mutex<BTreeMap<String, (u64, mpsc::Sender<Message>)>>,
     /// Addresses that are dialled. The notify lets the next try begin at once.
     pub(crate) dialers: Mutex<HashMap<SocketAddr, Arc<Notify>>>,
     /// Addresses of this node itself.

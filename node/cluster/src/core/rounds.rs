@@ -1,6 +1,6 @@
 //! Which digest syncs with each peer are finished, running or due.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::members::view::MemberState;
 
 #[derive(Default)]
 pub(crate) struct Rounds {
-    marks: Mutex<HashMap<String, Mark>>,
+    marks: Mutex<BTreeMap<String, Mark>>,
     /// Notified at each change.
     pub(crate) changed: watch::Sender<()>,
 }

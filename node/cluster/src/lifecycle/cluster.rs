@@ -221,7 +221,7 @@ impl Cluster {
         self.core.stop.cancel();
         let store = Arc::clone(&self.core.store);
         // The log's thread writes what is queued and ends.
-        let _ = tokio::task::spawn_blocking(move || store.close()).await;
+        let _ = tocsin_service::host::spawn_blocking(move || store.close()).await;
     }
 
     /// Where this node's metrics are registered; users of the cluster add their own.

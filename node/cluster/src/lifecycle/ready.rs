@@ -332,6 +332,7 @@ async fn sync_periodically(core: &Core) {
 
 async fn expire(core: &Core) {
     let mut every = tokio::time::interval(Duration::from_secs(1));
+    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         every.tick().await;
         core.state.expire(core.now_ms());
@@ -460,7 +461,7 @@ async fn store_peers(core: &Core, mut former: Vec<(String, SocketAddr)>) {
             written = Some(text.clone());
             // On another thread: a hanging disk must not delay heartbeats. Without the file the next start knows only configured peers.
             let replace = move || crate::store::replace(&path, text.as_bytes());
-            let _ = tokio::task::spawn_blocking(replace).await;
+            let _ = tocsin_service::host::spawn_blocking(replace).await;
         }
         tokio::select! {
             changed = view.changed() => if changed.is_err() { return },

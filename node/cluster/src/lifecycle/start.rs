@@ -1,6 +1,6 @@
 //! Start of a node: identity, stored records, shared state, the cluster's thread.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, Weak};
@@ -54,7 +54,21 @@ fn open_store(
     let now_ms = clock.now().as_millisecond();
     let (live, wall) = (Arc::clone(state), Arc::clone(clock));
     let source: Source = Arc::new(move |visit| live.each(wall.now().as_millisecond(), visit));
-    let mut expired: HashMap<(Kind, Bytes), Record> = HashMap::new();
+    let log = load(state, now_ms, |load| Log::open(dir, options.sync, load, source, counts))?;
+    let files = log.corrupt_files();
+    if files > 0 {
+        warn!(files, "part of the storage is damaged, what peers have is fetched again");
+    }
+    Ok(Arc::new(log))
+}
+
+/// Merges the records that `read` supplies. Its callback returns whether a record has a new key.
+fn load<T>(
+    state: &State,
+    now_ms: i64,
+    read: impl FnOnce(&mut dyn FnMut(Record) -> bool) -> T,
+) -> T {
+    let mut expired: BTreeMap<(Kind, Bytes), Record> = BTreeMap::new();
     // Stored records were written before now, also if the clock has been reset.
     let merge = |record: &Record| state.merge(record, now_ms.max(hlc_ms(record.stamp.hlc)));
     let mut load = |record: Record| {
@@ -67,21 +81,18 @@ fn open_store(
         }
         merged == Merged::Won { is_new: true }
     };
-    let log = Log::open(dir, options.sync, &mut load, source, counts)?;
+    let result = read(&mut load);
+
     for record in expired.into_values() {
         if let Some(expires_at_ms) = state.kept_until(&record, now_ms) {
             merge(&Record { expires_at_ms, ..record });
         }
     }
-    let files = log.corrupt_files();
-    if files > 0 {
-        warn!(files, "part of the storage is damaged, what peers have is fetched again");
-    }
-    Ok(Arc::new(log))
+    result
 }
 
 impl Cluster {
-    /// Puts the parts together; nothing runs yet. `disk` takes the place of `options.storage`: its records, and where more are stored.
+    /// Puts the parts together; nothing runs yet. `disk` takes the place of the log: its records, and where more are stored.
     pub(crate) fn build(
         options: Options,
         tables: Vec<(Kind, Arc<dyn Table>)>,
@@ -98,6 +109,8 @@ impl Cluster {
         let now_ms = clocks.agreed.now().as_millisecond();
         let dir = options.storage.as_deref().map(|path| path.join("tocsin"));
         let (lock, identity) = identify(dir.as_deref(), &options.name, now_ms)?;
+        // The last tasks of a simulated process outlive its kill, and must not keep the lock.
+        let lock = lock.filter(|_| disk.is_none());
         let me = Member { me: true, version: options.version.clone(), ..Member::new(&identity.id) };
         let node = me.node;
         let registry = Arc::new(Registry::new());
@@ -105,7 +118,11 @@ impl Cluster {
         let store_counts = StoreCounts::new(&registry);
         let store = match disk {
             Some((records, store)) => {
-                state.merge_all(records, now_ms);
+                load(&state, now_ms, |load| {
+                    for record in records {
+                        load(record);
+                    }
+                });
                 store
             }
             None => open_store(dir.as_deref(), &options, &state, &clocks.agreed, store_counts)?,

@@ -59,7 +59,7 @@ impl Outage {
     /// Stores it on another thread, since the disk may hang. Without the file the next start knows only its own outage.
     pub(crate) fn keep(self, storage: PathBuf) {
         let text = format!("{} {}\n", self.grace_until_ms, self.first_start_ms);
-        tokio::task::spawn_blocking(move || {
+        tocsin_service::host::spawn_blocking(move || {
             crate::store::replace(&file(&storage), text.as_bytes())
         });
     }

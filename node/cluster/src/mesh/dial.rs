@@ -176,10 +176,7 @@ fn pause(core: &Core, failures: usize, known: Option<&String>) -> Duration {
     if state.is_some_and(|state| state != MemberState::Left) {
         return interval.min(Duration::from_secs(2));
     }
-    let mut random = [0; 1];
-    // Without randomness all dial at once, which is harmless.
-    let _ = getrandom::fill(&mut random);
-    interval.mul_f64(0.9 + 0.2 * f64::from(random[0]) / 255.0)
+    interval.mul_f64(0.9 + 0.2 * tocsin_service::host::random_unit())
 }
 
 /// The address refuses connections: marks the members there.

@@ -90,7 +90,7 @@ async fn begin_kind(
     let theirs_at = |bucket: usize| theirs.digests.get(bucket).copied().unwrap_or(0);
     let differs: Vec<bool> =
         mine.iter().enumerate().map(|(bucket, digest)| *digest != theirs_at(bucket)).collect();
-    let held = Held::new(replica, kind, &differs);
+    let held = Held::new(replica, kind, &differs, |_| true);
     for question in held.questions(kind, &differs) {
         send(tx, Message::SyncFingerprints(question)).await?;
         let (mut wanted, mut theirs) = (HashSet::new(), HashSet::new());
@@ -129,28 +129,35 @@ impl Keys {
         let from = place.checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.text[from..self.ends[place]]
     }
-
-    fn iter(&self) -> impl Iterator<Item = &[u8]> + Send {
-        (0..self.ends.len()).map(|place| self.get(place))
-    }
 }
 
 /// This side's records in the buckets that differ.
 struct Held {
     keys: Keys,
-    /// Bucket, fingerprint and index of the key, sorted.
+    /// Bucket, fingerprint and index of the key. Sorted, so a table's hash order has no effect.
     records: Vec<(usize, u64, usize)>,
 }
 
 impl Held {
-    fn new(replica: &dyn Replica, kind: Kind, differs: &[bool]) -> Self {
+    fn new(
+        replica: &dyn Replica,
+        kind: Kind,
+        differs: &[bool],
+        mut is_wanted: impl FnMut(u64) -> bool,
+    ) -> Self {
         let (mut keys, mut records) = (Keys::default(), Vec::new());
         replica.state().each_fingerprint(kind, differs, &mut |bucket, fingerprint, key| {
-            records.push((bucket, fingerprint, records.len()));
-            keys.push(key);
+            if is_wanted(fingerprint) {
+                records.push((bucket, fingerprint, records.len()));
+                keys.push(key);
+            }
         });
         records.sort_unstable();
         Self { keys, records }
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &[u8]> + Send {
+        self.records.iter().map(|(_, _, place)| self.keys.get(*place))
     }
 
     fn keys_of(&self, fingerprints: &HashSet<u64>) -> impl Iterator<Item = &[u8]> + Send {
@@ -237,15 +244,12 @@ async fn answer_fingerprints(
         }
     }
     let mut unknown: HashSet<u64> = fingerprints.into_iter().collect();
-    let mut keys = Keys::default();
-    replica.state().each_fingerprint(kind, &asked, &mut |_, fingerprint, key| {
-        if !unknown.remove(&fingerprint) {
-            keys.push(key);
-        }
-    });
-    send_records(replica, kind, keys.iter(), &HashSet::new(), tx).await?;
+    let lacking = Held::new(replica, kind, &asked, |fingerprint| !unknown.remove(&fingerprint));
+    send_records(replica, kind, lacking.keys(), &HashSet::new(), tx).await?;
     if !unknown.is_empty() {
-        send(tx, Message::Want(Want { fingerprints: unknown.into_iter().collect() })).await?;
+        let mut fingerprints = Vec::from_iter(unknown);
+        fingerprints.sort_unstable();
+        send(tx, Message::Want(Want { fingerprints })).await?;
     }
     send(tx, Message::SyncDone(SyncDone { round: false })).await
 }

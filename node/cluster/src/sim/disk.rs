@@ -1,10 +1,10 @@
-//! A disk in memory: writes survive a crash of the process at once, a power failure some milliseconds later.
+//! A disk in memory. A write survives a crash of the process at once, and a power failure after
+//! its sync.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::change::Change;
@@ -12,33 +12,72 @@ use crate::base::lock::lock;
 use crate::store::{Notice, Stage, Store};
 use crate::{Record, StoreFacts};
 
-/// The disk of one node.
-pub(super) struct Disk {
-    pub(super) records: Arc<Mutex<Vec<Record>>>,
-    pub(super) sync: Duration,
-    pub(super) stop: CancellationToken,
-    /// Whether it reports a failure; it stores all the same.
-    pub(super) failed: AtomicBool,
+/// The disk of one host. It outlives the processes that use it.
+#[derive(Default)]
+pub struct Disk {
+    records: Mutex<Vec<Record>>,
+    /// How many of the records are synced.
+    synced: AtomicUsize,
+    sync_time: Duration,
+    has_failed: AtomicBool,
 }
 
-impl Store for Disk {
-    fn append(&self, written: Vec<Change>, notice: Option<Notice>) {
-        let records = Arc::clone(&self.records);
-        let (stop, sync) = (self.stop.clone(), self.sync);
-        let notice = match notice {
-            Some(Notice { stage: Stage::Written, call }) => {
-                call(true);
-                None
-            }
-            other => other,
-        };
+impl Disk {
+    /// An empty disk.
+    #[must_use]
+    pub fn new(sync_time: Duration) -> Arc<Self> {
+        Arc::new(Self { sync_time, ..Self::default() })
+    }
+
+    /// Drops the records that are not synced.
+    pub fn lose_power(&self) {
+        lock(&self.records).truncate(self.synced.load(Ordering::Relaxed));
+    }
+
+    /// Drops all records.
+    pub fn erase(&self) {
+        self.synced.store(0, Ordering::Relaxed);
+        self.lose_power();
+    }
+
+    /// Makes the disk report a failure. It keeps storing records.
+    pub fn set_failed(&self, has_failed: bool) {
+        self.has_failed.store(has_failed, Ordering::Relaxed);
+    }
+
+    /// The stored records, and the store of a process that runs until `stop`.
+    pub(super) fn open(self: &Arc<Self>, stop: CancellationToken) -> (Vec<Record>, Arc<dyn Store>) {
+        (lock(&self.records).clone(), Arc::new(OpenDisk { disk: Arc::clone(self), stop }))
+    }
+}
+
+struct OpenDisk {
+    disk: Arc<Disk>,
+    stop: CancellationToken,
+}
+
+impl Store for OpenDisk {
+    fn append(&self, changes: Vec<Change>, mut notice: Option<Notice>) {
+        if self.stop.is_cancelled() {
+            return;
+        }
+
+        let mut records = lock(&self.disk.records);
+        records.extend(changes.into_iter().map(|change| change.record));
+        let written = records.len();
+        drop(records);
+        if let Some(notice) = notice.take_if(|notice| notice.stage == Stage::Written) {
+            (notice.call)(true);
+        }
+
+        let disk = Arc::clone(&self.disk);
+        let stop = self.stop.clone();
         tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                () = sleep(sync) => {}
+            tokio::time::sleep(disk.sync_time).await;
+            if stop.is_cancelled() {
+                return;
             }
-            lock(&records).extend(written.into_iter().map(|change| change.record));
+            disk.synced.fetch_max(written, Ordering::Relaxed);
             if let Some(notice) = notice {
                 (notice.call)(true);
             }
@@ -46,7 +85,8 @@ impl Store for Disk {
     }
 
     fn facts(&self) -> StoreFacts {
-        StoreFacts { healthy: !self.failed.load(Ordering::Relaxed), ..StoreFacts::default() }
+        let healthy = !self.disk.has_failed.load(Ordering::Relaxed);
+        StoreFacts { healthy, ..StoreFacts::default() }
     }
 
     fn close(&self) {}

@@ -1,28 +1,41 @@
 //! A network in memory: connections can be cut or slow, and lose their bytes when a host ends.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use tocsin_service::sim::Random;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::Random;
 use crate::base::lock::lock;
 use crate::wire::network::{Io, Listener, Network};
 
+/// The IP address of a simulated host.
+#[must_use]
+pub fn ip(host: usize) -> IpAddr {
+    Ipv4Addr::new(10, 0, 0, u8::try_from(host + 1).expect("at most 255 hosts")).into()
+}
+
+/// The cluster address of a simulated host.
+#[must_use]
+pub fn address(host: usize) -> String {
+    SocketAddr::new(ip(host), 9094).to_string()
+}
+
 /// All hosts and connections. A cut connection keeps its bytes until it is healed, as TCP does.
-pub(super) struct Hub {
-    listeners: Mutex<HashMap<SocketAddr, mpsc::Sender<(Io, SocketAddr)>>>,
-    cuts: Mutex<HashMap<(IpAddr, IpAddr), watch::Sender<bool>>>,
+pub struct Hub {
+    listeners: Mutex<BTreeMap<SocketAddr, mpsc::Sender<(Io, SocketAddr)>>>,
+    cuts: Mutex<BTreeMap<(IpAddr, IpAddr), watch::Sender<bool>>>,
     /// Running hosts: cancelled when they end, with their connections.
-    hosts: Mutex<HashMap<IpAddr, CancellationToken>>,
+    hosts: Mutex<BTreeMap<IpAddr, CancellationToken>>,
     random: Mutex<Random>,
+    latency_ms: u64,
     /// One of so many new connections is slow, by this many milliseconds at most.
     slow: Mutex<Option<(u64, u64)>>,
     /// A pair, dialling and dialled, whose connections are slow by so many milliseconds.
@@ -30,24 +43,27 @@ pub(super) struct Hub {
 }
 
 impl Hub {
-    pub(super) fn new(seed: u64) -> Self {
+    /// A network whose connections take `latency_ms` in each direction.
+    #[must_use]
+    pub fn new(seed: u64, latency_ms: u64) -> Self {
         Self {
             listeners: Mutex::default(),
             cuts: Mutex::default(),
             hosts: Mutex::default(),
             random: Mutex::new(Random(seed ^ 0x5eed)),
+            latency_ms,
             slow: Mutex::default(),
             slow_pair: Mutex::default(),
         }
     }
 
     /// Makes one of so many new connections slow, by up to so many milliseconds in each direction.
-    pub(super) fn slow_down(&self, one_of: u64, most_ms: u64) {
+    pub fn slow_down(&self, one_of: u64, most_ms: u64) {
         *lock(&self.slow) = Some((one_of, most_ms));
     }
 
     /// Makes new connections of `from` to `to` slow by so many milliseconds in each direction.
-    pub(super) fn slow_down_pair(&self, from: IpAddr, to: IpAddr, ms: u64) {
+    pub fn slow_down_pair(&self, from: IpAddr, to: IpAddr, ms: u64) {
         *lock(&self.slow_pair) = Some((from, to, ms));
     }
 
@@ -60,30 +76,32 @@ impl Hub {
         }
         let mut random = lock(&self.random);
         let slow = lock(&self.slow).filter(|(one_of, _)| random.below(*one_of) == 0);
-        let mut latency = || slow.map_or(1, |(_, most_ms)| 1 + random.below(most_ms));
+        let mut latency = || slow.map_or(self.latency_ms, |(_, most_ms)| 1 + random.below(most_ms));
         [latency(), latency()].map(Duration::from_millis)
     }
 
-    pub(super) fn cut(&self, from: IpAddr, to: IpAddr, cut: bool) {
+    /// Cuts or restores one direction between two hosts.
+    pub fn cut(&self, from: IpAddr, to: IpAddr, cut: bool) {
         let mut cuts = lock(&self.cuts);
         cuts.entry((from, to)).or_insert_with(|| watch::Sender::new(false)).send_replace(cut);
     }
 
-    pub(super) fn heal(&self) {
+    /// Restores all directions.
+    pub fn heal(&self) {
         lock(&self.cuts).values().for_each(|cut| {
             cut.send_replace(false);
         });
     }
 
     /// The network of a host that starts.
-    pub(super) fn start_host(self: &Arc<Self>, ip: IpAddr) -> HostNetwork {
+    pub fn start_host(self: &Arc<Self>, ip: IpAddr) -> HostNetwork {
         let host = CancellationToken::new();
         lock(&self.hosts).insert(ip, host.clone());
         HostNetwork { hub: Arc::clone(self), ip, host }
     }
 
     /// Ends the host and its connections.
-    pub(super) fn end_host(&self, ip: IpAddr) {
+    pub fn end_host(&self, ip: IpAddr) {
         if let Some(host) = lock(&self.hosts).remove(&ip) {
             host.cancel();
         }
@@ -106,7 +124,9 @@ impl OneWay {
     async fn pass(&mut self) {
         // The hub outlives all connections.
         let _ = self.cut.wait_for(|cut| !cut).await;
-        sleep(self.latency).await;
+        if !self.latency.is_zero() {
+            sleep(self.latency).await;
+        }
         let _ = self.cut.wait_for(|cut| !cut).await;
     }
 
@@ -145,7 +165,7 @@ impl OneWay {
 }
 
 /// The network as one node sees it.
-pub(super) struct HostNetwork {
+pub struct HostNetwork {
     hub: Arc<Hub>,
     ip: IpAddr,
     host: CancellationToken,

@@ -91,9 +91,7 @@ impl Identity {
 /// A new ULID, as upstream's: 48 bits of time and 80 random ones in Crockford's base 32.
 fn random_id(now_ms: u64) -> String {
     const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-    let mut random = [0; 16];
-    // Without randomness the time alone must do; handshakes refuse a name that is in use.
-    let _ = getrandom::fill(&mut random);
+    let random = tocsin_service::host::random_id();
     let low = u128::from_be_bytes(random) & ((1 << 80) - 1);
     let value = (u128::from(now_ms) << 80) | low;
     let digit = |place: u32| {

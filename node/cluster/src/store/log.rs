@@ -314,7 +314,7 @@ impl LogWriter {
             unsynced_since: None,
             written_at: None,
             snapshotting: false,
-            snapshot_at: mono::now(),
+            snapshot_at: tocsin_service::host::real_uptime(),
             sizes: Sizes { segments: found.sizes.segments + 1, ..found.sizes },
             dirty: found.sizes.segments > 0,
             must_snapshot: found.loaded.corrupt_files > 0,

@@ -202,6 +202,13 @@ impl Deadlines {
         }
     }
 
+    #[cfg(any(test, feature = "sim"))]
+    pub(crate) fn has_pending(&self) -> bool {
+        let queues = lock(&self.queues);
+        let waits = queues.iter().flat_map(|(_, queue)| queue);
+        waits.filter_map(|(_, wait)| wait.upgrade()).any(|wait| !wait.is_over())
+    }
+
     /// Ends waits that are due at `now`; returns the next deadline.
     fn sweep(&self, now: Duration) -> Option<Duration> {
         let mut due = Vec::new();
@@ -311,7 +318,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_wait_ends_at_its_deadline_although_a_longer_one_began_before() {
-        mono::simulate();
+        tocsin_service::sim::simulate_host(0);
         let deadlines = Arc::new(Deadlines::default());
         let running = Arc::clone(&deadlines);
         let task = tokio::spawn(async move { running.run().await });

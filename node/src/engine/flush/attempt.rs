@@ -11,13 +11,13 @@ use tocsin_core::history;
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 use tocsin_core::notification::{self, Content, MemberState, Notified};
 use tocsin_core::time;
+use tocsin_service::host::random_unit;
 use tokio::time::Instant;
 
 use super::Flush;
 use super::active::ActiveDelivery;
 use super::delivery::{Decision, Delivery};
 use super::evaluation::GroupContent;
-use super::retry::random_unit;
 use crate::client::{SendError, report};
 use crate::engine::state::config::ActiveIntegration;
 use crate::engine::state::event_data;

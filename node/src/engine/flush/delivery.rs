@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::{Content, Notified};
+use tocsin_service::host::random_unit;
 use tokio::time::Instant;
 use tracing::{debug, error};
 
@@ -14,7 +15,7 @@ use super::Flush;
 use super::attempt::PendingAttempt;
 use super::due::DueFacts;
 use super::evaluation::GroupContent;
-use super::retry::{GiveUp, Retries, random_unit};
+use super::retry::{GiveUp, Retries};
 use super::waiting::{Topic, Wait};
 use crate::client::{FailureReason, SendError};
 use crate::engine::state::backlog::REQUESTS_MAX;

@@ -73,11 +73,6 @@ impl Retries {
     }
 }
 
-/// A number in 0..1; without a source of randomness the middle.
-pub(super) fn random_unit() -> f64 {
-    getrandom::u32().map_or(0.5, |bits| f64::from(bits) / (f64::from(u32::MAX) + 1.0))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -95,7 +95,7 @@ pub(crate) async fn load(
         warn_of_repeats(&config);
         Ok::<_, ReloadError>((Arc::new(config), Arc::new(templates?)))
     };
-    let read = tokio::task::spawn_blocking(read).await;
+    let read = tocsin_service::host::spawn_blocking(read).await;
     let (config, templates) = read.map_err(|_| ReloadError::Stopping)??;
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let smtp_accounts =

@@ -28,7 +28,7 @@ pub(crate) async fn watched_files(options: &Options) -> Option<u64> {
         return None;
     }
     let options = options.clone();
-    tokio::task::spawn_blocking(move || config::files_hash(&options)).await.ok()
+    tocsin_service::host::spawn_blocking(move || config::files_hash(&options)).await.ok()
 }
 
 /// Files that differ from the last look may be half written; those of the last reload are in effect or were reported.

@@ -177,7 +177,7 @@ impl Shared {
     /// Writes the files that Alertmanager reads, on a thread of its own.
     pub(in crate::engine) fn snapshot(self: &Arc<Self>) -> JoinHandle<()> {
         let shared = Arc::clone(self);
-        tokio::task::spawn_blocking(move || {
+        tocsin_service::host::spawn_blocking(move || {
             let (silences, log) = (&shared.tables.silences, &shared.tables.log);
             let begun = tokio::time::Instant::now();
             let directory = &shared.options.storage_path;

@@ -1,6 +1,6 @@
 //! The table of the notification log: the last notification of each integration for each group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -26,7 +26,7 @@ pub struct LogTable {
 struct LogRows {
     rows: KeyedRows<PackedEntry>,
     /// Keys of entries that peers have written; never more than there are rows. `None` until [`LogTable::list_changes`].
-    changed: Option<HashSet<EntryKey>>,
+    changed: Option<BTreeSet<EntryKey>>,
 }
 
 /// An entry with the data of its record.
@@ -116,7 +116,7 @@ impl LogTable {
     }
 
     /// The keys of the entries that peers have written since the last call.
-    pub(in crate::engine) fn take_changed(&self) -> HashSet<EntryKey> {
+    pub(in crate::engine) fn take_changed(&self) -> BTreeSet<EntryKey> {
         self.lock().changed.as_mut().map(std::mem::take).unwrap_or_default()
     }
 

@@ -81,6 +81,8 @@ impl NotifiedTable {
                 }
             }
         }
+        // Groups are made in this order, which must not depend on a hash seed.
+        found.values_mut().for_each(|keys| keys.sort_unstable());
         found
     }
 

@@ -1,4 +1,4 @@
-//! Two and three nodes over real connections: each notification is sent by one of them.
+//! Two and three nodes: each notification is sent by one of them.
 
 use tocsin_core::alert::AlertInput;
 use tocsin_core::time;
@@ -24,7 +24,7 @@ async fn three(world: &World) -> [TestNode; 3] {
     let one = world.member("one", &[]).await;
     let two = world.member("two", &[&one]).await;
     let three = world.member("three", &[&one, &two]).await;
-    world.until(&[&one, &two, &three], |node| node.view().live == 3).await;
+    world.until_members(&[&one, &two, &three], |node| node.view().live == 3).await;
     [one, two, three]
 }
 
@@ -34,7 +34,7 @@ fn names() -> Vec<String> {
 
 /// Sorted texts of what was heard.
 fn texts(world: &World) -> Vec<String> {
-    let mut texts: Vec<_> = world.sink.take().iter().map(super::world::Heard::text).collect();
+    let mut texts: Vec<_> = world.sink.take().iter().map(super::receiver::Heard::text).collect();
     texts.sort();
     texts
 }
@@ -72,7 +72,7 @@ async fn alerts_of_a_dead_node_are_notified_by_the_others() {
         three.fire(&[name]).await;
     }
     three.kill().await;
-    world.until(&[&one, &two], |node| node.view().live == 2).await;
+    world.until_members(&[&one, &two], |node| node.view().live == 2).await;
     world.run(&[&one, &two], hms(0, 2, 0)).await;
     let expected: Vec<_> = names.iter().map(|name| format!("firing {name}")).collect();
     assert_eq!(texts(&world), expected);
@@ -176,7 +176,7 @@ async fn a_reload_after_the_death_of_a_peer_repeats_no_resolved_alert() {
     world.run(&[&one, &two], hms(0, 6, 0)).await;
     assert_eq!(texts(&world), ["firing Down/a", "resolved Down/a!"]);
     two.kill().await;
-    world.until(&[&one], |node| node.view().live == 1).await;
+    world.until_members(&[&one], |node| node.view().live == 1).await;
     one.handle.reload().await.unwrap();
     world.run(&[&one], hms(0, 2, 0)).await;
     assert_eq!(texts(&world), [""; 0]);

@@ -11,7 +11,8 @@ use tocsin_core::matcher::MatchOp;
 use tocsin_core::silence::{RawMatcher, SilenceInput};
 use tocsin_core::time;
 
-use super::world::{Heard, TestNode, World, epoch, hms};
+use super::receiver::Heard;
+use super::world::{TestNode, World, epoch, hms};
 use crate::engine::ApiVersion;
 
 const CONFIG: &str = r#"

@@ -7,7 +7,8 @@ use tocsin_core::label::Lookup as _;
 use tocsin_core::time;
 
 use super::model::Random;
-use super::world::{Heard, TestNode, World, hms, input};
+use super::receiver::Heard;
+use super::world::{TestNode, World, hms, input};
 use crate::engine::{AlertQuery, ApiVersion};
 
 /// `Site` inhibits `Disk`.
@@ -53,7 +54,7 @@ async fn two(world: &World) -> [TestNode; 2] {
     world.configure(INHIBITED);
     let one = world.member("one", &[]).await;
     let two = world.member("two", &[&one]).await;
-    world.until(&[&one, &two], |node| node.view().live == 2).await;
+    world.until_members(&[&one, &two], |node| node.view().live == 2).await;
     [one, two]
 }
 
@@ -80,7 +81,7 @@ async fn an_ended_alert_does_not_return_when_a_peer_dies() {
     let [one, two] = two(&world).await;
     site_has_ended(&world, &[&one, &two]).await;
     two.kill().await;
-    world.until(&[&one], |node| node.view().split).await;
+    world.until_members(&[&one], |node| node.view().split).await;
     site_stays_ended(&world, &[&one]).await;
 }
 
@@ -91,7 +92,7 @@ async fn an_ended_alert_does_not_return_when_a_node_has_stood_still() {
     site_has_ended(&world, &[&one, &two]).await;
     two.handle.cluster().clock_leaps(hms(0, 0, 0));
     let now_ms = one.handle.now().as_millisecond();
-    world.until(&[&one, &two], |node| node.view().outage(now_ms).is_some()).await;
+    world.until_members(&[&one, &two], |node| node.view().outage(now_ms).is_some()).await;
     site_stays_ended(&world, &[&one, &two]).await;
 }
 
@@ -100,7 +101,7 @@ async fn an_ended_alert_does_not_return_when_no_more_posts_come() {
     let world = World::new().await;
     let [one, two] = two(&world).await;
     two.kill().await;
-    world.until(&[&one], |node| node.view().split).await;
+    world.until_members(&[&one], |node| node.view().split).await;
     post(&one, &["Site/a"], 40).await;
     world.run(&[&one], hms(0, 6, 0)).await;
     one.fire(&["Other/a"]).await;
@@ -118,12 +119,9 @@ async fn an_ended_alert_does_not_return_when_no_more_posts_come() {
 async fn nodes_that_miss_different_peers_notify_an_end_once() {
     let world = World::new().await;
     world.configure(INHIBITED);
-    // Bound, so that nobody else takes the port; without a listener it refuses connections.
-    let absent = tokio::net::TcpSocket::new_v4().unwrap();
-    absent.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let one = world.member("one", &[]).await;
-    let two = world.member_missing("two", &[&one], absent.local_addr().unwrap()).await;
-    world.until(&[&one, &two], |node| node.view().live == 2).await;
+    let two = world.member_missing("two", &[&one]).await;
+    world.until_members(&[&one, &two], |node| node.view().live == 2).await;
     assert_eq!([&one, &two].map(|node| node.view().split), [false, true]);
     let names = ["A/a", "B/a", "C/a", "D/a", "E/a", "F/a"];
     post(&one, &names, 40).await;
@@ -166,7 +164,7 @@ async fn a_notified_end_stands_until_the_next_post() {
             0 if nodes.len() == 3 => {
                 nodes.remove(random.index(3)).kill().await;
                 let live: Vec<_> = nodes.iter().collect();
-                world.until(&live, |node| node.view().live == 2).await;
+                world.until_members(&live, |node| node.view().live == 2).await;
             }
             0 | 1 if nodes.len() == 2 => {
                 let node = world.member(&format!("again{step}"), &live).await;

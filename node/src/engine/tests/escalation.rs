@@ -2,7 +2,8 @@
 
 use tocsin_core::time;
 
-use super::world::{Heard, TestNode, World, epoch, hms};
+use super::receiver::Heard;
+use super::world::{TestNode, World, epoch, hms};
 use crate::engine::AlertQuery;
 
 /// The routes of the example; each receiver is a webhook.
@@ -73,7 +74,7 @@ async fn all_nodes_say_when_the_second_team_will_be_notified() {
     world.configure(&example());
     let one = world.member_on_disk("one", &[]).await;
     let two = world.member_on_disk("two", &[&one]).await;
-    world.until(&[&one, &two], |node| node.view().live == 2).await;
+    world.until_members(&[&one, &two], |node| node.view().live == 2).await;
     let says = |nodes: &[&TestNode], expected: &[&str]| {
         for node in nodes {
             assert_eq!(upcoming(node), expected, "{}", node.view().name);
@@ -99,7 +100,7 @@ async fn all_nodes_say_when_the_second_team_will_be_notified() {
     says(&[&one, &two], &["65: firing Taken/a"]);
     one.stop().await;
     let one = world.member_on_disk("one", &[&two]).await;
-    world.until(&[&one, &two], |node| node.view().live == 2).await;
+    world.until_members(&[&one, &two], |node| node.view().live == 2).await;
     two.handle.reload().await.unwrap();
     world.run(&[&one, &two], hms(0, 1, 0)).await;
     says(&[&one, &two], &["65: firing Taken/a"]);

@@ -76,12 +76,10 @@ async fn a_cold_start_raises_nothing_but_a_source_that_stays_away_is_missed() {
 #[tokio::test(start_paused = true)]
 async fn a_split_raises_nothing_for_an_hour() {
     let world = World::new().await;
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let cluster = tocsin_cluster::Options {
-        listen: "127.0.0.1:0".into(),
-        peers: vec![silent.local_addr().unwrap().to_string()],
+        peers: vec![world.silent_peer()],
         settle_timeout: Duration::ZERO,
-        ..tocsin_cluster::Options::alone()
+        ..tocsin_cluster::Options::default()
     };
     let node = world.node_with(options(&world), cluster).await;
     beat(&node, "Beat/a").await;

@@ -1,4 +1,4 @@
-//! The engine from outside: posted alerts, notifications to a receiver on a real socket, a clock that the test moves.
+//! The engine from outside: posted alerts, notifications to a receiver in memory, a clock that the test moves.
 
 mod cluster;
 mod day;
@@ -14,6 +14,7 @@ mod listed;
 mod model;
 mod outages;
 mod pipeline;
+mod receiver;
 mod storage;
 mod traps;
 mod waits;

@@ -290,7 +290,7 @@ async fn play(seed: u64) {
     }
     world.run(&[&node], hms(0, 30, 0)).await;
     model.run(second + 1800);
-    let line = |heard: super::world::Heard| {
+    let line = |heard: super::receiver::Heard| {
         let text = heard.text();
         let mut alerts: Vec<_> = text.split(' ').skip(1).collect();
         alerts.sort_unstable();
@@ -343,7 +343,7 @@ async fn change_between_attempts(seed: u64) {
         }
     };
     world.run(&[&node], hms(0, 0, 39)).await;
-    let heard: Vec<_> = world.sink.take().iter().map(super::world::Heard::text).collect();
+    let heard: Vec<_> = world.sink.take().iter().map(super::receiver::Heard::text).collect();
     assert_eq!(heard, Vec::from_iter(expected), "seed {seed}");
 }
 

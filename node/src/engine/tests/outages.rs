@@ -4,7 +4,8 @@ use tocsin_core::label::Labels;
 use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, SilenceInput};
 use tocsin_core::time;
 
-use super::world::{Heard, TestNode, World, hms};
+use super::receiver::Heard;
+use super::world::{TestNode, World, hms};
 use crate::options::Options;
 
 const CONFIG: &str = r#"
@@ -62,7 +63,7 @@ async fn an_outage_after_a_silenced_end_is_new_on_the_node_that_is_left() {
     world.configure(CONFIG);
     let one = world.member("one", &[]).await;
     let two = world.member("two", &[&one]).await;
-    world.until(&[&one, &two], |node| node.view().live == 2).await;
+    world.until_members(&[&one, &two], |node| node.view().live == 2).await;
     one.fire(&["Down/a"]).await;
     world.run(&[&one, &two], hms(0, 1, 0)).await;
     assert_eq!(heard(&world), ["chat: firing", "incident: firing Down/a"]);
@@ -71,7 +72,7 @@ async fn an_outage_after_a_silenced_end_is_new_on_the_node_that_is_left() {
     world.run(&[&one, &two], hms(0, 10, 0)).await;
     assert_eq!(heard(&world), ["incident: resolved Down/a!"]);
     one.kill().await;
-    world.until(&[&two], |node| node.view().live == 1).await;
+    world.until_members(&[&two], |node| node.view().live == 1).await;
     two.fire(&["Down/a"]).await;
     world.run(&[&two], hms(0, 10, 0)).await;
     assert_eq!(heard(&world), [""; 0]);

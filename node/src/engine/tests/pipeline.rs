@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::world::{TestNode, TestReceiver, World, epoch, hms, input};
+use super::receiver::HANGING;
+use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::reload::this_node;
 use crate::engine::tables::nflog;
 use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError};
@@ -12,7 +13,6 @@ use tocsin_core::mute::Suppression;
 use tocsin_core::nflog::Entry;
 use tocsin_core::time;
 use tocsin_go::regex::Regex;
-use tokio::net::TcpSocket;
 
 const PLAIN: &str = r#"
 route:
@@ -264,14 +264,11 @@ async fn an_alert_that_fires_again_after_an_unconfirmed_attempt_is_notified() {
     assert!(heard[0].ends_with(" /a: firing Down/a"), "{heard:?}");
 }
 
-/// The socket is bound, so that nobody else takes the port, but nobody listens.
 #[tokio::test(start_paused = true)]
 async fn one_group_tries_for_all_while_nobody_takes_connections() {
-    let mut world = World::new().await;
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let url = format!("http://{}", socket.local_addr().unwrap());
-    world.configure(&PLAIN.replace("URL", &url));
+    let world = World::new().await;
+    world.sink.refuse_connections(true);
+    world.configure(PLAIN);
     let node = world.node().await;
     let alerts: Vec<String> = (0..20).map(|n| format!("Down{n}")).collect();
     node.fire(&alerts.iter().map(String::as_str).collect::<Vec<_>>()).await;
@@ -279,7 +276,7 @@ async fn one_group_tries_for_all_while_nobody_takes_connections() {
     let requests = "alertmanager_notification_requests_total{integration=\"webhook\"}";
     let requests = node.count(requests).unwrap();
     assert!((22..32).contains(&requests), "{requests} attempts in ten seconds");
-    world.sink = TestReceiver::on(socket.listen(64).unwrap(), Arc::clone(&world.clock));
+    world.sink.refuse_connections(false);
     world.run(&[&node], hms(0, 0, 12)).await;
     assert_eq!(world.heard().len(), 20);
 }
@@ -931,8 +928,6 @@ async fn an_ended_silence_is_forgotten_the_retention_after_its_end() {
 #[tokio::test(start_paused = true)]
 async fn many_groups_whose_receiver_hangs_delay_no_other() {
     let world = World::new().await;
-    let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = hanging.local_addr().unwrap();
     world.configure(&format!(
         r#"
 route:
@@ -940,7 +935,7 @@ route:
   group_by: ['...']
   routes: [{{receiver: hook, matchers: [alertname=Page]}}]
 receivers:
-- {{name: hangs, webhook_configs: [url: "http://{address}/"]}}
+- {{name: hangs, webhook_configs: [url: "http://{HANGING}/"]}}
 - {{name: hook, webhook_configs: [url: "URL/a"]}}
 "#
     ));
@@ -957,12 +952,10 @@ receivers:
 #[tokio::test(start_paused = true)]
 async fn a_storm_for_an_integration_that_hangs_is_paced_and_reaches_the_other_one() {
     let world = World::new().await;
-    let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = deaf.local_addr().unwrap();
     world.configure(&format!(
         r#"
 route: {{receiver: both, group_by: ['...']}}
-receivers: [{{name: both, webhook_configs: [url: "http://{address}/", url: "URL/a"]}}]
+receivers: [{{name: both, webhook_configs: [url: "http://{HANGING}/", url: "URL/a"]}}]
 "#
     ));
     let node = world.node().await;

@@ -397,7 +397,7 @@ async fn trap_36_a_node_of_a_later_rank_waits_and_finds_the_notification_sent() 
     let all = [&one, &two, &three];
     // Only members that are ready have a rank.
     let ready = |node: &TestNode| node.view().members.iter().filter(|one| one.ready).count();
-    world.until(&all, |node| ready(node) == 3).await;
+    world.until_members(&all, |node| ready(node) == 3).await;
     let mut waits: Vec<_> = all
         .iter()
         .map(|node| {
@@ -422,11 +422,9 @@ async fn trap_37_nothing_is_notified_before_the_cluster_has_settled() {
     world.configure(PLAIN);
     let alone = world.node().await;
     assert!(alone.handle.cluster().ready().borrow().is_ready());
-    let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let cluster = tocsin_cluster::Options {
-        listen: "127.0.0.1:0".into(),
         name: "one".into(),
-        peers: vec![nobody.local_addr().unwrap().to_string()],
+        peers: vec![world.silent_peer()],
         settle_timeout: hms(1, 0, 0),
         version: crate::version::VERSION.into(),
         ..tocsin_cluster::Options::default()

@@ -1,17 +1,15 @@
 //! Deliveries that wait for a receiver: what they cost, and how their waits end.
 
-use tokio::net::TcpSocket;
+use super::receiver::HANGING;
+use super::world::{TestNode, World, hms};
 
-use super::world::{TestNode, TestReceiver, World, hms};
-
-/// A socket that takes no connection, and a node with that many groups for it. They are due at second 30 and then each minute.
-async fn refused(world: &World, groups: usize) -> (TcpSocket, TestNode) {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    configure(world, &format!("http://{}/a", socket.local_addr().unwrap()));
+/// A node whose receiver refuses connections. Its groups are due at second 30 and then each minute.
+async fn refused(world: &World, groups: usize) -> TestNode {
+    world.sink.refuse_connections(true);
+    configure(world, "URL/a");
     let node = world.node().await;
     fire(&node, groups).await;
-    (socket, node)
+    node
 }
 
 fn configure(world: &World, url: &str) {
@@ -37,7 +35,7 @@ fn counts(node: &TestNode, reason: &str) -> (u64, u64) {
 #[tokio::test(start_paused = true)]
 async fn groups_that_wait_are_no_tasks_and_write_their_lives() {
     let world = World::new().await;
-    let (_socket, node) = refused(&world, 100).await;
+    let node = refused(&world, 100).await;
     world.run(&[&node], hms(0, 0, 29)).await;
     let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
     let before = tasks();
@@ -48,15 +46,15 @@ async fn groups_that_wait_are_no_tasks_and_write_their_lives() {
 
 #[tokio::test(start_paused = true)]
 async fn another_group_tries_for_all_when_the_first_has_given_up() {
-    let mut world = World::new().await;
-    let (socket, node) = refused(&world, 1).await;
+    let world = World::new().await;
+    let node = refused(&world, 1).await;
     world.run(&[&node], hms(0, 0, 50)).await;
     node.fire(&["Later/a", "Later/b"]).await;
     // The first is over at second 90 and has nothing to send then; the others wait from 80 to 140.
     world.run(&[&node], hms(0, 0, 39)).await;
     node.resolve(&["Down/0"]).await;
     world.run(&[&node], hms(0, 0, 11)).await;
-    world.sink = TestReceiver::on(socket.listen(64).unwrap(), world.clock.clone());
+    world.sink.refuse_connections(false);
     world.run(&[&node], hms(0, 0, 12)).await;
     assert_eq!(world.heard().len(), 2);
 }
@@ -64,8 +62,7 @@ async fn another_group_tries_for_all_when_the_first_has_given_up() {
 #[tokio::test(start_paused = true)]
 async fn groups_whose_receiver_hangs_fail_at_their_deadline_with_or_without_a_request() {
     let world = World::new().await;
-    let deaf = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    configure(&world, &format!("http://{}/a", deaf.local_addr().unwrap()));
+    configure(&world, &format!("http://{HANGING}/a"));
     let node = world.node().await;
     fire(&node, 100).await;
     world.run(&[&node], hms(0, 1, 29)).await;
@@ -77,7 +74,7 @@ async fn groups_whose_receiver_hangs_fail_at_their_deadline_with_or_without_a_re
 #[tokio::test(start_paused = true)]
 async fn a_reload_and_a_stop_end_all_waits_at_once() {
     let world = World::new().await;
-    let (_socket, node) = refused(&world, 100).await;
+    let node = refused(&world, 100).await;
     world.run(&[&node], hms(0, 0, 31)).await;
     world.until(&[&node], |node| counts(node, "other") == (100, 0)).await;
     node.handle.reload().await.unwrap();

@@ -1,34 +1,34 @@
 //! What the tests stand on: a clock that the test moves, a receiver that remembers, nodes that share it.
 
-use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde_json::Value;
-use tocsin_cluster::Cluster;
+use tocsin_cluster::sim::{Hub, address, ip};
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::MatchOp;
 use tocsin_core::silence::{RawMatcher, SilenceInput};
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
+use tocsin_service::sim;
 
-use crate::client::Deny;
-use crate::engine::reload::this_node;
+use super::receiver::{Heard, TestReceiver};
 use crate::engine::state::Shared;
-use crate::engine::{ApiVersion, Engine, Handle, Posted, Tables};
-use crate::notify::Parts;
+use crate::engine::{ApiVersion, Handle, Posted};
 use crate::options::Options;
+use crate::sim::process::{Host, Process};
+
+/// How often a condition that depends on another thread is checked before the test fails.
+const POLLS_MAX: usize = 60_000;
+/// A host on which no node runs.
+const ABSENT: usize = 250;
 
 /// The clock of a test: wall time moves exactly as the test moves tokio's, and is the same on every thread.
+#[derive(Debug, Default)]
 pub(super) struct Steps {
     now_ns: AtomicI64,
 }
@@ -44,147 +44,22 @@ impl Clock for Steps {
     }
 }
 
-/// What the receiver heard.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Heard {
-    /// Seconds since the test began.
-    pub(super) second: i64,
-    /// Path of the request: which integration.
-    pub(super) path: String,
-    pub(super) body: Value,
-}
-
-impl Heard {
-    /// `firing Down/a! Up/b`: the status, then the alerts by alertname and instance, resolved ones with an exclamation
-    /// mark.
-    pub(super) fn text(&self) -> String {
-        let mut text = self.body["status"].as_str().unwrap().to_owned();
-        for alert in self.body["alerts"].as_array().unwrap() {
-            let label = |name: &str| alert["labels"][name].as_str().unwrap_or_default().to_owned();
-            text += &format!(" {}", label("alertname"));
-            if alert["labels"].get("instance").is_some() {
-                text += &format!("/{}", label("instance"));
-            }
-            if alert["status"] == "resolved" {
-                text += "!";
-            }
-        }
-        text
-    }
-}
-
-/// A receiver of webhooks.
-pub(super) struct TestReceiver {
-    pub(super) port: u16,
-    heard: Arc<Mutex<Vec<Heard>>>,
-    answers: Arc<Mutex<VecDeque<u16>>>,
-    task: JoinHandle<()>,
-}
-
-impl TestReceiver {
-    async fn start(clock: Arc<Steps>) -> Self {
-        Self::on(TcpListener::bind("127.0.0.1:0").await.unwrap(), clock)
-    }
-
-    /// One that takes connections there from now on.
-    pub(super) fn on(listener: TcpListener, clock: Arc<Steps>) -> Self {
-        let port = listener.local_addr().unwrap().port();
-        let (heard, answers) = (Arc::<Mutex<Vec<Heard>>>::default(), Arc::default());
-        let task = tokio::spawn(accept(listener, Arc::clone(&heard), Arc::clone(&answers), clock));
-        Self { port, heard, answers, task }
-    }
-
-    /// The next requests are answered with these codes, then with 200.
-    pub(super) fn answer(&self, codes: impl IntoIterator<Item = u16>) {
-        self.answers.lock().unwrap().extend(codes);
-    }
-
-    /// What was heard since it was taken last.
-    pub(super) fn heard(&self) -> Vec<Heard> {
-        self.heard.lock().unwrap().clone()
-    }
-
-    /// What was heard since this was asked last.
-    pub(super) fn take(&self) -> Vec<Heard> {
-        std::mem::take(&mut self.heard.lock().unwrap())
-    }
-}
-
-impl Drop for TestReceiver {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-async fn accept(
-    listener: TcpListener,
-    heard: Arc<Mutex<Vec<Heard>>>,
-    answers: Arc<Mutex<VecDeque<u16>>>,
-    clock: Arc<Steps>,
-) {
-    loop {
-        let (stream, _) = listener.accept().await.unwrap();
-        let (heard, answers, clock) =
-            (Arc::clone(&heard), Arc::clone(&answers), Arc::clone(&clock));
-        tokio::spawn(async move {
-            // The sender closes connections as it likes.
-            let _ = converse(stream, &heard, &answers, &clock).await;
-        });
-    }
-}
-
-async fn converse(
-    mut stream: TcpStream,
-    heard: &Mutex<Vec<Heard>>,
-    answers: &Mutex<VecDeque<u16>>,
-    clock: &Steps,
-) -> std::io::Result<()> {
-    let mut buffer = Vec::new();
-    loop {
-        let head = loop {
-            if let Some(end) = buffer.windows(4).position(|window| window == b"\r\n\r\n") {
-                break end + 4;
-            }
-            if stream.read_buf(&mut buffer).await? == 0 {
-                return Ok(());
-            }
-        };
-        let text = String::from_utf8_lossy(&buffer[..head]).to_lowercase();
-        let path = text.split(' ').nth(1).unwrap_or_default().to_owned();
-        let length = text.lines().find_map(|line| line.strip_prefix("content-length: "));
-        let length: usize = length.map_or(0, |length| length.trim().parse().unwrap());
-        while buffer.len() < head + length {
-            stream.read_buf(&mut buffer).await?;
-        }
-        let body = serde_json::from_slice(&buffer[head..head + length]).unwrap();
-        buffer.drain(..head + length);
-        let code = answers.lock().unwrap().pop_front().unwrap_or(200);
-        let second = time::since(clock.now(), epoch()).as_secs();
-        let second = i64::try_from(second).unwrap();
-        if code == 200 {
-            heard.lock().unwrap().push(Heard { second, path, body });
-        }
-        let answer = format!("HTTP/1.1 {code} X\r\ncontent-length: 0\r\n\r\n");
-        stream.write_all(answer.as_bytes()).await?;
-    }
-}
-
 /// A running node.
 pub(super) struct TestNode {
     pub(super) handle: Handle,
     pub(super) shared: Arc<Shared>,
-    cluster: Arc<Cluster>,
-    stop: CancellationToken,
-    joined: CancellationToken,
-    task: JoinHandle<()>,
+    process: Process,
 }
 
 /// A clock, a receiver and a directory for nodes.
 pub(super) struct World {
     pub(super) clock: Arc<Steps>,
-    pub(super) sink: TestReceiver,
+    pub(super) sink: Arc<TestReceiver>,
     pub(super) dir: tempfile::TempDir,
-    /// As long as it lives, tokio's clock stands still while sockets are waited for.
+    hub: Arc<Hub>,
+    /// How many nodes have been started.
+    hosts: Cell<usize>,
+    /// As long as it lives, tokio's clock stands still while other threads are waited for.
     _still: mpsc::Sender<()>,
 }
 
@@ -194,14 +69,21 @@ impl World {
         tokio::task::spawn_blocking(move || end.recv());
         let now_ns = i64::try_from(epoch().as_nanosecond()).unwrap();
         let clock = Arc::new(Steps { now_ns: AtomicI64::new(now_ns) });
-        let sink = TestReceiver::start(Arc::clone(&clock)).await;
-        Self { clock, sink, dir: tempfile::tempdir().unwrap(), _still: still }
+        sim::simulate_host(0);
+        Self {
+            sink: TestReceiver::new(Arc::clone(&clock)),
+            clock,
+            dir: tempfile::tempdir().unwrap(),
+            hub: Arc::new(Hub::new(0, 0)),
+            hosts: Cell::new(0),
+            _still: still,
+        }
     }
 
     /// Writes the configuration; `URL` in it is the receiver's address.
     pub(super) fn configure(&self, config: &str) {
-        let url = format!("http://127.0.0.1:{}", self.sink.port);
-        std::fs::write(self.dir.path().join("am.yml"), config.replace("URL", &url)).unwrap();
+        std::fs::write(self.dir.path().join("am.yml"), config.replace("URL", "http://sink.test"))
+            .unwrap();
     }
 
     pub(super) fn options(&self) -> Options {
@@ -229,19 +111,14 @@ impl World {
         self.node_with(options, cluster).await
     }
 
-    /// A member of a cluster on loopback, ready.
+    /// A member of a cluster, ready.
     pub(super) async fn member(&self, name: &str, peers: &[&TestNode]) -> TestNode {
         self.member_with(name, peers, None, None).await
     }
 
     /// A member that also names a peer which is not there.
-    pub(super) async fn member_missing(
-        &self,
-        name: &str,
-        peers: &[&TestNode],
-        absent: SocketAddr,
-    ) -> TestNode {
-        self.member_with(name, peers, Some(absent), None).await
+    pub(super) async fn member_missing(&self, name: &str, peers: &[&TestNode]) -> TestNode {
+        self.member_with(name, peers, Some(address(ABSENT)), None).await
     }
 
     /// A member that keeps what it has under that name.
@@ -253,70 +130,86 @@ impl World {
         &self,
         name: &str,
         peers: &[&TestNode],
-        absent: Option<SocketAddr>,
+        absent: Option<String>,
         storage: Option<PathBuf>,
     ) -> TestNode {
         let peers = peers.iter().map(|peer| peer.view().address.clone());
         let cluster = tocsin_cluster::Options {
             storage,
-            listen: "127.0.0.1:0".into(),
             name: name.into(),
-            peers: peers.chain(absent.map(|address| address.to_string())).collect(),
+            peers: peers.chain(absent).collect(),
             version: crate::version::VERSION.into(),
             ..tocsin_cluster::Options::default()
         };
         let node = self.node_with(self.options(), cluster).await;
-        self.until(&[&node], |node| node.handle.cluster().ready().borrow().is_ready()).await;
+        self.until_members(&[&node], |node| node.handle.cluster().ready().borrow().is_ready())
+            .await;
         node
     }
 
-    /// Waits in real time until something holds on every node.
+    /// The address of a peer that never responds to the next node that starts.
+    pub(super) fn silent_peer(&self) -> String {
+        self.hub.cut(ip(self.hosts.get()), ip(ABSENT), true);
+        address(ABSENT)
+    }
+
+    /// Waits for other threads until something holds on every node. No clock moves.
     pub(super) async fn until(&self, nodes: &[&TestNode], holds: impl Fn(&TestNode) -> bool) {
-        for _ in 0..20_000 {
+        for _ in 0..POLLS_MAX {
+            self.run_until_idle(nodes).await;
             if nodes.iter().all(|node| holds(node)) {
-                return self.settle(nodes).await;
+                return;
             }
-            tokio::task::yield_now().await;
             pause().await;
         }
-        panic!("it never came to that");
+        panic!("the condition never held");
+    }
+
+    /// Runs the cluster's timers until something holds on every node. The wall clock stands still.
+    pub(super) async fn until_members(
+        &self,
+        nodes: &[&TestNode],
+        holds: impl Fn(&TestNode) -> bool,
+    ) {
+        for _ in 0..600 {
+            self.run_until_idle(nodes).await;
+            if nodes.iter().all(|node| holds(node) && *node.handle.cluster().caught_up().borrow()) {
+                return;
+            }
+            sim::skip(Duration::from_millis(100)).await;
+        }
+        panic!("the members did not agree within a minute");
     }
 
     pub(super) async fn node_with(
         &self,
         options: Options,
-        cluster: tocsin_cluster::Options,
+        mut cluster: tocsin_cluster::Options,
     ) -> TestNode {
-        let clock: Arc<dyn Clock> = Arc::clone(&self.clock) as _;
-        let deliveries = CancellationToken::new();
-        let parts = {
-            let clock = Arc::clone(&clock);
-            move |templates| {
-                let deny = Deny::parse([]).unwrap();
-                let external_url = "http://am".into();
-                Parts::new(templates, clock, external_url, deny)
-            }
+        let number = self.hosts.replace(self.hosts.get() + 1);
+        if !cluster.listen.is_empty() {
+            cluster.listen = address(number);
+        }
+        let host = Host {
+            hub: Arc::clone(&self.hub),
+            ip: ip(number),
+            clock: self.clock.clone(),
+            corrects_clock: false,
+            disk: None,
+            receivers: self.sink.clone(),
         };
-        let live = this_node::load(&options, parts, deliveries.child_token()).await.unwrap();
-        let tables = Tables::new(&clock);
-        let joined = CancellationToken::new();
-        let cluster =
-            Cluster::start(cluster, tables.by_kind(), Arc::clone(&clock).into(), joined.clone())
-                .await
-                .unwrap();
-        let (engine, handle) = Engine::new(options, tables, Arc::clone(&cluster), live, deliveries);
-        let shared = Arc::clone(&handle.shared);
-        let stop = CancellationToken::new();
-        let task = tokio::spawn(engine.run(stop.clone()));
-        let node = TestNode { handle, shared, cluster, stop, joined, task };
-        self.settle(&[&node]).await;
+
+        let process = Process::start(host, options, cluster).await;
+        let handle = process.handle.clone();
+        let node = TestNode { shared: Arc::clone(&handle.shared), handle, process };
+        self.run_until_idle(&[&node]).await;
         node
     }
 
     /// Moves the clock and lets everything happen that falls due meanwhile, each at its time.
     pub(super) async fn run(&self, nodes: &[&TestNode], duration: Duration) {
         let end = time::add(self.clock.now(), duration);
-        self.settle(nodes).await;
+        self.run_until_idle(nodes).await;
         while self.clock.now() < end {
             let now = self.clock.now();
             let next = nodes.iter().filter_map(|node| node.shared.dispatch.next_due(now)).min();
@@ -326,25 +219,24 @@ impl World {
             let next = next.map_or(step, |next| next.max(time::add(now, Duration::from_millis(1))));
             let step = time::since(step.min(next).min(end), now);
             self.clock.now_ns.fetch_add(i64::try_from(step.as_nanos()).unwrap(), Ordering::SeqCst);
-            tokio::time::advance(step).await;
-            self.settle(nodes).await;
+            sim::skip(step).await;
+            self.run_until_idle(nodes).await;
         }
     }
 
-    /// Lets sockets and tasks come to rest without moving the clock.
-    async fn settle(&self, nodes: &[&TestNode]) {
-        let mut quiet = 0;
-        for _ in 0..60 {
-            for _ in 0..10 {
-                tokio::task::yield_now().await;
-            }
-            pause().await;
-            let busy = nodes.iter().any(|node| !node.shared.tasks.is_empty());
-            quiet = if busy { 0 } else { quiet + 1 };
-            if quiet == 2 {
+    /// Runs until no task is runnable and no write waits for the log's thread. No clock moves.
+    async fn run_until_idle(&self, nodes: &[&TestNode]) {
+        let is_writing = || nodes.iter().any(|node| node.handle.cluster().has_pending_writes());
+        let metrics = tokio::runtime::Handle::current().metrics();
+        for _ in 0..POLLS_MAX {
+            sim::run_until_idle().await;
+            // A write that has just completed has put its task into the global queue.
+            if !is_writing() && metrics.global_queue_depth() == 0 {
                 return;
             }
+            pause().await;
         }
+        panic!("a write never completed");
     }
 
     /// What was heard since this was asked last, as `second path: text`.
@@ -358,7 +250,7 @@ impl World {
 pub(super) async fn pause() {
     #[expect(
         clippy::disallowed_methods,
-        reason = "sockets need real time, and the clock stands still"
+        reason = "other threads need real time, and the clock stands still"
     )]
     let sleep = || std::thread::sleep(Duration::from_micros(500));
     tokio::task::spawn_blocking(sleep).await.unwrap();
@@ -367,14 +259,14 @@ pub(super) async fn pause() {
 impl TestNode {
     /// What `/metrics` shows for a counter such as `name{label="value"}`; `None` if it is absent.
     pub(super) fn count(&self, counter: &str) -> Option<u64> {
-        let text = self.cluster.registry().text();
+        let text = self.handle.cluster().registry().text();
         let value = |line: &str| line.strip_prefix(counter)?.strip_prefix(' ')?.parse().ok();
         text.lines().find_map(value)
     }
 
     /// The cluster as this node sees it.
     pub(super) fn view(&self) -> Arc<tocsin_cluster::View> {
-        self.cluster.view()
+        self.handle.cluster().view()
     }
 
     /// Posts `Name/instance` as firing until it is posted as resolved.
@@ -405,17 +297,13 @@ impl TestNode {
 
     /// Ends as at SIGTERM.
     pub(super) async fn stop(self) {
-        self.stop.cancel();
-        self.task.await.unwrap();
-        self.cluster.leave().await;
+        self.process.stop().await;
     }
 
     /// Ends as at kill -9.
     pub(super) async fn kill(self) {
-        self.joined.cancel();
-        self.task.abort();
-        // Aborted.
-        let _ = self.task.await;
+        self.process.kill().await;
+        sim::run_until_idle().await;
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tocsin_cluster::{Need, Outcome};
 use tocsin_core::silence::rules::original;
 use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput};
+use tocsin_service::host;
 use tracing::info;
 
 use super::ingest::RECORD_MAX_BYTES;
@@ -68,7 +69,8 @@ pub(in crate::engine) async fn set(
     let (retention, since) = (shared.options.data_retention, shared.silences_since());
     let write = |writer: &mut tocsin_cluster::Writer<'_>| {
         let current = shared.tables.silences.get(&input.id, since);
-        let new_id = || uuid::Uuid::new_v4().to_string().into();
+        let new_id =
+            || uuid::Builder::from_random_bytes(host::random_id()).into_uuid().to_string().into();
         let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
         let rules = shared.options.silence_rules();
         rules.shorten(&mut edit, now);

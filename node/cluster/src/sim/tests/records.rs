@@ -1,14 +1,12 @@
 //! Records: acknowledged ones survive faults, and all nodes end up with the same.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::sleep;
 
-use super::net::Hub;
-use super::{Sim, each_seed, ip};
+use super::{Hub, Sim, each_seed, ip};
 use crate::base::record::kind;
 use crate::{Draft, Need};
 
@@ -252,8 +250,7 @@ fn a_node_whose_disk_failed_is_ready_only_if_no_other_is_better() {
             ([false, true], [true, false]),
             ([false, false], [true, true]),
         ] {
-            (0..2)
-                .for_each(|node| sim.node(node).disk.failed.store(failed[node], Ordering::Relaxed));
+            (0..2).for_each(|node| sim.disks[node].set_failed(failed[node]));
             sleep(Duration::from_secs(10)).await;
             let ready = [0, 1].map(|node| sim.node(node).cluster.ready().borrow().is_ready());
             assert_eq!(ready, expected, "seed {seed}, failed: {failed:?}");

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::{alone, claims, notifiers, records};
+use super::{claims, notifiers, records, sim};
 use crate::{Bag, Malformed, Record, Stamp, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,8 @@ impl Table for SimTable {
 #[track_caller]
 fn check<F: Future<Output = ()>>(fault: Fault, seeds: u64, run: impl Fn(u64) -> F) {
     PLANTED.set(Some(fault));
-    let fails = |seed: &u64| catch_unwind(AssertUnwindSafe(|| alone(run(*seed)))).is_err();
+    let fails =
+        |seed: &u64| catch_unwind(AssertUnwindSafe(|| sim::run(*seed, run(*seed)))).is_err();
     let found = (0..seeds).find(fails);
     PLANTED.set(None);
     assert!(found.is_some(), "{fault:?} is not noticed in {seeds} seeds");

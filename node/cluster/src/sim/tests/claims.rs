@@ -6,9 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{sleep, timeout};
 
-use super::net::Hub;
 use super::planted::{Fault, is_planted};
-use super::{Sim, each_seed, ip};
+use super::{Hub, Sim, each_seed, ip};
 use crate::base::lock::lock;
 use crate::base::record::kind;
 use crate::{Claim, ClaimRequest, Cluster, Draft, Need, Release, Stamp};

@@ -1,0 +1,4 @@
+//! Simulated nodes.
+
+pub(crate) mod process;
+pub(crate) mod server;
