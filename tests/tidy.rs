@@ -196,6 +196,25 @@ fn engine_modules_use_only_those_below() {
     assert_eq!(Vec::from_iter(found), ENGINE_EXCEPTIONS);
 }
 
+#[test]
+fn the_checker_of_the_simulation_uses_no_code_of_the_product() {
+    const PLAIN_DATA: [&str; 4] = ["check", "config", "scenario", "trace"];
+    let mut files = 0;
+    each_module(NODE, |module, text| {
+        if !matches!(module, ["sim", own, ..] if PLAIN_DATA.contains(own)) {
+            return;
+        }
+
+        files += 1;
+        assert!(!text.contains("tocsin_"), "{module:?} names one of our crates");
+        for import in imports::imports(text, module) {
+            let is_plain = import.path.get(1).is_none_or(|name| PLAIN_DATA.contains(&&**name));
+            assert!(import.path[0] == "sim" && is_plain, "{module:?} imports {import:?}");
+        }
+    });
+    assert!(files >= PLAIN_DATA.len());
+}
+
 /// Visits the module path and the text of each file of a crate.
 fn each_module(crate_source: &str, mut visit: impl FnMut(&[&str], &str)) {
     let source = root().join(crate_source);

@@ -4,6 +4,7 @@
 //!
 //! | Folder | Holds |
 //! |---|---|
+//! | `sim` | tests only: whole nodes under seeded faults |
 //! | `web` | the web server: path prefix, redirects, limits, origins |
 //! | `ui` | the pages |
 //! | `api` | API v2 and v1, health, metrics for scrapers |

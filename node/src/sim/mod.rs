@@ -1,4 +1,16 @@
-//! Simulated nodes.
+//! Deterministic simulation of whole nodes. See docs/dev/simulation.md.
+//!
+//! `generate` turns a seed into a `scenario`, `run` plays the scenario and records a `trace`, and
+//! `check` compares the two.
 
+mod check;
+mod config;
+mod generate;
 pub(crate) mod process;
+mod prometheus;
+mod receivers;
+mod run;
+mod scenario;
 pub(crate) mod server;
+mod tests;
+mod trace;

@@ -1,7 +1,6 @@
 //! Replication, membership and claims under seeded faults. See docs/dev/simulation.md.
 
 mod claims;
-mod notifiers;
 mod planted;
 mod records;
 

@@ -4,13 +4,11 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::{claims, notifiers, records, sim};
+use super::{claims, records, sim};
 use crate::{Bag, Malformed, Record, Stamp, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// Notifiers neither wait until their node has caught up, nor take into account that it may lack records until then.
-    NoCatchUp,
     /// Writes are answered without the acknowledgement of a peer.
     NoAck,
     /// A write may expire before the record that it replaces.
@@ -63,11 +61,6 @@ fn check<F: Future<Output = ()>>(fault: Fault, seeds: u64, run: impl Fn(u64) -> 
     let found = (0..seeds).find(fails);
     PLANTED.set(None);
     assert!(found.is_some(), "{fault:?} is not noticed in {seeds} seeds");
-}
-
-#[test]
-fn a_skipped_catch_up_is_noticed() {
-    check(Fault::NoCatchUp, 20, notifiers::comes_back);
 }
 
 #[test]

@@ -1,0 +1,165 @@
+//! Checks a run against docs/promises.md.
+//!
+//! The checker sees the scenario and the trace. It imports nothing from the product, so that a
+//! mistake there cannot hide itself; `tests/tidy.rs` checks that.
+
+mod alerts;
+mod faults;
+mod liveness;
+mod report;
+mod safety;
+mod spans;
+
+use std::collections::BTreeMap;
+
+pub(super) use report::report;
+
+use super::config::Route;
+use super::scenario::{Ms, Scenario};
+use super::trace::{Request, Trace};
+use alerts::AlertFacts;
+use faults::{ClusterFaults, DeliveryFaults};
+
+/// The ways in which a promise can be broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Breach {
+    /// An alert fired unmuted when its group was due, and the receiver was never told.
+    LostFiring,
+    /// A receiver got firing, and never resolved.
+    LostResolution,
+    /// Late, with none of the following circumstances.
+    Late,
+    LateAfterMute,
+    LateAfterReceiverOutage,
+    LateThoughPeerReachesReceiver,
+    MissedRepeat,
+    /// A first notification before `group_wait` had passed.
+    Early,
+    Duplicate,
+    /// A live node closed a request before its timeout.
+    RequestCutOff,
+    /// A node repeated a permanently refused message before the next flush.
+    RefusalRetried,
+    FalseFiring,
+    FalseResolution,
+    /// A group was sent as resolved while a notified member fired.
+    ClosedWhileFiring,
+    MutedAlertSent,
+    /// The alert does not belong to the route, the group or the receiver.
+    Misrouted,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Violation {
+    pub(super) breach: Breach,
+    /// The time of the wrong request, or the deadline that was missed.
+    pub(super) at: Ms,
+    pub(super) alert: usize,
+    pub(super) route: usize,
+    pub(super) endpoint: usize,
+}
+
+/// A breach, its time and its alert.
+type Finding = (Breach, Ms, usize);
+
+/// The notifications of one group to one endpoint.
+struct Stream<'a> {
+    route: &'a Route,
+    send_resolved: bool,
+    members: &'a [usize],
+    requests: Vec<&'a Request>,
+    alerts: &'a [AlertFacts],
+    cluster: &'a ClusterFaults,
+    delivery: &'a DeliveryFaults,
+    /// The end of the run.
+    end: Ms,
+}
+
+impl Stream<'_> {
+    fn accepted(&self) -> impl DoubleEndedIterator<Item = &Request> {
+        self.requests.iter().copied().filter(|request| request.is_accepted())
+    }
+
+    /// When the receiver was told about an alert, and whether it was told that the alert fires.
+    fn mentions(&self, alert: usize) -> impl DoubleEndedIterator<Item = (Ms, bool)> {
+        self.accepted()
+            .filter(move |request| request.alerts().any(|listed| listed == alert))
+            .map(move |request| (request.at, request.firing.contains(&alert)))
+    }
+
+    fn last_mention(&self, alert: usize, before: Ms) -> Option<(Ms, bool)> {
+        self.mentions(alert).rfind(|(at, _)| *at < before)
+    }
+}
+
+/// All violations, the earliest first.
+pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
+    let cluster = ClusterFaults::new(scenario);
+    let alerts = alerts::facts(scenario, trace, &cluster);
+
+    let mut requests = BTreeMap::<_, Vec<_>>::new();
+    for request in &trace.requests {
+        let first = request.alerts().next().expect("a notification lists an alert");
+        let group = group_of(scenario, request.route, first);
+        requests.entry((request.route, request.endpoint, group)).or_default().push(request);
+    }
+
+    let mut violations = Vec::new();
+    for (index, route) in scenario.config.routes.iter().enumerate() {
+        let groups = groups(scenario, index);
+        let endpoints = scenario.config.endpoints.iter().enumerate();
+        for (endpoint, config) in endpoints.filter(|(_, one)| one.receiver == route.receiver) {
+            let delivery = DeliveryFaults::new(scenario, &cluster, route, groups.len(), endpoint);
+            for (group, members) in &groups {
+                let stream = Stream {
+                    route,
+                    send_resolved: config.send_resolved,
+                    members,
+                    requests: requests.remove(&(index, endpoint, *group)).unwrap_or_default(),
+                    alerts: &alerts,
+                    cluster: &cluster,
+                    delivery: &delivery,
+                    end: scenario.length,
+                };
+                for (breach, at, alert) in [stream.safety(), stream.liveness()].concat() {
+                    violations.push(Violation { breach, at, alert, route: index, endpoint });
+                }
+            }
+        }
+    }
+
+    for ((route, endpoint, alert), stray) in requests {
+        violations.push(Violation {
+            breach: Breach::Misrouted,
+            at: stray[0].at,
+            alert,
+            route,
+            endpoint,
+        });
+    }
+    violations.sort_by_key(|violation| violation.at);
+    violations
+}
+
+/// The members of each group of a route.
+fn groups(scenario: &Scenario, route: usize) -> BTreeMap<usize, Vec<usize>> {
+    let routes = &scenario.config.routes;
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+
+    for (index, alert) in scenario.alerts.iter().enumerate() {
+        let matches = |route: &Route| route.team.is_none_or(|team| team == alert.team);
+        let is_taken = routes[..route].iter().any(|earlier| matches(earlier) && !earlier.continues);
+        if matches(&routes[route]) && !is_taken {
+            groups.entry(group_of(scenario, route, index)).or_default().push(index);
+        }
+    }
+    groups
+}
+
+/// Names an alert's group by the first alert that has the same group labels.
+fn group_of(scenario: &Scenario, route: usize, alert: usize) -> usize {
+    if !scenario.config.routes[route].groups_by_name {
+        return alert;
+    }
+    scenario.alerts.iter().position(|other| other.name == scenario.alerts[alert].name).unwrap()
+}

@@ -1,0 +1,110 @@
+//! A violation for people: what was broken, and a short timeline of its group.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use super::{Violation, group_of};
+use crate::sim::config::INHIBITOR;
+use crate::sim::scenario::{FaultKind, Ms, Scenario, Target};
+use crate::sim::trace::{Call, Trace};
+
+const LINES_BEFORE: usize = 20;
+const LINES_AFTER: usize = 4;
+
+pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Violation) -> String {
+    let Violation { breach, at, alert, route, endpoint } = *violation;
+    let mut text = format!(
+        "{breach:?}: alert {alert}, route {route}, endpoint {endpoint}; times in ms\n  \
+         {:?}\n  {:?}, clock errors {:?}, latency {}\n",
+        scenario.config.routes[route],
+        scenario.config.endpoints[endpoint],
+        scenario.skews,
+        scenario.latency,
+    );
+
+    let mut events =
+        [calls(scenario, trace, violation), requests(scenario, trace, violation)].concat();
+    events.sort_by_key(|(at, _)| *at);
+    let position = events.partition_point(|(event, _)| *event <= at);
+    events.truncate(position + LINES_AFTER);
+    events.drain(..position.saturating_sub(LINES_BEFORE));
+
+    events.extend(faults(scenario, endpoint).filter(|(start, _)| *start <= at));
+    events.push((at, format!("*** {breach:?}")));
+    events.sort_by_key(|(at, _)| *at);
+    for (at, event) in events {
+        writeln!(text, "{at:>9} {event}").unwrap();
+    }
+    text
+}
+
+fn is_member(scenario: &Scenario, violation: &Violation, alert: usize) -> bool {
+    group_of(scenario, violation.route, alert)
+        == group_of(scenario, violation.route, violation.alert)
+}
+
+fn faults(scenario: &Scenario, shown: usize) -> impl Iterator<Item = (Ms, String)> {
+    let faults = scenario.faults.iter().filter(move |fault| match fault.kind {
+        FaultKind::Receiver { endpoint, .. } => endpoint == shown,
+        _ => true,
+    });
+    faults
+        .map(|fault| (fault.during.start, format!("{:?} until {}", fault.kind, fault.during.end)))
+        .chain(scenario.reloads.iter().map(|reload| (reload.at, format!("{reload:?}"))))
+}
+
+/// Of a series of failed requests, only the first is listed.
+fn requests(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, String)> {
+    let mut requests = Vec::from_iter(trace.requests.iter().filter(|request| {
+        (request.route, request.endpoint) == (violation.route, violation.endpoint)
+            && request.alerts().any(|alert| is_member(scenario, violation, alert))
+    }));
+    requests.dedup_by(|next, first| next.status > 400 && next.status == first.status);
+    requests.iter().map(|request| (request.at, request.to_string())).collect()
+}
+
+/// The calls that change the alert, its silences or its inhibitors. Resends are left out.
+fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, String)> {
+    let labels = scenario.alerts[violation.alert];
+    let inhibits = |alert: usize| {
+        let source = scenario.alerts[alert];
+        scenario.config.inhibits && source.name == INHIBITOR && source.team == labels.team
+    };
+
+    let mut events = Vec::new();
+    let mut ends = BTreeMap::new();
+    for (call, exchange) in &trace.calls {
+        let doubt = if exchange.confirmed_at.is_none() { " (unconfirmed)" } else { "" };
+        let at = exchange.at;
+        let mut add =
+            |what| events.push((at, format!("node {} gets {what}{doubt}", exchange.node)));
+        match *call {
+            Call::Post(index) => {
+                let posted = scenario.posts[index].alerts.iter();
+                for (alert, times) in
+                    posted.filter(|(one, _)| *one == violation.alert || inhibits(*one))
+                {
+                    let fired =
+                        ends.insert(*alert, (at, times.end)).is_some_and(|(_, end)| at < end);
+                    if fired != (at < times.end) {
+                        add(format!("alert {alert} {}", if fired { "resolved" } else { "firing" }));
+                    }
+                }
+            }
+            Call::Silence(index) | Call::Expire(index) => {
+                let silence = &scenario.silences[index];
+                let is_relevant = match silence.target {
+                    Target::Name(name) => name == labels.name,
+                    Target::Acknowledge(alert) => is_member(scenario, violation, alert),
+                };
+                if is_relevant {
+                    add(format!("{call:?}: {:?} until {}", silence.target, silence.during.end));
+                }
+            }
+        }
+    }
+
+    let expiries = ends.into_iter().filter(|(_, (at, end))| at < end);
+    events.extend(expiries.map(|(alert, (_, end))| (end, format!("alert {alert} expires"))));
+    events
+}

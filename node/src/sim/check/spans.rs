@@ -1,0 +1,78 @@
+//! Sets of times.
+
+use std::ops::Range;
+
+use crate::sim::scenario::Ms;
+
+/// Later than any run, and far from overflow.
+pub(super) const NEVER: Ms = Ms::MAX / 4;
+
+/// Sorted ranges that neither overlap nor touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Spans(Vec<Range<Ms>>);
+
+impl FromIterator<Range<Ms>> for Spans {
+    fn from_iter<T: IntoIterator<Item = Range<Ms>>>(ranges: T) -> Self {
+        let mut ranges = Vec::from_iter(ranges.into_iter().filter(|range| !range.is_empty()));
+        ranges.sort_by_key(|range| range.start);
+
+        let mut merged: Vec<Range<Ms>> = Vec::new();
+        for range in ranges {
+            match merged.last_mut() {
+                Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+                _ => merged.push(range),
+            }
+        }
+        Self(merged)
+    }
+}
+
+impl Spans {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = Range<Ms>> {
+        self.0.iter().cloned()
+    }
+
+    pub(super) fn or(&self, other: &Self) -> Self {
+        self.iter().chain(other.iter()).collect()
+    }
+
+    pub(super) fn not(&self) -> Self {
+        let starts = [-NEVER].into_iter().chain(self.iter().map(|span| span.end));
+        let ends = self.iter().map(|span| span.start).chain([NEVER]);
+        starts.zip(ends).map(|(start, end)| start..end).collect()
+    }
+
+    pub(super) fn without(&self, other: &Self) -> Self {
+        self.not().or(other).not()
+    }
+
+    pub(super) fn around(&self, at: Ms) -> Option<Range<Ms>> {
+        self.iter().find(|span| span.contains(&at))
+    }
+
+    pub(super) fn contains(&self, at: Ms) -> bool {
+        self.around(at).is_some()
+    }
+
+    /// Whether the set has a time from `from` to `to`, both included.
+    pub(super) fn touches(&self, from: Ms, to: Ms) -> bool {
+        self.iter().any(|span| span.start <= to && from < span.end)
+    }
+
+    /// The end of the first stretch of `length` after `from` that lies outside the set.
+    pub(super) fn gap_end(&self, from: Ms, length: Ms) -> Ms {
+        let start = self.iter().fold(from, |start, span| {
+            if span.start <= start + length { start.max(span.end) } else { start }
+        });
+        start + length
+    }
+}
+
+#[test]
+fn spans_are_sets() {
+    let spans = Spans::from_iter([30..40, 0..10, 5..20, 25..25]);
+    assert_eq!(spans.0, [0..20, 30..40]);
+    assert_eq!(spans.without(&Spans::from_iter([10..35, 50..60])).0, [0..10, 35..40]);
+    assert_eq!([5, 15].map(|length| spans.gap_end(3, length)), [25, 55]);
+    assert_eq!([29, 30].map(|to| spans.touches(20, to)), [false, true]);
+}

@@ -1,0 +1,294 @@
+//! Plays a scenario on simulated nodes. Each node, client call and fault is a task.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tempfile::TempDir;
+use tocsin_cluster::sim::{Disk, Hub, address, ip};
+use tocsin_core::alert::AlertInput;
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::MatchOp;
+use tocsin_core::silence::{RawMatcher, SilenceInput};
+use tocsin_service::clock::PausedClock;
+use tocsin_service::sim::{self, Random};
+use tokio::time::{Instant, Sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::process::{Host, Process};
+use super::receivers::Receivers;
+use super::scenario::{Exit, Fault, FaultKind, MINUTE, Ms, Reload, Scenario, Target};
+use super::trace::{Call, Exchange, Trace};
+use crate::engine::{ApiVersion, Handle};
+use crate::options::Options;
+
+/// The wall time at the start of every run.
+const EPOCH_MS: i64 = 1_800_000_000_000;
+
+pub(super) fn run(scenario: &Scenario) -> Trace {
+    sim::run(scenario.seed, async {
+        let stage = Arc::new(Stage::new(scenario.clone()));
+        for node in scenario.nodes() {
+            tokio::spawn(Arc::clone(&stage).operate(node));
+            tokio::spawn(Arc::clone(&stage).reload(node));
+        }
+        for fault in &scenario.faults {
+            tokio::spawn(Arc::clone(&stage).partition(fault.clone()));
+        }
+        for index in 0..scenario.posts.len() {
+            tokio::spawn(Arc::clone(&stage).post(index));
+        }
+        for index in 0..scenario.silences.len() {
+            tokio::spawn(Arc::clone(&stage).silence(index));
+        }
+
+        stage.sleep_until(scenario.length).await;
+        let trace = stage.trace().clone();
+
+        // The nodes are killed now. Their last tasks must end to free the memory.
+        stage.sleep_until(scenario.length + MINUTE).await;
+        trace
+    })
+}
+
+/// What the tasks of one run share.
+pub(super) struct Stage {
+    pub(super) scenario: Scenario,
+    started: Instant,
+    hub: Arc<Hub>,
+    /// Holds each node's configuration file and the small files of its storage.
+    directory: TempDir,
+    /// Each running node, with the token that its exit cancels.
+    running: Mutex<Vec<Option<(Handle, CancellationToken)>>>,
+    random: Mutex<Random>,
+    trace: Mutex<Trace>,
+}
+
+impl Stage {
+    fn new(scenario: Scenario) -> Self {
+        let hub = Arc::new(Hub::new(scenario.seed, 1));
+        hub.slow_down(2, scenario.latency.unsigned_abs());
+
+        Self {
+            started: Instant::now(),
+            hub,
+            directory: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
+            running: Mutex::new(vec![None; scenario.nodes().len()]),
+            random: Mutex::new(Random(scenario.seed)),
+            trace: Mutex::default(),
+            scenario,
+        }
+    }
+
+    pub(super) fn now(&self) -> Ms {
+        self.started.elapsed().as_millis().try_into().unwrap()
+    }
+
+    pub(super) fn sleep_until(&self, at: Ms) -> Sleep {
+        tokio::time::sleep_until(self.started + Duration::from_millis(at.unsigned_abs()))
+    }
+
+    pub(super) fn trace(&self) -> MutexGuard<'_, Trace> {
+        self.trace.lock().unwrap()
+    }
+
+    /// Starts and ends the processes of a node.
+    async fn operate(self: Arc<Self>, node: usize) {
+        let disk = Disk::new(Duration::from_millis(1 + self.random.lock().unwrap().below(8)));
+        self.sleep_until(self.scenario.joins_at(node).unwrap_or(0)).await;
+        let mut process = self.start(node, &disk, 0).await;
+
+        for Fault { during, kind } in &self.scenario.faults {
+            if let FaultKind::Down { node: down, exit, clock_error } = *kind
+                && down == node
+            {
+                self.sleep_until(during.start).await;
+                self.end(node, process, &disk, exit).await;
+                self.sleep_until(during.end).await;
+                process = self.start(node, &disk, clock_error).await;
+            }
+        }
+
+        self.sleep_until(self.scenario.length + 1).await;
+        self.end(node, process, &disk, Exit::Kill).await;
+    }
+
+    async fn start(self: &Arc<Self>, node: usize, disk: &Arc<Disk>, clock_error: Ms) -> Process {
+        let exited = CancellationToken::new();
+        let wall = timestamp(self.now() + self.scenario.skews[node] + clock_error);
+        let host = Host {
+            hub: Arc::clone(&self.hub),
+            ip: ip(node),
+            clock: Arc::new(PausedClock::starting_at(wall)),
+            corrects_clock: true,
+            disk: Some(Arc::clone(disk)),
+            receivers: Arc::new(Receivers {
+                stage: Arc::clone(self),
+                node,
+                exited: exited.clone(),
+            }),
+        };
+
+        let storage_path = self.storage(node);
+        std::fs::create_dir_all(&storage_path).unwrap();
+        let has_joined = |peer: &usize| self.scenario.joins_at(*peer) <= Some(self.now());
+        let cluster = tocsin_cluster::Options {
+            name: format!("node{node}"),
+            listen: address(node),
+            peers: self.scenario.nodes().filter(has_joined).map(address).collect(),
+            storage: Some(storage_path.clone()),
+            ..tocsin_cluster::Options::default()
+        };
+
+        let last_reload = self.scenario.reloads.iter().rfind(|reload| reload.at <= self.now());
+        let config_file = self.write_config(node, last_reload.copied().unwrap_or_default());
+        let options = Options { config_file, storage_path, ..Options::default() };
+
+        let process = Process::start(host, options, cluster).await;
+        self.running.lock().unwrap()[node] = Some((process.handle.clone(), exited));
+        process
+    }
+
+    async fn end(&self, node: usize, process: Process, disk: &Disk, exit: Exit) {
+        let (_, exited) = self.running.lock().unwrap()[node].take().unwrap();
+        if exit == Exit::Terminate {
+            process.stop().await;
+            return exited.cancel();
+        }
+
+        exited.cancel();
+        process.kill().await;
+        if exit == Exit::PowerLoss {
+            disk.lose_power();
+        } else if exit == Exit::DiskLoss {
+            disk.erase();
+            std::fs::remove_dir_all(self.storage(node)).unwrap();
+        }
+    }
+
+    fn storage(&self, node: usize) -> PathBuf {
+        self.directory.path().join(format!("node{node}"))
+    }
+
+    fn write_config(&self, node: usize, reload: Reload) -> PathBuf {
+        let path = self.storage(node).with_extension("yml");
+        std::fs::write(&path, self.scenario.config.file(reload)).unwrap();
+        path
+    }
+
+    async fn reload(self: Arc<Self>, node: usize) {
+        for reload in &self.scenario.reloads {
+            self.sleep_until(reload.at + reload.gap * Ms::try_from(node).unwrap()).await;
+            self.write_config(node, *reload);
+
+            let Some((handle, exited)) = self.running.lock().unwrap()[node].clone() else {
+                continue;
+            };
+            let result = handle.reload().await;
+            assert!(result.is_ok() || exited.is_cancelled(), "{result:?}");
+        }
+    }
+
+    async fn partition(self: Arc<Self>, fault: Fault) {
+        let FaultKind::Partition { side, is_one_way } = fault.kind else { return };
+
+        self.sleep_until(fault.during.start).await;
+        for outside in self.scenario.nodes().filter(|node| !side.contains(node)) {
+            for inside in &side {
+                self.hub.cut(ip(*inside), ip(outside), true);
+                self.hub.cut(ip(outside), ip(*inside), !is_one_way);
+            }
+        }
+
+        self.sleep_until(fault.during.end).await;
+        self.hub.heal();
+    }
+
+    async fn post(self: Arc<Self>, index: usize) {
+        let post = &self.scenario.posts[index];
+        self.sleep_until(post.at).await;
+
+        let alerts = Vec::from_iter(post.alerts.iter().map(|(alert, times)| AlertInput {
+            labels: self.labels(*alert),
+            starts_at: Some(timestamp(times.start)),
+            ends_at: Some(timestamp(times.end)),
+            ..AlertInput::default()
+        }));
+        let send = |node: Handle| async move {
+            let posted = node.post_alerts(ApiVersion::V2, alerts).await;
+            assert_eq!(posted.invalid, [""; 0]);
+            Some(())
+        };
+        self.call(Call::Post(index), post.node, send).await;
+    }
+
+    async fn silence(self: Arc<Self>, index: usize) {
+        let silence = &self.scenario.silences[index];
+        let ends_at = timestamp(silence.during.end);
+        let input = match silence.target {
+            Target::Acknowledge(alert) => {
+                SilenceInput::acknowledgement(&self.labels(alert), "on-call", "", ends_at)
+            }
+            Target::Name(name) => {
+                let matcher =
+                    RawMatcher { name: "alertname".into(), op: MatchOp::Equal, value: name.into() };
+                SilenceInput {
+                    matcher_sets: vec![vec![matcher]],
+                    ends_at: Some(ends_at),
+                    ..SilenceInput::default()
+                }
+            }
+        };
+
+        self.sleep_until(silence.during.start).await;
+        let create = |node: Handle| async move { node.set_silence(input).await.ok() };
+        let created = self.call(Call::Silence(index), None, create).await;
+
+        if let Some((created, at)) = created.zip(silence.expired_at) {
+            self.sleep_until(at).await;
+            let expire = |node: Handle| async move { node.expire_silence(&created.id).await.ok() };
+            self.call(Call::Expire(index), None, expire).await;
+        }
+    }
+
+    /// Sends a client's request to a ready node, and records the exchange.
+    async fn call<T, F: Future<Output = Option<T>>>(
+        &self,
+        call: Call,
+        only_node: Option<usize>,
+        request: impl FnOnce(Handle) -> F,
+    ) -> Option<T> {
+        let (node, (handle, exited)) = self.ready_node(only_node)?;
+        let exchange = Exchange { node, at: self.now(), confirmed_at: None };
+        self.trace().calls.insert(call, exchange);
+
+        let response = exited.run_until_cancelled(request(handle)).await??;
+        let confirmed_at = (!exited.is_cancelled()).then(|| self.now());
+        self.trace().calls.insert(call, Exchange { confirmed_at, ..exchange });
+        Some(response)
+    }
+
+    fn ready_node(&self, only: Option<usize>) -> Option<(usize, (Handle, CancellationToken))> {
+        let running = self.running.lock().unwrap().clone().into_iter().enumerate();
+        let ready: Vec<_> = running
+            .filter_map(|(node, process)| Some((node, process?)))
+            .filter(|(node, _)| only.is_none_or(|only| only == *node))
+            .filter(|(_, (handle, _))| handle.cluster().ready().borrow().is_ready())
+            .collect();
+        (!ready.is_empty()).then(|| self.random.lock().unwrap().choose(&ready))
+    }
+
+    fn labels(&self, index: usize) -> Labels {
+        let alert = self.scenario.alerts[index];
+        Labels::new([
+            ("alertname", alert.name),
+            ("instance", &index.to_string()),
+            ("team", alert.team),
+        ])
+    }
+}
+
+fn timestamp(at: Ms) -> Timestamp {
+    Timestamp::from_millisecond(EPOCH_MS + at).unwrap()
+}

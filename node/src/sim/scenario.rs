@@ -1,0 +1,122 @@
+//! The plan of one simulation: configuration, what clients do, and which faults occur.
+
+use std::ops::Range;
+
+use super::config::Config;
+
+/// Milliseconds: a duration, or the time since the start of the simulation.
+pub(super) type Ms = i64;
+pub(super) const SECOND: Ms = 1_000;
+pub(super) const MINUTE: Ms = 60 * SECOND;
+
+/// Nodes, alerts, routes and endpoints are named by their indices.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Scenario {
+    pub(super) seed: u64,
+    pub(super) length: Ms,
+    pub(super) config: Config,
+    /// The clock error of each node.
+    pub(super) skews: Vec<Ms>,
+    /// The greatest latency of a connection between nodes.
+    pub(super) latency: Ms,
+    pub(super) alerts: Vec<Alert>,
+    pub(super) posts: Vec<Post>,
+    pub(super) silences: Vec<Silence>,
+    pub(super) reloads: Vec<Reload>,
+    pub(super) faults: Vec<Fault>,
+}
+
+impl Scenario {
+    pub(super) fn nodes(&self) -> Range<usize> {
+        0..self.skews.len()
+    }
+
+    /// When a node first starts, if it is not one of the founding members.
+    pub(super) fn joins_at(&self, node: usize) -> Option<Ms> {
+        let is_join = |fault: &&Fault| fault.kind == FaultKind::Join { node };
+        self.faults.iter().find(is_join).map(|fault| fault.during.start)
+    }
+}
+
+/// The labels of an alert. Its `instance` label is its index.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Alert {
+    pub(super) name: &'static str,
+    pub(super) team: &'static str,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Post {
+    pub(super) at: Ms,
+    /// `None`: any ready node, as behind a balancer.
+    pub(super) node: Option<usize>,
+    /// Each alert with its `startsAt` and `endsAt`.
+    pub(super) alerts: Vec<(usize, Range<Ms>)>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Silence {
+    pub(super) target: Target,
+    pub(super) during: Range<Ms>,
+    /// When somebody expires the silence early.
+    pub(super) expired_at: Option<Ms>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Target {
+    Name(&'static str),
+    Acknowledge(usize),
+}
+
+/// The nodes load a configuration one after the other, `gap` apart.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reload {
+    pub(super) at: Ms,
+    pub(super) gap: Ms,
+    /// Compared with the first configuration, integrations are in reverse order.
+    pub(super) is_reordered: bool,
+    /// Compared with the first configuration, receivers have other names.
+    pub(super) is_renamed: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Fault {
+    pub(super) during: Range<Ms>,
+    pub(super) kind: FaultKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum FaultKind {
+    /// The node ends, and starts again with an additional clock error.
+    Down { node: usize, exit: Exit, clock_error: Ms },
+    /// The node starts for the first time.
+    Join { node: usize },
+    /// No packet gets from `side` to the other nodes; unless `is_one_way`, none gets back.
+    Partition { side: Vec<usize>, is_one_way: bool },
+    /// An endpoint misbehaves towards all nodes, or towards `only_node`.
+    Receiver { endpoint: usize, only_node: Option<usize>, behaviour: Behaviour },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Exit {
+    Terminate,
+    Kill,
+    PowerLoss,
+    DiskLoss,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Behaviour {
+    /// Accepts the message at once, and responds after this time.
+    Slow(Ms),
+    /// Accepts the message and never responds.
+    Hang,
+    RefuseConnections,
+    DropPackets,
+    /// 429 with this `Retry-After`.
+    RateLimit(Ms),
+    /// 503.
+    Unavailable,
+    /// 400.
+    Reject,
+}

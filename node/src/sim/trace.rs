@@ -1,0 +1,76 @@
+//! What clients and receivers observed during a run. Holds nothing from inside a node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::scenario::Ms;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Trace {
+    /// Only the calls for which a node was ready.
+    pub(super) calls: BTreeMap<Call, Exchange>,
+    /// In the order of their arrival.
+    pub(super) requests: Vec<Request>,
+}
+
+/// A client's call, by the index of its post or silence in the scenario.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Call {
+    Post(usize),
+    Silence(usize),
+    Expire(usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Exchange {
+    pub(super) node: usize,
+    pub(super) at: Ms,
+    /// `None` after an error, or if the node died before it responded.
+    pub(super) confirmed_at: Option<Ms>,
+}
+
+/// A notification at a receiver.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Request {
+    pub(super) at: Ms,
+    pub(super) node: usize,
+    pub(super) endpoint: usize,
+    pub(super) route: usize,
+    pub(super) firing: Vec<usize>,
+    /// The firing alerts that are marked as already resolved.
+    pub(super) catch_up: Vec<usize>,
+    pub(super) resolved: Vec<usize>,
+    /// With 200, a person got the message, whether or not the node got the response.
+    pub(super) status: u16,
+    /// When the response was sent or the connection closed.
+    pub(super) closed_at: Option<Ms>,
+    pub(super) has_response: bool,
+}
+
+impl Request {
+    pub(super) fn is_accepted(&self) -> bool {
+        self.status == 200
+    }
+
+    pub(super) fn alerts(&self) -> impl Iterator<Item = usize> {
+        self.firing.iter().chain(&self.resolved).copied()
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, firing, catch_up, resolved, status, .. } = self;
+        write!(f, "node {node} sends")?;
+        for (name, alerts) in [("firing", firing), ("catch-up", catch_up), ("resolved", resolved)] {
+            if !alerts.is_empty() {
+                write!(f, " {name} {alerts:?}")?;
+            }
+        }
+
+        match self.closed_at.map(|at| at - self.at) {
+            Some(took) if self.has_response => write!(f, ": {status} after {took} ms"),
+            Some(took) => write!(f, ": connection closed after {took} ms"),
+            None => write!(f, ": no response"),
+        }
+    }
+}
