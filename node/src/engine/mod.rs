@@ -46,7 +46,7 @@ pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;
 pub use state::metrics::ApiVersion;
 #[cfg(test)]
-pub(crate) use state::metrics::EngineMetrics;
+pub(crate) use state::metrics::EngineCounters;
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};
 pub use tables::history::{Failing, HistoryTable, Latest};

@@ -6,7 +6,7 @@ use tocsin_cluster::{Certificates, Cluster, ClusterStatus, MemberState, PeerFact
 use tocsin_service::clock::{Clock, SystemClock};
 
 use super::*;
-use crate::engine::{AlertStates, EngineMetrics, SilenceTable};
+use crate::engine::{AlertStates, EngineCounters, SilenceTable};
 use crate::notify::testing::authority;
 
 fn snapshot() -> Snapshot {
@@ -45,7 +45,7 @@ fn peer() -> PeerFacts {
 async fn metrics(
     options: &Options,
     integrations: &[(&'static str, &str)],
-) -> (Metrics, EngineMetrics) {
+) -> (Metrics, EngineCounters) {
     let has_network = !options.cluster.listen.is_empty();
     let authority = authority("localhost", false);
     let (cert, key) = (authority.ca, authority.key.serialize_pem());
@@ -67,7 +67,7 @@ async fn metrics(
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let cluster = Cluster::start(cluster, Vec::new(), clock.into(), Default::default()).await;
     let registry = Arc::clone(cluster.unwrap().registry());
-    let counts = EngineMetrics::new(&registry, options.features, &SilenceTable::default());
+    let counts = EngineCounters::new(&registry, options.features, &SilenceTable::default());
     counts.configured(&integrations.iter().copied().collect());
     (Metrics::new(registry, options), counts)
 }

@@ -29,7 +29,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
     generator.config();
     generator.alerts();
 
-    let features: [(u64, fn(&mut Generator)); 7] = [
+    let features: [(u64, Feature); 7] = [
         (3, Generator::acknowledgements),
         (8, Generator::storm),
         (3, Generator::silences),
@@ -46,6 +46,8 @@ pub(super) fn scenario(seed: u64) -> Scenario {
 
     generator.finish()
 }
+
+type Feature = fn(&mut Generator);
 
 struct Generator {
     random: Random,

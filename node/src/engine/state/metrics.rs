@@ -26,7 +26,7 @@ pub enum ApiVersion {
 }
 
 /// The engine's counters.
-pub(crate) struct EngineMetrics {
+pub(crate) struct EngineCounters {
     /// By version; firing, resolved.
     received: [[Arc<Counter>; 2]; 2],
     invalid: [Arc<Counter>; 2],
@@ -48,7 +48,7 @@ pub(crate) struct EngineMetrics {
     takeovers: Arc<Family<Counter>>,
 }
 
-impl EngineMetrics {
+impl EngineCounters {
     pub(crate) fn new(registry: &Registry, features: Features, silences: &SilenceTable) -> Self {
         let received = registry.counters(
             "alertmanager_alerts_received_total",
@@ -261,7 +261,7 @@ impl QueryCounts {
         }
     }
 
-    /// EngineMetrics and times one query.
+    /// EngineCounters and times one query.
     pub(in crate::engine) fn of<T>(&self, query: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let found = query();
@@ -439,20 +439,20 @@ impl IntegrationFamilies {
 }
 
 impl IntegrationMetrics {
-    /// EngineMetrics a notification that begins.
+    /// EngineCounters a notification that begins.
     pub(in crate::engine) fn begun(&self) {
         self.notifications.inc();
         self.own_begun.inc();
     }
 
-    /// EngineMetrics an attempt.
+    /// EngineCounters an attempt.
     pub(in crate::engine) fn attempt(&self, took: Duration, failed: bool) {
         self.requests.inc();
         self.requests_failed.add(u64::from(failed));
         self.latency.observe(took.as_secs_f64());
     }
 
-    /// EngineMetrics a notification that was given up.
+    /// EngineCounters a notification that was given up.
     pub(in crate::engine) fn failure(&self, reason: FailureReason) {
         if let Some(place) = FailureReason::ALL.iter().position(|other| *other == reason) {
             self.failed[place].inc();

@@ -23,7 +23,7 @@ use super::config::ActiveConfig;
 use super::dispatch::Dispatch;
 use super::evidence::Uptime;
 use super::inbox::LoopEvent;
-use super::metrics::EngineMetrics;
+use super::metrics::EngineCounters;
 use crate::engine::flush::{ActiveDeliveries, UnnotedFlushes};
 use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
@@ -39,7 +39,7 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) dispatch: Dispatch,
     pub(in crate::engine) sending: ActiveDeliveries,
     pub(in crate::engine) unnoted: UnnotedFlushes,
-    pub(in crate::engine) metrics: EngineMetrics,
+    pub(in crate::engine) metrics: EngineCounters,
     pub(in crate::engine) recorder: Recorder,
     pub(in crate::engine) uptime: Uptime,
     pub(in crate::engine) inbox: mpsc::Sender<LoopEvent>,
@@ -64,7 +64,7 @@ impl Shared {
         let shared = Self {
             uptime: Uptime::new(clock.now()),
             recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),
-            metrics: EngineMetrics::new(cluster.registry(), options.features, &tables.silences),
+            metrics: EngineCounters::new(cluster.registry(), options.features, &tables.silences),
             dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
             active: ArcSwap::from_pointee(active),
             sending: ActiveDeliveries::default(),

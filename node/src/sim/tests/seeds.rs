@@ -21,6 +21,8 @@ const KNOWN: &[(Breach, u64)] = &[
     (Breach::Duplicate, 4),
     (Breach::RequestCutOff, 2),
     (Breach::FalseFiring, 41),
+    (Breach::LostResolution, 114),
+    (Breach::ClosedWhileFiring, 114),
 ];
 
 #[test]
