@@ -127,7 +127,7 @@ impl Metrics {
         }
     }
 
-    /// EngineMetrics an answer. `size` is unknown for answers that are written while they are sent; as in upstream, sizes of API v2 are not
+    /// Counts an answer. `size` is unknown for answers that are written while they are sent; as in upstream, sizes of API v2 are not
     /// counted.
     pub(crate) fn answered(
         &self,

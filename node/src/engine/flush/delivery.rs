@@ -292,7 +292,7 @@ impl Delivery {
         }
     }
 
-    /// EngineCounters the notification, unless an attempt has been made.
+    /// Counts the notification, unless an attempt has been made.
     fn begin(&mut self) {
         if 0 < self.retries.attempts() {
             return;

@@ -30,7 +30,7 @@ impl Retries {
         self.attempts
     }
 
-    /// EngineCounters an attempt; `result` is `None` if it had no answer in time. An error is logged if it differs from the last one, so that a
+    /// Counts an attempt; `result` is `None` if it had no answer in time. An error is logged if it differs from the last one, so that a
     /// receiver that is down for an hour fills no disk.
     pub(super) fn note<T>(&mut self, integration: &str, result: Option<&Result<T, SendError>>) {
         self.attempts += 1;

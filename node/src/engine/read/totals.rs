@@ -76,7 +76,7 @@ impl Shared {
         }
     }
 
-    /// EngineCounters each firing alert once: as suppressed if one of its groups says so, else as active if one does.
+    /// Counts each firing alert once: as suppressed if one of its groups says so, else as active if one does.
     fn totals_of_groups(&self) -> Totals {
         let (mut keys, mut members) = (Vec::new(), Vec::new());
         // Only copied: flushes wait for this lock, at every scrape.

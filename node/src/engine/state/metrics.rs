@@ -261,7 +261,7 @@ impl QueryCounts {
         }
     }
 
-    /// EngineCounters and times one query.
+    /// Counts and times one query.
     pub(in crate::engine) fn of<T>(&self, query: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let found = query();
@@ -439,20 +439,20 @@ impl IntegrationFamilies {
 }
 
 impl IntegrationMetrics {
-    /// EngineCounters a notification that begins.
+    /// Counts a notification that begins.
     pub(in crate::engine) fn begun(&self) {
         self.notifications.inc();
         self.own_begun.inc();
     }
 
-    /// EngineCounters an attempt.
+    /// Counts an attempt.
     pub(in crate::engine) fn attempt(&self, took: Duration, failed: bool) {
         self.requests.inc();
         self.requests_failed.add(u64::from(failed));
         self.latency.observe(took.as_secs_f64());
     }
 
-    /// EngineCounters a notification that was given up.
+    /// Counts a notification that was given up.
     pub(in crate::engine) fn failure(&self, reason: FailureReason) {
         if let Some(place) = FailureReason::ALL.iter().position(|other| *other == reason) {
             self.failed[place].inc();

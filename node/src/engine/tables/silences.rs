@@ -122,7 +122,7 @@ impl SilenceTable {
         &self.uncompiled
     }
 
-    /// EngineCounters a silence of upstream's file that does not compile.
+    /// Counts a silence of upstream's file that does not compile.
     pub(in crate::engine) fn uncompiled_in_file(&self) {
         self.uncompiled[1].inc();
     }

@@ -34,7 +34,7 @@ pub struct Counted {
     pub expired: usize,
 }
 
-/// EngineCounters the entries of `silences` and of `nflog` in a directory; `None` for a missing file.
+/// Counts the entries of `silences` and of `nflog` in a directory; `None` for a missing file.
 /// # Errors
 /// A file that cannot be read or understood.
 pub fn counted(directory: &Path, now: Timestamp) -> io::Result<[Option<Counted>; 2]> {

@@ -38,8 +38,8 @@ pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) 
     let routes = scenario.config.routes.iter();
     let flush = routes.map(|route| route.group_interval.max(route.group_wait)).max().unwrap();
     let mut alerts = Vec::from_iter(posts.iter().map(|reports| by_posts(reports, faults, flush)));
-    for index in 0..alerts.len() {
-        add_silences(&mut alerts[index], index, scenario, trace, faults);
+    for (index, facts) in alerts.iter_mut().enumerate() {
+        add_silences(facts, index, scenario, trace, faults);
     }
     if scenario.config.inhibits {
         add_inhibition(&mut alerts, scenario);

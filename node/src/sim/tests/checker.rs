@@ -34,7 +34,7 @@ fn missing_and_late_notifications_are_found() {
     finds(&[Breach::Late], |_, trace| trace.requests[0].at += 2 * SECOND);
     finds(&[Breach::Late], |_, trace| trace.requests[1].at += 4 * SECOND);
     finds(&[Breach::MissedRepeat], |scenario, _| {
-        scenario.config.routes[0].repeat_interval = 10 * SECOND
+        scenario.config.routes[0].repeat_interval = 10 * SECOND;
     });
 }
 
