@@ -65,7 +65,7 @@ impl Tables {
         }
     }
 
-    /// For [`Cluster::start`].
+    /// For [`tocsin_cluster::Cluster::start`].
     #[must_use]
     pub fn by_kind(&self) -> Vec<(Kind, Arc<dyn Table>)> {
         vec![
