@@ -170,14 +170,12 @@ const ENGINE_FLOORS: Floors = &[
     &["state"],
     &["write"],
     &["flush"],
+    &["delivery"],
     &["read"],
     &["reload", "trial"],
     &["handle"],
     &["event_loop"],
 ];
-
-/// The shared state owns the waiting deliveries, which in turn hold the shared state.
-const ENGINE_EXCEPTIONS: [&str; 2] = ["state/config imports flush", "state/shared imports flush"];
 
 #[test]
 fn engine_modules_use_only_those_below() {
@@ -193,7 +191,7 @@ fn engine_modules_use_only_those_below() {
             }
         }
     });
-    assert_eq!(Vec::from_iter(found), ENGINE_EXCEPTIONS);
+    assert_eq!(Vec::from_iter(found), [""; 0]);
 }
 
 #[test]

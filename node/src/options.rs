@@ -93,6 +93,9 @@ pub struct Options {
     /// When people are notified that a muted alert has resolved. now: at once; auto: when the mute ends, but a silence does not keep incidents open
     #[arg(help_heading = OWN_FLAGS, long = "notify.muted-ends", value_name = "WHEN", default_value = "auto", value_parser = at_once(), action = ArgAction::Set)]
     pub muted_ends_now: bool,
+    /// How long after an alert has resolved its undelivered firing notification is still sent
+    #[arg(help_heading = OWN_FLAGS, long = "notify.max-delay", value_name = "TIME", default_value = "1h", value_parser = duration)]
+    pub notify_max_delay: Duration,
     /// Address of API and pages (repeatable)
     #[arg(long = "web.listen-address", value_name = "ADDRESS", default_value = ":9093", action = ArgAction::Append)]
     pub web_listen_addresses: Vec<String>,

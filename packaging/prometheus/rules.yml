@@ -93,6 +93,16 @@ groups:
           summary: Any host that reaches the cluster port can join and read all alerts.
           description: '{{ $labels.instance }} has neither --cluster.secret-file nor --cluster.tls-config.'
           runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinclusteropen
+      - alert: TocsinNotificationsDropped
+        expr: >-
+          sum without (cause) (increase(tocsin_notify_dropped_total{job="tocsin", cause=~"max_delay|retention"}[1h])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Notifications were given up because their receiver failed for too long.
+          description: '{{ $labels.instance }} dropped notifications about {{ $value | humanize }} alerts in the last hour.'
+          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinnotificationsdropped
       - alert: TocsinWritesDegraded
         expr: >-
           sum without (why) (increase(tocsin_write_degraded_total{job="tocsin"}[10m])) > 0

@@ -591,12 +591,11 @@ def other_configuration(run):
 
 @scenario("hung-receiver", "I1 I3 I5", minutes=2)
 def hung_receiver(run):
-    """The receiver never answers one of the nodes: after claim_hold another one tells."""
+    """The receiver never answers one of the nodes: after the timeout of the request another node notifies."""
     run.sink.hung.add("node1")
     run.source.fire(*names("Hung", 30))
-    hold = 2 * 3.0
-    # The webhook's own timeout is that of the flush; another rank tries after claim_hold and its rank's wait.
-    run.finish(bound=hold + 2 * 3.0 + 6.0, repeats=0)
+    # Without a configured timeout a request gets a minute, and no peer repeats it meanwhile.
+    run.finish(bound=60.0 + 2.0, repeats=0)
     run.figures["hung_attempts"] = run.sink.attempts - len(run.history.deliveries)
 
 

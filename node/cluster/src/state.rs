@@ -41,6 +41,11 @@ pub trait Table: Send + Sync + 'static {
     /// # Errors
     /// [`Malformed`] when the body cannot be read; the record is then counted and dropped.
     fn put(&self, record: &Record, local: bool) -> Result<(), Malformed>;
+    /// For kinds whose versions merge: the merged body of `record` and the stored one. `None` if
+    /// the version with the greater stamp already says everything.
+    fn join(&self, _record: &Record) -> Option<Bytes> {
+        None
+    }
     /// The whole record under `key`.
     fn read(&self, key: &[u8]) -> Option<Record>;
     /// Visits key, stamp and expiry of every record, in any order.
@@ -186,7 +191,8 @@ impl State {
 
     /// A time above that of all stamps seen, for status that is sent beside records.
     pub(crate) fn next_hlc(&self, now_ms: i64) -> u64 {
-        lock(&self.inner).hlc.next(now_ms)
+        // On a copy: a starting node has not compared its clock yet.
+        lock(&self.inner).hlc.clone().next(now_ms)
     }
 
     /// Kinds of records here, smallest first.
@@ -305,13 +311,18 @@ impl Writer<'_> {
     /// write since wins.
     pub fn renew(&mut self, kind: Kind, key: &[u8], keep: Duration) {
         let keep_ms = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
-        let table = Arc::clone(&self.inner.slot(kind).table);
-        let Some((stamp, expires_at_ms)) = table.stamp(key) else { return };
+        let Some((_, expires_at_ms)) = self.inner.slot(kind).table.stamp(key) else { return };
         if self.now_ms.saturating_add(keep_ms / 2) < expires_at_ms {
             return;
         }
-        let Some(Record { kind, key, body, .. }) = table.read(key) else { return };
-        let expires_at_ms = self.now_ms.saturating_add(keep_ms);
+        self.rewrite(kind, key, self.now_ms.saturating_add(keep_ms));
+    }
+
+    /// Writes a record as its table has it now. Its expiry never falls. Any other write since wins.
+    pub fn rewrite(&mut self, kind: Kind, key: &[u8], expires_at_ms: i64) {
+        let Some(Record { key, stamp, body, .. }) = self.inner.slot(kind).table.read(key) else {
+            return;
+        };
         self.put_after(Draft { kind, key, rank: 0, expires_at_ms, body }, Some(stamp));
     }
 
@@ -367,7 +378,7 @@ impl Slots {
         Some(Change { is_new, ..self.slot(record.kind).change(record) })
     }
 
-    /// Merges a record from elsewhere; may raise its expiry.
+    /// Merges a record from elsewhere; may raise its expiry, or replace it by a join.
     fn merge(&mut self, record: &mut Record, now_ms: i64, counts: &StateCounts) -> Merged {
         if record.is_expired(now_ms) {
             return Merged::Expired;
@@ -383,6 +394,14 @@ impl Slots {
         let slot = self.slot(record.kind);
         let current = slot.table.stamp(&record.key);
         if let Some((stamp, expires)) = current {
+            if record.stamp != stamp
+                && let Some(body) = slot.table.join(record)
+            {
+                // Nodes that merge the same versions get the same record.
+                let Stamp { rank, hlc, .. } = stamp.max(record.stamp);
+                record.stamp = Stamp { rank, hlc: hlc.saturating_add(1), node: xxh3_64(&body) };
+                record.body = body;
+            }
             if record.stamp <= stamp {
                 return Merged::Stale;
             }
@@ -390,7 +409,10 @@ impl Slots {
         }
         let put = |table: &dyn Table, record: &Record| table.put(record, false);
         match slot.put(record, current.map(|(stamp, _)| stamp), put) {
-            Ok(()) => Merged::Won { is_new: current.is_none() },
+            Ok(()) => {
+                self.hlc.see(record.stamp.hlc);
+                Merged::Won { is_new: current.is_none() }
+            }
             Err(error) => {
                 count_malformed(record, &error, counts);
                 Merged::Refused

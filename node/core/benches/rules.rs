@@ -14,9 +14,10 @@ use tocsin_core::ends::Evidence;
 use tocsin_core::group::{Groups, Inserted, Member};
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::ledger::Ledger;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::nflog::Entry;
-use tocsin_core::notification::{MemberState, Notified, Policy};
+use tocsin_core::notification::{GroupState, MemberState, Policy};
 use tocsin_core::route::{GroupBy, RouteSpec, Routes};
 use tocsin_core::silence::{Silence, Silencer};
 
@@ -92,17 +93,24 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
         resolved: Vec::new(),
         data: Default::default(),
     };
-    let member = |hash: &u64| MemberState { hash: *hash, has_ended: false, mute: None };
+    let member = |hash: &u64| MemberState { hash: *hash, resolved_at: None, mute: None };
     let members: Vec<_> = hashes.iter().map(member).collect();
     let policy = Policy {
         keeps_incidents: false,
         send_resolved: true,
         muted_ends_now: false,
         repeat_interval: Duration::from_secs(4 * 3600),
+        group_interval: Duration::from_secs(300),
+        timeout: Duration::from_secs(300),
+        max_delay: Duration::from_secs(3600),
+        retention: Duration::from_secs(120 * 3600),
     };
+    let mut ledger = Ledger::default();
+    ledger.import(entry, 2);
+    let group = GroupState { members: &members, tick: now, now, is_waiting: false };
     report("notification: of a group of 50, nothing new", ALERTS, || {
         for _ in alerts {
-            black_box(Notified::new(Some(&entry), None).due(black_box(&members), &policy, now));
+            black_box(ledger.due(black_box(&group), &policy));
         }
     });
 }
@@ -209,7 +217,7 @@ fn routes(alerts: &[(Fingerprint, Labels)]) {
     report("groups: all due", ALERTS, || {
         let due = groups.next_due().unwrap_or(now);
         for batch in groups.take_due(due) {
-            groups.finish(batch.id, &[]);
+            groups.finish(batch.id);
         }
     });
 }

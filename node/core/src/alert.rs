@@ -144,8 +144,8 @@ pub struct Times {
     pub received_at: Timestamp,
     pub timeout: bool,
     pub explicit_end: bool,
-    /// The end stands, whatever posts this node may have missed: receivers were notified of it, or a group has let the
-    /// alert go. Known to this node alone, and only until the next post.
+    /// The end stands, whatever posts this node may have missed: a node has found the alert
+    /// ended. The next post clears the flag.
     pub settled: bool,
     pub offsets: Offsets,
 }

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use crate::alert::Times;
 use crate::nflog::Entry;
-use crate::notification::Notified;
+use crate::notified::Notified;
 use crate::time;
 
 /// A node alone that took no post for this long may be cut off from the sources.

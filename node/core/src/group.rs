@@ -128,10 +128,10 @@ impl Group {
         self.members.iter().filter(|(_, mark)| !mark.is_moved)
     }
 
-    /// When its next flush is due; `None` before it is armed, and while a due flush waits for the one that runs.
+    /// When new alerts are next due; `None` before it is armed, and while a due flush waits for the one that runs.
     #[must_use]
     pub fn due(&self) -> Option<Timestamp> {
-        self.timer.due().map(Nanos::get)
+        self.timer.waits_until().or(self.timer.due()).map(Nanos::get)
     }
 
     /// The tick of the last flush, here or by another node.
@@ -177,6 +177,8 @@ pub struct Batch {
     pub labels: GroupLabels,
     /// The moment this flush stands for: the due time, not the time the timer ran.
     pub tick: Timestamp,
+    /// A restarted `group_wait` has not ended yet.
+    pub is_waiting: bool,
     /// 1 for the first flush of the group.
     pub number: u64,
     /// In the order of their fingerprints.
@@ -292,7 +294,9 @@ impl Groups {
         true
     }
 
-    fn with_receiver(&self, key: &str, receiver: &str) -> Option<GroupId> {
+    /// The group with this key whose route names the receiver.
+    #[must_use]
+    pub fn with_receiver(&self, key: &str, receiver: &str) -> Option<GroupId> {
         let is_of = |group: &&Group| {
             self.routes.get(group.route).is_some_and(|route| *route.receiver == *receiver)
         };
@@ -361,7 +365,7 @@ impl Groups {
         self.retime(id, |timer, route| timer.arm(&first, former.as_ref(), last, route, now));
     }
 
-    /// Another node has notified this receiver of the groups with this key: those whose last tick is older continue from `flush_at`,
+    /// Another node has notified this receiver of the groups with this key: those whose last tick is older flush for `flush_at`,
     /// the earlier of the log entry's tick and the local time of its merge.
     pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp) {
         for id in Vec::from_iter(self.with_key(key).map(|group| group.id)) {
@@ -395,7 +399,7 @@ impl Groups {
     /// Nothing mutes an alert of a quiet group any more, or not from `at` on: the group is due `group_wait` later, but not before `earliest`.
     pub fn wake(&mut self, id: GroupId, at: Timestamp, earliest: Timestamp) {
         let due = |route: &Route| Nanos::after(at, route.group_wait).max(earliest.into());
-        self.retime(id, |timer, route| timer.wake(due(route)));
+        self.retime(id, |timer, route| timer.wake(due(route), route));
     }
 
     /// After the clock was set back: makes groups due now that would wait for longer than their route allows.
@@ -439,16 +443,20 @@ impl Groups {
             key: group.key.clone(),
             labels: group.labels.clone(),
             tick,
+            is_waiting: group.timer.waits_until().is_some(),
             number: group.timer.flushes.into(),
             members: group.members().collect(),
             moved: moved.map(|(alert, _)| alert).collect(),
         })
     }
 
-    /// Ends a flush; `removed` are the members that were notified as resolved (or need not be) and have not changed since.
-    /// A group that becomes empty is removed.
-    pub fn finish(&mut self, id: GroupId, removed: &[Fingerprint]) {
+    /// Ends a flush.
+    pub fn finish(&mut self, id: GroupId) {
         self.retime(id, |timer, _| timer.end());
+    }
+
+    /// Removes members, and the group if it becomes empty.
+    pub fn remove(&mut self, id: GroupId, removed: &[Fingerprint]) {
         let Some(group) = self.groups.get_mut(&id) else { return };
         for member in removed {
             group.members.remove(*member);
@@ -566,7 +574,7 @@ mod tests {
     }
 
     fn notified(flush_at: i64) -> Option<LastNotification> {
-        Some(LastNotification { flush_at: at(flush_at), lists_member: true, flush_now: false })
+        Some(LastNotification { flush_at: at(flush_at), flush_now: false })
     }
 
     const ROOT: RouteIndex = RouteIndex(2);
@@ -626,7 +634,8 @@ mod tests {
         /// Answers whether the group is gone.
         fn finish(&mut self, batch: &Batch, removed: &[&str]) -> bool {
             let removed: Vec<_> = removed.iter().map(|alert| labels(alert).fingerprint()).collect();
-            self.0.finish(batch.id, &removed);
+            self.0.finish(batch.id);
+            self.0.remove(batch.id, &removed);
             self.0.get(batch.id).is_none()
         }
     }
@@ -723,38 +732,34 @@ mod tests {
     }
 
     #[test]
-    fn entry_that_lists_no_member_is_ignored() {
-        let mut world = World::new();
-        let other = LastNotification { lists_member: false, ..notified(1000).unwrap() };
-        world.load("g=1", (1990, 1990), Some(other), 2000);
-        world.due(2020);
-    }
-
-    #[test]
-    fn overdue_notification_is_sent_at_once_after_a_cold_start() {
+    fn overdue_notification_is_sent_at_once_after_a_start() {
         let mut world = World::new();
         let due = LastNotification { flush_now: true, ..notified(1000).unwrap() };
         world.load("g=1", (0, 0), Some(due), 2000);
-        assert_eq!(world.take(2000).tick, at(2000));
-        world.due(2300);
+        assert_eq!(world.take(2000).tick, at(1900));
+        world.due(2200);
     }
 
     #[test]
-    fn entry_of_another_node_moves_the_timer_on() {
+    fn a_flush_of_another_node_is_run_here_once() {
+        let lag = Duration::from_millis(300);
         let mut world = World::new();
         world.post("g=1", 100);
         world.0.rearm(r#"{}:{g="1"}"#, "default", at(128));
+        let batch = world.take(129);
+        assert_eq!(batch.tick, at(128));
+        world.finish(&batch, &[]);
         world.due(428);
         world.0.rearm(r#"{}:{g="1"}"#, "default", at(120));
         world.due(428);
         let batch = world.take(428);
         world.0.rearm(r#"{}:{g="1"}"#, "default", at(428));
         world.due(728);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(429));
-        world.due(729);
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428) + lag);
+        assert_eq!(world.0.next_due(), Some(at(728) + lag));
         assert!(!world.finish(&batch, &[]));
         world.0.rearm("other", "default", at(999));
-        world.due(729);
+        assert_eq!(world.0.next_due(), Some(at(728) + lag));
     }
 
     #[test]
@@ -814,9 +819,9 @@ mod tests {
         let key = groups.iter().next().unwrap().key.clone();
         assert_eq!(groups.with_key(&key).count(), 2);
         groups.rearm(&key, "two", at(10));
-        assert_eq!(groups.take_due(at(30)).len(), 1);
+        assert_eq!(groups.take_due(at(10)).len(), 1);
         assert_eq!(
-            groups.take_due(at(310)).len(),
+            groups.take_due(at(30)).len(),
             1,
             "another node has notified only the second one"
         );
@@ -840,13 +845,13 @@ mod tests {
         after.load("g=waiting", (220, 220), None, 240);
         after.due(250);
         after.load("g=notified", (100, 100), notified(130), 240);
-        after.due(240);
+        after.due(130);
         after.0.settle();
         after.load("g=new", (100, 239), None, 240);
         let batches = after.take_all(240);
         assert_eq!(
             batches.iter().map(|batch| (&*batch.key, batch.tick)).collect::<Vec<_>>(),
-            [(r#"{}:{g="notified"}"#, at(240)), (r#"{}:{g="new"}"#, at(240)),]
+            [(r#"{}:{g="notified"}"#, at(130)), (r#"{}:{g="new"}"#, at(240)),]
         );
         assert!(batches.iter().all(|batch| world.0.get(batch.id).is_none()));
     }
@@ -859,7 +864,7 @@ mod tests {
         world.finish(&batch, &[]);
         let mut after = World(world.0.reloaded(routes()));
         after.load("g=1", (100, 100), None, 140);
-        after.due(140);
+        after.due(130);
     }
 
     #[test]
@@ -898,7 +903,8 @@ mod tests {
                     4 => world.0 = world.0.reloaded(routes()),
                     _ => if let Some(batch) = flying.pop() {
                         let removed = batch.members.get(..usize::from(group)).unwrap_or_default();
-                        world.0.finish(batch.id, removed);
+                        world.0.finish(batch.id);
+                        world.0.remove(batch.id, removed);
                     }
                 }
                 for group in world.0.iter() {

@@ -20,6 +20,9 @@ pub const EXPIRY: Duration = Duration::from_secs(24 * 3600);
 /// How much of an attempt's text is kept.
 pub const TEXT_MAX_BYTES: usize = 200;
 
+/// Begins the text of an attempt that failed and may have arrived all the same.
+pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
+
 /// How an attempt ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
@@ -29,6 +32,8 @@ pub enum Outcome {
     Retried,
     /// It failed for good.
     Failed,
+    /// No attempt: a notification was given up.
+    Dropped,
 }
 
 /// One attempt.
@@ -48,6 +53,12 @@ pub struct Attempt {
     pub firing: u32,
     /// How many resolved alerts it held.
     pub resolved: u32,
+}
+
+impl Attempt {
+    fn has_failed(&self) -> bool {
+        matches!(self.outcome, Outcome::Retried | Outcome::Failed)
+    }
 }
 
 /// At most [`KEPT`] attempts, oldest first.
@@ -72,8 +83,11 @@ impl History {
     /// Adds an attempt, cuts its text, and drops one from the middle.
     pub fn push(&mut self, mut attempt: Attempt) {
         attempt.text = cut(&attempt.text, TEXT_MAX_BYTES).into();
-        self.failing_since =
-            (attempt.outcome != Outcome::Sent).then(|| self.failing_since.unwrap_or(attempt.at));
+        self.failing_since = match attempt.outcome {
+            Outcome::Sent => None,
+            Outcome::Retried | Outcome::Failed => self.failing_since.or(Some(attempt.at)),
+            Outcome::Dropped => self.failing_since,
+        };
         let expired = time::sub(attempt.at, EXPIRY);
         self.attempts.push_back(attempt);
         if self.attempts.len() <= KEPT {
@@ -84,9 +98,36 @@ impl History {
             self.attempts.drain(..if self.dropped == 0 { 1 } else { FIRST_KEPT });
             self.dropped = 0;
         } else {
-            self.attempts.remove(FIRST_KEPT);
+            // Retries make room first: they must not hide drops and duplicates.
+            let is_retry = |index: &usize| self.attempts[*index].has_failed();
+            self.attempts.remove((FIRST_KEPT..KEPT).find(is_retry).unwrap_or(FIRST_KEPT));
             self.dropped = self.dropped.saturating_add(1);
         }
+    }
+
+    /// This history with the attempts that only a concurrent version has; `None` if it gains none.
+    #[must_use]
+    pub fn merged(&self, other: &Self) -> Option<Self> {
+        // Otherwise attempts that have made room would return.
+        let is_full = self.attempts.len() == KEPT;
+        let oldest =
+            if is_full { self.attempts[FIRST_KEPT].at } else { time::sub(self.last()?.at, EXPIRY) };
+        let is_missing = |attempt: &&Attempt| {
+            attempt.at > oldest
+                && !(is_full && attempt.has_failed())
+                && !self.attempts.contains(attempt)
+        };
+
+        let mut attempts = Vec::from_iter(other.iter().filter(is_missing).cloned());
+        if attempts.is_empty() {
+            return None;
+        }
+        attempts.extend(self.iter().cloned());
+        attempts.sort_by_key(|attempt| attempt.at);
+
+        let excess = u32::try_from(attempts.len().saturating_sub(KEPT)).unwrap_or_default();
+        let merged = Self::new(attempts, self.dropped.saturating_add(excess), self.failing_since);
+        (merged.attempts != self.attempts).then_some(merged)
     }
 
     /// How many attempts after the first [`FIRST_KEPT`] are no longer kept.

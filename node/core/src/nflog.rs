@@ -109,15 +109,6 @@ pub struct Entry {
     pub data: BTreeMap<String, DataValue>,
 }
 
-impl Entry {
-    /// Whether another node has sent the notification for the flush of `tick`: the entry belongs to that tick and was merged after it,
-    /// at `arrived_at` by the local clock.
-    #[must_use]
-    pub fn covers(&self, arrived_at: Timestamp, tick: Timestamp, group_interval: Duration) -> bool {
-        arrived_at > tick && self.flush_at > time::sub(tick, group_interval / 2)
-    }
-}
-
 /// Why a notification is sent; templates see the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reason {
@@ -134,6 +125,13 @@ pub enum Reason {
 }
 
 impl Reason {
+    /// The reverse of [`Reason::as_str`]. Unknown words, of a newer release, count as `First`.
+    #[must_use]
+    pub fn parse(words: &str) -> Self {
+        let all = [Self::NewAlerts, Self::AllResolved, Self::SomeResolved, Self::Repeat];
+        all.into_iter().find(|reason| reason.as_str() == words).unwrap_or(Self::First)
+    }
+
     /// Upstream's words, the template field `notification_reason`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
@@ -171,32 +169,6 @@ mod tests {
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
-    }
-
-    fn entry(timestamp: i64, firing: &[u64], resolved: &[u64]) -> Entry {
-        Entry {
-            timestamp: at(timestamp),
-            flush_at: at(timestamp),
-            firing: firing.to_vec(),
-            resolved: resolved.to_vec(),
-            data: BTreeMap::new(),
-        }
-    }
-
-    #[test]
-    fn entry_of_the_same_tick_covers_it() {
-        let interval = Duration::from_secs(300);
-        let covers = |flush_at, arrived_at| {
-            Entry { flush_at: at(flush_at), ..entry(0, &[], &[]) }.covers(
-                at(arrived_at),
-                at(1000),
-                interval,
-            )
-        };
-        assert!(covers(1000, 1001));
-        assert!(covers(851, 1001));
-        assert!(!covers(850, 1001));
-        assert!(!covers(1000, 1000));
     }
 
     #[test]

@@ -235,13 +235,13 @@ const GO_ZERO: Timestamp = Timestamp::constant(-62_135_596_800, 0);
 const YEAR_0: i64 = -62_167_219_200;
 
 /// Seconds and nanoseconds since 1970, before they are put into jiff's range, and the offset that the text names.
-struct Moment {
+struct ParsedTime {
     seconds: i64,
     nanos: i32,
     offset: Offset,
 }
 
-impl Moment {
+impl ParsedTime {
     fn utc(seconds: i64) -> Self {
         Self { seconds, nanos: 0, offset: Offset::default() }
     }
@@ -268,10 +268,10 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn api_time(mut self) -> Option<Moment> {
+    fn api_time(mut self) -> Option<ParsedTime> {
         let midnight = self.date()?;
         let Some((&mark, rest)) = self.rest.split_first() else {
-            return Some(Moment::utc(midnight));
+            return Some(ParsedTime::utc(midnight));
         };
         self.rest = rest;
         match mark {
@@ -285,7 +285,7 @@ impl Reader<'_> {
         }
     }
 
-    fn api_clock(mut self, midnight: i64) -> Option<Moment> {
+    fn api_clock(mut self, midnight: i64) -> Option<ParsedTime> {
         let mut moment = self.minutes(midnight, true)?;
         match self.rest {
             [] | [b'Z'] => return Some(moment),
@@ -298,7 +298,7 @@ impl Reader<'_> {
         Some(moment)
     }
 
-    fn rfc3339(mut self) -> Option<Moment> {
+    fn rfc3339(mut self) -> Option<ParsedTime> {
         let midnight = self.date()?;
         self.byte(b'T')?;
         let mut moment = self.minutes(midnight, false)?;
@@ -318,16 +318,16 @@ impl Reader<'_> {
     }
 
     /// `15:04`; the hour may be `short`, as Go's layouts allow.
-    fn minutes(&mut self, midnight: i64, short: bool) -> Option<Moment> {
+    fn minutes(&mut self, midnight: i64, short: bool) -> Option<ParsedTime> {
         let is_short = short && self.rest.get(1) == Some(&b':');
         let hour = self.number(if is_short { 1 } else { 2 }).filter(|hour| *hour < 24)?;
         self.byte(b':')?;
         let minute = self.number(2).filter(|minute| *minute < 60)?;
-        Some(Moment::utc(midnight + hour * 3600 + minute * 60))
+        Some(ParsedTime::utc(midnight + hour * 3600 + minute * 60))
     }
 
     /// `:05` with an optional fraction, whose digits past the ninth are dropped.
-    fn seconds(&mut self, moment: &mut Moment) -> Option<()> {
+    fn seconds(&mut self, moment: &mut ParsedTime) -> Option<()> {
         self.byte(b':')?;
         moment.seconds += self.number(2).filter(|second| *second < 60)?;
         if let [b'.' | b',', digits @ ..] = self.rest {

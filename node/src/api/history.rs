@@ -131,7 +131,7 @@ fn push_attempt(out: &mut Vec<u8>, attempt: &Attempt) {
     let result = match attempt.outcome {
         Outcome::Sent => "sent",
         Outcome::Retried => "retried",
-        Outcome::Failed => "failed",
+        Outcome::Failed | Outcome::Dropped => "failed",
     };
     push(out, "{\"at\":");
     push_millis(out, attempt.at);

@@ -1,26 +1,24 @@
-//! The engine's loop: puts changed alerts into groups and starts the flushes that are due.
-//!
-//! `LoopEvent` lists everything that wakes the loop. A flush runs beside the loop and ends with
-//! `LoopEvent::Flushed`.
+//! The engine's loop: puts changed alerts into groups, flushes the groups that are due, and
+//! drives their deliveries.
 
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tocsin_cluster::Cluster;
+use tocsin_cluster::{Cluster, TurnChange};
 use tocsin_core::time;
-use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use tokio::sync::{broadcast, mpsc};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
-use super::flush::{self, Flush, Topic};
+use super::delivery::{Deliveries, Finished, group_key_of};
+use super::flush::Flush;
 use super::handle::Handle;
 use super::state::config::ActiveConfig;
-use super::state::dispatch::{self, Begin, GroupingContext};
-use super::state::inbox::LoopEvent;
-use super::state::{Shared, event_data};
+use super::state::dispatch::{self, GroupingContext};
+use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::ListedSilences;
 use super::write::heartbeats::Heartbeats;
@@ -31,11 +29,10 @@ use crate::options::Options;
 const INSERT_MAX: usize = 256;
 /// Before a flush, at most this many alerts are put into groups, so that a flood of posts does not delay it.
 const FLUSH_INSERTS_MAX: usize = 100_000;
-/// Flushes that begin before those that run have a turn again. When many groups are due at once and their receivers keep up, few flushes
-/// are then in memory at a time. When they do not keep up: see `state::backlog`.
-const FLUSHES_BEGUN_MAX: usize = 4;
-/// Events that the inbox holds; further senders wait.
-const INBOX_SIZE: usize = 1024;
+/// Flushes that run before the attempts under way have a turn again.
+const FLUSHES_MAX: usize = 16;
+/// A peer's record of an attempt, and the release of its claim, arrive within this time of each other.
+const PEER_DELAY: Duration = Duration::from_millis(100);
 /// How long requests already written may take when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(11);
 /// The period of [`LoopEvent::Upkeep`].
@@ -44,15 +41,33 @@ const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 /// The loop. `Engine::new` makes it with the handle that readers use.
 pub struct Engine {
     shared: Arc<Shared>,
-    inbox: mpsc::Receiver<LoopEvent>,
+    inbox: mpsc::Receiver<ReloadRequest>,
     started: Instant,
     listed: ListedSilences,
     heartbeats: Heartbeats,
-    /// See [`Engine::resume_deliveries`].
-    resuming: Option<JoinHandle<()>>,
-    /// The same of former configurations. No flush begins before theirs have ended their waits, and noted what they had found;
-    /// requests under way are not waited for.
-    retiring: TaskTracker,
+    deliveries: Deliveries,
+    turns: broadcast::Receiver<TurnChange>,
+    /// Groups whose ledgers peers have changed since the last upkeep.
+    changed_by_peers: BTreeSet<Arc<str>>,
+}
+
+/// Everything that wakes the loop.
+enum LoopEvent {
+    AlertsChanged,
+    SilencesChanged,
+    /// Peers have written ledgers or entries of the notification log.
+    PeersWrote,
+    Turn(TurnChange),
+    /// A group or a delivery.
+    Due,
+    AttemptEnded(Finished),
+    Reload(ReloadRequest),
+    /// Silences of files may be due, heartbeats may have ended.
+    Upkeep,
+    /// What is no longer needed is to be forgotten.
+    Maintenance,
+    /// The files that Alertmanager reads are to be written.
+    Snapshot,
 }
 
 /// The timers of the loop.
@@ -71,29 +86,25 @@ impl Engine {
         active: ActiveConfig,
         stop: CancellationToken,
     ) -> (Self, Handle) {
-        let (sender, inbox) = mpsc::channel(INBOX_SIZE);
+        let (sender, inbox) = mpsc::channel(1);
         let shared = Arc::new(Shared::new(options, tables, cluster, active, sender, stop));
         let handle = Handle::new(Arc::clone(&shared));
-        let (listed, heartbeats) = Default::default();
-        let retiring = TaskTracker::new();
-        // Only then does its `wait` end when it is empty.
-        retiring.close();
-        (
-            Self {
-                shared,
-                inbox,
-                started: Instant::now(),
-                listed,
-                heartbeats,
-                resuming: None,
-                retiring,
-            },
-            handle,
-        )
+
+        let engine = Self {
+            inbox,
+            started: Instant::now(),
+            listed: ListedSilences::default(),
+            heartbeats: Heartbeats::default(),
+            deliveries: Deliveries::default(),
+            turns: shared.cluster.turns(),
+            changed_by_peers: BTreeSet::new(),
+            shared,
+        };
+        (engine, handle)
     }
 
-    /// Waits until this node may notify, makes the groups, and flushes those that are due until `stop`; beside that it wakes
-    /// deliveries that wait for peers. Requests already written may then finish.
+    /// Waits until this node may notify, then runs the loop until `stop`. Requests under way may
+    /// then finish.
     pub async fn run(mut self, stop: CancellationToken) {
         let shared = Arc::clone(&self.shared);
         shared.recorder.record(event_data::startup);
@@ -103,12 +114,8 @@ impl Engine {
         if self.wait_ready(&stop).await {
             self.update_listed();
             self.make_groups();
-            self.resume_deliveries();
-            tokio::select! {
-                () = self.apply_all(&stop) => {}
-                () = flush::follow_turns(&shared) => {}
-                () = shared.unnoted.keep_noting() => {}
-            }
+            self.apply_all(&stop).await;
+            shared.store_expiries(None);
         }
         shared.stop.cancel();
         self.drain().await;
@@ -127,14 +134,14 @@ impl Engine {
         };
         while let Some(event) = self.next(&mut ticks, stop).await {
             let is_upkeep = matches!(event, LoopEvent::Upkeep);
-            let is_due = matches!(event, LoopEvent::GroupDue);
+            let is_due = matches!(event, LoopEvent::Due);
             self.apply(event);
             if is_upkeep {
                 // However long it took, groups have their turn before the next.
                 ticks.upkeep.reset();
             }
             if is_due {
-                // See `FLUSHES_BEGUN_MAX`.
+                // See `FLUSHES_MAX`.
                 tokio::task::yield_now().await;
             }
         }
@@ -150,7 +157,7 @@ impl Engine {
             tokio::select! {
                 () = stop.cancelled() => return false,
                 changed = ready.changed() => if changed.is_err() { return false },
-                Some(event) = self.inbox.recv() => if let LoopEvent::Reload(active, done) = event {
+                Some((active, done)) = self.inbox.recv() => {
                     self.shared.activate(active);
                     // The request for the reload may be gone.
                     let _ = done.send(());
@@ -166,7 +173,8 @@ impl Engine {
     fn make_groups(&self) {
         self.shared.learn_when_up();
         self.shared.tables.log.list_changes();
-        self.rebuild(self.shared.cluster.started_cold());
+        self.shared.tables.ledgers.take_changed();
+        self.rebuild();
         self.shared.dispatch.set_started();
         let groups = self.shared.dispatch.read(|groups| groups.len());
         info!(alerts = self.shared.tables.alerts.len(), groups, "groups made");
@@ -188,30 +196,21 @@ impl Engine {
         }
     }
 
-    fn rebuild(&self, cold: bool) {
+    fn rebuild(&self) {
+        self.shared.store_expiries(None);
         let active = self.shared.active.load_full();
-        self.shared.dispatch.rebuild(&self.grouping(&active, cold));
+        self.shared.dispatch.rebuild(&self.grouping(&active));
         self.shared.wake_restored();
     }
 
-    /// Starts the task that resumes deliveries of the configuration in effect.
-    fn resume_deliveries(&mut self) {
-        let task = flush::resume_deliveries(self.shared.active.load_full());
-        if let Some(former) = self.resuming.replace(tokio::spawn(task)) {
-            self.retiring.spawn(former);
-        }
-    }
-
-    fn grouping<'a>(&'a self, active: &'a ActiveConfig, cold: bool) -> GroupingContext<'a> {
+    fn grouping<'a>(&'a self, active: &'a ActiveConfig) -> GroupingContext<'a> {
         let shared = &self.shared;
         GroupingContext {
-            alerts: &shared.tables.alerts,
-            log: &shared.tables.log,
-            notified: &shared.tables.notified,
+            tables: &shared.tables,
+            options: &shared.options,
             active,
             now: shared.clock.now(),
             evidence: shared.evidence(),
-            cold,
             recorder: &shared.recorder,
         }
     }
@@ -221,7 +220,10 @@ impl Engine {
         tokio::select! {
             biased;
             () = stop.cancelled() => None,
-            event = self.inbox.recv() => event,
+            request = self.inbox.recv() => request.map(LoopEvent::Reload),
+            Some(attempt) = self.deliveries.finished() => Some(LoopEvent::AttemptEnded(attempt)),
+            // After missed changes, any delivery may have its turn.
+            turn = self.turns.recv() => Some(LoopEvent::Turn(turn.unwrap_or(TurnChange::Ranks))),
             // Before groups are due: an alert whose silence was just ended waits for others.
             () = self.shared.tables.silences.wait_changed() => Some(LoopEvent::SilencesChanged),
             // Likewise: after a stall, the silences of files are made first.
@@ -229,30 +231,31 @@ impl Engine {
             _ = ticks.maintenance.tick() => Some(LoopEvent::Maintenance),
             _ = ticks.snapshots.tick() => Some(LoopEvent::Snapshot),
             // Groups may be due for long on end: a flush also takes in the changes below.
-            () = due => Some(LoopEvent::GroupDue),
-            () = self.shared.tables.log.wait_changed() => Some(LoopEvent::LogChanged),
+            () = due => Some(LoopEvent::Due),
+            () = self.shared.tables.ledgers.wait_changed() => Some(LoopEvent::PeersWrote),
+            () = self.shared.tables.log.wait_changed() => Some(LoopEvent::PeersWrote),
             () = self.shared.tables.alerts.wait_changed() => Some(LoopEvent::AlertsChanged),
         }
     }
 
-    /// Ends when a group is due and this node has heard what it missed.
+    /// Ends when a group or a delivery is due and this node has heard what it missed.
     fn due(&self) -> impl Future<Output = ()> + use<> {
-        let shared = Arc::clone(&self.shared);
-        let retiring = self.retiring.clone();
-        let begin = self.started + shared.options.dispatch_start_delay;
+        let cluster = Arc::clone(&self.shared.cluster);
+        let now = self.shared.clock.now();
+        let start_delay =
+            self.shared.options.dispatch_start_delay.saturating_sub(self.started.elapsed());
+
+        let group =
+            self.shared.dispatch.next_due(now).map(|at| time::since(at, now).max(start_delay));
+        let delivery = self.deliveries.next_due().map(|at| at.duration_since(Instant::now()));
         async move {
-            retiring.wait().await;
-            let now = shared.clock.now();
-            let Some(due) = shared.dispatch.next_due(now) else {
-                return std::future::pending().await;
-            };
-            let wait = time::since(due, now);
-            let wait = wait.max(begin.saturating_duration_since(Instant::now()));
-            // A timer takes a millisecond at least.
-            if !wait.is_zero() {
-                tokio::time::sleep(wait).await;
+            match group.into_iter().chain(delivery).min() {
+                None => std::future::pending().await,
+                // A timer takes a millisecond at least.
+                Some(Duration::ZERO) => {}
+                Some(wait) => tokio::time::sleep(wait).await,
             }
-            shared.cluster.wait_caught_up().await;
+            cluster.wait_caught_up().await;
         }
     }
 
@@ -265,28 +268,24 @@ impl Engine {
                 }
                 self.insert(INSERT_MAX);
             }
-            LoopEvent::LogChanged => self.follow_log(),
+            LoopEvent::PeersWrote => self.follow_peers(),
             LoopEvent::SilencesChanged => self.shared.wake_all(),
-            LoopEvent::GroupDue => self.flush(),
-            LoopEvent::Flushed(flushed) => {
-                let Shared { tables, recorder, dispatch, .. } = &*self.shared;
-                let alerts = &tables.alerts;
-                dispatch.finish(alerts, recorder, &flushed);
-                if flushed.is_quiet {
-                    self.shared.wake(&[flushed.group]);
-                }
-            }
-            LoopEvent::Reload(active, done) => {
+            LoopEvent::Due => self.flush(),
+            LoopEvent::AttemptEnded(attempt) => self.deliveries.conclude(attempt),
+            LoopEvent::Turn(TurnChange::Failed(key)) => self.peer_progressed(group_key_of(&key)),
+            LoopEvent::Turn(TurnChange::Ranks) => self.deliveries.peer_progressed(None, PEER_DELAY),
+            LoopEvent::Reload((active, done)) => {
                 let old = self.shared.activate(active);
                 self.update_listed();
-                self.rebuild(false);
+                self.rebuild();
                 old.stop.cancel();
-                self.resume_deliveries();
+                self.deliveries.clear();
                 // The request for the reload may be gone.
                 let _ = done.send(());
             }
             LoopEvent::Upkeep => {
                 self.update_listed();
+                self.shared.rejoin_needed(std::mem::take(&mut self.changed_by_peers));
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
             }
             LoopEvent::Maintenance => self.shared.sweep(),
@@ -298,7 +297,7 @@ impl Engine {
     fn insert(&self, count: usize) {
         for done in (0..count).step_by(INSERT_MAX) {
             let (begun, active) = (Instant::now(), self.shared.active.load_full());
-            let known = self.grouping(&active, false);
+            let known = self.grouping(&active);
             let quiet = self.shared.dispatch.insert_changed(&known, INSERT_MAX.min(count - done));
             self.shared.wake_changed(quiet);
             self.shared.metrics.processed(begun.elapsed());
@@ -306,9 +305,10 @@ impl Engine {
     }
 
     /// Peers have notified: the groups here take over their times, and deliveries that wait for them go on.
-    fn follow_log(&self) {
+    fn follow_peers(&mut self) {
         let active = self.shared.active.load_full();
-        let Shared { tables, dispatch, .. } = &*self.shared;
+        let shared = Arc::clone(&self.shared);
+        let Shared { tables, dispatch, .. } = &*shared;
         let log = &tables.log;
         let changed = log.take_changed();
         let may_settle = !changed.is_empty() && !self.shared.evidence().is_complete();
@@ -318,11 +318,23 @@ impl Engine {
                 dispatch.rearm(group_key, receiver, flush_at);
                 if may_settle {
                     // Its other entries have been here before.
-                    self.shared
-                        .settle_ends(&dispatch.members_by_key(group_key), || vec![key.clone()]);
+                    self.shared.settle_ends(&dispatch.members_of(group_key, receiver), || {
+                        vec![key.clone()]
+                    });
                 }
             }
-            active.waiting.wake(Topic::entry(key.text()));
+            self.peer_progressed(group_key);
+        }
+
+        for group_key in tables.ledgers.take_changed() {
+            self.peer_progressed(&group_key);
+            self.changed_by_peers.insert(group_key);
+        }
+    }
+
+    fn peer_progressed(&mut self, group_key: &str) {
+        for group in self.shared.dispatch.ids_by_key(group_key) {
+            self.deliveries.peer_progressed(Some(group), PEER_DELAY);
         }
     }
 
@@ -331,31 +343,40 @@ impl Engine {
         self.shared.cluster.put(|_| self.shared.tables.alerts.changed_len())
     }
 
-    fn flush(&self) {
+    fn flush(&mut self) {
         // A flush does not begin with half of a post. Peers get one of over 256 KiB in parts.
         let changed = self.changed_between_writes();
         self.insert(changed.min(FLUSH_INSERTS_MAX));
-        // In a flood all flushes begin, or the next few would wait as long again.
-        let is_flood = FLUSH_INSERTS_MAX <= changed;
-        let begin = if is_flood { Begin::All } else { Begin::Paced { max: FLUSHES_BEGUN_MAX } };
-        self.follow_log();
+        self.follow_peers();
+        self.deliveries.resume();
+
+        // In a flood all flushes run, or the next few would wait as long again.
+        let max = if FLUSH_INSERTS_MAX <= changed { usize::MAX } else { FLUSHES_MAX };
         let active = self.shared.active.load_full();
-        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), begin) {
-            if let Some(flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&active), batch) {
-                tokio::spawn(flush.run());
+        for batch in self.shared.dispatch.take_due(self.shared.clock.now(), max) {
+            let Some(mut flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&active), batch)
+            else {
+                continue;
+            };
+            match catch_unwind(AssertUnwindSafe(|| flush.run())) {
+                Ok(is_due) => self.deliveries.flushed(flush, &is_due),
+                Err(_) => error!(
+                    group = flush.batch.id.0,
+                    "flush panicked, the group goes on at its next interval"
+                ),
             }
         }
     }
 
-    /// Waits for requests already written.
+    /// Waits for the requests under way.
     async fn drain(mut self) {
+        drop(self.inbox);
+        self.deliveries.clear();
         self.shared.tasks.close();
+
         let ended = async {
-            let drop_events = async { while self.inbox.recv().await.is_some() {} };
-            tokio::select! {
-                () = self.shared.tasks.wait() => {}
-                () = drop_events => {}
-            }
+            while self.deliveries.finished().await.is_some() {}
+            self.shared.tasks.wait().await;
         };
         if tokio::time::timeout(STOP_GRACE, ended).await.is_err() {
             debug!("requests under way were given up");

@@ -8,7 +8,8 @@
 //! | `handle` | [`Handle`], the interface for the API, the web UI and the metrics |
 //! | `reload`, `trial` | configuration reloads; test notifications |
 //! | `read` | queries |
-//! | `flush` | evaluation of a due group, and delivery to its integrations |
+//! | `delivery` | attempts to send what is owed, and the waits between them |
+//! | `flush` | evaluation of a due group, which records what is owed |
 //! | `write` | posted alerts, silences, heartbeats |
 //! | `state` | the active configuration, groups and their timers, metrics |
 //! | `tables` | replicated records and their encodings |
@@ -21,8 +22,9 @@
 //!    where records change) or the groups (`Dispatch`). Never both.
 //! 2. The alert table.
 //! 3. One other table at a time.
-//! 4. Leaves, which call nothing: group keys, metrics, the cluster's view, the queues of `flush`.
+//! 4. Leaves, which call nothing: group keys, metrics, the cluster's view.
 
+mod delivery;
 mod event_loop;
 mod flush;
 mod handle;

@@ -51,7 +51,7 @@ async fn send(integration: &ActiveIntegration, alert: Alert) -> Trial {
         Ok(Err(error)) => Some(report(&error)),
         Err(_) => Some("no answer in time".to_owned()),
     };
-    let name = integration_name(integration.kind, integration.index);
+    let name = integration_name(integration.kind, integration.addressee.index);
     Trial { integration: integration.name.clone(), name, error }
 }
 

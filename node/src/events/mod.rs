@@ -85,7 +85,7 @@ impl Recorder {
                 return Self(None);
             }
         };
-        let seed = getrandom::u64().unwrap_or_default();
+        let seed = tocsin_service::host::random();
         Self(Some(Active {
             events,
             wanted,

@@ -51,6 +51,21 @@ pub struct Alert {
     pub fingerprint: String,
 }
 
+impl Alert {
+    /// A resolved alert as the firing one that its receiver has missed, with an annotation that says so.
+    #[must_use]
+    pub fn into_catch_up(self) -> Self {
+        let ended_at = self.ends_at.map(|end| end.at).unwrap_or_default();
+        let note = format!("already resolved at {ended_at:.0}");
+        let others = self.annotations.iter().filter(|(name, _)| *name != ALREADY_RESOLVED);
+        let annotations = others.chain([(ALREADY_RESOLVED, note.as_str())]).collect();
+        Self { status: AlertStatus::Firing, ends_at: None, annotations, ..self }
+    }
+}
+
+/// The annotation of a firing alert that resolved before it could be delivered.
+const ALREADY_RESOLVED: &str = "tocsin_already_resolved";
+
 /// Data of a group, which all attempts of a flush share.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Group {

@@ -192,6 +192,7 @@ fn kind_label(kind: Kind) -> Cow<'static, str> {
         kind::LIFE => "life".into(),
         kind::NOTIFIED => "notified".into(),
         kind::SILENCE_LIST => "silence_list".into(),
+        kind::LEDGER => "ledger".into(),
         kind::HEARTBEAT => "heartbeat".into(),
         kind::RELOAD => "reload".into(),
         other => other.to_string().into(),

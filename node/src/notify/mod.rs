@@ -27,6 +27,7 @@ mod aws;
 mod bots;
 mod call;
 mod cut;
+mod destination;
 mod dialogue;
 #[cfg(test)]
 mod every;
@@ -381,7 +382,7 @@ impl Notifier {
         self.sender.timeout()
     }
 
-    /// Makes one attempt. The caller bounds it by the deadline of the flush.
+    /// Makes one attempt. The caller bounds it by a timeout.
     /// # Errors
     /// [`SendError`] says whether another attempt may succeed, and the reason for the metric.
     pub async fn send(&self, context: &Context, mut batch: Batch) -> Result<Sent, SendError> {

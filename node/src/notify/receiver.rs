@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use tocsin_core::label::Labels;
 use tocsin_service::yaml::{Field, Section, Value};
 
-use super::Settings;
+use super::{Settings, destination};
 use crate::block::global::Global;
 use crate::block::{Block, Rules};
 
@@ -29,6 +29,8 @@ pub struct Integration {
     pub index: usize,
     /// Whether resolved alerts are sent.
     pub send_resolved: bool,
+    /// A hash of where it delivers.
+    pub destination: u64,
     /// Its settings.
     pub config: Settings,
 }
@@ -133,7 +135,14 @@ pub(crate) fn read_kind<'a, C>(
         let mut block = Block::new(section, receiver.rules);
         let send_resolved = block.flag("send_resolved", kind.send_resolved);
         let config = wrap(check(&mut block, global));
-        found.integrations.push(Integration { kind: kind.name, index, send_resolved, config });
+        let destination = destination::of(kind.name, field.node());
+        found.integrations.push(Integration {
+            kind: kind.name,
+            index,
+            send_resolved,
+            destination,
+            config,
+        });
         shown.push(block.finish());
     }
     if !shown.is_empty() {

@@ -8,7 +8,7 @@ mod context;
 pub(crate) mod otlp;
 pub(crate) mod sink;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::Either;
 use http::{HeaderMap, HeaderValue, request};
@@ -48,6 +48,7 @@ pub(crate) struct Span(Option<Box<Open>>);
 struct Open {
     current: Current,
     span: otlp::SpanData,
+    failure: OnceLock<String>,
 }
 
 impl Span {
@@ -73,12 +74,6 @@ impl Span {
             }
         }
         span
-    }
-
-    /// A child of the span that this task works in.
-    pub(crate) fn child(name: &str, kind: Kind) -> Self {
-        let current = CURRENT.try_with(Clone::clone).ok();
-        current.map_or_else(Self::default, |current| Self::below(&current, name, kind))
     }
 
     /// A child of this span.
@@ -129,7 +124,7 @@ impl Span {
                 ..span
             };
         }
-        Self(Some(Box::new(Open { current, span })))
+        Self(Some(Box::new(Open { current, span, failure: OnceLock::new() })))
     }
 
     /// Whether tracing is configured.
@@ -150,10 +145,10 @@ impl Span {
         }
     }
 
-    /// Marks it as failed.
-    pub(crate) fn fail(&mut self, why: impl Into<String>) {
-        if let Some(open) = &mut self.0 {
-            open.span.status = Some(otlp::Status { message: why.into(), code: otlp::ERROR });
+    /// Marks the span as failed. The first cause stays.
+    pub(crate) fn fail(&self, why: impl Into<String>) {
+        if let Some(open) = &self.0 {
+            open.failure.get_or_init(|| why.into());
         }
     }
 
@@ -190,6 +185,8 @@ impl Drop for Open {
     fn drop(&mut self) {
         if self.current.context.sampled {
             let mut span = std::mem::take(&mut self.span);
+            span.status =
+                self.failure.take().map(|message| otlp::Status { message, code: otlp::ERROR });
             span.end_time_unix_nano = self.current.sink.now();
             self.current.sink.push(span);
         }

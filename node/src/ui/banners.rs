@@ -4,6 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use tocsin_cluster::{Behind, ClusterStatus, MemberState, View};
+use tocsin_core::history::OUTCOME_UNKNOWN;
 use tocsin_core::nflog::{EntryKey, integration_name};
 use tocsin_core::time;
 use tocsin_go::regex::{Regex, quote_meta};
@@ -64,8 +65,12 @@ pub(super) fn called(view: &View, name: &str) -> String {
 }
 
 /// The cause in an error of a request, such as `connection refused`, without the request.
-pub(super) fn cause(text: &str) -> &str {
-    text.split_once(" <redacted>: ").map_or(text, |(_, cause)| cause)
+pub(super) fn cause(text: &str) -> String {
+    match text.split_once(" <redacted>: ") {
+        Some((_, cause)) if text.starts_with(OUTCOME_UNKNOWN) => [OUTCOME_UNKNOWN, cause].concat(),
+        Some((_, cause)) => cause.to_owned(),
+        None => text.to_owned(),
+    }
 }
 
 fn of_nodes(app: &App, view: &View) -> Vec<Banner> {
@@ -254,6 +259,7 @@ mod tests {
         for (text, expected) in [
             ("channel \"#a\": post <redacted>: connection refused", "connection refused"),
             ("refused with 404: no such channel", "refused with 404: no such channel"),
+            ("outcome unknown: post <redacted>: reset", "outcome unknown: reset"),
             ("", ""),
         ] {
             assert_eq!(cause(text), expected);

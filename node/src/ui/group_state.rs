@@ -196,7 +196,7 @@ fn integrations(
             notified: at.map(|at| When::distance(at, now)),
             firing: hashes.len(),
             hashes,
-            trouble: trouble.map(|(since, why)| (When::moment(since), cause(&why).to_owned())),
+            trouble: trouble.map(|(since, why)| (When::moment(since), cause(&why))),
         };
         (integration, at)
     };

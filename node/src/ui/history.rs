@@ -93,9 +93,9 @@ fn shown(parts: &LogKey<'_>, attempt: &Attempt, view: &View, now: Timestamp) -> 
         result: match attempt.outcome {
             Outcome::Sent => "sent",
             Outcome::Retried => "retried",
-            Outcome::Failed => "failed",
+            Outcome::Failed | Outcome::Dropped => "failed",
         },
-        text: cause(&attempt.text).to_owned(),
+        text: cause(&attempt.text),
         times: 1,
         failing_since: None,
         dropped: 0,

@@ -262,7 +262,7 @@ fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
                 .filter_map(|last| last.sent)
                 .max()
                 .map(|at| When::distance(at, now)),
-            trouble: trouble.map(|one| (When::moment(one.since), cause(&one.why).to_owned())),
+            trouble: trouble.map(|one| (When::moment(one.since), cause(&one.why))),
             to: format!("history{}", link::query([("receiver", &*receiver.name)])),
         }
     });

@@ -4,7 +4,7 @@
 const COUNTER_BITS: u32 = 16;
 
 /// A clock that never goes back and is ahead of every stamp that it has seen.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Hlc {
     last: u64,
 }

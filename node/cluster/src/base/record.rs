@@ -29,6 +29,8 @@ pub mod kind {
     pub const HEARTBEAT: Kind = 8;
     /// Requests to reload all nodes, their answers, and what is wrong with each node's files; key: a text.
     pub const RELOAD: Kind = 9;
+    /// What an integration is owed for a group; key: destination, integration and group.
+    pub const LEDGER: Kind = 10;
 }
 
 /// Time and node of a write. Of two records with the same key the one with the greater stamp is kept; equal stamps mean the same record.

@@ -5,7 +5,6 @@ mod refusals;
 mod rounds;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -48,11 +47,11 @@ pub(crate) struct Core {
     pub(crate) ready: watch::Sender<Ready>,
     /// False while this node may lack records and must not notify.
     pub(crate) caught_up: watch::Sender<bool>,
+    /// False until a starting node has compared its clock; no record is merged or expired until then.
+    pub(crate) clock_checked: watch::Sender<bool>,
     /// Count of the ticks that detect stalls.
     pub(crate) ticks: watch::Sender<u64>,
     pub(crate) started_at: Duration,
-    /// Whether no other node was ready when this one became ready.
-    pub(crate) cold: AtomicBool,
     /// Raised at each change of this node's status, which is then sent at once.
     pub(crate) status_changed: watch::Sender<u64>,
     pub(crate) claims: Arc<Claims>,
@@ -146,6 +145,11 @@ impl Core {
         self.clocks.machine.now().as_millisecond()
     }
 
+    pub(crate) async fn wait_clock_checked(&self) {
+        // The sender lives as long as this node.
+        let _ = self.clock_checked.subscribe().wait_for(|is_checked| *is_checked).await;
+    }
+
     /// Spawns a task that ends when this node stops.
     pub(crate) fn spawn(
         &self,
@@ -190,9 +194,9 @@ impl Core {
 
     fn spread(&self, need: Need, put: Vec<Change>) -> Option<oneshot::Receiver<Outcome>> {
         let (wanted, bound) = match need {
-            Need::Alerts => (self.options.write_acks, self.options.write_timeout),
+            Need::Alerts | Need::Attempt => (self.options.write_acks, self.options.write_timeout),
             Need::Silences => (usize::MAX, self.options.silence_timeout),
-            Need::Log => (1, self.options.write_timeout),
+            Need::Log => (usize::MAX, self.options.write_timeout),
             Need::History => (0, Duration::ZERO),
         };
         let links = self.links();
@@ -340,7 +344,6 @@ impl Core {
         let is_ready =
             |member: &Member| !member.me && member.ready && member.state == MemberState::Live;
         let cold = !self.view.borrow().members.iter().any(is_ready);
-        self.cold.store(cold, Ordering::Relaxed);
         let now_ms =
             self.machine_ms().saturating_sub(lock(&self.members).clock_offset().unwrap_or(0));
         let start_ms = now_ms.saturating_sub(ms(mono::now().saturating_sub(self.started_at)));

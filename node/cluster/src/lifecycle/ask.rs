@@ -24,6 +24,10 @@ const LEAVE_ACK_TIME: Duration = Duration::from_secs(1);
 impl Core {
     /// Asks on the cluster's runtime: the caller's timers may be simulated.
     pub(crate) async fn claim(self: &Arc<Self>, request: ClaimRequest) -> Claim {
+        if self.claims.is_open(&request.key) {
+            return Claim::Busy(self.claims.busy(self.identity.id.clone()));
+        }
+
         let core = Arc::clone(self);
         match self.net.runtime.get() {
             // Without peers the change of thread would cost more than the claim.

@@ -53,10 +53,12 @@ impl Cluster {
         let (value, waiting) = self.core.write(need, f);
         let Some(waiting) = waiting else { return (value, Outcome::NOTHING) };
         let lost = Outcome { degraded: Some(Why::Disk), on_disk: false, peers: 0 };
-        let outcome = waiting.await.unwrap_or(lost);
+        let mut outcome = waiting.await.unwrap_or(lost);
+        // One copy makes an outcome safe. The other peers are only spared a duplicate.
+        outcome.degraded.take_if(|_| need == Need::Log && outcome.peers > 0);
         self.core.counts.wrote(begun, &outcome);
         if let Some(why) = outcome.degraded
-            && need != Need::Log
+            && !matches!(need, Need::Attempt | Need::Log)
             && self.core.net.may_log("degraded")
         {
             warn!(
@@ -129,10 +131,14 @@ impl Cluster {
     /// Waits until this node has caught up, also after a stall that is not detected yet. Returns whether it had to wait: then earlier decisions must
     /// be made anew.
     pub async fn wait_caught_up(&self) -> bool {
-        let is_caught_up =
-            *self.core.caught_up.borrow() && !self.core.counts.is_stalled(mono::now());
         // In a box: each of thousands of flushes has room for this future.
-        !is_caught_up && Box::pin(self.catch_up()).await
+        !self.is_caught_up() && Box::pin(self.catch_up()).await
+    }
+
+    /// Whether [`Cluster::wait_caught_up`] would return at once.
+    #[must_use]
+    pub fn is_caught_up(&self) -> bool {
+        *self.core.caught_up.borrow() && !self.core.counts.is_stalled(mono::now())
     }
 
     async fn catch_up(&self) -> bool {
@@ -178,7 +184,10 @@ impl Cluster {
 
     /// To be called before the cluster's time is set forward: that counts as an outage, since alerts would expire before their sources can renew them.
     pub fn clock_leaps(&self, by: Duration) {
-        self.core.note_outage(by);
+        // The first correction of a starting node hides no post.
+        if *self.core.clock_checked.borrow() {
+            self.core.note_outage(by);
+        }
     }
 
     /// To be called after the cluster's time was set back: moves the outage.
@@ -190,12 +199,6 @@ impl Cluster {
     pub fn set_config_hash(&self, hash: u64) {
         let loaded_hlc = self.core.state.next_hlc(self.core.now_ms());
         self.core.set_status(|status| status.config = Some(ConfigHash { hash, loaded_hlc }));
-    }
-
-    /// Whether no other node was ready when this one became ready.
-    #[must_use]
-    pub fn started_cold(&self) -> bool {
-        self.core.cold.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// Announces that this node will leave: it no longer ranks, and answers until [`Cluster::leave`].

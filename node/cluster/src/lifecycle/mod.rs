@@ -1,6 +1,7 @@
 //! Start, readiness and end of a node, and the handle for the rest of the program.
 
 pub(crate) mod ask;
+mod clock_check;
 pub(crate) mod cluster;
 pub(crate) mod facts;
 mod own_address;

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
-use super::own_address;
+use super::{clock_check, own_address};
 use crate::base::error::ClusterError;
 use crate::base::lock::lock;
 use crate::base::options::Trust;
@@ -24,6 +24,8 @@ use crate::wire::tls::Tls;
 const ALONE_AFTER: Duration = Duration::from_secs(10);
 /// Time to connect the other peers once a sync with a ready one is done.
 const JOIN_ALL: Duration = Duration::from_secs(2);
+/// Time for gossip to name the members that were not configured.
+const DISCOVER: Duration = Duration::from_secs(5);
 /// Interval of name lookups.
 pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
 /// The same while readiness waits for a name that has never resolved.
@@ -56,6 +58,7 @@ pub(crate) async fn run(core: &Arc<Core>, started: oneshot::Sender<Result<(), Cl
     let stored = load_peers(core);
     let nobody = core.options.peers.is_empty() && stored.is_empty();
     if !network || nobody || core.options.settle_timeout.is_zero() {
+        core.clock_checked.send_replace(true);
         core.set_ready();
     }
     let _ = started.send(Ok(()));
@@ -217,6 +220,10 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
     if live.iter().any(|(id, peer)| peer.status.ready && synced(id)) {
         // Two nodes that know a third one and not each other would both notify first.
         let first = elapsed < JOIN_ALL;
+        let expected = live.iter().map(|(_, peer)| peer.status.ready_members).max();
+        if elapsed < DISCOVER && Some(live.len() as u64) < expected {
+            return Some("joining members that a peer knows".into());
+        }
         return match (untried, connecting) {
             (Some(address), _) if first => Some(format!("joining {address}")),
             (_, Some((id, _))) if first => Some(format!("joining {id}")),
@@ -249,6 +256,8 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
 
 /// Waits until this node is ready, then supervises catch-ups.
 async fn become_ready(core: &Arc<Core>, begun: Duration) {
+    clock_check::run(core).await;
+
     let mut view = core.view.subscribe();
     let mut rounds = core.net.rounds.changed.subscribe();
     while !core.status().ready
@@ -331,6 +340,8 @@ async fn sync_periodically(core: &Core) {
 }
 
 async fn expire(core: &Core) {
+    core.wait_clock_checked().await;
+
     let mut every = tokio::time::interval(Duration::from_secs(1));
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -343,6 +354,7 @@ async fn expire(core: &Core) {
         let view = Arc::clone(&core.view.borrow());
         core.set_status(|status| {
             status.disk_failed = !healthy;
+            status.ready_members = view.present().filter(|member| member.ready).count() as u64;
             // Every node passes on the outage whose grace ends last, so that it reaches nodes without a connection to its origin.
             status.outage = view.outage(core.now_ms()).unwrap_or(status.outage);
             if let Some(offset) = offset.filter(|at| 100 <= (status.clock_offset_ms - at).abs()) {

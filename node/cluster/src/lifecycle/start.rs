@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
@@ -152,9 +151,9 @@ impl Cluster {
                 links: Mutex::default(),
                 ready: watch::Sender::new(Ready::No("starting".into())),
                 caught_up: watch::Sender::new(true),
+                clock_checked: watch::Sender::new(false),
                 ticks: watch::Sender::new(0),
                 started_at: mono::now(),
-                cold: AtomicBool::new(false),
                 status_changed: watch::Sender::new(0),
                 claims: Arc::new(Claims::new(Box::new(on_release))),
                 net: Net::new(network),

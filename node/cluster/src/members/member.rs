@@ -10,6 +10,8 @@ use super::view::{ClusterStatus, ConfigHash, Member, MemberState, View};
 
 /// A member that is not live, or whose records have not come since it is back, makes the cluster split for this long.
 pub(crate) const SPLIT_FOR: Duration = Duration::from_secs(3600);
+/// An offset is uncertain by half its round trip. A Ping that a partition held up measures nothing.
+const OFFSET_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 
 /// A member counts as new for this long after it became live.
 const NEW_FOR: Duration = Duration::from_secs(10);
@@ -26,6 +28,8 @@ pub(crate) struct Status {
     pub(crate) disk_failed: bool,
     pub(crate) outage: Outage,
     pub(crate) clock_offset_ms: i64,
+    /// How many live, ready members the node sees. Older releases say 0.
+    pub(crate) ready_members: u64,
 }
 
 /// The connections between two nodes.
@@ -221,7 +225,9 @@ impl Members {
             peer.last_pong = Some(now);
             peer.round_trip = Some(round_trip);
             peer.worst_round_trip = round_trip.max(peer.worst_round_trip / 2);
-            peer.offset_ms = Some(offset_ms);
+            if round_trip <= OFFSET_ROUND_TRIP_MAX {
+                peer.offset_ms = Some(offset_ms);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::view::{ConfigHash, Member, MemberState, View};
 
 /// A member whose clock is further than this from the median ranks behind.
-const CLOCK_OUTLIER_MS: i64 = 5_000;
+pub(crate) const CLOCK_OUTLIER_MS: i64 = 5_000;
 
 /// Why a member ranks behind the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -33,6 +33,8 @@ pub(crate) async fn run_outgoing(
     peer: &member::PeerInfo,
     link: &Link,
 ) -> io::Result<()> {
+    core.wait_clock_checked().await;
+
     let (sync_tx, mut sync_rx) = mpsc::channel(16);
     tokio::select! {
         ended = read_answers(core, reader, link, &sync_tx) => ended,
@@ -153,6 +155,8 @@ pub(crate) async fn serve_incoming(
     tx: &mpsc::Sender<Message>,
     peer: &member::PeerInfo,
 ) -> io::Result<()> {
+    core.wait_clock_checked().await;
+
     let acks = Arc::new(watch::Sender::new(0));
     let mut acked = acks.subscribe();
     let mut round_begun = mono::now();

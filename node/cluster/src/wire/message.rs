@@ -36,6 +36,8 @@ pub(crate) struct WireStatus {
     clock_offset_ms: i64,
     #[prost(int64, tag = "10")]
     hold_first_start_ms: i64,
+    #[prost(uint64, tag = "11")]
+    ready_members: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -369,6 +371,7 @@ impl From<&Status> for WireStatus {
             hold_until_ms: status.outage.grace_until_ms,
             hold_start_ms: status.outage.over_ms,
             clock_offset_ms: status.clock_offset_ms,
+            ready_members: status.ready_members,
             hold_first_start_ms: status.outage.first_start_ms,
         }
     }
@@ -389,6 +392,7 @@ impl From<WireStatus> for Status {
                 first_start_ms: wire.hold_first_start_ms,
             },
             clock_offset_ms: wire.clock_offset_ms,
+            ready_members: wire.ready_members,
         }
     }
 }

@@ -32,7 +32,7 @@ pub struct ClaimRequest {
 pub enum Claim {
     /// Nobody objects: send now, then release.
     Granted(Grant),
-    /// Another node sends it or ranks before this one: wait, then decide anew.
+    /// Another attempt is under way, or a node ranks before this one: wait, then decide anew.
     Busy(Busy),
     /// Another node has sent it, and its record is merged: decide anew.
     Done,
@@ -228,6 +228,10 @@ impl Claims {
         let mut open = lock(&self.open);
         let claim = open.get_mut(key).filter(|claim| claim.number == number);
         claim.map(|claim| claim.sent_at = Some(mono::now())).is_some()
+    }
+
+    pub(crate) fn is_open(&self, key: &Bytes) -> bool {
+        lock(&self.open).contains_key(key)
     }
 
     pub(crate) fn holds(&self, key: &Bytes, number: u64) -> bool {

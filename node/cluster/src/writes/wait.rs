@@ -19,7 +19,9 @@ pub enum Need {
     Alerts,
     /// The local disk and all live peers, at most `silence_timeout`; while none of them has it, at most ten seconds.
     Silences,
-    /// One live peer; without any, the local disk. At most `write_timeout`.
+    /// As `Alerts`, for an attempt to notify.
+    Attempt,
+    /// All live peers; without any, the local disk. At most `write_timeout`.
     Log,
     /// Nothing.
     History,

@@ -8,14 +8,15 @@ use super::Member;
 use crate::route::Route;
 use crate::time::{self, Nanos};
 
-/// The newest entry that the notification log has for a group, whichever of its integrations it is from.
+/// A peer's tick that follows this node's by less stands for the same flush.
+const TICKS_DIFFER: Duration = Duration::from_secs(1);
+
+/// What the ledgers of a group say about its present members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastNotification {
-    /// The tick that led to the entry, or the local time of its merge or load if that is earlier.
+    /// The last tick that the ledgers know.
     pub flush_at: Timestamp,
-    /// The entry lists a current member of the group as firing; otherwise it is ignored.
-    pub lists_member: bool,
-    /// A notification is overdue and no other node can have sent it (a cold start): the group is due at once.
+    /// A notification is due.
     pub flush_now: bool,
 }
 
@@ -41,7 +42,7 @@ pub(super) struct Timer {
     pub(super) flushes: u32,
     /// The last flush found nothing that fires and is not muted.
     pub(super) is_quiet: bool,
-    /// When the group is due because a mute ends, or something new fires, after such a flush; else [`Nanos::LAST`].
+    /// The end of a `group_wait` that began after such a flush; else [`Nanos::LAST`].
     woken: Nanos,
 }
 
@@ -65,7 +66,7 @@ impl Timer {
     }
 
     pub(super) fn due(&self) -> Option<Nanos> {
-        matches!(self.phase, Phase::Waiting | Phase::Flushing).then_some(self.due)
+        matches!(self.phase, Phase::Waiting | Phase::Flushing).then_some(self.due.min(self.woken))
     }
 
     pub(super) fn last_tick(&self) -> Option<Timestamp> {
@@ -81,27 +82,43 @@ impl Timer {
         route: &Route,
         now: Timestamp,
     ) {
-        let last = last.filter(|last| last.lists_member);
         let since = last.map_or(first.received_at, |last| last.flush_at.min(now));
+        let next = time::next_step(since, route.group_interval, now);
+
+        // A due time in the past repeats that flush: deliveries resume, and the pace stays.
         let due = match (last, former) {
-            (Some(_), Some(_)) => now, // After a reload, notified groups are due at once.
-            (Some(last), None) if last.flush_now => now,
-            (Some(_), None) => time::next_step(since, route.group_interval, now),
-            // The last flush may not have notified: the reload interrupted it, or its receiver was another one or refused.
-            (None, Some(former)) if former.flushes > 0 => now,
+            (_, Some(former)) if former.has_ticked => former.since.get(),
+            (Some(last), _) if last.flush_now => time::sub(next, route.group_interval),
+            (Some(_), _) => next,
             (None, Some(former)) => former.due.get(),
-            (None, None) => first_due(first, route.group_wait),
+            (None, None) => first_due(first, route.group_wait).max(now),
         };
-        (self.since, self.has_ticked) = (since.into(), last.is_some());
-        (self.phase, self.due) = (Phase::Waiting, due.max(now).into());
+
+        self.since = since.into();
+        self.has_ticked = last.is_some();
+        self.phase = Phase::Waiting;
+        self.due = due.into();
     }
 
-    /// Another node has flushed.
+    /// Another node has flushed. This node follows at once, unless it has run that flush too.
     pub(super) fn rearm(&mut self, flush_at: Timestamp, group_interval: Duration) {
-        if self.due().is_some() && self.since < flush_at.into() {
-            (self.since, self.has_ticked) = (flush_at.into(), true);
+        if self.due().is_none() || self.since >= flush_at.into() {
+            return;
+        }
+
+        let is_same =
+            time::since(flush_at, self.since.get()) < TICKS_DIFFER.min(group_interval / 2);
+        if !self.has_ticked || !is_same {
+            self.due = flush_at.into();
+        } else if self.due == Nanos::after(self.since.get(), group_interval) {
+            self.since = flush_at.into();
             self.due = Nanos::after(flush_at, group_interval);
         }
+    }
+
+    /// The end of a restarted `group_wait` that the last flush has not reached.
+    pub(super) fn waits_until(&self) -> Option<Nanos> {
+        (self.woken != Nanos::LAST).then_some(self.woken)
     }
 
     /// Makes the group due now if it would wait for longer than its route allows.
@@ -109,6 +126,7 @@ impl Timer {
         let interval = if self.has_ticked { route.group_interval } else { Duration::ZERO };
         if Some(Nanos::after(now, route.group_wait.max(interval))) < self.due() {
             self.due = now.into();
+            self.woken = Nanos::LAST;
         }
     }
 
@@ -118,7 +136,13 @@ impl Timer {
             self.phase = Phase::Late;
             return false;
         }
-        (self.phase, self.since, self.has_ticked) = (Phase::Flushing, self.due, true);
+
+        self.phase = Phase::Flushing;
+        self.since = self.due.min(self.woken);
+        self.has_ticked = true;
+        if self.woken <= now.into() {
+            self.woken = Nanos::LAST;
+        }
         self.due = time::next_step(self.since.get(), group_interval, now).into();
         self.flushes = self.flushes.saturating_add(1);
         true
@@ -135,10 +159,17 @@ impl Timer {
         self.woken = Nanos::LAST;
     }
 
-    /// Makes a quiet group due then, in place of its regular time. The earliest of several times counts.
-    pub(super) fn wake(&mut self, due: Nanos) {
-        if self.is_quiet && self.due().is_some() && due < self.woken {
-            (self.due, self.woken) = (due, due);
+    /// Makes a quiet group due then; the earliest of several times counts. Only a `group_wait`
+    /// above the `group_interval` holds new alerts back beyond the next regular flush.
+    pub(super) fn wake(&mut self, due: Nanos, route: &Route) {
+        if !self.is_quiet || self.due().is_none() {
+            return;
+        }
+
+        if route.group_wait > route.group_interval {
+            self.woken = self.woken.min(due);
+        } else {
+            self.due = self.due.min(due);
         }
     }
 }

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_cluster::Stamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression};
-use tocsin_core::notification::{MemberState, MuteCause};
+use tocsin_core::notification::{Content, MemberState, MuteCause};
 
 use super::Flush;
 use super::life::LookedAt;
@@ -16,14 +15,13 @@ use crate::engine::state::event_data;
 use crate::events::{EventData, NotifiedAlert};
 use crate::message;
 
-/// What notifications of a group are made of at one moment.
+/// A snapshot of a group, to decide on and to render from.
 #[derive(Debug, Clone, Default)]
-pub(super) struct GroupContent {
+pub(in crate::engine) struct GroupContent {
     /// In the order of notifications.
-    pub(super) members: Vec<MemberState>,
-    /// The texts of those that a notification may list, in the same order; empty unless `has_texts`.
+    pub(in crate::engine) members: Vec<MemberState>,
+    /// The texts of those that a notification may list, in the same order; only on request.
     pub(super) alerts: Vec<ListedAlert>,
-    pub(super) has_texts: bool,
     /// The version of the silences that were asked.
     pub(super) silences_version: u64,
 }
@@ -36,14 +34,25 @@ pub(super) struct ListedAlert {
 }
 
 impl GroupContent {
-    /// Whether a notification may list something.
-    pub(super) fn is_silent(&self) -> bool {
-        !self.members.iter().any(may_be_listed)
+    /// The texts of a message's alerts, in order.
+    pub(in crate::engine) fn take_texts(&mut self, content: &Content) -> Vec<message::Alert> {
+        let listed = listed(content);
+        let catch_up = HashSet::<_>::from_iter(&content.catch_up);
+
+        let alerts = std::mem::take(&mut self.alerts).into_iter();
+        alerts
+            .filter(|alert| listed.contains(&alert.hash))
+            .map(
+                |ListedAlert { hash, text }| {
+                    if catch_up.contains(&hash) { text.into_catch_up() } else { text }
+                },
+            )
+            .collect()
     }
 }
 
-fn may_be_listed(member: &MemberState) -> bool {
-    member.has_ended || member.mute.is_none()
+fn listed(content: &Content) -> HashSet<u64> {
+    content.firing.iter().chain(&content.resolved).copied().collect()
 }
 
 /// A group evaluated at one moment.
@@ -63,6 +72,8 @@ pub(super) struct Findings {
     pub(super) at: Timestamp,
     /// Every member that has ended, muted or not.
     pub(super) ended: Vec<EndedMember>,
+    /// The hashes of the members that were active at the tick, and have resolved since.
+    pub(super) missed: Vec<u64>,
     /// Silences that end with their alerts.
     pub(super) acknowledgements_over: Vec<Box<str>>,
     /// For the lives of the alerts.
@@ -76,14 +87,14 @@ pub(super) struct Findings {
 pub(super) struct EndedMember {
     pub(super) alert: Fingerprint,
     /// `None` if its record has expired.
-    pub(super) stamp: Option<Stamp>,
+    pub(super) ends_at: Option<Timestamp>,
     pub(super) hash: u64,
 }
 
 impl Evaluation {
     /// Adds an alert that is notified, or left out for that reason.
     fn add(&mut self, member: EndedMember, state: MemberState, suppression: Option<Suppression>) {
-        if state.has_ended {
+        if state.has_ended() {
             self.found.ended.push(member);
         }
         self.content.members.push(state);
@@ -98,17 +109,27 @@ impl Evaluation {
         let seen: HashSet<_> = self.seen.iter().map(|(alert, _)| *alert).collect();
         let is_known = |member: &Fingerprint| seen.contains(member) || moved.contains(member);
         let expired = members.iter().filter(|member| !is_known(member));
-        self.found.ended.extend(expired.map(|&alert| EndedMember { alert, stamp: None, hash: 0 }));
+        self.found.ended.extend(expired.map(|&alert| EndedMember {
+            alert,
+            ends_at: None,
+            hash: 0,
+        }));
     }
 }
 
 impl Flush {
+    /// The group as it is now.
+    pub(in crate::engine) fn current(&self, with_texts: bool) -> GroupContent {
+        self.evaluate(&self.shared.dispatch.members(self.batch.id), with_texts).content
+    }
+
     /// Evaluates these members of the group.
     pub(super) fn evaluate(&self, members: &[Fingerprint], with_texts: bool) -> Evaluation {
         let Self { shared, batch, .. } = self;
-        shared.settle_ends(members, || self.entry_keys());
+        shared.settle_ends(members, || {
+            self.integrations().iter().map(|one| one.entry_key(&batch.key)).collect()
+        });
         let mut evaluation = Evaluation::default();
-        evaluation.content.has_texts = with_texts;
         evaluation.content.silences_version = shared.tables.silences.version();
         evaluation.found.looked_at.reserve_exact(members.len());
         let mut mutes = Mutes::new(self);
@@ -116,21 +137,26 @@ impl Flush {
             let MutedMember { mut state, suppression, muted_by } = mutes.of(&alert);
             let member = EndedMember {
                 alert: alert.fingerprint(),
-                stamp: Some(alert.stamp()),
+                ends_at: Some(alert.times().ends_at),
                 hash: state.hash,
             };
-            if batch.moved.contains(&member.alert) && !state.has_ended {
+            if batch.moved.contains(&member.alert) && !state.has_ended() {
                 // Other groups notify of it.
-                state.mute = state.mute.or(Some(MuteCause::Silenced));
+                state.mute = state.mute.or(Some(MuteCause::Moved));
                 evaluation.content.members.push(state);
             } else {
                 evaluation.add(member, state, suppression);
-                let MemberState { hash, has_ended, .. } = state;
+                let hash = state.hash;
+                if state.has_ended() && mutes.was_due(&alert) {
+                    evaluation.found.missed.push(hash);
+                }
+
+                let has_ended = state.has_ended();
                 let alert = member.alert;
                 evaluation.found.looked_at.push(LookedAt { alert, hash, has_ended, muted_by });
             }
-            if with_texts && may_be_listed(&state) {
-                let text = alert.message(state.has_ended);
+            if with_texts && (state.has_ended() || state.is_active()) {
+                let text = alert.message(state.has_ended());
                 evaluation.content.alerts.push(ListedAlert { hash: state.hash, text });
             }
         });
@@ -141,21 +167,26 @@ impl Flush {
     }
 
     /// Whether silences have changed since an evaluation, and with them what mutes one of its alerts. Others may never stop changing.
-    pub(super) fn is_muted_otherwise(&self, before: &GroupContent) -> bool {
+    pub(in crate::engine) fn is_muted_otherwise(&self, before: &GroupContent) -> bool {
         if before.silences_version == self.shared.tables.silences.version() {
             return false;
         }
-        let now = self.evaluate(&self.shared.dispatch.members(self.batch.id), false).content;
+        let now = self.current(false);
         let mutes: HashMap<_, _> = now.members.iter().map(|one| (one.hash, one.mute)).collect();
         before.members.iter().any(|one| mutes.get(&one.hash).is_some_and(|mute| *mute != one.mute))
     }
 
-    /// The group for the event recorder, when a notification lists the alerts with the hashes `listed`.
-    pub(super) fn recorded(
+    /// The group for the event recorder; empty unless the recorder is on.
+    pub(in crate::engine) fn recorded(
         &self,
         members: &[MemberState],
-        listed: &HashSet<u64>,
+        content: &Content,
     ) -> Vec<NotifiedAlert> {
+        if !self.shared.recorder.is_on() {
+            return Vec::new();
+        }
+
+        let listed = listed(content);
         let states: HashMap<u64, &MemberState> =
             members.iter().map(|member| (member.hash, member)).collect();
         let mut recorded = Vec::new();
@@ -174,23 +205,22 @@ impl Flush {
 mod tests {
     use super::*;
 
-    const ALERT: EndedMember = EndedMember { alert: Fingerprint(1), stamp: None, hash: 7 };
+    const ALERT: EndedMember = EndedMember { alert: Fingerprint(1), ends_at: None, hash: 7 };
 
     #[track_caller]
     fn check(has_ended: bool, suppression: Option<Suppression>, mute: Option<MuteCause>) {
         let mut evaluation = Evaluation::default();
-        let state = MemberState { hash: 7, has_ended, mute };
+        let state = MemberState { hash: 7, resolved_at: has_ended.then(Timestamp::default), mute };
         evaluation.add(ALERT, state, suppression);
         evaluation.add_expired(&[ALERT.alert], &BTreeSet::new());
         assert_eq!(evaluation.content.members, [state]);
-        assert_eq!(evaluation.content.is_silent(), mute.is_some() && !has_ended);
         assert_eq!(evaluation.seen, [(ALERT.alert, suppression)]);
         assert_eq!(evaluation.found.ended.len(), usize::from(has_ended));
     }
 
     #[test]
     fn an_alert_is_notified_or_muted() {
-        let silenced = Some(MuteCause::Silenced);
+        let silenced = Some(MuteCause::Moved);
         for has_ended in [false, true] {
             check(has_ended, None, None);
             check(has_ended, Some(Suppression::Silence), silenced);
@@ -203,10 +233,12 @@ mod tests {
     #[test]
     fn a_member_without_a_record_has_ended() {
         let mut evaluation = Evaluation::default();
-        evaluation.add(ALERT, MemberState { hash: 7, has_ended: false, mute: None }, None);
+        evaluation.add(ALERT, MemberState { hash: 7, resolved_at: None, mute: None }, None);
         let expired = Fingerprint(2);
         evaluation.add_expired(&[expired, ALERT.alert], &BTreeSet::new());
-        assert_eq!(evaluation.found.ended, [EndedMember { alert: expired, stamp: None, hash: 0 }]);
-        assert!(!evaluation.content.is_silent());
+        assert_eq!(
+            evaluation.found.ended,
+            [EndedMember { alert: expired, ends_at: None, hash: 0 }]
+        );
     }
 }

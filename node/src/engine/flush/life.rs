@@ -16,10 +16,15 @@ use tocsin_core::route::Route;
 use tocsin_core::silence::Silence;
 use tocsin_core::time;
 
+use super::Flush;
 use crate::engine::state::Shared;
+use crate::engine::state::config::ActiveIntegration;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::body::{self, LifeBody, LifeStory};
 use crate::engine::tables::life::{LifeKey, Seen, days, events};
+
+/// Lives in one write, for which posts wait.
+const NOTED_TOGETHER: usize = 1024;
 
 /// A group that its owner has looked at.
 pub(super) struct LookedGroup<'a> {
@@ -86,6 +91,40 @@ impl SentMessage {
 
     fn lists(&self, hash: u64) -> bool {
         [&self.firing, &self.resolved].iter().any(|hashes| hashes.binary_search(&hash).is_ok())
+    }
+}
+
+impl Flush {
+    /// Writes what the flush has found, and the last message of each of these integrations if that
+    /// was sent after `since`. Only the owner writes.
+    pub(in crate::engine) fn note_lives(
+        &self,
+        integrations: &[ActiveIntegration],
+        since: Timestamp,
+    ) {
+        let Self { shared, route, batch, found, .. } = self;
+        if !self.is_owner() {
+            return;
+        }
+
+        let messages = Vec::from_iter(integrations.iter().filter_map(|integration| {
+            let key = integration.entry_key(&batch.key);
+            let entry = shared.tables.log.get_if(&key, |at, _| since < at)?.entry;
+            let resolved = if integration.send_resolved { &entry.resolved[..] } else { &[] };
+            Some(SentMessage::new(
+                entry.timestamp,
+                (integration.kind, key.index()),
+                &entry.firing,
+                resolved,
+            ))
+        }));
+
+        let closed = found.closed.as_ref();
+        let group =
+            LookedGroup { key: &batch.key, labels: &batch.labels, route, at: found.at, closed };
+        for members in found.looked_at.chunks(NOTED_TOGETHER) {
+            shared.note_lives(&group, members, &messages);
+        }
     }
 }
 

@@ -38,11 +38,11 @@ pub(super) struct MutedMember {
 }
 
 impl<'a> Mutes<'a> {
-    /// Time intervals are asked about the tick, all else about now.
     pub(super) fn new(flush: &'a Flush) -> Self {
         let Flush { shared, active, route, batch, .. } = flush;
-        let closed = out_of_hours(route, &active.config.intervals, batch.tick);
-        let (now, evidence) = (shared.clock.now(), shared.evidence());
+        let now = shared.clock.now();
+        let closed = out_of_hours(route, &active.config.intervals, batch.tick.max(now));
+        let evidence = shared.evidence();
         Self { flush, now, evidence, closed, events: Vec::new(), over: Vec::new() }
     }
 
@@ -66,9 +66,23 @@ impl<'a> Mutes<'a> {
             Some(_) => Some(MuteCause::Silenced),
             None => None,
         };
-        let has_ended = has_ended && !is_acknowledged;
-        let state = MemberState { hash: alert.hash_xx(), has_ended, mute };
+        let resolved_at = has_ended.then(|| alert.times().ends_at);
+        let state = MemberState { hash: alert.hash_xx(), resolved_at, mute };
         MutedMember { state, suppression, muted_by }
+    }
+
+    /// Whether the alert was firing and not muted at the tick. Under load, a flush runs later.
+    pub(super) fn was_due(&self, alert: &AlertRef<'_>) -> bool {
+        let Flush { shared, active, route, batch, .. } = self.flush;
+        let times = alert.times();
+        let tick = batch.tick;
+
+        (times.starts_at..times.ends_at).contains(&tick)
+            && !batch.is_waiting
+            && !batch.moved.contains(&alert.fingerprint())
+            && alert.inhibited_by(tick, &self.evidence).is_none()
+            && out_of_hours(route, &active.config.intervals, tick).is_none()
+            && shared.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
     }
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.

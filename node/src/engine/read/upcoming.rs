@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
+use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::ends;
-use tocsin_core::group::Group;
+use tocsin_core::group::{Group, GroupId};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
 
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
-use crate::engine::state::dispatch::entry_keys;
+use crate::engine::state::ledgers;
 use crate::engine::tables::alerts::AlertRef;
-use crate::engine::tables::notified::NotifiedReader;
 
 /// Alerts that are read under one lock of the groups.
 const CHUNK: usize = 1024;
@@ -37,7 +37,9 @@ impl Shared {
     pub(in crate::engine) fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
         let active = self.active.load_full();
         let (now, evidence) = (self.clock.now(), self.evidence());
-        let (mut found, mut notified) = (Vec::new(), self.tables.notified.reader());
+        let mut found = Vec::new();
+        // Reading the ledgers costs as much as the group is large, so each group is read once.
+        let mut notified = HashMap::new();
         for chunk in alerts.chunks(CHUNK) {
             self.dispatch.read(|groups| {
                 self.tables.alerts.each(chunk, |alert| {
@@ -68,14 +70,20 @@ impl Shared {
         route: &Route,
         alert: &AlertRef<'_>,
         active: &ActiveConfig,
-        notified: &mut NotifiedReader<'_>,
+        notified: &mut HashMap<GroupId, HashSet<u64>>,
     ) -> Option<Timestamp> {
         let due = group.due().filter(|_| !group.is_flushing())?;
-        let mut integrations = entry_keys(&group.key, &route.receiver, active).peekable();
-        integrations.peek()?;
+        active.integrations(&route.receiver).first()?;
         let is_muted = out_of_hours(route, &active.config.intervals, due).is_some()
             || !self.tables.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
-        let is_known = integrations.any(|key| notified.get(&key).lists(alert.hash_xx()));
+        let known = notified.entry(group.id).or_insert_with(|| {
+            let ledgers = ledgers::of_group(&self.tables, active, &group.key, &route.receiver);
+            let known = ledgers
+                .iter()
+                .flat_map(|one| one.needed().filter(|hash| one.knows(*hash) || one.owes(*hash)));
+            known.collect()
+        });
+        let is_known = known.contains(&alert.hash_xx());
         (!is_muted && !is_known).then_some(due)
     }
 }

@@ -58,7 +58,7 @@ pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
 }
 
 async fn ask(shared: &Shared, step: &str, nodes: &[String]) -> Vec<(String, NodeReload)> {
-    let request = format!("{step}-{}", uuid::Uuid::new_v4().simple());
+    let request = format!("{step}-{:032x}", u128::from_be_bytes(tocsin_service::host::random_id()));
     let mut changes = shared.tables.reloads.own.subscribe();
     let body = ReloadBody { nodes: nodes.to_vec(), ..ReloadBody::default() };
     write(shared, format!("ask/{request}"), &body, REQUEST_KEEP);

@@ -15,7 +15,6 @@ use crate::client::{BuildError, report};
 use crate::config::{self, Config};
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
-use crate::engine::state::inbox::LoopEvent;
 use crate::message::Templates;
 use crate::notify::{Parts, SmtpAccounts};
 use crate::options::Options;
@@ -173,7 +172,7 @@ async fn apply(
     loaded: Result<ActiveConfig, ReloadError>,
 ) -> Result<(), ReloadError> {
     let (done, applied) = oneshot::channel();
-    let event = LoopEvent::Reload(Arc::new(loaded?), done);
+    let event = (Arc::new(loaded?), done);
     shared.inbox.send(event).await.map_err(|_| ReloadError::Stopping)?;
     applied.await.map_err(|_| ReloadError::Stopping)
 }

@@ -6,25 +6,27 @@ use jiff::Timestamp;
 use tocsin_core::alert::Times;
 use tocsin_core::ends::{self, Evidence};
 use tocsin_core::group::{
-    Batch, Group, GroupId, GroupKeys, Groups, Inserted, LastNotification, Member,
+    Batch, Due, Group, GroupId, GroupKeys, Groups, Inserted, LastNotification, Member,
 };
 use tocsin_core::label::Fingerprint;
 use tocsin_core::log_key::LogKey;
 use tocsin_core::mute::Suppression;
 use tocsin_core::nflog::EntryKey;
-use tocsin_core::notification::{MemberState, Policy};
+use tocsin_core::notification::{GroupState, MemberState};
 use tocsin_core::route::Routes;
 use tocsin_core::time;
 use tokio::sync::watch;
 
-use super::backlog::Backlog;
 use super::config::ActiveConfig;
 use super::event_data;
-use super::inbox::Flushed;
+use super::fair_queue::FairQueue;
+use super::ledgers;
+use crate::engine::tables::Tables;
 use crate::engine::tables::alerts::{AlertRef, AlertTable};
 use crate::engine::tables::nflog::LogTable;
-use crate::engine::tables::notified::{NotifiedReader, NotifiedTable};
+use crate::engine::tables::notified::NotifiedReader;
 use crate::events::Recorder;
+use crate::options::Options;
 
 pub(in crate::engine) struct Dispatch {
     inner: Mutex<DispatchedGroups>,
@@ -35,35 +37,22 @@ struct DispatchedGroups {
     groups: Groups,
     /// Each group at most once: it is not due again before its flush has ended. A reload drops them, and their successors
     /// are due at once.
-    backlog: Backlog,
+    backlog: FairQueue<Due>,
 }
 
 impl DispatchedGroups {
     fn new(groups: Groups) -> Self {
-        Self { groups, backlog: Backlog::default() }
+        Self { groups, backlog: FairQueue::default() }
     }
-}
-
-/// Which flushes of the backlog begin.
-#[derive(Clone, Copy)]
-pub(in crate::engine) enum Begin {
-    All,
-    /// Those that the pace of their routes allows.
-    Paced {
-        max: usize,
-    },
 }
 
 /// What decides which groups alerts join, and when these are due.
 pub(in crate::engine) struct GroupingContext<'a> {
-    pub(in crate::engine) alerts: &'a AlertTable,
-    pub(in crate::engine) log: &'a LogTable,
-    pub(in crate::engine) notified: &'a NotifiedTable,
+    pub(in crate::engine) tables: &'a Tables,
+    pub(in crate::engine) options: &'a Options,
     pub(in crate::engine) active: &'a ActiveConfig,
     pub(in crate::engine) now: Timestamp,
     pub(in crate::engine) evidence: Evidence,
-    /// No peer was ready at the start: notifications that are overdue by the log are sent at once.
-    pub(in crate::engine) cold: bool,
     pub(in crate::engine) recorder: &'a Recorder,
 }
 
@@ -90,24 +79,21 @@ impl Dispatch {
 
     pub(in crate::engine) fn next_due(&self, now: Timestamp) -> Option<Timestamp> {
         let inner = self.lock();
-        inner.backlog.next_due(now).into_iter().chain(inner.groups.next_due()).min()
+        if inner.backlog.is_empty() { inner.groups.next_due() } else { Some(now) }
     }
 
-    /// Moves the groups that are due into the backlog, and takes those from it that may begin, as they are now.
-    pub(in crate::engine) fn take_due(&self, now: Timestamp, begin: Begin) -> Vec<Batch> {
+    /// Moves the groups that are due into the backlog, and takes up to `max` from it.
+    pub(in crate::engine) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
         let DispatchedGroups { groups, backlog } = &mut *self.lock();
-        groups.take_due(now).into_iter().for_each(|due| backlog.push(due));
-        let (max, is_paced) = match begin {
-            Begin::All => (usize::MAX, false),
-            Begin::Paced { max } => (max, true),
-        };
-        let mut batches = Vec::new();
-        while batches.len() < max
-            && let Some(due) = backlog.pop(now, is_paced)
-        {
-            batches.extend(groups.batch(due).inspect(|batch| backlog.begin(batch.route, now)));
+        for due in groups.take_due(now) {
+            backlog.push(due.route, due);
         }
-        batches
+
+        let begin = |due: Due| {
+            groups.finish(due.id);
+            groups.batch(due)
+        };
+        std::iter::from_fn(|| backlog.pop()).filter_map(begin).take(max).collect()
     }
 
     pub(in crate::engine) fn rearm(&self, key: &str, receiver: &str, flush_at: Timestamp) {
@@ -120,9 +106,14 @@ impl Dispatch {
         inner.groups.get(group).map(|group| group.members().collect()).unwrap_or_default()
     }
 
-    /// The members of the groups with a key.
-    pub(in crate::engine) fn members_by_key(&self, key: &str) -> Vec<Fingerprint> {
-        self.lock().groups.with_key(key).flat_map(Group::members).collect()
+    /// The members of the group with this key and receiver.
+    pub(in crate::engine) fn members_of(&self, key: &str, receiver: &str) -> Vec<Fingerprint> {
+        let group = self.lock().groups.with_receiver(key, receiver);
+        group.map(|group| self.members(group)).unwrap_or_default()
+    }
+
+    pub(in crate::engine) fn ids_by_key(&self, key: &str) -> Vec<GroupId> {
+        self.lock().groups.with_key(key).map(|group| group.id).collect()
     }
 
     pub(in crate::engine) fn bring_forward(&self, now: Timestamp) {
@@ -143,9 +134,9 @@ impl Dispatch {
         }
     }
 
-    /// The last flush of a group, which another process or configuration has seen, found nothing that fires and is not muted.
-    pub(in crate::engine) fn rest(&self, group: GroupId) {
-        self.lock().groups.rest(group, true);
+    /// Notes whether the last flush found nothing that fires and is not muted.
+    pub(in crate::engine) fn rest(&self, group: GroupId, is_quiet: bool) {
+        self.lock().groups.rest(group, is_quiet);
     }
 
     /// Something fires in a quiet group that is not muted from `at` on. `notified_at` answers when a group was notified last, by its key and its
@@ -173,7 +164,7 @@ impl Dispatch {
     ) -> Vec<(GroupId, Fingerprint)> {
         let groups = &mut self.lock().groups;
         let mut quiet = Vec::new();
-        known.alerts.take_changed(max, |alert| {
+        known.tables.alerts.take_changed(max, |alert| {
             insert(groups, alert, |groups, inserted| {
                 let (Inserted::Held(id) | Inserted::Joined(id) | Inserted::Made(id)) = inserted;
                 if !matches!(inserted, Inserted::Held(_)) {
@@ -199,19 +190,19 @@ impl Dispatch {
     pub(in crate::engine) fn rebuild(&self, known: &GroupingContext<'_>) {
         let mut inner = self.lock();
         let mut groups = inner.groups.reloaded(Arc::clone(known.active.routes()));
-        let unresolved = known.notified.unresolved_by_hash(|key| known.active.sends_resolved(key));
-        let (mut notified, mut reader) = (Vec::new(), known.notified.reader());
-        known.alerts.regroup(|alert| {
-            if !unresolved.is_empty()
-                && let Some(keys) = unresolved.get(&alert.hash_xx())
-            {
-                notified.push((member(alert), keys));
-            }
-            if !joins(&groups, alert, known, &mut reader) {
+        let needed = ledgers::needed_by_hash(known.tables, known.active);
+        let mut notified = Vec::new();
+        let mut reader = known.tables.notified.reader();
+
+        known.tables.alerts.regroup(|alert| {
+            let keys = (!needed.is_empty()).then(|| needed.get(&alert.hash_xx())).flatten();
+            notified.extend(keys.map(|keys| (member(alert), keys)));
+            if keys.is_none() && has_ended(&groups, alert, known, &mut reader) {
                 return 0;
             }
             insert(&mut groups, alert, |_, _| {})
         });
+
         for (member, keys) in notified {
             adopt(&mut groups, &member, keys, known);
         }
@@ -220,30 +211,27 @@ impl Dispatch {
         *inner = DispatchedGroups::new(groups);
     }
 
-    /// Ends a flush; see [`crate::engine::state::inbox::Flushed`].
-    pub(in crate::engine) fn finish(
+    /// Removes resolved members, each with its end, unless they have been posted again since.
+    pub(in crate::engine) fn remove(
         &self,
         alerts: &AlertTable,
         recorder: &Recorder,
-        flushed: &Flushed,
+        id: GroupId,
+        members: &[(Fingerprint, Option<Timestamp>)],
     ) {
-        let Flushed { group, route, took, ref removed, is_quiet } = *flushed;
-        let mut inner = self.lock();
-        inner.groups.rest(group, is_quiet);
-        let Some(held) = inner.groups.get(group) else { return };
-        for (alert, _) in removed.iter().filter(|_| recorder.is_on()) {
-            alerts.with(*alert, |alert| {
-                recorder
-                    .record(|| event_data::resolved_event(recorder, &inner.groups, held, &alert));
-            });
+        let groups = &mut self.lock().groups;
+        let Some(group) = groups.get(id) else { return };
+
+        let mut removed = Vec::new();
+        for (alert, ends_at) in members.iter().filter(|(alert, _)| group.holds(*alert)) {
+            if recorder.is_on() {
+                alerts.with(*alert, |alert| {
+                    recorder.record(|| event_data::resolved_event(recorder, groups, group, &alert));
+                });
+            }
+            removed.extend(alerts.ungroup(*alert, *ends_at).then_some(*alert));
         }
-        let gone: Vec<_> = removed
-            .iter()
-            .filter(|(alert, stamp)| alerts.ungroup(*alert, *stamp))
-            .map(|(alert, _)| *alert)
-            .collect();
-        inner.groups.finish(group, &gone);
-        inner.backlog.end(route, took);
+        groups.remove(id, &removed);
     }
 
     fn lock(&self) -> MutexGuard<'_, DispatchedGroups> {
@@ -251,22 +239,19 @@ impl Dispatch {
     }
 }
 
-/// Whether an alert joins new groups. One that has ended does only if a receiver is still to be notified of its end.
-fn joins(
+/// Whether an alert has ended, by its own record or by the notification log.
+fn has_ended(
     groups: &Groups,
     alert: &AlertRef<'_>,
     known: &GroupingContext<'_>,
     notified: &mut NotifiedReader<'_>,
 ) -> bool {
-    let (mut times, evidence) = (alert.times(), &known.evidence);
-    if !times.is_past_end(known.now) {
-        return true;
-    }
-    let (keys, hash) = (keys_of(groups, alert, known.active), alert.hash_xx());
-    let settles = |key: &EntryKey| notified.settles(key, hash, &times, evidence);
-    times.settled |= !evidence.is_complete() && keys.iter().any(settles);
-    !ends::has_ended(&times, evidence, known.now)
-        || keys.iter().any(|key| notified.get(key).is_unresolved(hash))
+    let times = alert.times();
+    let settles = |key: &EntryKey| notified.settles(key, alert.hash_xx(), &times, &known.evidence);
+
+    ends::has_ended(&times, &known.evidence, known.now)
+        || (times.is_past_end(known.now)
+            && keys_of(groups, alert, known.active).iter().any(settles))
 }
 
 /// Puts an alert into its groups; answers how many of them did not hold it before.
@@ -292,12 +277,12 @@ fn member(alert: &AlertRef<'_>) -> Member {
 }
 
 /// Keeps an alert in the groups of which receivers were notified, also if its routes lead elsewhere now.
-fn adopt(groups: &mut Groups, member: &Member, keys: &[Arc<str>], known: &GroupingContext<'_>) {
-    for key in keys.iter().filter_map(|key| LogKey::read(key)) {
+fn adopt(groups: &mut Groups, member: &Member, keys: &[EntryKey], known: &GroupingContext<'_>) {
+    for key in keys.iter().filter_map(|key| LogKey::read(key.text())) {
         if let Some(route) = groups.routes().of_receiver(key.receiver)
             && groups.adopt(&key, route, *member)
         {
-            known.alerts.hold(member.fingerprint);
+            known.tables.alerts.hold(member.fingerprint);
         }
     }
 }
@@ -321,39 +306,34 @@ fn arm(groups: &mut Groups, known: &GroupingContext<'_>) {
     }
 }
 
-/// The last notification of a group, by the newest entry of its receiver's integrations.
+/// `None` if no ledger of the group needs any of its members.
 fn last_notification(
     groups: &Groups,
     group: &Group,
     known: &GroupingContext<'_>,
 ) -> Option<LastNotification> {
     let route = groups.routes().get(group.route)?;
-    let keys = entry_keys(&group.key, &route.receiver, known.active);
-    let entries = keys.filter_map(|key| Some((known.log.get(&key)?, key)));
-    let (newest, key) = entries.max_by_key(|(logged, _)| logged.entry.timestamp)?;
-    let notified = known.notified.get(&key);
-    let (mut states, mut lists_member) = (Vec::new(), false);
-    let members: Vec<_> = group.members().collect();
-    known.alerts.each(&members, |alert| {
-        let (times, hash) = (alert.times(), alert.hash_xx());
-        let has_ended = ends::has_ended(&times, &known.evidence, known.now);
-        states.push(MemberState { hash, has_ended, mute: None });
-        // An alert that came later fires again, and its receiver does not know.
-        let was_there = times.received_at <= newest.entry.timestamp;
-        lists_member |= was_there && notified.is_unresolved(hash);
+    let ledgers = ledgers::of_group(known.tables, known.active, &group.key, &route.receiver);
+    let ticks =
+        ledgers.iter().map(|one| one.flushed_at.max(one.sent.as_ref().map(|sent| sent.tick)));
+    let flush_at = ticks.flatten().max()?;
+
+    let mut members = Vec::new();
+    known.tables.alerts.each(&Vec::from_iter(group.members()), |alert| {
+        let times = alert.times();
+        let resolved_at =
+            ends::has_ended(&times, &known.evidence, known.now).then_some(times.ends_at);
+        members.push(MemberState { hash: alert.hash_xx(), resolved_at, mute: None });
     });
-    let policy = Policy {
-        keeps_incidents: false,
-        send_resolved: true,
-        muted_ends_now: false,
-        repeat_interval: route.repeat_interval,
-    };
-    let due = || notified.due(&states, &policy, known.now).is_some();
-    Some(LastNotification {
-        flush_at: newest.entry.flush_at,
-        lists_member,
-        flush_now: known.cold && due(),
-    })
+    members.iter().find(|member| ledgers.iter().any(|ledger| ledger.needs(member.hash)))?;
+
+    let next = time::next_step(flush_at, route.group_interval, known.now);
+    let tick = time::sub(next, route.group_interval);
+    let state = GroupState { members: &members, tick, now: known.now, is_waiting: false };
+    let mut pairs = ledgers.iter().zip(known.active.integrations(&route.receiver));
+    let flush_now =
+        pairs.any(|(ledger, one)| ledger.due(&state, &one.policy(route, known.options)).is_some());
+    Some(LastNotification { flush_at, flush_now })
 }
 
 /// The tick of the last notification of a group, by any integration.
@@ -372,5 +352,5 @@ pub(in crate::engine) fn entry_keys<'a>(
     receiver: &'a str,
     active: &'a ActiveConfig,
 ) -> impl Iterator<Item = EntryKey> + 'a {
-    active.integrations(receiver).iter().map(move |one| one.entry_key(group_key, receiver))
+    active.integrations(receiver).iter().map(move |one| one.entry_key(group_key))
 }

@@ -5,11 +5,16 @@ use std::cell::LazyCell;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
-use tocsin_core::ends::{Evidence, Outage};
+use tocsin_cluster::kind;
+use tocsin_core::ends::{self, Evidence, Outage};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::nflog::EntryKey;
 
 use super::Shared;
+use crate::engine::tables::alerts::AlertRef;
+
+/// Expiries in one write, for which posts wait.
+const STORED_TOGETHER: usize = 1024;
 
 /// When this node was up and received posts. Times are milliseconds since 1970.
 pub(in crate::engine) struct Uptime {
@@ -81,6 +86,37 @@ impl Shared {
             self.uptime.swept_ms.swap(self.clock.now().as_millisecond(), Ordering::Relaxed);
         if before != i64::MIN && self.evidence().outage.is_none() {
             self.uptime.up_until_ms.store(before, Ordering::Relaxed);
+        }
+    }
+
+    /// Stores that expiries are final, so that no restart and no missing peer revives the alerts.
+    /// `None` checks all alerts.
+    pub(in crate::engine) fn store_expiries(&self, alerts: Option<&[Fingerprint]>) {
+        let now = self.clock.now();
+        if !self.cluster.is_caught_up() {
+            return;
+        }
+        let evidence = self.evidence();
+        let has_expired = |alert: &AlertRef<'_>| {
+            let times = alert.times();
+            ends::may_be_held(&times) && ends::has_ended(&times, &evidence, now)
+        };
+
+        let mut expired = Vec::new();
+        let collect =
+            |alert: AlertRef<'_>| expired.extend(has_expired(&alert).then(|| alert.fingerprint()));
+        match alerts {
+            Some(alerts) => self.tables.alerts.each(alerts, collect),
+            None => self.tables.alerts.scan(collect),
+        }
+
+        for few in expired.chunks(STORED_TOGETHER) {
+            self.cluster.put(|writer| {
+                self.tables.alerts.settle_ends(few, has_expired);
+                for alert in few {
+                    writer.rewrite(kind::ALERT, &alert.0.to_be_bytes(), i64::MIN);
+                }
+            });
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::Timestamp;
+use tocsin_core::ledger::DropCause;
 use tocsin_core::mute::Suppression;
 use tocsin_service::metrics::{
     Counter, DEFAULT_SECONDS, Family, Gauge, Histogram, Registry, Summary,
@@ -46,10 +47,20 @@ pub(crate) struct EngineCounters {
     reload: ReloadResult,
     processing: Arc<Summary>,
     takeovers: Arc<Family<Counter>>,
+    dropped: Arc<Family<Counter>>,
 }
 
 impl EngineCounters {
     pub(crate) fn new(registry: &Registry, features: Features, silences: &SilenceTable) -> Self {
+        let dropped = registry.counters(
+            "tocsin_notify_dropped_total",
+            "Alerts whose notification to an integration was given up, by cause.",
+            &["cause"],
+        );
+        for cause in DropCause::ALL {
+            dropped.with(&[cause.label()]).add(0);
+        }
+
         let received = registry.counters(
             "alertmanager_alerts_received_total",
             "The total number of received alerts.",
@@ -132,6 +143,7 @@ impl EngineCounters {
                     &[],
                 )
                 .with(&[]),
+            dropped,
             takeovers: registry.counters(
                 "tocsin_notify_takeovers_total",
                 "Notifications sent in place of another node, by why.",
@@ -174,9 +186,13 @@ impl EngineCounters {
     }
 
     /// Asks the notification log.
-    pub(in crate::engine) fn log_query<T>(&self, query: impl FnOnce() -> Option<T>) -> Option<T> {
+    pub(in crate::engine) fn log_query<T>(
+        &self,
+        query: impl FnOnce() -> T,
+        is_found: impl Fn(&T) -> bool,
+    ) -> T {
         let found = self.log_query_time.of(query);
-        if found.is_none() {
+        if !is_found(&found) {
             self.log_misses.inc();
         }
         found
@@ -196,6 +212,10 @@ impl EngineCounters {
             self.silences_skipped.add((scanned - found.len()) as u64);
             found
         })
+    }
+
+    pub(in crate::engine) fn dropped(&self, cause: DropCause, alerts: u32) {
+        self.dropped.with(&[cause.label()]).add(alerts.into());
     }
 
     pub(in crate::engine) fn takeover(&self, why: &'static str) {

@@ -1,13 +1,14 @@
 //! What a node derives from its tables and configuration: groups, their timers, metrics.
 
-pub(super) mod backlog;
 pub(super) mod config;
 pub(super) mod dispatch;
 pub(super) mod event_data;
 mod evidence;
-pub(super) mod inbox;
+pub(super) mod fair_queue;
+pub(super) mod ledgers;
 pub(super) mod metrics;
+mod rejoin;
 mod shared;
 mod wake;
 
-pub(super) use shared::Shared;
+pub(super) use shared::{ReloadRequest, Shared};

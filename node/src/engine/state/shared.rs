@@ -4,30 +4,29 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
-use tocsin_cluster::{Cluster, Need};
-use tocsin_core::history::Attempt;
+use tocsin_cluster::Cluster;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
-use tocsin_core::nflog::{self, Entry, EntryKey};
-use tocsin_core::notification::Notified;
+use tocsin_core::nflog::{self};
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{debug, warn};
+use tracing::warn;
 
 use super::config::ActiveConfig;
 use super::dispatch::Dispatch;
 use super::evidence::Uptime;
-use super::inbox::LoopEvent;
 use super::metrics::EngineCounters;
-use crate::engine::flush::{ActiveDeliveries, UnnotedFlushes};
 use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;
+
+/// A configuration for the loop to apply, and who waits for that.
+pub(in crate::engine) type ReloadRequest = (Arc<ActiveConfig>, oneshot::Sender<()>);
 
 /// The parts of one engine. Each part guards its own state; `engine/mod.rs` has the lock order.
 pub(in crate::engine) struct Shared {
@@ -37,13 +36,11 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) tables: Tables,
     pub(in crate::engine) active: ArcSwap<ActiveConfig>,
     pub(in crate::engine) dispatch: Dispatch,
-    pub(in crate::engine) sending: ActiveDeliveries,
-    pub(in crate::engine) unnoted: UnnotedFlushes,
     pub(in crate::engine) metrics: EngineCounters,
     pub(in crate::engine) recorder: Recorder,
     pub(in crate::engine) uptime: Uptime,
-    pub(in crate::engine) inbox: mpsc::Sender<LoopEvent>,
-    /// The running flushes and postponed mails.
+    pub(in crate::engine) inbox: mpsc::Sender<ReloadRequest>,
+    /// Flushes that have deliveries, and postponed mails.
     pub(in crate::engine) tasks: TaskTracker,
     /// Ends all deliveries.
     pub(in crate::engine) stop: CancellationToken,
@@ -55,7 +52,7 @@ impl Shared {
         tables: Tables,
         cluster: Arc<Cluster>,
         active: ActiveConfig,
-        inbox: mpsc::Sender<LoopEvent>,
+        inbox: mpsc::Sender<ReloadRequest>,
         stop: CancellationToken,
     ) -> Self {
         let clock = Arc::clone(&active.parts().clock);
@@ -67,8 +64,6 @@ impl Shared {
             metrics: EngineCounters::new(cluster.registry(), options.features, &tables.silences),
             dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
             active: ArcSwap::from_pointee(active),
-            sending: ActiveDeliveries::default(),
-            unnoted: UnnotedFlushes::default(),
             tasks: TaskTracker::new(),
             options,
             clock,
@@ -141,39 +136,6 @@ impl Shared {
         nflog::expires_at(self.clock.now(), retention, repeat, group)
     }
 
-    /// Writes a notification that has arrived, and its attempt for the history. Its request was written at `moment`.
-    pub(in crate::engine) async fn write_log(
-        &self,
-        key: &EntryKey,
-        entry: Entry,
-        notified: &Notified,
-        moment: u64,
-        expires_at: Timestamp,
-        attempt: Attempt,
-    ) {
-        let ((), outcome) = self
-            .cluster
-            .write(Need::Log, |writer| {
-                self.tables.notified.write_sent(writer, key, notified, expires_at, moment);
-                self.tables.log.write(writer, key, entry, expires_at, moment);
-                self.tables.history.write(writer, key, attempt, None);
-            })
-            .await;
-        if let Some(why) = outcome.degraded {
-            debug!(group_key = key.group_key(), why = why.label(), "log entry is not yet safe");
-        }
-    }
-
-    /// Writes a failed attempt; see `HistoryTable::write`.
-    pub(in crate::engine) fn write_history(
-        &self,
-        key: &EntryKey,
-        attempt: Attempt,
-        unconfirmed: Option<Entry>,
-    ) {
-        self.cluster.put(|writer| self.tables.history.write(writer, key, attempt, unconfirmed));
-    }
-
     /// Writes the files that Alertmanager reads, on a thread of its own.
     pub(in crate::engine) fn snapshot(self: &Arc<Self>) -> JoinHandle<()> {
         let shared = Arc::clone(self);
@@ -203,6 +165,7 @@ impl Shared {
     /// Forgets what is no longer needed.
     pub(in crate::engine) fn sweep(&self) {
         self.note_that_up();
+        self.store_expiries(None);
         self.tables.group_keys.sweep();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.tables.alerts.take_expired(self.clock.now()) {

@@ -1,6 +1,8 @@
 //! When groups are due in which the last flush found nothing that fires and is not muted.
 //!
-//! Once that changes, such a group waits as a new one: a silence that ends, or hours that open, are notified after `group_wait`. An inhibition that
+//! Once that changes, such a group waits as a new one: a silence that ends, or hours that open, are notified after `group_wait`
+//! (at the next regular flush if that is sooner and `group_wait` is at most `group_interval`).
+//! An inhibition that
 //! ends waits for the next flush: alerts that it had held back may end just then.
 
 use jiff::Timestamp;
@@ -67,7 +69,7 @@ impl Shared {
             groups.iter().filter(was_due).filter_map(was_quiet).collect()
         });
         for (group, at) in quiet {
-            self.dispatch.rest(group);
+            self.dispatch.rest(group, true);
             match at {
                 Some(at) => self.wake_at(group, at, &active),
                 None => self.wake(&[group]),

@@ -63,6 +63,9 @@ struct TimesBody {
     /// As that of the start.
     #[prost(sint32, tag = "11")]
     ends_offset: i32,
+    /// A node has found the alert expired.
+    #[prost(bool, tag = "12")]
+    settled: bool,
 }
 
 /// An alert with borrowed texts: as it is encoded, decoded and stored, which happens at every post.
@@ -113,7 +116,7 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
         received_at: moment(times.received_at, "receivedAt")?,
         timeout: times.timeout,
         explicit_end: times.explicit_end,
-        settled: false,
+        settled: times.settled,
         offsets: Offsets { start, end },
     })
 }
@@ -150,7 +153,7 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             timeout,
             explicit_end,
             offsets,
-            settled: _,
+            settled,
         } = self.times;
         for (tag, at) in [(4, starts_at), (7, received_at)] {
             message::encode(tag, &Time::from(at), out);
@@ -164,6 +167,9 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             if offset != Offset::default() {
                 encoding::sint32::encode(tag, &offset.minutes(), out);
             }
+        }
+        if settled {
+            encoding::bool::encode(12, &settled, out);
         }
         // Last, since a repeat moves them: see [`alert_renewal`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
@@ -281,6 +287,13 @@ pub(in crate::engine) fn text(key: &[u8]) -> Result<&str, Malformed> {
 pub(in crate::engine) fn moment(at: Option<Time>, field: &str) -> Result<Timestamp, Malformed> {
     let at = at.ok_or_else(|| Malformed(format!("{field} is missing")))?;
     Timestamp::new(at.seconds, at.nanos).map_err(|error| Malformed(format!("{field}: {error}")))
+}
+
+pub(super) fn optional_moment(
+    time: Option<Time>,
+    field: &str,
+) -> Result<Option<Timestamp>, Malformed> {
+    time.map(|time| moment(Some(time), field)).transpose()
 }
 
 /// Takes the names and values of a field from the front of a body, without copies. Every version writes them there.
@@ -658,7 +671,6 @@ pub(in crate::engine) mod tests {
             received_at: at(1_700_000_000, 0),
             timeout: true,
             explicit_end: false,
-            // Never stored: records with equal stamps would differ.
             settled: true,
             offsets: Offsets { start: Offset::of_minutes(-150), end: Offset::default() },
         };
@@ -675,6 +687,7 @@ pub(in crate::engine) mod tests {
             received_at: time(times.received_at),
             timeout: true,
             starts_offset: -150,
+            settled: true,
             ..TimesBody::default()
         };
         let (ends_at, updated_at) = (time(times.ends_at), time(times.updated_at));
@@ -687,10 +700,7 @@ pub(in crate::engine) mod tests {
         assert_eq!(bytes, by_prost.concat());
         let read = AlertParts::decode(&bytes).unwrap();
         assert_eq!((&read.labels[..], &read.annotations[..]), (&labels[..], &annotations[..]));
-        assert_eq!(
-            (read.generator_url, read.times),
-            ("http://p", Times { settled: false, ..times })
-        );
+        assert_eq!((read.generator_url, read.times), ("http://p", times));
         let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
         let Renewal { fixed_len, ends_at_ms } = alert_renewal(&repeat).unwrap();
         assert_eq!((&repeat[..fixed_len], ends_at_ms), (&bytes[..fixed_len], 1_800_000_000_000));

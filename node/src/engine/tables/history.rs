@@ -12,15 +12,10 @@ use tocsin_core::group::GroupKeys;
 use tocsin_core::history::{Attempt, History, Outcome};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 
-use super::body::{self, AttemptBody, HistoryBody, UnconfirmedBody};
+use super::body::{self, AttemptBody, HistoryBody, LogBody, UnconfirmedBody};
 use super::keyed::{self, KeyedRows};
 use super::nflog;
 use crate::notify::Integration;
-
-/// Unconfirmed attempts with different alerts that are kept; the oldest go first.
-const UNCONFIRMED_KEPT: usize = 4;
-/// Their alerts together, so that the record stays below what a file or a message holds.
-const UNCONFIRMED_ALERTS_MAX: usize = 4_000_000;
 
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct HistoryTable {
@@ -53,7 +48,8 @@ pub struct Failing {
 impl Latest {
     /// Histories come in any order.
     fn add(&mut self, history: &History) {
-        let Some(Attempt { at, text, .. }) = history.last() else { return };
+        let last = history.iter().filter(|attempt| attempt.outcome != Outcome::Dropped).last();
+        let Some(Attempt { at, text, .. }) = last else { return };
         let known = self.failing.take();
         let failing = match (history.failing_since(), known) {
             (None, known) => {
@@ -86,7 +82,7 @@ impl HistoryTable {
         stored(&self.lock().get(key.text())?.value)
     }
 
-    /// Attempts since the entry `last` that may have arrived although they failed: a request that timed out, a mail
+    /// Of older releases: attempts since the entry `last` that may have arrived although they failed: a request that timed out, a mail
     /// that reached half of its addresses. Oldest first, each as the entry that the log would have.
     pub(in crate::engine) fn unconfirmed(
         &self,
@@ -120,15 +116,14 @@ impl HistoryTable {
         self.version.load(Ordering::Relaxed)
     }
 
-    /// Adds an attempt of this node. `unconfirmed`: the entry that the log would have if the attempt arrived although it failed.
+    /// Adds an attempt of this node.
     pub(in crate::engine) fn write(
         &self,
         writer: &mut Writer<'_>,
         key: &EntryKey,
         attempt: Attempt,
-        unconfirmed: Option<Entry>,
     ) {
-        if let Some((draft, history)) = self.draft(key, attempt, unconfirmed) {
+        if let Some((draft, history)) = self.draft(key, attempt) {
             let now = writer.moment();
             writer.put_decoded(draft, now, |record| {
                 self.store(key.text(), record, &history);
@@ -137,21 +132,7 @@ impl HistoryTable {
     }
 
     /// The history with one more attempt, and its record.
-    fn draft(
-        &self,
-        key: &EntryKey,
-        attempt: Attempt,
-        unconfirmed: Option<Entry>,
-    ) -> Option<(Draft, History)> {
-        let mut all = match attempt.outcome {
-            Outcome::Sent => Vec::new(),
-            Outcome::Retried | Outcome::Failed => self.unconfirmed(key, None),
-        };
-        if let Some(entry) = unconfirmed {
-            all.retain(|old| (&old.firing, &old.resolved) != (&entry.firing, &entry.resolved));
-            all.push(entry);
-            drop_oldest(&mut all);
-        }
+    fn draft(&self, key: &EntryKey, attempt: Attempt) -> Option<(Draft, History)> {
         let mut history = self.get(key).unwrap_or_default();
         history.push(attempt);
         let draft = Draft {
@@ -159,7 +140,7 @@ impl HistoryTable {
             key: body::copy(key.text().as_bytes()),
             rank: 0,
             expires_at_ms: history.expires_at()?.as_millisecond(),
-            body: encode(key, &history, &all),
+            body: encode(&history, Vec::new()),
         };
         Some((draft, history))
     }
@@ -195,6 +176,16 @@ impl Table for HistoryTable {
         Ok(())
     }
 
+    fn join(&self, record: &Record) -> Option<Bytes> {
+        let current = self.read(&record.key)?;
+        let [older, newer] =
+            if current.stamp < record.stamp { [&current, record] } else { [record, &current] };
+
+        let merged = stored(&newer.body)?.merged(&stored(&older.body)?)?;
+        let unconfirmed = UnconfirmedBody::decode(&*newer.body).ok()?.unconfirmed;
+        Some(encode(&merged, unconfirmed))
+    }
+
     fn read(&self, key: &[u8]) -> Option<Record> {
         self.lock().record(kind::HISTORY, key, |_, body| Some(body::copy(body)))
     }
@@ -208,17 +199,7 @@ impl Table for HistoryTable {
     }
 }
 
-fn drop_oldest(unconfirmed: &mut Vec<Entry>) {
-    let alerts =
-        |all: &[Entry]| all.iter().map(|one| one.firing.len() + one.resolved.len()).sum::<usize>();
-    while UNCONFIRMED_KEPT < unconfirmed.len()
-        || (1 < unconfirmed.len() && UNCONFIRMED_ALERTS_MAX < alerts(unconfirmed))
-    {
-        unconfirmed.remove(0);
-    }
-}
-
-fn encode(key: &EntryKey, history: &History, unconfirmed: &[Entry]) -> Bytes {
+fn encode(history: &History, unconfirmed: Vec<LogBody>) -> Bytes {
     let attempts = history.iter().map(|attempt| AttemptBody {
         at: Some(attempt.at.into()),
         node: attempt.node.as_ref().to_owned(),
@@ -227,12 +208,12 @@ fn encode(key: &EntryKey, history: &History, unconfirmed: &[Entry]) -> Bytes {
             Outcome::Sent => 0,
             Outcome::Retried => 1,
             Outcome::Failed => 2,
+            Outcome::Dropped => 3,
         },
         text: attempt.text.as_ref().to_owned(),
         firing: attempt.firing,
         resolved: attempt.resolved,
     });
-    let unconfirmed = unconfirmed.iter().map(|entry| nflog::to_body(key, entry)).collect();
     let (dropped, failing_since) = (history.dropped(), history.failing_since().map(Into::into));
     body::encode(&HistoryBody { attempts: attempts.collect(), unconfirmed, dropped, failing_since })
 }
@@ -253,22 +234,17 @@ fn attempt(body: AttemptBody) -> Result<Attempt, Malformed> {
     Ok(Attempt {
         at,
         node: body.node.into(),
-        reason: reason(&body.reason),
+        reason: Reason::parse(&body.reason),
         outcome: match body.outcome {
             0 => Outcome::Sent,
             1 => Outcome::Retried,
+            3 => Outcome::Dropped,
             _ => Outcome::Failed,
         },
         text: body.text.into(),
         firing: body.firing,
         resolved: body.resolved,
     })
-}
-
-/// Unknown words, of a newer version, count as the first notification.
-fn reason(words: &str) -> Reason {
-    let all = [Reason::NewAlerts, Reason::AllResolved, Reason::SomeResolved, Reason::Repeat];
-    all.into_iter().find(|reason| reason.as_str() == words).unwrap_or(Reason::First)
 }
 
 #[cfg(test)]
@@ -288,26 +264,10 @@ mod tests {
             firing: 1,
             resolved: 0,
         };
-        let (draft, _) = histories.draft(&key, attempt, None).unwrap();
+        let (draft, _) = histories.draft(&key, attempt).unwrap();
         let Draft { kind, key, expires_at_ms, body, .. } = draft;
         let record = Record { kind, key, stamp: Stamp::default(), expires_at_ms, body };
         histories.put(&record, true).unwrap();
-    }
-
-    #[test]
-    fn unconfirmed_attempts_are_bounded_by_number_and_by_alerts() {
-        let kept = |sizes: &[usize]| {
-            let entry = |alerts: &usize| {
-                let (timestamp, flush_at, resolved, data) = Default::default();
-                Entry { timestamp, flush_at, firing: vec![0; *alerts], resolved, data }
-            };
-            let mut all = sizes.iter().map(entry).collect();
-            drop_oldest(&mut all);
-            Vec::from_iter(all.iter().map(|one| one.firing.len()))
-        };
-        assert_eq!(kept(&[1, 2, 3, 4, 5]), [2, 3, 4, 5]);
-        assert_eq!(kept(&[3, 4, 5, 3_999_991]), [4, 5, 3_999_991]);
-        assert_eq!(kept(&[1, 4_000_001]), [4_000_001]);
     }
 
     #[test]

@@ -115,7 +115,7 @@ impl<V> KeyedRows<V> {
 
 /// The group key, which ends with the brace of its labels, and the rest from its colon on. A receiver with `}:` in its
 /// name is cut in the wrong place, but always in the same one.
-pub(super) fn split(key: &str) -> (&str, &str) {
+pub(in crate::engine) fn split(key: &str) -> (&str, &str) {
     let brace = key.as_bytes().windows(2).rposition(|pair| pair == b"}:");
     key.split_at(brace.map_or(key.len(), |at| at + 1))
 }

@@ -4,7 +4,9 @@ pub(super) mod alerts;
 pub(super) mod body;
 pub(super) mod history;
 mod joined;
-mod keyed;
+pub(super) mod keyed;
+pub(super) mod ledger;
+mod ledger_body;
 pub(super) mod life;
 pub(super) mod nflog;
 pub(super) mod notified;
@@ -22,6 +24,7 @@ use tocsin_service::clock::Clock;
 
 use alerts::AlertTable;
 use history::HistoryTable;
+use ledger::LedgerTable;
 use life::LifeTable;
 use nflog::LogTable;
 use notified::NotifiedTable;
@@ -34,6 +37,7 @@ pub struct Tables {
     pub(super) alerts: Arc<AlertTable>,
     pub(super) silences: Arc<SilenceTable>,
     pub(super) log: Arc<LogTable>,
+    pub(super) ledgers: Arc<LedgerTable>,
     pub(super) history: Arc<HistoryTable>,
     pub(super) notified: Arc<NotifiedTable>,
     pub(super) lives: Arc<LifeTable>,
@@ -51,11 +55,17 @@ impl Tables {
         let history = Arc::new(HistoryTable::new(&group_keys));
         let notified =
             Arc::new(NotifiedTable::new(Arc::clone(&log), Arc::clone(&history), &group_keys));
-        let alerts = Arc::new(AlertTable::new(Arc::clone(clock), Arc::clone(&notified)));
+        let ledgers = Arc::new(LedgerTable::new(&group_keys));
+        let alerts = Arc::new(AlertTable::new(
+            Arc::clone(clock),
+            Arc::clone(&notified),
+            Arc::clone(&ledgers),
+        ));
         Self {
             alerts,
             silences: Arc::default(),
             log,
+            ledgers,
             history,
             notified,
             lives: Arc::default(),
@@ -72,6 +82,7 @@ impl Tables {
             (kind::ALERT, Arc::clone(&self.alerts) as Arc<dyn Table>),
             (kind::SILENCE, Arc::clone(&self.silences) as _),
             (kind::LOG, Arc::clone(&self.log) as _),
+            (kind::LEDGER, Arc::clone(&self.ledgers) as _),
             (kind::HISTORY, Arc::clone(&self.history) as _),
             (kind::NOTIFIED, Arc::clone(&self.notified) as _),
             (kind::LIFE, Arc::clone(&self.lives) as _),

@@ -34,8 +34,6 @@ struct LogRows {
 pub struct Logged {
     /// The last notification.
     pub entry: Entry,
-    /// When it was written here or came from a peer, by the local clock.
-    pub arrived_at: Timestamp,
     /// The stamp of its record.
     pub stamp: Stamp,
     /// When the record expires, in milliseconds since 1970.
@@ -52,6 +50,20 @@ impl LogTable {
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<Logged> {
         self.lock().rows.get(key.text()).map(logged)
+    }
+
+    /// The same, if its time and stamp are wanted.
+    pub(in crate::engine) fn get_if(
+        &self,
+        key: &EntryKey,
+        is_wanted: impl Fn(Timestamp, Stamp) -> bool,
+    ) -> Option<Logged> {
+        let inner = self.lock();
+        inner
+            .rows
+            .get(key.text())
+            .filter(|row| is_wanted(row.value.timestamp.get(), row.stamp))
+            .map(logged)
     }
 
     /// The tick that led to that notification.
@@ -163,7 +175,6 @@ impl Table for LogTable {
 struct PackedEntry {
     timestamp: PackedTime,
     flush_at: PackedTime,
-    arrived_at: PackedTime,
     group_key_len: u32,
     firing_len: u32,
     /// The firing ones, then the resolved ones.
@@ -178,7 +189,6 @@ impl PackedEntry {
         Self {
             timestamp: entry.timestamp.into(),
             flush_at: entry.flush_at.min(now).into(),
-            arrived_at: now.into(),
             group_key_len: small(key.group_key().len()),
             firing_len: small(entry.firing.len()),
             hashes: [entry.firing, entry.resolved].concat().into(),
@@ -210,7 +220,7 @@ impl PackedEntry {
 
 fn logged(row: &KeyedRow<PackedEntry>) -> Logged {
     let KeyedRow { stamp, expires_at_ms, ref value, .. } = *row;
-    Logged { entry: value.get(), arrived_at: value.arrived_at.get(), stamp, expires_at_ms }
+    Logged { entry: value.get(), stamp, expires_at_ms }
 }
 
 /// The record of an entry.
@@ -230,14 +240,6 @@ fn encode(key: &EntryKey, entry: &Entry) -> Bytes {
 
 /// The stored form of an entry.
 pub(in crate::engine) fn to_body(key: &EntryKey, entry: &Entry) -> LogBody {
-    let data = entry.data.iter().map(|(name, value)| {
-        let value = match value {
-            DataValue::Text(text) => DataValueBody::Text(text.clone()),
-            DataValue::Int(number) => DataValueBody::Int(*number),
-            DataValue::Double(number) => DataValueBody::Double(*number),
-        };
-        (name.clone(), DataBody { value: Some(value) })
-    });
     LogBody {
         group_key: key.group_key().as_bytes().to_vec(),
         receiver: Some(ReceiverBody {
@@ -248,7 +250,7 @@ pub(in crate::engine) fn to_body(key: &EntryKey, entry: &Entry) -> LogBody {
         timestamp: Some(entry.timestamp.into()),
         firing: entry.firing.clone(),
         resolved: entry.resolved.clone(),
-        data: data.collect(),
+        data: encode_data(&entry.data),
         flush_at: Some(entry.flush_at.into()),
     }
 }
@@ -265,19 +267,35 @@ pub(in crate::engine) fn from_body(body: LogBody) -> Result<(EntryKey, Entry), M
     };
     let ReceiverBody { group_name, integration, index } = receiver;
     let key = EntryKey::new(body::text(&body.group_key)?, &group_name, &integration, index);
-    let data = body.data.into_iter().filter_map(|(name, data)| {
+    let entry = Entry {
+        timestamp,
+        flush_at,
+        firing: body.firing,
+        resolved: body.resolved,
+        data: decode_data(body.data),
+    };
+    Ok((key, entry))
+}
+
+pub(super) fn encode_data(data: &BTreeMap<String, DataValue>) -> BTreeMap<String, DataBody> {
+    let data = data.iter().map(|(name, value)| {
+        let value = match value {
+            DataValue::Text(text) => DataValueBody::Text(text.clone()),
+            DataValue::Int(number) => DataValueBody::Int(*number),
+            DataValue::Double(number) => DataValueBody::Double(*number),
+        };
+        (name.clone(), DataBody { value: Some(value) })
+    });
+    data.collect()
+}
+
+pub(super) fn decode_data(data: BTreeMap<String, DataBody>) -> BTreeMap<String, DataValue> {
+    let data = data.into_iter().filter_map(|(name, data)| {
         Some(match data.value? {
             DataValueBody::Text(text) => (name, DataValue::Text(text)),
             DataValueBody::Int(number) => (name, DataValue::Int(number)),
             DataValueBody::Double(number) => (name, DataValue::Double(number)),
         })
     });
-    let entry = Entry {
-        timestamp,
-        flush_at,
-        firing: body.firing,
-        resolved: body.resolved,
-        data: data.collect(),
-    };
-    Ok((key, entry))
+    data.collect()
 }

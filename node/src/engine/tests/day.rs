@@ -312,8 +312,6 @@ struct DayGroup {
     due: i64,
     /// After a flush that found nothing that fires and is not muted: which members were inhibited then.
     quiet: Option<BTreeSet<Id>>,
-    /// When it is due because that has changed.
-    woken: Option<i64>,
 }
 
 /// What a receiver was notified of.
@@ -362,7 +360,7 @@ impl DayModel {
         }
     }
 
-    /// A quiet group in which something begins to fire that is not muted, or whose mute ends, waits as a new one.
+    /// A quiet group in which something begins to fire that is not muted, or whose mute ends, waits as a new one, until its next flush at most.
     fn wake(&mut self, key: &Key, now: i64) {
         let (route, group) = (&ROUTES[key.0], &self.groups[key]);
         let Some(inhibited) = &group.quiet else { return };
@@ -382,9 +380,7 @@ impl DayModel {
             self.log.get(key).map_or(i64::MIN, |entry| entry.at.saturating_add(route.interval));
         let due = (at + route.wait).max(last);
         let group = self.groups.get_mut(key).unwrap();
-        if group.woken.is_none_or(|woken| due < woken) {
-            (group.due, group.woken) = (due, Some(due));
-        }
+        group.due = group.due.min(due);
     }
 
     fn post(
@@ -478,7 +474,7 @@ impl DayModel {
         } else {
             let inhibited = left.iter().copied().filter(|id| self.is_inhibited(*id, now));
             let quiet = is_quiet.then(|| inhibited.collect());
-            let group = DayGroup { members: left, due: now + route.interval, quiet, woken: None };
+            let group = DayGroup { members: left, due: now + route.interval, quiet };
             self.groups.insert(key.clone(), group);
             self.wake(key, now);
         }

@@ -78,7 +78,7 @@ fn a_reload_after_all_have_ended() {
     };
     check(ended, async |scene| {
         scene.node.handle.reload().await.unwrap();
-        scene.run(0, 1).await;
+        scene.run(1, 0).await;
         scene.heard(2);
     });
 }

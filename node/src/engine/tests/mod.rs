@@ -2,6 +2,7 @@
 
 mod cluster;
 mod day;
+mod debts;
 mod ends;
 mod escalation;
 mod events;

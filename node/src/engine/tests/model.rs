@@ -108,8 +108,6 @@ struct ScriptGroup {
     due: i64,
     /// After a flush that found nothing that fires and is not muted: which alerts were inhibited then.
     quiet: Option<BTreeSet<Name>>,
-    /// When it is due because that has changed.
-    woken: Option<i64>,
 }
 
 /// What the receiver was notified of.
@@ -158,7 +156,7 @@ impl ScriptModel {
         }
     }
 
-    /// A quiet group in which something begins to fire that is not muted, or whose silence ends, waits as a new one.
+    /// A quiet group in which something begins to fire that is not muted, or whose silence ends, waits as a new one, until its next flush at most.
     fn wake(&mut self, name: &str, now: i64) {
         let group = &self.groups[name];
         let Some(inhibited) = &group.quiet else { return };
@@ -173,9 +171,7 @@ impl ScriptModel {
         let last = self.log.get(name).map_or(i64::MIN, |entry| entry.at.saturating_add(INTERVAL));
         let due = (at + WAIT).max(last);
         let group = self.groups.get_mut(name).unwrap();
-        if group.woken.is_none_or(|woken| due < woken) {
-            (group.due, group.woken) = (due, Some(due));
-        }
+        group.due = group.due.min(due);
     }
 
     /// Everything that falls due until then.
@@ -232,7 +228,7 @@ impl ScriptModel {
         if left.is_empty() {
             self.groups.remove(name);
         } else if let Some(group) = self.groups.get_mut(name) {
-            *group = ScriptGroup { members: left, due: now + INTERVAL, quiet, woken: None };
+            *group = ScriptGroup { members: left, due: now + INTERVAL, quiet };
             self.wake(name, now);
         }
     }
@@ -330,21 +326,20 @@ async fn change_between_attempts(seed: u64) {
     let expected = match random.below(3) {
         0 => {
             node.silence("Down", hms(1, 0, 0)).await;
-            None
+            vec![]
         }
         1 => {
             node.resolve(&["Down/b"]).await;
-            // Nobody heard that it fired.
-            Some("firing Down/a")
+            vec!["firing Down/a Down/b", "firing Down/a Down/b!"]
         }
         _ => {
             node.fire(&["Down/c"]).await;
-            Some("firing Down/a Down/b Down/c")
+            vec!["firing Down/a Down/b Down/c"]
         }
     };
     world.run(&[&node], hms(0, 0, 39)).await;
     let heard: Vec<_> = world.sink.take().iter().map(super::receiver::Heard::text).collect();
-    assert_eq!(heard, Vec::from_iter(expected), "seed {seed}");
+    assert_eq!(heard, expected, "seed {seed}");
 }
 
 #[tokio::test(start_paused = true)]

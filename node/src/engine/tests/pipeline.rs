@@ -178,9 +178,8 @@ async fn changes_since_an_unconfirmed_attempt_are_notified() {
     world.run(&[&node], hms(0, 0, 31)).await;
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 4, 0)).await;
-    let heard = world.heard();
-    assert_eq!(heard.len(), 1, "{heard:?}");
-    assert!(heard[0].ends_with(" /a: resolved Down/a!"), "{heard:?}");
+    let heard = Vec::from_iter(world.sink.take().iter().map(|heard| heard.text()));
+    assert_eq!(heard, ["firing Down/a", "resolved Down/a!"]);
 }
 
 /// A node that stood still holds ends, and reads in the log which of them its peers have notified meanwhile.
@@ -216,9 +215,8 @@ async fn an_end_after_an_unconfirmed_attempt_and_a_restart_is_notified() {
     node.stop().await;
     let node = world.node_on_disk("unclear").await;
     world.run(&[&node], hms(0, 10, 0)).await;
-    let heard = world.heard();
-    assert_eq!(heard.len(), 1, "{heard:?}");
-    assert!(heard[0].ends_with(" /a: resolved Down/a!"), "{heard:?}");
+    let heard = Vec::from_iter(world.sink.take().iter().map(|heard| heard.text()));
+    assert_eq!(heard, ["firing Down/a", "resolved Down/a!"]);
 }
 
 /// Its end may have arrived, and the node that knows so ends.
@@ -474,7 +472,7 @@ async fn a_reload_keeps_the_time_of_a_first_notification() {
     node.fire(&["Down/b"]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
     let heard = world.heard();
-    assert_eq!(heard, ["340 /a: firing Down/a Down/b"], "looked at once, counted on from there");
+    assert_eq!(heard, ["330 /a: firing Down/a Down/b"], "the group keeps its pace");
 }
 
 #[tokio::test(start_paused = true)]
@@ -950,7 +948,7 @@ receivers:
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_storm_for_an_integration_that_hangs_is_paced_and_reaches_the_other_one() {
+async fn a_storm_for_an_integration_that_hangs_reaches_the_other_one_at_once() {
     let world = World::new().await;
     world.configure(&format!(
         r#"
@@ -962,8 +960,6 @@ receivers: [{{name: both, webhook_configs: [url: "http://{HANGING}/", url: "URL/
     let storm: Vec<_> = (0..400).map(|host| format!("Down/{host}")).collect();
     node.fire(&Vec::from_iter(storm.iter().map(String::as_str))).await;
     world.run(&[&node], hms(0, 0, 30)).await;
-    assert_eq!(node.shared.tasks.len(), 128);
-    world.run(&[&node], hms(0, 0, 1)).await;
     assert_eq!((node.shared.tasks.len(), world.heard().len()), (400, 400));
 }
 
@@ -997,16 +993,13 @@ async fn a_page_does_not_wait_for_the_storm_of_another_route() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn groups_of_the_backlog_are_due_at_once_after_a_reload() {
+async fn groups_of_the_backlog_keep_their_flush_over_a_reload() {
     let world = World::new().await;
     let node = storm_and_page(&world).await;
-    node.shared.dispatch.take_due(
-        time::add(epoch(), hms(0, 1, 0)),
-        crate::engine::state::dispatch::Begin::Paced { max: 0 },
-    );
+    node.shared.dispatch.take_due(time::add(epoch(), hms(0, 1, 0)), 0);
     assert_eq!(node.shared.dispatch.next_due(epoch()), Some(epoch()));
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 10)).await;
     let heard = world.heard();
-    assert_eq!((heard.len(), &heard[0][..3]), (101, "29 "));
+    assert_eq!((heard.len(), &heard[0][..3]), (101, "30 "));
 }

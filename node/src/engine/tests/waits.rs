@@ -45,14 +45,14 @@ async fn groups_that_wait_are_no_tasks_and_write_their_lives() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_group_tries_for_all_when_the_first_has_given_up() {
+async fn another_group_tries_for_all_when_the_first_has_nothing_to_send() {
     let world = World::new().await;
     let node = refused(&world, 1).await;
     world.run(&[&node], hms(0, 0, 50)).await;
     node.fire(&["Later/a", "Later/b"]).await;
-    // The first is over at second 90 and has nothing to send then; the others wait from 80 to 140.
+    // The first has nothing to send from second 89 on; the others wait from second 80.
     world.run(&[&node], hms(0, 0, 39)).await;
-    node.resolve(&["Down/0"]).await;
+    node.silence("Down", hms(1, 0, 0)).await;
     world.run(&[&node], hms(0, 0, 11)).await;
     world.sink.refuse_connections(false);
     world.run(&[&node], hms(0, 0, 12)).await;
@@ -60,7 +60,7 @@ async fn another_group_tries_for_all_when_the_first_has_given_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn groups_whose_receiver_hangs_fail_at_their_deadline_with_or_without_a_request() {
+async fn groups_whose_receiver_hangs_fail_at_their_timeout_and_make_room() {
     let world = World::new().await;
     configure(&world, &format!("http://{HANGING}/a"));
     let node = world.node().await;
@@ -68,7 +68,7 @@ async fn groups_whose_receiver_hangs_fail_at_their_deadline_with_or_without_a_re
     world.run(&[&node], hms(0, 1, 29)).await;
     assert_eq!(counts(&node, "contextDeadlineExceeded"), (64, 0));
     world.run(&[&node], hms(0, 0, 2)).await;
-    assert_eq!(counts(&node, "contextDeadlineExceeded"), (100 + 64, 100));
+    assert_eq!(counts(&node, "contextDeadlineExceeded"), (2 * 64, 64));
 }
 
 #[tokio::test(start_paused = true)]

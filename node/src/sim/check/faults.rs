@@ -102,6 +102,8 @@ pub(super) struct DeliveryFaults {
     pub(super) partial: Spans,
     /// The endpoint closes its connections.
     pub(super) resets: Spans,
+    /// A request may have waited for its connection.
+    slow_connects: Spans,
     /// Nothing has to be delivered.
     blocked: Spans,
     /// Times during which a delivery may take longer, each with the additional time.
@@ -128,6 +130,7 @@ impl DeliveryFaults {
         let mut outages = Vec::new();
         let mut partial = Vec::new();
         let mut resets = Vec::new();
+        let mut slow_connects = Vec::new();
         let mut delays = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             let FaultKind::Receiver { endpoint: faulty, only_node, behaviour } = *kind else {
@@ -139,6 +142,9 @@ impl DeliveryFaults {
 
             if matches!(behaviour, Behaviour::RefuseConnections | Behaviour::DropPackets) {
                 resets.push(during.start..during.start + 1);
+            }
+            if behaviour == Behaviour::DropPackets {
+                slow_connects.push(during.end..during.end + CONNECT_TIMEOUT);
             }
             let recovery = match behaviour {
                 Behaviour::Slow(delay) => {
@@ -168,6 +174,7 @@ impl DeliveryFaults {
             outages,
             partial: partial.into_iter().map(|(_, span)| span).collect(),
             resets: resets.into_iter().collect(),
+            slow_connects: slow_connects.into_iter().collect(),
             delays,
             usual: SECOND + cluster.skew + rounds * (30 + 10 * scenario.latency),
         }
@@ -186,6 +193,12 @@ impl DeliveryFaults {
             }
             deadline = next;
         }
+    }
+
+    /// Whether something held from when a request may have been rendered until it arrived.
+    pub(super) fn held_throughout(&self, state: &Spans, arrival: Ms) -> bool {
+        let wait = if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 };
+        state.around(arrival).is_some_and(|span| span.start <= arrival - wait)
     }
 
     /// Whether a fault may have delayed a request that arrived at this time.

@@ -1,5 +1,6 @@
 //! What a receiver must not get.
 
+use super::spans::Spans;
 use super::{Breach, Finding, Stream};
 use crate::sim::scenario::{Ms, SECOND};
 use crate::sim::trace::Request;
@@ -23,11 +24,15 @@ impl Stream<'_> {
             }
             for &alert in &request.firing {
                 flag(self.is_false_firing(request, alert), Breach::FalseFiring, alert);
-                flag(self.alerts[alert].muted.contains(request.at), Breach::MutedAlertSent, alert);
+                flag(
+                    self.delivery.held_throughout(&self.alerts[alert].muted, request.at),
+                    Breach::MutedAlertSent,
+                    alert,
+                );
             }
             for &alert in request.resolved.iter().chain(&request.catch_up) {
                 let is_unwanted = !self.send_resolved && request.resolved.contains(&alert);
-                let fires = self.alerts[alert].firing.contains(request.at);
+                let fires = self.delivery.held_throughout(&self.alerts[alert].firing, request.at);
                 flag(is_unwanted || fires, Breach::FalseResolution, alert);
             }
             for &alert in self.members {
@@ -63,14 +68,14 @@ impl Stream<'_> {
                 && !facts.unreported.not().touches(at, request.at)
                 && !self.cluster.divergent.or(&self.cluster.any_exit).touches(at, at + SECOND)
         });
-        is_revived || facts.resolved.contains(request.at)
+        is_revived || self.delivery.held_throughout(&facts.resolved, request.at)
     }
 
     /// Whether the request resolves the group although the receiver rightly thinks that `alert` fires.
     fn closes_over(&self, request: &Request, alert: usize) -> bool {
         request.firing.is_empty()
             && !request.resolved.contains(&alert)
-            && self.alerts[alert].firing.contains(request.at)
+            && self.delivery.held_throughout(&self.alerts[alert].firing, request.at)
             && !self.cluster.divergent.contains(request.at)
             && self.last_mention(alert, request.at).is_some_and(|(_, fires)| fires)
     }
@@ -100,7 +105,8 @@ impl Stream<'_> {
         let resolves_again = request.resolved.iter().any(|alert| previous.resolved.contains(alert));
         let has_news = !request.resolved.is_empty()
             || request.firing.iter().any(|alert| self.may_be_new(*alert, previous, request));
-        let is_repeat = request.catch_up.is_empty() && self.earliest_repeat(previous) <= request.at;
+        let is_repeat =
+            request.catch_up.is_empty() && self.earliest_repeat(previous, request) <= request.at;
         resolves_again || !(has_news || is_repeat)
     }
 
@@ -111,7 +117,6 @@ impl Stream<'_> {
             !previous.has_response && previous.closed_at.is_some_and(|at| at <= request.at);
         let from = previous.at - cluster.margin;
 
-        // A node that dies may have recorded an attempt that it never made.
         has_failed
             || cluster.exits[previous.node]
                 .touches(from, previous.closed_at.unwrap_or(self.end) + SECOND)
@@ -120,7 +125,7 @@ impl Stream<'_> {
 
     fn may_be_new(&self, alert: usize, previous: &Request, request: &Request) -> bool {
         let facts = &self.alerts[alert];
-        let stayed = |state: &super::spans::Spans| !state.not().touches(previous.at, request.at);
+        let stayed = |state: &Spans| !state.not().touches(previous.at, request.at);
 
         !previous.firing.contains(&alert)
             || !stayed(&facts.unmuted)
@@ -128,8 +133,9 @@ impl Stream<'_> {
     }
 
     /// Repeats count from the flush, which a delayed request follows by up to `group_interval`.
-    fn earliest_repeat(&self, previous: &Request) -> Ms {
-        let is_off_beat = self.delivery.may_delay(previous.at)
+    fn earliest_repeat(&self, previous: &Request, request: &Request) -> Ms {
+        let is_off_beat = previous.node != request.node
+            || self.delivery.may_delay(previous.at)
             || self.cluster.reloads.touches(previous.at - SECOND, previous.at);
         let delay = if is_off_beat { self.route.group_interval } else { SECOND };
         previous.at + self.route.repeat_interval - delay - self.cluster.margin

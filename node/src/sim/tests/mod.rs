@@ -2,6 +2,7 @@
 
 mod checker;
 mod failover;
+mod rules;
 mod seeds;
 
 use std::ops::Range;

@@ -24,6 +24,7 @@ use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
 use super::body::{self, AlertParts};
+use super::ledger::LedgerTable;
 use super::notified::NotifiedTable;
 use super::order::{self, SortKeys};
 
@@ -44,14 +45,19 @@ pub struct AlertTable {
     clock: Arc<dyn Clock>,
     changed: Notify,
     notified: Arc<NotifiedTable>,
+    ledgers: Arc<LedgerTable>,
     /// Hashes of the alerts whose end was still to be notified when the disk had been loaded; read on first use.
     unresolved: OnceLock<HashSet<u64>>,
 }
 
 impl AlertTable {
-    pub(in crate::engine) fn new(clock: Arc<dyn Clock>, notified: Arc<NotifiedTable>) -> Self {
+    pub(in crate::engine) fn new(
+        clock: Arc<dyn Clock>,
+        notified: Arc<NotifiedTable>,
+        ledgers: Arc<LedgerTable>,
+    ) -> Self {
         let (slots, changed) = (Mutex::new(AlertSlots::new()), Notify::new());
-        Self { slots, clock, changed, notified, unresolved: OnceLock::new() }
+        Self { slots, clock, changed, notified, ledgers, unresolved: OnceLock::new() }
     }
 
     /// How many records there are, resolved ones included.
@@ -248,15 +254,25 @@ impl AlertTable {
         }
     }
 
+    /// Puts an alert on the list of changed ones, so that it joins its groups again.
+    pub(in crate::engine) fn rejoin(&self, alert: Fingerprint) {
+        self.slots.lock().rejoin(alert);
+        self.changed.notify_one();
+    }
+
     /// Notes that a group holds an alert which does not belong to it.
     pub(in crate::engine) fn hold(&self, alert: Fingerprint) {
         self.slots.lock().hold(alert);
     }
 
-    /// Notes that a group has let an ended alert go, which settles its end. Refused if its stamp is no longer `stamp`
+    /// Notes that a group has let an ended alert go, which settles its end. Refused if it no longer has that end
     /// (`None`: the record is gone).
-    pub(in crate::engine) fn ungroup(&self, alert: Fingerprint, stamp: Option<Stamp>) -> bool {
-        self.slots.lock().ungroup(alert, stamp)
+    pub(in crate::engine) fn ungroup(
+        &self,
+        alert: Fingerprint,
+        ends_at: Option<Timestamp>,
+    ) -> bool {
+        self.slots.lock().ungroup(alert, ends_at)
     }
 
     /// Settles the ends of those alerts for which `is_settled` says so; see [`tocsin_core::alert::Times::settled`].
@@ -316,7 +332,8 @@ impl Table for AlertTable {
     /// An alert that receivers still believe to fire is kept until its end has been notified.
     fn kept_until(&self, record: &Record, now_ms: i64) -> Option<i64> {
         let alert = AlertParts::decode(&record.body).ok()?;
-        let unresolved = self.unresolved.get_or_init(|| self.notified.unresolved());
+        let unresolved =
+            self.unresolved.get_or_init(|| &self.notified.unresolved() | &self.ledgers.needed());
         let keep = i64::try_from(TOMBSTONE_MIN.as_millis()).unwrap_or(i64::MAX);
         unresolved.contains(&hash_xx(alert.labels)).then(|| now_ms.saturating_add(keep))
     }
@@ -431,8 +448,8 @@ mod tests {
             changed
         }
 
-        fn stamp(&self, alert: Fingerprint) -> Option<Stamp> {
-            self.alerts.with(alert, |alert| alert.stamp())
+        fn end(&self, alert: Fingerprint) -> Option<Timestamp> {
+            self.alerts.with(alert, |alert| alert.times().ends_at)
         }
     }
 
@@ -466,8 +483,8 @@ mod tests {
         assert_eq!(table.changed(), [fingerprint]);
         table.put(&Alert { ends_at: at(5), explicit_end: true, ..down.clone() });
         assert_eq!(table.changed(), [fingerprint]);
-        let stamp = table.stamp(fingerprint);
-        assert!(table.alerts.ungroup(fingerprint, stamp));
+        let seen = table.end(fingerprint);
+        assert!(table.alerts.ungroup(fingerprint, seen));
         table.put(&Alert { ends_at: at(340), ..down });
         assert_eq!(table.changed(), [fingerprint], "a group no longer holds it");
     }
@@ -477,10 +494,10 @@ mod tests {
         let mut table = Fixture::new();
         let down = alert(&[("alertname", "Down")], 300);
         let fingerprint = table.put(&down);
-        let seen = table.stamp(fingerprint);
+        let seen = table.end(fingerprint);
         table.put(&Alert { ends_at: at(310), ..down });
         assert!(!table.alerts.ungroup(fingerprint, seen));
-        let seen = table.stamp(fingerprint);
+        let seen = table.end(fingerprint);
         assert!(table.alerts.ungroup(fingerprint, seen));
     }
 
@@ -497,11 +514,11 @@ mod tests {
         assert!(!is_settled(&table));
         table.alerts.settle_ends(&[fingerprint], |_| true);
         assert!(is_settled(&table));
-        let seen = table.stamp(fingerprint);
+        let seen = table.end(fingerprint);
         table.put(&Alert { ends_at: at(310), ..down });
         assert!(!is_settled(&table));
         assert!(!table.alerts.ungroup(fingerprint, seen) && !is_settled(&table));
-        let seen = table.stamp(fingerprint);
+        let seen = table.end(fingerprint);
         assert!(table.alerts.ungroup(fingerprint, seen) && is_settled(&table));
     }
 
@@ -516,21 +533,21 @@ mod tests {
             assert_eq!(table.alerts.read(&gone.0.to_be_bytes()), None);
         }
         assert_eq!(table.alerts.len(), 0);
-        assert!(table.stamp(fingerprint).is_some(), "its end is not notified yet");
+        assert!(table.end(fingerprint).is_some(), "its end is not notified yet");
         let remains = || {
             let mut keys = Vec::new();
             table.alerts.remains(&mut |record| keys.push(record.key.to_vec()));
             keys
         };
         assert_eq!(remains(), [&fingerprint.0.to_be_bytes()[..]], "the disk keeps it");
-        assert!(table.stamp(lonely).is_none());
+        assert!(table.end(lonely).is_none());
         table.alerts.regroup(|_| 1);
-        assert!(table.stamp(fingerprint).is_some(), "nor after a reload");
-        let seen = table.stamp(fingerprint);
+        assert!(table.end(fingerprint).is_some(), "nor after a reload");
+        let seen = table.end(fingerprint);
         assert!(table.alerts.ungroup(fingerprint, seen));
-        assert!(table.stamp(fingerprint).is_none() && remains().is_empty());
+        assert!(table.end(fingerprint).is_none() && remains().is_empty());
         let again = table.put(&alert(&[("alertname", "Next")], 300 * SECOND));
-        assert!(table.stamp(again).is_some(), "its place is used again");
+        assert!(table.end(again).is_some(), "its place is used again");
     }
 
     #[test]
@@ -538,7 +555,7 @@ mod tests {
         let mut table = Fixture::new();
         let fingerprint = table.put(&alert(&[("alertname", "Down")], 300));
         table.alerts.remove(&fingerprint.0.to_be_bytes());
-        assert_eq!((table.changed(), table.stamp(fingerprint)), (vec![], None));
+        assert_eq!((table.changed(), table.end(fingerprint)), (vec![], None));
     }
 
     proptest::proptest! {

@@ -70,7 +70,7 @@ impl Slot {
         self.flags & LIVE != 0
     }
 
-    fn times(&self) -> Times {
+    pub(super) fn times(&self) -> Times {
         Times {
             starts_at: self.starts_at.get(),
             ends_at: self.ends_at.get(),
@@ -83,7 +83,7 @@ impl Slot {
         }
     }
 
-    /// Takes times and flags; the end is no longer settled. The texts are packed by the table.
+    /// Takes times and flags. The texts are packed by the table.
     pub(super) fn set(&mut self, alert: &Times) {
         self.starts_at = alert.starts_at.into();
         self.ends_at = alert.ends_at.into();
@@ -97,6 +97,16 @@ impl Slot {
         if alert.explicit_end {
             self.flags |= EXPLICIT_END;
         }
+        if alert.settled {
+            self.flags |= SETTLED;
+        }
+    }
+
+    /// Whether a record with the same texts only renews the stored one, or settles its end.
+    pub(super) fn is_same_post(&self, alert: &Times) -> bool {
+        self.is_live()
+            && self.updated_at == alert.updated_at.into()
+            && self.ends_at == alert.ends_at.into()
     }
 
     /// Whether a post with the same texts only prolongs the alert, and no group has to take it in.

@@ -192,7 +192,8 @@ impl AlertSlots {
         same_texts: bool,
     ) -> bool {
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
-        let only_prolonged = same_texts && slot.is_prolonged_by(times);
+        let only_prolonged =
+            same_texts && (slot.is_prolonged_by(times) || slot.is_same_post(times));
         self.records += usize::from(!slot.is_live());
         slot.stamp = record.stamp;
         slot.expires_at_ms = record.expires_at_ms;
@@ -272,6 +273,15 @@ impl AlertSlots {
         }
     }
 
+    /// See [`super::AlertTable::rejoin`].
+    pub(super) fn rejoin(&mut self, alert: Fingerprint) {
+        if let Some(place) = self.find_live(alert).filter(|at| self.slot(*at).flags & CHANGED == 0)
+        {
+            self.slot_mut(place).flags |= CHANGED;
+            self.changed.push_back(place);
+        }
+    }
+
     /// See [`super::AlertTable::hold`].
     pub(super) fn hold(&mut self, alert: Fingerprint) {
         if let Some(place) = self.find(alert) {
@@ -281,15 +291,15 @@ impl AlertSlots {
     }
 
     /// See [`super::AlertTable::ungroup`].
-    pub(super) fn ungroup(&mut self, alert: Fingerprint, stamp: Option<Stamp>) -> bool {
+    pub(super) fn ungroup(&mut self, alert: Fingerprint, ends_at: Option<Timestamp>) -> bool {
         let Some(place) = self.find(alert) else { return true };
         let slot = self.slot_mut(place);
-        if stamp.is_some_and(|stamp| slot.stamp != stamp) {
+        if ends_at.is_some_and(|ends_at| slot.times().ends_at != ends_at) {
             return false;
         }
         slot.holders = slot.holders.saturating_sub(1);
         slot.flags &= !GROUPED;
-        if stamp.is_some() {
+        if ends_at.is_some() {
             self.settle(place);
         }
         self.free_unused(place);

@@ -15,30 +15,27 @@ pub(super) struct Retries {
     last_error: Option<(FailureReason, Box<str>)>,
 }
 
-/// Why a delivery gives up.
+/// Why a notification counts as failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum GiveUp {
     /// The last error forbids a retry.
     Refused,
+    /// The next flush has come.
     Deadline,
     /// The node stops, or has another configuration.
     Stopped,
 }
 
 impl Retries {
-    pub(super) fn attempts(&self) -> u32 {
-        self.attempts
-    }
-
-    /// Counts an attempt; `result` is `None` if it had no answer in time. An error is logged if it differs from the last one, so that a
+    /// Counts an attempt. An error is logged if it differs from the last one, so that a
     /// receiver that is down for an hour fills no disk.
-    pub(super) fn note<T>(&mut self, integration: &str, result: Option<&Result<T, SendError>>) {
+    pub(super) fn note(&mut self, integration: &str, result: &Result<(), SendError>) {
         self.attempts += 1;
         let attempt = self.attempts;
         match result {
-            Some(Ok(_)) if attempt == 1 => debug!(integration, attempt, "Notify success"),
-            Some(Ok(_)) => info!(integration, attempt, "Notify success"),
-            Some(Err(error)) => {
+            Ok(()) if attempt == 1 => debug!(integration, attempt, "Notify success"),
+            Ok(()) => info!(integration, attempt, "Notify success"),
+            Err(error) => {
                 let text = report(error);
                 let is_new = self.last_error.as_ref().is_none_or(|(_, last)| **last != text);
                 if is_new && error.retry() {
@@ -46,7 +43,6 @@ impl Retries {
                 }
                 self.last_error = Some((error.reason(), text.as_str().into()));
             }
-            None => {}
         }
     }
 
@@ -57,19 +53,19 @@ impl Retries {
         Duration::from_secs_f64(seconds.min(60.0) * (0.5 + random)).max(asked.min(WAIT_MAX))
     }
 
-    /// The label of the metric, and upstream's text.
-    pub(super) fn failure(&self, integration: &str, why: GiveUp) -> (FailureReason, String) {
-        let (reason, error) = match (&self.last_error, why) {
-            (Some((reason, text)), _) => (*reason, &**text),
-            (None, GiveUp::Stopped) => (FailureReason::ContextCanceled, "canceled"),
-            (None, _) => (FailureReason::ContextDeadlineExceeded, "deadline exceeded"),
-        };
+    /// The label of the metric, and upstream's text; `None` if no attempt has failed.
+    pub(super) fn failure(
+        &self,
+        integration: &str,
+        why: GiveUp,
+    ) -> Option<(FailureReason, String)> {
+        let (reason, error) = self.last_error.as_ref()?;
         let due_to = if why == GiveUp::Refused { " due to unrecoverable error" } else { "" };
         let attempts = self.attempts;
         let text = format!(
             "{integration}: notify retry canceled{due_to} after {attempts} attempts: {error}"
         );
-        (reason, text)
+        Some((*reason, text))
     }
 }
 
@@ -79,25 +75,18 @@ mod tests {
 
     #[test]
     fn a_failure_names_the_last_error_and_its_class() {
-        use FailureReason::{ClientError, ContextCanceled, ContextDeadlineExceeded, ServerError};
-        let later = || Some(Err::<(), _>(SendError::unavailable("status 503", ServerError)));
-        let never = || Some(Err(SendError::refused("status 404", ClientError)));
+        use FailureReason::{ClientError, ServerError};
+        let later = || Err(SendError::unavailable("status 503", ServerError));
+        let never = || Err(SendError::refused("status 404", ClientError));
         let refused = "due to unrecoverable error after 2 attempts: status 404";
         for (results, why, reason, text) in [
             (vec![later(), never()], GiveUp::Refused, ClientError, refused),
-            (vec![later(), None], GiveUp::Deadline, ServerError, "after 2 attempts: status 503"),
-            (
-                vec![None],
-                GiveUp::Deadline,
-                ContextDeadlineExceeded,
-                "after 1 attempts: deadline exceeded",
-            ),
-            (vec![], GiveUp::Stopped, ContextCanceled, "after 0 attempts: canceled"),
+            (vec![later(), later()], GiveUp::Deadline, ServerError, "after 2 attempts: status 503"),
         ] {
             let mut retries = Retries::default();
-            results.iter().for_each(|result| retries.note("ops/webhook[0]", result.as_ref()));
+            results.iter().for_each(|result| retries.note("ops/webhook[0]", result));
             let text = format!("ops/webhook[0]: notify retry canceled {text}");
-            assert_eq!(retries.failure("ops/webhook[0]", why), (reason, text));
+            assert_eq!(retries.failure("ops/webhook[0]", why), Some((reason, text)));
         }
     }
 

@@ -1,10 +1,17 @@
 //! What people on call need, held against random lives of groups.
 
+mod debts;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use proptest::prelude::*;
 
 use super::*;
+use crate::nflog::Entry;
+use crate::notification::{Content, GroupState, MemberState, MuteCause, Policy};
+use crate::notified::Notified;
+use crate::time;
 
 /// Time between two flushes, in seconds.
 const INTERVAL: i64 = 300;
@@ -38,15 +45,6 @@ impl Delivery {
 
 type Look = [State; ALERTS];
 
-/// What the nodes store for the integration.
-#[derive(Default)]
-struct Log {
-    entry: Option<Entry>,
-    remembered: Option<Notified>,
-    /// Attempts since the entry that may have arrived.
-    unconfirmed: Vec<Entry>,
-}
-
 fn at(look: usize) -> Timestamp {
     Timestamp::from_second(1_700_000_000 + i64::try_from(look).unwrap() * INTERVAL).unwrap()
 }
@@ -61,44 +59,85 @@ fn entry(look: usize, firing: &[u64], resolved: &[u64]) -> Entry {
     }
 }
 
-impl Log {
-    /// Flushes the group; answers the notification that was sent.
-    fn flush(
-        &mut self,
-        look: usize,
-        states: &Look,
-        policy: &Policy,
-        delivery: Delivery,
-    ) -> Option<Content> {
-        let states = (0..).zip(states);
-        let members: Vec<_> = states
-            .map(|(hash, state)| MemberState { hash, has_ended: !state.fires, mute: state.mute })
-            .collect();
-        let notified = Notified::new(self.entry.as_ref(), self.remembered.as_ref())
-            .with_unconfirmed(&self.unconfirmed);
-        let content = notified.due(&members, policy, at(look));
-        if let Some(content) = &content {
-            let entry = entry(look, &content.firing, &content.resolved);
-            match delivery {
-                Delivery::Arrives => {
-                    let remembered = Some(notified.after(content, at(look), at(look)));
-                    *self = Self { entry: Some(entry), remembered, unconfirmed: Vec::new() };
-                    return Some(content.clone());
-                }
-                Delivery::Fails => {}
-                _ => self.unconfirmed.push(entry),
-            }
-        }
-        let now = Notified::new(self.entry.as_ref(), self.remembered.as_ref())
-            .with_unconfirmed(&self.unconfirmed);
-        self.remembered = Some(now.after_flush(&members, policy, at(look)));
-        content
+/// The hybrid clock at a step of a flush.
+fn moment(look: usize, step: u64) -> Moment {
+    (at(look).as_millisecond().unsigned_abs() << 16) + step
+}
+
+fn group(look: usize, members: &[MemberState]) -> GroupState<'_> {
+    GroupState { members, tick: at(look), now: at(look), is_waiting: false }
+}
+
+fn members(look: usize, states: &Look) -> Vec<MemberState> {
+    let member = |(hash, state): (u64, &State)| MemberState {
+        hash,
+        resolved_at: (!state.fires).then(|| at(look)),
+        mute: state.mute,
+    };
+    (0..).zip(states).map(member).collect()
+}
+
+fn imported(entry: Option<Entry>) -> Ledger {
+    let mut ledger = Ledger::default();
+    if let Some(entry) = entry {
+        ledger.import(entry, moment(0, 0));
     }
+    ledger
+}
+
+/// Runs a flush and its attempts, as a node does. Returns the messages and the drops.
+fn flush(
+    ledger: &mut Ledger,
+    look: usize,
+    members: &[MemberState],
+    policy: &Policy,
+    delivery: Delivery,
+) -> (Vec<Content>, Vec<Dropped>) {
+    let group = group(look, members);
+    ledger.flush(&group, policy, moment(look, 0));
+    let dropped = ledger.drop_overdue(&group, policy, moment(look, 0));
+
+    let mut messages = Vec::new();
+    while let Some(content) = ledger.due(&group, policy) {
+        messages.push(content.clone());
+        assert!(messages.len() <= 2, "at most a catch-up and the current state");
+        let moment = moment(look, messages.len() as u64);
+        ledger.begin(&content, "node", group.now, moment);
+
+        if delivery != Delivery::Arrives {
+            let is_known = delivery == Delivery::Fails;
+            ledger.fail(
+                &content,
+                moment,
+                if is_known { Failure::NotDelivered } else { Failure::Unknown },
+            );
+            break;
+        }
+        let is_catch_up = !content.catch_up.is_empty();
+        let sent = Confirmed {
+            moment,
+            at: group.now,
+            tick: group.tick,
+            is_catch_up,
+            data: BTreeMap::new(),
+        };
+        ledger.confirm(&content.firing, &content.resolved, sent);
+    }
+    (messages, dropped)
 }
 
 fn policy(keeps_incidents: bool, send_resolved: bool, muted_ends_now: bool) -> Policy {
     let repeat_interval = Duration::from_secs(REPEAT as u64 * INTERVAL as u64);
-    Policy { keeps_incidents, send_resolved, muted_ends_now, repeat_interval }
+    Policy {
+        keeps_incidents,
+        send_resolved,
+        muted_ends_now,
+        repeat_interval,
+        group_interval: Duration::from_secs(300),
+        timeout: Duration::from_secs(300),
+        max_delay: Duration::from_secs(3600),
+        retention: Duration::from_secs(120 * 3600),
+    }
 }
 
 fn any_policy() -> impl Strategy<Value = Policy> {
@@ -239,7 +278,8 @@ fn play(
     policy: &Policy,
     mut check: impl FnMut(&Flushed<'_>),
 ) {
-    let (mut log, mut heard) = (Log::default(), Heard::default());
+    let mut ledger = Ledger::default();
+    let mut heard = Heard::default();
     let (mut outages, mut fired) = ([0; ALERTS], [false; ALERTS]);
     for (look, states) in life.iter().enumerate() {
         for (alert, state) in states.iter().enumerate() {
@@ -247,11 +287,11 @@ fn play(
             fired[alert] = state.fires;
         }
         let delivery = deliveries.get(look).copied().unwrap_or(Delivery::Arrives);
-        let content = log.flush(look, states, policy, delivery);
-        let content = content.as_ref();
+        let (messages, _) = flush(&mut ledger, look, &members(look, states), policy, delivery);
+        let content = messages.last();
         let before = heard.clone();
-        if let Some(content) = content.filter(|_| delivery.arrives()) {
-            heard.hear(content, &outages);
+        for message in messages.iter().filter(|_| delivery.arrives()) {
+            heard.hear(message, &outages);
         }
         let (before, heard, outages) = (&before, &heard, &outages);
         check(&Flushed { look, states, content, before, heard, outages });
@@ -411,11 +451,14 @@ type Pair<'a> = (&'a [u64], &'a [u64]);
 #[track_caller]
 fn check_reason(before: Option<Pair<'_>>, now: Pair<'_>, send_resolved: bool, expected: &str) {
     let entry = before.map(|(firing, resolved)| entry(0, firing, resolved));
-    let member = |hash: &u64, has_ended| MemberState { hash: *hash, has_ended, mute: None };
+    let member = |hash: &u64, has_ended: bool| MemberState {
+        hash: *hash,
+        resolved_at: has_ended.then(|| at(1)),
+        mute: None,
+    };
     let firing = now.0.iter().map(|hash| member(hash, false));
     let members: Vec<_> = firing.chain(now.1.iter().map(|hash| member(hash, true))).collect();
-    let notified = Notified::new(entry.as_ref(), None);
-    let due = notified.due(&members, &policy(false, send_resolved, false), at(1));
+    let due = imported(entry).due(&group(1, &members), &policy(false, send_resolved, false));
     let reason = due.map_or("none", |content| content.reason.as_str());
     assert_eq!(reason, expected, "{before:?} {now:?}");
 }
@@ -440,9 +483,9 @@ fn changes_decide_whether_and_why_to_notify() {
 fn a_repeat_waits_until_the_interval_is_over() {
     let notified_at = time::add(at(0), Duration::from_secs(1));
     let entry = Entry { timestamp: notified_at, ..entry(0, &[1], &[]) };
-    let member = MemberState { hash: 1, has_ended: false, mute: None };
-    let notified = Notified::new(Some(&entry), None);
-    let due = |look| notified.due(&[member], &policy(false, true, false), at(look));
+    let member = MemberState { hash: 1, resolved_at: None, mute: None };
+    let ledger = imported(Some(entry));
+    let due = |look| ledger.due(&group(look, &[member]), &policy(false, true, false));
     assert_eq!(due(REPEAT), None);
     assert_eq!(due(REPEAT + 1).map(|content| content.reason), Some(Reason::Repeat));
 }

@@ -1,0 +1,252 @@
+//! What one integration has been told about one group, and what it is still owed.
+//!
+//! A pure state machine whose versions merge without loss; see docs/dev/delivery.md. This file has
+//! the state and its merge, `flush` what a flush records, `due` the next message, and `attempt` the
+//! effect of sending it. Alerts are named by their hashes in the notification log.
+
+mod attempt;
+mod due;
+mod flush;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+pub use flush::{DropCause, Dropped};
+
+use crate::nflog::{DataValue, Reason};
+
+/// A reading of the cluster's hybrid clock: milliseconds above 16 bits of counter. A new moment is
+/// greater than every moment in the ledger. Zero means never.
+pub type Moment = u64;
+
+/// The state of one pair of group and integration.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Ledger {
+    /// By alert.
+    pub rows: BTreeMap<u64, Row>,
+    /// A missing row that was last touched at or before this moment has been pruned.
+    pub pruned: Moment,
+    /// The tick of the last flush that changed the ledger.
+    pub flushed_at: Option<Timestamp>,
+    /// Roughly the last time at which a mute held back a resolution.
+    pub withheld_at: Option<Timestamp>,
+    /// The last attempt, unless it was confirmed.
+    pub attempt: Option<Unconfirmed>,
+    /// The last confirmed message.
+    pub sent: Option<Confirmed>,
+}
+
+/// The state of one alert. Every field only grows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Row {
+    /// When the receiver's knowledge last went stale.
+    pub episode: Moment,
+    /// The last episode for which firing became due.
+    pub owed: Moment,
+    /// The last episode for which firing was delivered or dropped.
+    pub told: Moment,
+    /// The last attempt that may have delivered firing.
+    pub opened: Moment,
+    /// The value of `opened` that the last resolution covered.
+    pub closed: Moment,
+    /// The last change.
+    pub touched: Moment,
+}
+
+/// An attempt that is under way, has failed, or whose sender has died.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Unconfirmed {
+    /// When it began.
+    pub moment: Moment,
+    /// The same by the sender's clock.
+    pub at: Timestamp,
+    /// The sender's name.
+    pub node: Box<str>,
+    /// Why it was sent.
+    pub reason: Reason,
+    /// Its firing alerts, sorted. Empty once it has failed.
+    pub firing: Vec<u64>,
+    /// The number of its resolved alerts.
+    pub resolved: u32,
+    /// `None` until the sender records how the attempt failed.
+    pub failure: Option<Failure>,
+}
+
+/// How an attempt failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Failure {
+    /// The message has not arrived.
+    NotDelivered,
+    /// The message may have arrived.
+    Unknown,
+}
+
+/// A message that the receiver has accepted.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Confirmed {
+    /// When its attempt began.
+    pub moment: Moment,
+    /// The same by the sender's clock.
+    pub at: Timestamp,
+    /// The flush that it served.
+    pub tick: Timestamp,
+    /// The current state still has to follow.
+    pub is_catch_up: bool,
+    /// What the integration keeps for its next message.
+    pub data: BTreeMap<String, DataValue>,
+}
+
+impl Ledger {
+    /// Adds everything that another version knows.
+    pub fn merge(&mut self, mut other: Self) {
+        self.rows.retain(|hash, row| row.touched > other.pruned || other.rows.contains_key(hash));
+        for (hash, row) in other.rows {
+            if row.touched > self.pruned || self.rows.contains_key(&hash) {
+                self.rows.entry(hash).or_default().merge(row);
+            }
+        }
+
+        self.pruned = self.pruned.max(other.pruned);
+        self.flushed_at = self.flushed_at.max(other.flushed_at);
+        self.withheld_at = self.withheld_at.max(other.withheld_at);
+        if let Some(attempt) = other.attempt.take() {
+            self.merge_attempt(attempt);
+        }
+        self.merge_sent(other.sent);
+    }
+
+    /// Whether the receiver knows that the alert fires.
+    #[must_use]
+    pub fn knows(&self, hash: u64) -> bool {
+        self.rows.get(&hash).is_some_and(Row::is_known)
+    }
+
+    /// Whether firing was due for the alert and has not been delivered.
+    #[must_use]
+    pub fn owes(&self, hash: u64) -> bool {
+        self.rows.get(&hash).is_some_and(Row::is_owed)
+    }
+
+    /// Whether the receiver may have got firing for the alert, and no resolution since.
+    #[must_use]
+    pub fn is_open(&self, hash: u64) -> bool {
+        self.rows.get(&hash).is_some_and(Row::is_open) || self.is_in_flight(hash)
+    }
+
+    /// Whether a flush or a message has yet to deal with the alert's resolution.
+    #[must_use]
+    pub fn needs(&self, hash: u64) -> bool {
+        self.rows.get(&hash).is_some_and(|row| !row.is_finished()) || self.is_in_flight(hash)
+    }
+
+    /// All alerts that the ledger [needs](Self::needs).
+    pub fn needed(&self) -> impl Iterator<Item = u64> {
+        self.rows.keys().copied().filter(|hash| self.needs(*hash))
+    }
+
+    /// Whether an attempt without an outcome lists the alert as firing.
+    fn is_in_flight(&self, hash: u64) -> bool {
+        self.attempt.as_ref().is_some_and(|attempt| {
+            attempt.firing.binary_search(&hash).is_ok()
+                && self.rows.get(&hash).is_some_and(|row| row.closed < attempt.moment)
+        })
+    }
+
+    /// Applies `change` to an alert's row. A missing row is added only if it changes.
+    fn update(&mut self, hash: u64, moment: Moment, change: impl FnOnce(&mut Row)) {
+        // The first episode is the same on every node, and later than that of any pruned row.
+        let new = Row { episode: self.pruned.saturating_add(1), ..Row::default() };
+        let before = self.rows.get(&hash).copied().unwrap_or(new);
+
+        let mut row = before;
+        change(&mut row);
+        if row != before {
+            self.rows.insert(hash, Row { touched: row.touched.max(moment), ..row });
+        }
+    }
+
+    /// Keeps the later attempt.
+    fn merge_attempt(&mut self, attempt: Unconfirmed) {
+        let Some(own) = self.attempt.take() else { return self.attempt = Some(attempt) };
+
+        let is_later =
+            (own.moment, &own.node, own.failure) < (attempt.moment, &attempt.node, attempt.failure);
+        let [earlier, later] = if is_later { [own, attempt] } else { [attempt, own] };
+        if (earlier.moment, &earlier.node) != (later.moment, &later.node) {
+            self.open(&earlier.firing, earlier.moment);
+        }
+        self.attempt = Some(later);
+    }
+
+    /// Keeps the later message, and forgets an attempt that is not later still.
+    fn merge_sent(&mut self, sent: Option<Confirmed>) {
+        let order = |sent: &Confirmed| (sent.moment, sent.is_catch_up, sent.at, sent.tick);
+        self.sent = sent.into_iter().chain(self.sent.take()).max_by_key(order);
+
+        let confirmed = self.sent.as_ref().map_or(0, |sent| sent.moment);
+        if let Some(attempt) = self.attempt.take_if(|attempt| attempt.moment <= confirmed) {
+            self.open(&attempt.firing, attempt.moment);
+        }
+    }
+
+    /// The attempt of `moment` may have delivered firing for these alerts.
+    fn open(&mut self, firing: &[u64], moment: Moment) {
+        if moment <= self.pruned {
+            return;
+        }
+        for hash in firing {
+            self.update(*hash, moment, |row| row.opened = row.opened.max(moment));
+        }
+    }
+}
+
+impl Row {
+    fn is_known(&self) -> bool {
+        self.told == self.episode
+    }
+
+    fn is_owed(&self) -> bool {
+        self.owed > self.told
+    }
+
+    fn is_open(&self) -> bool {
+        self.opened > self.closed
+    }
+
+    fn is_finished(&self) -> bool {
+        !self.is_known() && !self.is_owed() && !self.is_open()
+    }
+
+    fn owe(&mut self) {
+        if !self.is_known() {
+            self.owed = self.episode;
+        }
+    }
+
+    /// If the alert fires from now on, that is news.
+    fn end_episode(&mut self, moment: Moment) {
+        if self.owed.max(self.told) == self.episode {
+            self.episode = moment.max(self.episode.saturating_add(1));
+        }
+    }
+
+    /// Cancels an owed firing without making the alert known.
+    fn waive(&mut self, moment: Moment) {
+        if self.is_owed() {
+            self.end_episode(moment);
+            self.told = self.owed;
+        }
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.episode = self.episode.max(other.episode);
+        self.owed = self.owed.max(other.owed);
+        self.told = self.told.max(other.told);
+        self.opened = self.opened.max(other.opened);
+        self.closed = self.closed.max(other.closed);
+        self.touched = self.touched.max(other.touched);
+    }
+}

@@ -1,0 +1,125 @@
+//! The effect on a ledger of sending a message.
+
+use jiff::Timestamp;
+
+use super::{Confirmed, Failure, Ledger, Moment, Row, Unconfirmed};
+use crate::nflog::Entry;
+use crate::notification::Content;
+use crate::notified::Notified;
+
+impl Ledger {
+    /// Records an attempt before it is made. Returns the previous attempt if that has no outcome.
+    pub fn begin(
+        &mut self,
+        content: &Content,
+        node: &str,
+        at: Timestamp,
+        moment: Moment,
+    ) -> Option<Unconfirmed> {
+        for hash in content.resolved.iter().chain(&content.catch_up) {
+            self.update(*hash, moment, |row| row.end_episode(moment));
+        }
+
+        let catch_up = sorted(&content.catch_up);
+        for hash in content.firing.iter().filter(|hash| catch_up.binary_search(hash).is_err()) {
+            self.update(*hash, moment, Row::owe);
+        }
+
+        let orphan = self.attempt.clone().filter(|attempt| attempt.failure.is_none());
+        self.merge_attempt(Unconfirmed {
+            moment,
+            at,
+            node: node.into(),
+            reason: content.reason,
+            firing: sorted(&content.firing),
+            resolved: u32::try_from(content.resolved.len()).unwrap_or(u32::MAX),
+            failure: None,
+        });
+        orphan
+    }
+
+    /// Records that the attempt of `moment` has failed.
+    pub fn fail(&mut self, content: &Content, moment: Moment, failure: Failure) {
+        if failure == Failure::Unknown {
+            self.replace_view(&content.firing, moment);
+        }
+        if let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.moment == moment) {
+            attempt.failure = Some(failure);
+            attempt.firing.clear();
+        }
+    }
+
+    /// Records that the receiver has accepted a message with these alerts.
+    pub fn confirm(&mut self, firing: &[u64], resolved: &[u64], message: Confirmed) {
+        let moment = message.moment;
+        self.replace_view(firing, moment);
+
+        for hash in firing {
+            self.update(*hash, moment, |row| {
+                // A debt from after the message stays.
+                if row.owed < moment {
+                    row.told = row.told.max(row.owed);
+                }
+            });
+        }
+        for hash in resolved {
+            self.update(*hash, moment, |row| row.closed = row.closed.max(row.opened.min(moment)));
+        }
+        self.merge_sent(Some(message));
+    }
+
+    /// Whether a log entry, written at `moment`, is a message that the ledger lacks.
+    #[must_use]
+    pub fn lacks(&self, sent_at: Timestamp, moment: Moment) -> bool {
+        self.sent.as_ref().is_none_or(|sent| sent.moment < moment && sent.at != sent_at)
+    }
+
+    /// Takes an entry of the notification log as a confirmed message.
+    pub fn import(&mut self, entry: Entry, moment: Moment) {
+        // Otherwise the entry has only overtaken the ledger that its sender wrote with it.
+        let is_foreign = self.attempt.as_ref().is_none_or(|attempt| attempt.moment != moment);
+        if is_foreign {
+            for hash in &entry.firing {
+                self.update(*hash, moment, |row| {
+                    if row.episode < moment {
+                        row.owe()
+                    }
+                });
+            }
+            for hash in &entry.resolved {
+                self.update(*hash, moment, |row| {
+                    if row.owed < moment {
+                        row.waive(moment)
+                    }
+                });
+            }
+        }
+
+        let Entry { timestamp: at, flush_at: tick, firing, resolved, data } = entry;
+        self.confirm(&firing, &resolved, Confirmed { moment, at, tick, is_catch_up: false, data });
+    }
+
+    /// Adds what a release without ledgers stored beside the log entry of `moment`.
+    pub fn import_notified(&mut self, notified: &Notified, moment: Moment) {
+        self.replace_view(&notified.firing, moment);
+        self.open(&notified.unresolved, moment);
+    }
+
+    /// A message that lists only these alerts as firing may have replaced what the receiver knew.
+    fn replace_view(&mut self, firing: &[u64], moment: Moment) {
+        let listed = sorted(firing);
+        for (hash, row) in &mut self.rows {
+            if row.is_known() && row.opened <= moment && listed.binary_search(hash).is_err() {
+                row.end_episode(moment);
+                row.touched = row.touched.max(moment);
+            }
+        }
+        self.open(firing, moment);
+    }
+}
+
+fn sorted(hashes: &[u64]) -> Vec<u64> {
+    let mut hashes = hashes.to_vec();
+    hashes.sort_unstable();
+    hashes
+}

@@ -1,0 +1,191 @@
+//! What a flush records in a ledger, and what it gives up.
+
+use std::time::Duration;
+
+use hashbrown::HashSet;
+use jiff::Timestamp;
+
+use super::{Ledger, Moment, Row};
+use crate::notification::{GroupState, MemberState, MuteCause, Policy};
+use crate::time;
+
+/// How long a finished row overrides older copies of itself.
+const FINISHED_KEEP: Duration = Duration::from_secs(2 * 3600);
+
+/// A notification about one alert that will not be delivered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Dropped {
+    /// Why.
+    pub cause: DropCause,
+    /// The alert.
+    pub hash: u64,
+}
+
+/// Why a notification is given up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DropCause {
+    /// Firing: the alert is both resolved and muted.
+    Muted,
+    /// Firing: the alert has been resolved for longer than the maximum delay.
+    MaxDelay,
+    /// Firing: a reload has removed the integration.
+    Removed,
+    /// Resolved: the receiver has not accepted it within the retention.
+    Retention,
+}
+
+impl DropCause {
+    /// All causes.
+    pub const ALL: [Self; 4] = [Self::Muted, Self::MaxDelay, Self::Removed, Self::Retention];
+
+    /// The value of the metric label.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Muted => "muted",
+            Self::MaxDelay => "max_delay",
+            Self::Removed => "removed",
+            Self::Retention => "retention",
+        }
+    }
+
+    /// The cause for people.
+    #[must_use]
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Muted => "resolved and muted before firing was delivered",
+            Self::MaxDelay => "firing not delivered within --notify.max-delay of the resolution",
+            Self::Removed => "integration removed before firing was delivered",
+            Self::Retention => "resolution not delivered within --data.retention",
+        }
+    }
+}
+
+impl Policy {
+    /// Why an owed firing is no longer sent, if that is so.
+    pub(super) fn drop_cause(&self, member: &MemberState, now: Timestamp) -> Option<DropCause> {
+        let is_too_old = time::add(member.resolved_at?, self.max_delay) < now;
+        member.mute.map(|_| DropCause::Muted).or(is_too_old.then_some(DropCause::MaxDelay))
+    }
+}
+
+impl Ledger {
+    /// Owes firing for alerts that were active at `tick` and resolved before its flush could run.
+    pub fn owe_missed(&mut self, alerts: &[u64], tick: Timestamp, moment: Moment) {
+        for hash in alerts {
+            self.update(*hash, moment, |row| {
+                // Otherwise an earlier run of this flush, or a peer, has dealt with the alert.
+                if millis(row.episode).cast_signed() < tick.as_millisecond() {
+                    row.owe();
+                }
+            });
+        }
+    }
+
+    /// Records what a flush finds.
+    pub fn flush(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
+        for member in group.members {
+            if member.is_active() && !group.is_waiting {
+                self.update(member.hash, moment, Row::owe);
+            } else if member.has_ended() || member.mute == Some(MuteCause::Acknowledged) {
+                self.update(member.hash, moment, |row| row.end_episode(moment));
+            } else if member.mute == Some(MuteCause::Moved) {
+                self.update(member.hash, moment, |row| row.waive(moment));
+            }
+
+            if member.has_ended() && !policy.send_resolved {
+                self.close(member.hash, moment);
+            }
+        }
+
+        if self.rows.values().any(|row| row.touched == moment) {
+            self.flushed_at = self.flushed_at.max(Some(group.tick));
+        }
+        self.note_withheld(group, policy);
+        self.prune(group, policy, moment);
+    }
+
+    /// Gives up what may no longer be sent. The caller must report the result.
+    #[must_use]
+    pub fn drop_overdue(
+        &mut self,
+        group: &GroupState<'_>,
+        policy: &Policy,
+        moment: Moment,
+    ) -> Vec<Dropped> {
+        let deadline = self.attempt.as_ref().map(|attempt| time::add(attempt.at, policy.timeout));
+        let mut dropped = Vec::new();
+
+        for member in group.members {
+            let hash = member.hash;
+            if self.is_in_flight(hash) && Some(group.now) < deadline {
+                continue;
+            }
+
+            if let Some(cause) = policy.drop_cause(member, group.now).filter(|_| self.owes(hash)) {
+                self.update(hash, moment, |row| row.waive(moment));
+                dropped.push(Dropped { cause, hash });
+            }
+            if self.is_resolution_overdue(member, policy) {
+                self.close(hash, moment);
+                dropped.push(Dropped { cause: DropCause::Retention, hash });
+            }
+        }
+        dropped
+    }
+
+    /// Closes an incident without a message.
+    fn close(&mut self, hash: u64, moment: Moment) {
+        if self.is_open(hash) {
+            self.update(hash, moment, |row| row.closed = moment);
+        }
+    }
+
+    /// Whether an attempt has failed even after the retention, not counting mutes.
+    fn is_resolution_overdue(&self, member: &MemberState, policy: &Policy) -> bool {
+        let Some(attempt) = self.attempt.as_ref().filter(|one| one.failure.is_some()) else {
+            return false;
+        };
+        let unmuted_at = self.withheld_at.map(|at| time::add(at, withheld_step(policy)));
+
+        member.has_ended()
+            && self.is_open(member.hash)
+            && member.resolved_at.max(unmuted_at) < Some(time::sub(attempt.at, policy.retention))
+    }
+
+    fn note_withheld(&mut self, group: &GroupState<'_>, policy: &Policy) {
+        let open = || group.members.iter().filter(|member| self.is_open(member.hash));
+        let is_withheld = open().any(|member| member.resolved_at.is_some())
+            && open().any(|member| member.mute.is_some() && !policy.resolves(member));
+
+        if is_withheld && self.withheld_at < Some(time::sub(group.tick, withheld_step(policy))) {
+            self.withheld_at = Some(group.tick);
+        }
+    }
+
+    /// Removes finished rows, and rows whose alerts have been gone for the retention.
+    fn prune(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
+        let mut members = None;
+        self.rows.retain(|hash, row| {
+            let age = Duration::from_millis(millis(moment.saturating_sub(row.touched)));
+            let keep =
+                if row.is_finished() { FINISHED_KEEP } else { policy.retention.max(FINISHED_KEEP) };
+            let hashes = || group.members.iter().map(|member| member.hash).collect::<HashSet<_>>();
+
+            let stays = age <= keep || members.get_or_insert_with(hashes).contains(hash);
+            if !stays {
+                self.pruned = self.pruned.max(row.touched);
+            }
+            stays
+        });
+    }
+}
+
+fn millis(moment: Moment) -> u64 {
+    moment >> 16
+}
+
+/// `withheld_at` moves in such steps, so that a long mute causes few writes.
+fn withheld_step(policy: &Policy) -> Duration {
+    policy.retention / 16
+}

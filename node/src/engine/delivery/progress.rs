@@ -1,0 +1,232 @@
+//! What one delivery does next, and how its attempts are counted and logged.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tocsin_core::route::RouteIndex;
+use tocsin_core::time;
+use tocsin_service::host::random_unit;
+use tokio::time::Instant;
+use tracing::{debug, error};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Series, due};
+use super::claim::all_better_failed;
+use super::outages::RetryPlan;
+use super::retry::{GiveUp, Retries};
+use crate::client::SendError;
+use crate::engine::flush::Flush;
+use crate::engine::state::config::ActiveIntegration;
+use crate::notify::WAIT_MAX;
+
+/// As in Alertmanager, a notification counts as failed at the next flush, but not before this time.
+const FAILED_AFTER: Duration = Duration::from_secs(10);
+
+pub(super) enum Next {
+    End,
+    Attempt,
+    /// Until then at the latest.
+    WaitForPeer(Instant),
+    Retry(RetryPlan),
+}
+
+pub(super) struct Progress {
+    /// The group's last flush.
+    flush: Arc<Flush>,
+    /// Which of the receiver's integrations.
+    index: usize,
+    began: Instant,
+    /// Messages from this time on belong into the lives of the alerts.
+    noted_from: Timestamp,
+    retries: Retries,
+    /// When `retries` began to count.
+    counted_from: Instant,
+    /// The end of the wait that the service has asked for.
+    not_before: Instant,
+    /// How often in a row the claim was refused.
+    refused_claims: u8,
+    /// The receiver has refused the catch-up of this flush.
+    skips_catch_up: bool,
+    /// Why this node notifies in place of the group's owner, if it does.
+    takeover: Option<&'static str>,
+    /// `None` before the first request, and during an attempt.
+    series: Option<Box<Series>>,
+}
+
+impl Progress {
+    pub(super) fn new(flush: Arc<Flush>, index: usize) -> Self {
+        let now = Instant::now();
+        Self {
+            noted_from: time::sub(flush.batch.tick, flush.route.group_interval / 2),
+            flush,
+            index,
+            began: now,
+            retries: Retries::default(),
+            counted_from: now,
+            not_before: now,
+            refused_claims: 0,
+            skips_catch_up: false,
+            takeover: None,
+            series: None,
+        }
+    }
+
+    /// Continues with the group's next flush. Returns when a waiting delivery should look again.
+    pub(super) fn take_over(&mut self, flush: Arc<Flush>, is_due: bool) -> Instant {
+        let is_overdue = FAILED_AFTER <= self.counted_from.elapsed();
+        if is_due && is_overdue {
+            self.count_failure(GiveUp::Deadline);
+        }
+
+        self.flush = flush;
+        self.skips_catch_up = false;
+        match (is_due, is_overdue) {
+            (false, _) => Instant::now(),
+            (true, true) => self.not_before,
+            (true, false) => self.not_before.max(self.counted_from + FAILED_AFTER),
+        }
+    }
+
+    /// Decides on the group as it is now.
+    pub(super) fn review(&mut self) -> Next {
+        let group = self.flush.current(false);
+        let ledger = self.flush.ledger(self.integration()).ledger;
+        match due(&self.flush, self.integration(), &ledger, &group, self.skips_catch_up) {
+            Some(_) => self.take_turn(),
+            None => Next::End,
+        }
+    }
+
+    /// It is this node's turn if it owns the group, has waited for its rank, or is next to try.
+    pub(super) fn take_turn(&mut self) -> Next {
+        let cluster = &self.flush.shared.cluster;
+        let rank = cluster.rank(self.flush.batch.key.as_bytes());
+        let turn_at = self.began + cluster.rank_wait(rank.own);
+
+        self.takeover = if rank.is_owner() {
+            None
+        } else if turn_at <= Instant::now() {
+            Some("waited")
+        } else if all_better_failed(&self.flush, self.integration(), &rank) {
+            Some("failed")
+        } else {
+            return Next::WaitForPeer(turn_at);
+        };
+        Next::Attempt
+    }
+
+    pub(super) fn lane_and_route(&self) -> (u64, RouteIndex) {
+        (self.integration().lane, self.flush.batch.route)
+    }
+
+    pub(super) fn attempt(&mut self) -> AttemptTask {
+        AttemptTask {
+            flush: Arc::clone(&self.flush),
+            index: self.index,
+            skips_catch_up: self.skips_catch_up,
+            takeover: self.takeover,
+            series: self.series.take(),
+        }
+    }
+
+    pub(super) fn conclude(&mut self, report: AttemptReport) -> Next {
+        let has_new_flush = !Arc::ptr_eq(&report.flush, &self.flush);
+        self.series = report.series;
+
+        let has_more = match report.outcome {
+            AttemptOutcome::NothingDue => false,
+            AttemptOutcome::NotPermitted => return self.wait_for_claim(),
+            AttemptOutcome::Made { result, is_catch_up } => {
+                self.refused_claims = 0;
+                self.retries.note(&self.flush.integrations()[self.index].name, &result);
+                match result {
+                    Ok(()) => self.reset_retries(),
+                    Err(error) if error.retry() => return self.retry(&error, has_new_flush),
+                    Err(_) => {
+                        self.skips_catch_up = is_catch_up && !has_new_flush;
+                        self.count_failure(GiveUp::Refused);
+                    }
+                }
+                is_catch_up
+            }
+        };
+
+        if !has_more && !has_new_flush {
+            return Next::End;
+        }
+        self.note_lives();
+        self.review()
+    }
+
+    pub(super) fn end(&self) {
+        self.note_lives();
+        self.flush.after_delivery();
+    }
+
+    /// The node stops, or has another configuration.
+    pub(super) fn cancel(mut self) {
+        self.count_failure(GiveUp::Stopped);
+        self.flush.report_if_removed(self.integration());
+    }
+
+    fn integration(&self) -> &ActiveIntegration {
+        &self.flush.integrations()[self.index]
+    }
+
+    fn note_lives(&self) {
+        self.flush.note_lives(std::slice::from_ref(self.integration()), self.noted_from);
+    }
+
+    /// 100 ms, doubling to 3.2 s, ± 25 %. The end of the other attempt usually ends the wait sooner.
+    fn wait_for_claim(&mut self) -> Next {
+        let pause = Duration::from_millis(100 << self.refused_claims);
+        self.refused_claims = (self.refused_claims + 1).min(5);
+        Next::WaitForPeer(Instant::now() + pause.mul_f64(0.75 + random_unit() / 2.0))
+    }
+
+    fn retry(&mut self, error: &SendError, has_new_flush: bool) -> Next {
+        let now = Instant::now();
+        let at = now + self.retries.pause(error.retry_after(), random_unit());
+        self.not_before = now + error.retry_after().min(WAIT_MAX);
+        if has_new_flush && FAILED_AFTER <= self.counted_from.elapsed() {
+            self.count_failure(GiveUp::Deadline);
+        }
+
+        let address = error.unreachable();
+        Next::Retry(RetryPlan {
+            outage: xxh3_64_with_seed(
+                address.unwrap_or_default().as_bytes(),
+                self.integration().lane,
+            ),
+            is_unreachable: address.is_some(),
+            at,
+            not_before: self.not_before,
+        })
+    }
+
+    /// Counts the failed attempts so far as one failed notification. What is owed stays owed.
+    fn count_failure(&mut self, why: GiveUp) {
+        let Some(series) = self.series.take() else { return };
+        let Some((reason, error)) = self.retries.failure(&self.integration().name, why) else {
+            return;
+        };
+        let Flush { shared, route, batch, .. } = &*self.flush;
+
+        series.span.fail("notification failed");
+        self.flush.span.fail("notification failed");
+        shared.metrics.integration(self.integration().kind, &route.receiver).failure(reason);
+        if why == GiveUp::Stopped {
+            debug!(receiver = %route.receiver, group_key = %batch.key, %error, "Notify for alerts failed");
+        } else {
+            error!(receiver = %route.receiver, group_key = %batch.key, %error, "Notify for alerts failed");
+        }
+        self.reset_retries();
+    }
+
+    fn reset_retries(&mut self) {
+        self.series = None;
+        self.retries = Retries::default();
+        self.counted_from = Instant::now();
+    }
+}

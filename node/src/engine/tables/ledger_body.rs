@@ -1,0 +1,156 @@
+//! The stored form of a ledger. Alerts with equal rows share one entry, so a large group takes
+//! about eight bytes per alert.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use prost::Message;
+use tocsin_cluster::Malformed;
+use tocsin_core::ledger::{Confirmed, Failure, Ledger, Row, Unconfirmed};
+use tocsin_core::nflog::Reason;
+
+use super::body::{self, DataBody, Time};
+use super::nflog::{decode_data, encode_data};
+
+#[derive(Message)]
+struct LedgerBody {
+    #[prost(message, repeated, tag = "1")]
+    rows: Vec<RowsBody>,
+    #[prost(uint64, tag = "2")]
+    pruned: u64,
+    #[prost(message, optional, tag = "3")]
+    flushed_at: Option<Time>,
+    #[prost(message, optional, tag = "4")]
+    withheld_at: Option<Time>,
+    #[prost(message, optional, tag = "5")]
+    attempt: Option<LastAttemptBody>,
+    #[prost(message, optional, tag = "6")]
+    sent: Option<ConfirmedBody>,
+}
+
+#[derive(Message)]
+struct RowsBody {
+    #[prost(fixed64, repeated, tag = "1")]
+    hashes: Vec<u64>,
+    #[prost(uint64, tag = "2")]
+    episode: u64,
+    #[prost(uint64, tag = "3")]
+    owed: u64,
+    #[prost(uint64, tag = "4")]
+    told: u64,
+    #[prost(uint64, tag = "5")]
+    opened: u64,
+    #[prost(uint64, tag = "6")]
+    closed: u64,
+    #[prost(uint64, tag = "7")]
+    touched: u64,
+}
+
+#[derive(Message)]
+struct LastAttemptBody {
+    #[prost(uint64, tag = "1")]
+    moment: u64,
+    #[prost(message, optional, tag = "2")]
+    at: Option<Time>,
+    #[prost(string, tag = "3")]
+    node: String,
+    #[prost(string, tag = "4")]
+    reason: String,
+    #[prost(fixed64, repeated, tag = "5")]
+    firing: Vec<u64>,
+    #[prost(uint32, tag = "6")]
+    resolved: u32,
+    /// Absent until the attempt has failed.
+    #[prost(bool, optional, tag = "7")]
+    may_have_arrived: Option<bool>,
+}
+
+#[derive(Message)]
+struct ConfirmedBody {
+    #[prost(uint64, tag = "1")]
+    moment: u64,
+    #[prost(message, optional, tag = "2")]
+    at: Option<Time>,
+    #[prost(message, optional, tag = "3")]
+    tick: Option<Time>,
+    #[prost(bool, tag = "4")]
+    is_catch_up: bool,
+    #[prost(btree_map = "string, message", tag = "5")]
+    data: BTreeMap<String, DataBody>,
+}
+
+/// Equal ledgers have equal bytes.
+pub(super) fn encode(ledger: &Ledger) -> Bytes {
+    let mut by_row = BTreeMap::<Row, Vec<u64>>::new();
+    for (hash, row) in &ledger.rows {
+        by_row.entry(*row).or_default().push(*hash);
+    }
+    let rows = by_row.into_iter().map(|(row, hashes)| {
+        let Row { episode, owed, told, opened, closed, touched } = row;
+        RowsBody { hashes, episode, owed, told, opened, closed, touched }
+    });
+
+    body::encode(&LedgerBody {
+        rows: rows.collect(),
+        pruned: ledger.pruned,
+        flushed_at: ledger.flushed_at.map(Time::from),
+        withheld_at: ledger.withheld_at.map(Time::from),
+        attempt: ledger.attempt.as_ref().map(|attempt| LastAttemptBody {
+            moment: attempt.moment,
+            at: Some(attempt.at.into()),
+            node: attempt.node.to_string(),
+            reason: attempt.reason.as_str().to_owned(),
+            firing: attempt.firing.clone(),
+            resolved: attempt.resolved,
+            may_have_arrived: attempt.failure.map(|failure| failure == Failure::Unknown),
+        }),
+        sent: ledger.sent.as_ref().map(|sent| ConfirmedBody {
+            moment: sent.moment,
+            at: Some(sent.at.into()),
+            tick: Some(sent.tick.into()),
+            is_catch_up: sent.is_catch_up,
+            data: encode_data(&sent.data),
+        }),
+    })
+}
+
+pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
+    let ledger: LedgerBody = body::decode(bytes)?;
+    let rows = ledger.rows.into_iter().flat_map(|rows| {
+        let RowsBody { hashes, episode, owed, told, opened, closed, touched } = rows;
+        let row = Row { episode, owed, told, opened, closed, touched };
+        hashes.into_iter().map(move |hash| (hash, row))
+    });
+
+    Ok(Ledger {
+        rows: rows.collect(),
+        pruned: ledger.pruned,
+        flushed_at: body::optional_moment(ledger.flushed_at, "flushed_at")?,
+        withheld_at: body::optional_moment(ledger.withheld_at, "withheld_at")?,
+        attempt: ledger.attempt.map(decode_attempt).transpose()?,
+        sent: ledger.sent.map(decode_sent).transpose()?,
+    })
+}
+
+fn decode_attempt(attempt: LastAttemptBody) -> Result<Unconfirmed, Malformed> {
+    let failure = |is_unknown| if is_unknown { Failure::Unknown } else { Failure::NotDelivered };
+    Ok(Unconfirmed {
+        moment: attempt.moment,
+        at: body::moment(attempt.at, "at")?,
+        node: attempt.node.into(),
+        reason: Reason::parse(&attempt.reason),
+        firing: attempt.firing,
+        resolved: attempt.resolved,
+        failure: attempt.may_have_arrived.map(failure),
+    })
+}
+
+fn decode_sent(sent: ConfirmedBody) -> Result<Confirmed, Malformed> {
+    Ok(Confirmed {
+        moment: sent.moment,
+        at: body::moment(sent.at, "at")?,
+        tick: body::moment(sent.tick, "tick")?,
+        is_catch_up: sent.is_catch_up,
+        data: decode_data(sent.data),
+    })
+}

@@ -1,0 +1,81 @@
+//! Identifies where an integration delivers, so that its state follows it through a reload.
+
+use ring::digest::{Context, SHA256};
+use tocsin_service::yaml::{Kind, Node};
+
+use crate::block::tree::Tree;
+
+/// The keys, of any kind of integration, that select a server, an account or a recipient. Each also
+/// counts with the suffix `_file`.
+const KEYS: [&str; 32] = [
+    "agent_id",
+    "alert_source_token",
+    "api_key",
+    "api_secret",
+    "api_url",
+    "app_token",
+    "app_url",
+    "bot_token",
+    "channel",
+    "chat_id",
+    "corp_id",
+    "device",
+    "http_config",
+    "message_thread_id",
+    "phone_number",
+    "project",
+    "responders",
+    "room_id",
+    "routing_key",
+    "service_key",
+    "smarthost",
+    "target_arn",
+    "to",
+    "to_party",
+    "to_tag",
+    "to_user",
+    "token",
+    "token_id",
+    "topic_arn",
+    "url",
+    "user_key",
+    "webhook_url",
+];
+
+/// A hash of the destination as it is written: names of files count, not their contents. The hash
+/// is stored, and covers secrets, so it is a cryptographic one.
+pub(super) fn of(kind: &str, integration: &Node) -> u64 {
+    let mut settings = Vec::new();
+    if let Kind::Map(entries) = integration.kind() {
+        for entry in entries.iter() {
+            let key = entry.key.text();
+            if KEYS.contains(&key.strip_suffix("_file").unwrap_or(key)) {
+                settings.push(format!("{key}={}", canonical(&Tree::of(&entry.value))));
+            }
+        }
+    }
+    settings.sort();
+
+    let mut digest = Context::new(&SHA256);
+    digest.update(kind.as_bytes());
+    digest.update(settings.join(",").as_bytes());
+    digest.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// A text that depends neither on quotes nor on the order of keys.
+fn canonical(value: &Tree) -> String {
+    let mut parts: Vec<String> = match value {
+        Tree::Null => return String::new(),
+        Tree::Bool(value) => return value.to_string(),
+        Tree::Int(value) => return value.to_string(),
+        Tree::Unsigned(value) => return value.to_string(),
+        Tree::Float(value) => return value.to_string(),
+        Tree::Text(value) => return value.clone(),
+        Tree::List(items) => items.iter().map(canonical).collect(),
+        Tree::Map(entries) => {
+            entries.iter().map(|(key, value)| canonical(key) + "=" + &canonical(value)).collect()
+        }
+    };
+    parts.sort();
+    format!("[{}]", parts.join(","))
+}

@@ -1,0 +1,201 @@
+//! Scripted scenarios for the delivery rules that few random seeds reach.
+
+use std::ops::Range;
+
+use tocsin_service::sim::seeds;
+
+use super::{Replay, plain, seconds};
+use crate::sim::check::{check, report};
+use crate::sim::config::Route;
+use crate::sim::run::run;
+use crate::sim::scenario::{
+    Alert, Behaviour, Exit, Fault, FaultKind, MINUTE, Ms, Post, Reload, SECOND, Scenario, Silence,
+    Target,
+};
+use crate::sim::trace::Request;
+
+/// Runs the checker, and returns the accepted requests of the last seed.
+fn delivered(mut scenario: Scenario) -> Vec<Request> {
+    scenario.posts.sort_by_key(|post| post.at);
+    let mut requests = Vec::new();
+    for seed in seeds(1) {
+        let _replay = Replay(seed);
+        scenario.seed = seed;
+        let trace = run(&scenario);
+        if let Some(violation) = check(&scenario, &trace).first() {
+            panic!("{}", report(&scenario, &trace, violation));
+        }
+        requests = trace.requests;
+    }
+    requests.retain(Request::is_accepted);
+    requests
+}
+
+/// The alerts fire from second 20 on, and are due at second 22 and then every `interval`.
+fn firing(nodes: usize, alerts: usize, interval: Ms) -> Scenario {
+    let mut scenario = plain(nodes, alerts, &[], false);
+    scenario.config.routes[0].group_interval = interval;
+    scenario.posts.push(post(20, 0..alerts, seconds(20, 3_600)));
+    scenario
+}
+
+fn post(second: Ms, alerts: Range<usize>, times: Range<Ms>) -> Post {
+    Post {
+        at: second * SECOND,
+        node: None,
+        alerts: alerts.map(|one| (one, times.clone())).collect(),
+    }
+}
+
+fn receiver(behaviour: Behaviour, during: Range<Ms>) -> Fault {
+    Fault { during, kind: FaultKind::Receiver { endpoint: 0, only_node: None, behaviour } }
+}
+
+fn down(node: usize, during: Range<Ms>, clock_error: Ms) -> Fault {
+    Fault { during, kind: FaultKind::Down { node, exit: Exit::PowerLoss, clock_error } }
+}
+
+/// Adds an alert of another name and team that fires from that second on.
+fn add_page(scenario: &mut Scenario, second: Ms) {
+    let page = scenario.alerts.len();
+    scenario.alerts.push(Alert { name: "Page", team: "web" });
+    scenario.posts.push(post(second, page..page + 1, seconds(second, 3_600)));
+}
+
+#[test]
+fn peers_deliver_what_one_node_cannot_although_its_other_integration_succeeds() {
+    for behaviour in [Behaviour::RefuseConnections, Behaviour::DropPackets] {
+        let mut scenario = firing(3, 12, 5 * MINUTE);
+        scenario.config.endpoints.extend_from_within(..);
+        scenario.skews[0] = 300;
+        let kind = FaultKind::Receiver { endpoint: 0, only_node: Some(0), behaviour };
+        scenario.faults.push(Fault { during: seconds(0, 120), kind });
+
+        assert_eq!(delivered(scenario).len(), 2 * 12);
+    }
+}
+
+#[test]
+fn pending_retries_resume_at_once_after_a_restart() {
+    let mut scenario = firing(1, 1, 5 * MINUTE);
+    scenario.faults =
+        vec![receiver(Behaviour::Unavailable, seconds(0, 35)), down(0, seconds(30, 40), 0)];
+
+    assert!(seconds(40, 41).contains(&delivered(scenario)[0].at));
+}
+
+#[test]
+fn an_incident_is_closed_although_its_sender_dies_during_the_request() {
+    for nodes in [1, 3] {
+        let mut scenario = firing(nodes, 12, 10 * SECOND);
+        scenario.posts.push(post(23, 0..12, seconds(20, 23)));
+        scenario.faults =
+            vec![receiver(Behaviour::Hang, seconds(0, 23)), down(0, seconds(24, 30), 0)];
+        // No catch-up is sent for a muted alert, so only the recorded attempt leads to a resolution.
+        let during = seconds(23, 120);
+        scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+
+        assert_eq!(delivered(scenario).iter().flat_map(|one| &one.resolved).count(), 12);
+    }
+}
+
+#[test]
+fn what_each_side_of_a_partition_has_notified_is_resolved() {
+    let mut scenario = firing(2, 2, 20 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    let on_own_node =
+        |side| Post { node: Some(side), ..post(20, side..side + 1, seconds(20, 3_600)) };
+    scenario.posts = vec![on_own_node(0), on_own_node(1), post(36, 0..2, seconds(20, 36))];
+    let kind = FaultKind::Partition { side: vec![0], is_one_way: false };
+    scenario.faults.push(Fault { during: seconds(10, 30), kind });
+
+    assert_eq!(delivered(scenario).last().unwrap().resolved, [0, 1]);
+}
+
+#[test]
+fn a_rolling_reload_during_requests_repeats_nothing() {
+    for (is_reordered, is_renamed) in [(true, false), (false, true), (true, true)] {
+        let mut scenario = firing(3, 6, 10 * SECOND);
+        scenario.config.endpoints.extend_from_within(..);
+        scenario.faults.push(receiver(Behaviour::Slow(40 * SECOND), seconds(0, 30)));
+        scenario.reloads.push(Reload {
+            at: 23 * SECOND,
+            gap: 20 * SECOND,
+            is_reordered,
+            is_renamed,
+        });
+
+        assert_eq!(delivered(scenario).len(), 2 * 6);
+    }
+}
+
+#[test]
+fn an_alert_that_expired_in_a_silence_does_not_fire_after_a_restart() {
+    let mut scenario = plain(2, 6, &[seconds(20, 30)], true);
+    let during = seconds(10, 50);
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+    scenario.faults = vec![down(0, seconds(55, 120), 0), down(1, seconds(60, 61), 0)];
+
+    assert_eq!(delivered(scenario), []);
+}
+
+#[test]
+fn a_node_that_starts_with_a_wrong_clock_resolves_nothing() {
+    for clock_error in [-10 * MINUTE, 10 * MINUTE, 180 * MINUTE] {
+        let mut scenario = plain(3, 12, &[seconds(20, 120)], true);
+        scenario.faults.push(down(0, seconds(30, 40), clock_error));
+
+        assert_eq!(delivered(scenario).len(), 12);
+    }
+}
+
+#[test]
+fn a_page_does_not_queue_behind_the_storm_of_another_route() {
+    let mut scenario = firing(1, 400, 5 * MINUTE);
+    let route = Route { team: Some("web"), ..scenario.config.routes[0].clone() };
+    scenario.config.routes.insert(0, route);
+    add_page(&mut scenario, 21);
+    scenario.faults.push(receiver(Behaviour::Slow(5 * SECOND), seconds(0, 120)));
+
+    assert_eq!(delivered(scenario).len(), 401);
+}
+
+#[test]
+fn delivery_resumes_soon_behind_groups_that_have_been_silenced() {
+    for behaviour in [Behaviour::RefuseConnections, Behaviour::Unavailable] {
+        let mut scenario = firing(1, 20, 5 * MINUTE);
+        add_page(&mut scenario, 25);
+        scenario.faults.push(receiver(behaviour, seconds(0, 100)));
+        let during = seconds(99, 120);
+        scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+
+        assert_eq!(delivered(scenario).len(), 1);
+    }
+}
+
+#[test]
+fn a_restarted_group_wait_delays_no_resolution() {
+    let mut scenario = firing(1, 2, 10 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].group_wait = 40 * SECOND;
+    scenario.posts = vec![
+        post(1, 0..1, seconds(0, 3_600)),
+        post(46, 1..2, seconds(46, 3_600)),
+        post(66, 0..1, seconds(0, 66)),
+    ];
+    let during = seconds(45, 65);
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+
+    let times = Vec::from_iter(delivered(scenario).iter().map(|one| one.at / SECOND));
+    assert_eq!(times, [41, 71, 105]);
+}
+
+#[test]
+fn the_end_of_a_mute_never_postpones_a_regular_flush() {
+    let mut scenario = firing(1, 1, 30 * SECOND);
+    scenario.config.routes[0].group_wait = 30 * SECOND;
+    let during = seconds(10, 75);
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+
+    assert_eq!(delivered(scenario)[0].at / SECOND, 80);
+}
