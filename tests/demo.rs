@@ -26,6 +26,19 @@ fn demo_takes_an_alert_shows_it_and_leaves_nothing() {
     demo.wait_line("shows the notification", |line| {
         (line.contains("notification") && line.contains("DemoAlert")).then_some(())
     });
+
+    for key in ["k 1", "b", ""] {
+        demo.write_line(key);
+    }
+    demo.wait_line("shows the fallback", |line| {
+        (line.contains("fallback, firing: DemoAlert number 2") && line.contains("401"))
+            .then_some(())
+    });
+    demo.write_line("b");
+    demo.wait_line("shows the missed notification", |line| {
+        line.contains("notification, firing: DemoAlert number 2").then_some(())
+    });
+
     demo.signal("INT");
     assert!(demo.wait_end(Duration::from_secs(30)).success());
     eventually("every port is free again", Duration::from_secs(5), || {

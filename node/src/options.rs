@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgAction, Args, Command, FromArgMatches as _};
 pub use tocsin_cluster::OWN_FLAGS;
+use tocsin_core::fallback::FallbackRule;
 use tocsin_core::heartbeat::LOST;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{Matcher, Matchers, Mode, parse_matchers};
@@ -96,6 +97,12 @@ pub struct Options {
     /// How long after an alert has resolved its undelivered firing notification is still sent
     #[arg(help_heading = OWN_FLAGS, long = "notify.max-delay", value_name = "TIME", default_value = "1h", value_parser = duration)]
     pub notify_max_delay: Duration,
+    /// Notify OTHER when RECEIVER fails (repeatable). *=OTHER covers all other receivers; RECEIVER= opts one out
+    #[arg(help_heading = OWN_FLAGS, long = "notify.fallback", value_name = "RECEIVER=OTHER", action = ArgAction::Append)]
+    pub notify_fallbacks: Vec<FallbackRule>,
+    /// How long a firing notification may fail before the fallback receiver is notified
+    #[arg(help_heading = OWN_FLAGS, long = "notify.fallback-after", value_name = "TIME", default_value = "2m", value_parser = duration)]
+    pub notify_fallback_after: Duration,
     /// Address of API and pages (repeatable)
     #[arg(long = "web.listen-address", value_name = "ADDRESS", default_value = ":9093", action = ArgAction::Append)]
     pub web_listen_addresses: Vec<String>,

@@ -96,6 +96,7 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
     let member = |hash: &u64| MemberState { hash: *hash, resolved_at: None, mute: None };
     let members: Vec<_> = hashes.iter().map(member).collect();
     let policy = Policy {
+        is_fallback: false,
         keeps_incidents: false,
         send_resolved: true,
         muted_ends_now: false,

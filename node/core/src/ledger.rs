@@ -6,6 +6,7 @@
 
 mod attempt;
 mod due;
+mod fallback;
 mod flush;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+pub use fallback::Streak;
 pub use flush::{DropCause, Dropped};
 
 use crate::nflog::{DataValue, Reason};
@@ -37,6 +39,10 @@ pub struct Ledger {
     pub attempt: Option<Unconfirmed>,
     /// The last confirmed message.
     pub sent: Option<Confirmed>,
+    /// Of an integration that has a fallback: the failures since that message.
+    pub streak: Option<Streak>,
+    /// Of a fallback: when and why it last took over.
+    pub fallback_cause: Option<(Moment, String)>,
 }
 
 /// The state of one alert. Every field only grows.
@@ -116,6 +122,8 @@ impl Ledger {
             self.merge_attempt(attempt);
         }
         self.merge_sent(other.sent);
+        self.merge_streak(other.streak);
+        self.fallback_cause = self.fallback_cause.take().max(other.fallback_cause);
     }
 
     /// Whether the receiver knows that the alert fires.

@@ -4,6 +4,7 @@
 
 pub mod alert;
 pub mod ends;
+pub mod fallback;
 pub mod group;
 pub mod heartbeat;
 pub mod history;

@@ -69,6 +69,8 @@ pub enum MuteCause {
 pub struct Policy {
     /// `resolved` closes an incident of the group: that disturbs nobody, but an open one goes on paging.
     pub keeps_incidents: bool,
+    /// The integration is owed only what another one could not deliver.
+    pub is_fallback: bool,
     /// Whether ends are sent.
     pub send_resolved: bool,
     /// `--notify.muted-ends=now`: ends of muted alerts are sent at once.
@@ -99,6 +101,11 @@ pub struct Content {
 }
 
 impl Policy {
+    /// Whether an active alert becomes due just by being in the group.
+    pub(crate) fn takes_new_alerts(&self, group: &GroupState<'_>) -> bool {
+        !group.is_waiting && !self.is_fallback
+    }
+
     /// Whether the alert has ended, and no mute holds back its resolution.
     pub(crate) fn resolves(&self, member: &MemberState) -> bool {
         let passes_mute = match member.mute {

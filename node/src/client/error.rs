@@ -123,6 +123,29 @@ impl SendError {
         }
     }
 
+    /// The failure for a third party. Quotes no response and no setting: either may hold a secret.
+    pub(crate) fn summary(&self) -> String {
+        let words = match (self, self.reason()) {
+            (Self::Invalid { .. }, _) => {
+                "the message cannot be built; check its templates and files"
+            }
+            (Self::Unavailable { unreachable: Some(_), .. }, _) => "no connection",
+            (_, FailureReason::AuthError) => "credentials refused",
+            (_, FailureReason::RateLimited) => "too many requests",
+            (_, FailureReason::ServerError) => "server error",
+            (_, FailureReason::ContextDeadlineExceeded) => "no response in time",
+            (Self::Refused { .. }, _) => "message refused",
+            _ => "the request did not succeed",
+        };
+
+        let text = report(self);
+        let status = text.split_once("status code ").and_then(|(_, rest)| rest.get(..3));
+        match status.and_then(|status| status.parse::<u16>().ok()) {
+            Some(status) => format!("{words} (HTTP {status})"),
+            None => words.to_owned(),
+        }
+    }
+
     /// A failure of the network or the system: retryable.
     pub(crate) fn network(what: &str, source: impl Into<BoxError>) -> Self {
         let mut error = Self::unavailable(what, FailureReason::Other);

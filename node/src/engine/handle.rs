@@ -21,7 +21,7 @@ use super::reload::this_node::{self, ReloadError, Reloader};
 use super::reload::watcher;
 use super::state::Shared;
 use super::state::metrics::ApiVersion;
-use super::tables::history::HistoryTable;
+use super::tables::history::{HistoryTable, Latest};
 use super::tables::life::{AlertLife, LifeKey, LifeTable};
 use super::tables::nflog::LogTable;
 use super::trial::{self, Trial};
@@ -330,6 +330,21 @@ impl Handle {
     #[must_use]
     pub fn notifications(&self, receiver: &str) -> [u64; 2] {
         self.shared.metrics.notifications(receiver)
+    }
+
+    /// The name of a receiver's fallback, and the last results of its integrations in that role.
+    #[must_use]
+    pub fn fallback(&self, receiver: &str) -> Option<(Box<str>, Vec<Latest>)> {
+        let active = self.shared.active.load();
+        let integrations = || active.integrations(receiver).iter().filter(|one| one.is_fallback());
+        let latest = integrations().filter_map(|one| self.history().latest_of(&one.addressee));
+        Some((integrations().next()?.receiver.clone(), latest.collect()))
+    }
+
+    /// Why values of `--notify.fallback` have no effect with the loaded configuration.
+    #[must_use]
+    pub fn fallback_mistakes(&self) -> Vec<String> {
+        self.shared.active.load().fallback_mistakes.clone()
     }
 
     /// Whether new alerts are refused, because the limit of stored ones is reached.

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tocsin_core::fallback::is_fallback;
 use tocsin_core::label::Labels;
 use tocsin_core::nflog::integration_name;
 
 use super::state::Shared;
-use super::state::config::ActiveIntegration;
+use super::state::integration::ActiveIntegration;
 use crate::client::report;
 use crate::message::{Alert, AlertStatus, Kv};
 use crate::notify::{Batch, Context};
@@ -29,8 +30,9 @@ pub struct Trial {
 /// See [`crate::engine::Handle::test_receiver`].
 pub(super) async fn test(shared: &Shared, receiver: &str) -> Option<Vec<Trial>> {
     let active = shared.active.load_full();
-    let integrations = active.integrations(receiver);
-    if integrations.is_empty() || !active.routes().leads_to(receiver) {
+    let integrations = active.own_integrations(receiver);
+    let is_fallback = is_fallback(&shared.options.notify_fallbacks, receiver);
+    if integrations.is_empty() || !(active.routes().leads_to(receiver) || is_fallback) {
         return None;
     }
     let alert = alert(shared, receiver);

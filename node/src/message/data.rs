@@ -57,9 +57,22 @@ impl Alert {
     pub fn into_catch_up(self) -> Self {
         let ended_at = self.ends_at.map(|end| end.at).unwrap_or_default();
         let note = format!("already resolved at {ended_at:.0}");
-        let others = self.annotations.iter().filter(|(name, _)| *name != ALREADY_RESOLVED);
-        let annotations = others.chain([(ALREADY_RESOLVED, note.as_str())]).collect();
-        Self { status: AlertStatus::Firing, ends_at: None, annotations, ..self }
+        Self {
+            status: AlertStatus::Firing,
+            ends_at: None,
+            ..self.annotated(ALREADY_RESOLVED, &note)
+        }
+    }
+
+    /// The alert for a fallback receiver, with the failure that has brought it there.
+    #[must_use]
+    pub fn into_fallback(self, cause: &str) -> Self {
+        self.annotated("tocsin_fallback", cause)
+    }
+
+    fn annotated(self, name: &str, value: &str) -> Self {
+        let others = self.annotations.iter().filter(|(other, _)| *other != name);
+        Self { annotations: others.chain([(name, value)]).collect(), ..self }
     }
 }
 

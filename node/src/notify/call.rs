@@ -216,7 +216,8 @@ fn acknowledge_url(
     if !parts.has_pages || !alerts.iter().any(|alert| alert.status == AlertStatus::Firing) {
         return String::new();
     }
-    let message = MessageId { group: group_sum(&context.group_key, receiver), at: now };
+    let group = context.original_group.unwrap_or_else(|| group_sum(&context.group_key, receiver));
+    let message = MessageId { group, at: now };
     format!("{}/ack/{message}", parts.external_url)
 }
 

@@ -50,6 +50,7 @@ use std::time::Duration;
 
 use futures_util::{FutureExt as _, TryFutureExt as _};
 use tocsin_core::label::Labels;
+use tocsin_core::message_id::group_sum;
 use tocsin_core::nflog::DataValue;
 use tocsin_service::clock::Clock;
 use tokio::time::Instant;
@@ -253,6 +254,8 @@ pub struct Context {
     pub group_labels: Arc<Labels>,
     /// Labels of the route, rendered.
     pub route_labels: Kv,
+    /// For a fallback: the group whose alerts a link acknowledges.
+    original_group: Option<u64>,
     /// Of the last attempt; see `Call::check_wait`.
     destination: Mutex<Option<u64>>,
     /// See [`Context::keep`].
@@ -264,6 +267,16 @@ impl Context {
     #[must_use]
     pub fn new(group_key: Arc<str>, group_labels: Arc<Labels>, route_labels: Kv) -> Self {
         Self { group_key, group_labels, route_labels, ..Self::default() }
+    }
+
+    /// The context for the fallback of `receiver`, which has an incident key of its own.
+    #[must_use]
+    pub fn into_fallback(self, receiver: &str) -> Self {
+        Self {
+            original_group: Some(group_sum(&self.group_key, receiver)),
+            group_key: format!("{}:fallback", self.group_key).into(),
+            ..self
+        }
     }
 
     /// Keeps a receiver's data for further attempts, though this one may fail.

@@ -7,12 +7,17 @@ use super::scenario::{Ms, Reload};
 /// With `Config::inhibits`, an alert of this name inhibits the other alerts of its team.
 pub(super) const INHIBITOR: &str = "HostDown";
 
+/// The receiver that no route names and no reload renames.
+pub(super) const FALLBACK: usize = 9;
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Config {
     /// The children of the root route, whose own receiver has no integration.
     pub(super) routes: Vec<Route>,
     pub(super) endpoints: Vec<Endpoint>,
     pub(super) inhibits: bool,
+    /// `--notify.fallback-after`, if all receivers fall back to [`FALLBACK`].
+    pub(super) fallback_after: Option<Ms>,
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +42,11 @@ pub(super) struct Endpoint {
 }
 
 impl Config {
+    pub(super) fn add_fallback(&mut self, after: Ms) {
+        self.fallback_after = Some(after);
+        self.endpoints.push(Endpoint { receiver: FALLBACK, send_resolved: true, timeout: None });
+    }
+
     /// The file after a reload, as JSON.
     pub(super) fn file(&self, reload: Reload) -> String {
         let prefix = if reload.is_renamed { "renamed" } else { "receiver" };
@@ -49,7 +59,10 @@ impl Config {
             if reload.is_reordered {
                 webhooks.reverse();
             }
-            let name = format!("{prefix}{}", same[0].1.receiver);
+            let name = match same[0].1.receiver {
+                FALLBACK => "fallback".to_owned(),
+                receiver => format!("{prefix}{receiver}"),
+            };
             receivers.push(json!({"name": name, "webhook_configs": webhooks}));
         }
 

@@ -95,7 +95,8 @@ impl Generator {
         teams.push(None);
         let routes = teams.into_iter().map(|team| self.route(team, receivers)).collect();
 
-        self.scenario.config = Config { routes, endpoints, inhibits: self.random.one_in(3) };
+        self.scenario.config =
+            Config { routes, endpoints, inhibits: self.random.one_in(3), fallback_after: None };
     }
 
     fn route(&mut self, team: Option<&'static str>, receivers: usize) -> Route {
@@ -301,6 +302,10 @@ impl Generator {
             let first_evaluation = self.time(0..evaluation_interval);
             let replica = Prometheus { first_evaluation, evaluation_interval, resend_delay };
             self.scenario.posts.extend(replica.posts(&self.outages, self.scenario.length));
+        }
+
+        if self.random.one_in(3) {
+            self.scenario.config.add_fallback(self.random.choose(&[30 * SECOND, MINUTE]));
         }
 
         self.scenario.posts.sort_by_key(|post| post.at);

@@ -143,7 +143,11 @@ impl Stage {
 
         let last_reload = self.scenario.reloads.iter().rfind(|reload| reload.at <= self.now());
         let config_file = self.write_config(node, last_reload.copied().unwrap_or_default());
-        let options = Options { config_file, storage_path, ..Options::default() };
+        let mut options = Options { config_file, storage_path, ..Options::default() };
+        if let Some(after) = self.scenario.config.fallback_after {
+            options.notify_fallbacks.push("*=fallback".parse().unwrap());
+            options.notify_fallback_after = Duration::from_millis(after.unsigned_abs());
+        }
 
         let process = Process::start(host, options, cluster).await;
         self.running.lock().unwrap()[node] = Some((process.handle.clone(), exited));

@@ -7,6 +7,7 @@ use askama::Template;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
+use tocsin_core::fallback::is_fallback;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, parse_matchers};
 use tocsin_core::mute::{Intervals, out_of_hours};
@@ -69,10 +70,27 @@ struct ShownReceiver {
     used: bool,
     sent: u64,
     failed: u64,
-    last_sent: Option<When>,
+    results: LastResults,
+    /// The fallback's name, and its results for this receiver.
+    fallback: Option<(Box<str>, LastResults)>,
+    to: String,
+}
+
+struct LastResults {
+    sent: Option<When>,
     /// Since when notifications fail, and why.
     trouble: Option<(When, String)>,
-    to: String,
+}
+
+impl LastResults {
+    fn new(integrations: &[Latest], now: Timestamp) -> Self {
+        let sent = integrations.iter().filter_map(|latest| latest.sent).max();
+        let failing = integrations.iter().find_map(|latest| latest.failing.as_ref());
+        Self {
+            sent: sent.map(|at| When::distance(at, now)),
+            trouble: failing.map(|failing| (When::moment(failing.since), cause(&failing.why))),
+        }
+    }
 }
 
 pub(super) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
@@ -250,19 +268,16 @@ fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
         let kinds: Vec<&str> = receiver.integrations.iter().map(|one| one.kind).collect();
         let latest = |one| app.engine.history().latest(&receiver.name, one);
         let last: Vec<Latest> = receiver.integrations.iter().filter_map(latest).collect();
-        let trouble = last.iter().find_map(|last| last.failing.as_ref());
+        let fallback = app.engine.fallback(&receiver.name);
+        let is_fallback = is_fallback(&app.engine.options().notify_fallbacks, &receiver.name);
         ShownReceiver {
             name: receiver.name.to_string(),
             integrations: kinds.join(", "),
-            used: config.routes.iter().any(|(_, route)| route.receiver == receiver.name),
+            used: is_fallback || config.routes.leads_to(&receiver.name),
             sent,
             failed,
-            last_sent: last
-                .iter()
-                .filter_map(|last| last.sent)
-                .max()
-                .map(|at| When::distance(at, now)),
-            trouble: trouble.map(|one| (When::moment(one.since), cause(&one.why))),
+            results: LastResults::new(&last, now),
+            fallback: fallback.map(|(name, latest)| (name, LastResults::new(&latest, now))),
             to: format!("history{}", link::query([("receiver", &*receiver.name)])),
         }
     });

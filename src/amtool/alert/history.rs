@@ -92,8 +92,9 @@ fn line(alike: &[Attempt], context: &Context<'_>) -> String {
     };
     let end = match last.result.as_str() {
         "sent" => {
+            let note = if text.is_empty() { String::new() } else { format!("; {text}") };
             return format!(
-                "sent at {at} by node {node}: {reason}, {firing} firing, {resolved} resolved"
+                "sent at {at} by node {node}: {reason}, {firing} firing, {resolved} resolved{note}"
             );
         }
         "retried" => "will retry",

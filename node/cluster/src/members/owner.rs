@@ -58,8 +58,8 @@ pub(crate) fn rank(view: &View, group_key: &[u8]) -> Rank {
         let score = score(member.node, group_key);
         (member.behind.is_some(), std::cmp::Reverse((score, member.node)))
     };
-    let own = view.me().filter(may_notify).map(place);
-    let others = view.members.iter().filter(|member| !member.me).filter(may_notify);
+    let own = view.notifying().find(|member| member.me).map(place);
+    let others = view.notifying().filter(|member| !member.me);
     let mut better: Vec<_> = others
         .map(|member| (place(member), member.node))
         .filter(|(place, _)| own.is_none_or(|own| *place < own))
@@ -72,14 +72,10 @@ pub(crate) fn rank(view: &View, group_key: &[u8]) -> Rank {
 /// Whether two views give the same [`rank`] for every group.
 pub(crate) fn have_same_ranks(one: &View, other: &View) -> bool {
     let places = |view: &View| {
-        let members = view.members.iter().filter(may_notify);
+        let members = view.notifying();
         Vec::from_iter(members.map(|member| (member.node, member.behind.is_some())))
     };
     places(one) == places(other)
-}
-
-fn may_notify(member: &&Member) -> bool {
-    member.state == MemberState::Live && member.ready && !member.leaving
 }
 
 /// The configuration of most live ready members; of equally frequent ones the one loaded last.

@@ -174,6 +174,11 @@ impl View {
         self.members.iter().filter(|member| member.state == MemberState::Live)
     }
 
+    /// The members that take turns to notify.
+    pub fn notifying(&self) -> impl Iterator<Item = &Member> {
+        self.present().filter(|member| member.ready && !member.leaving)
+    }
+
     /// Members that are dead or unreachable, and addresses never reached, for Alertmanager's `failed_peers`.
     #[must_use]
     pub fn failed(&self) -> usize {

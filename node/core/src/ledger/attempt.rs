@@ -66,6 +66,7 @@ impl Ledger {
             self.update(*hash, moment, |row| row.closed = row.closed.max(row.opened.min(moment)));
         }
         self.merge_sent(Some(message));
+        self.merge_streak(None);
     }
 
     /// Whether a log entry, written at `moment`, is a message that the ledger lacks.

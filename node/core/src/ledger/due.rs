@@ -28,9 +28,9 @@ impl Ledger {
         policy: &Policy,
         is_catch_up: impl Fn(&MemberState) -> bool,
     ) -> Option<Content> {
-        let is_active = |member: &MemberState| {
-            member.is_active() && (!group.is_waiting || self.needs(member.hash))
-        };
+        let takes_new = policy.takes_new_alerts(group);
+        let is_active =
+            |member: &MemberState| member.is_active() && (takes_new || self.needs(member.hash));
         let is_open = |member: &MemberState| policy.send_resolved && self.is_open(member.hash);
         let firing = group.hashes(|member| is_active(member) || is_catch_up(member));
 
@@ -41,7 +41,7 @@ impl Ledger {
             may_resolve && is_open(member) && policy.resolves(member) && !is_catch_up(member)
         });
 
-        let is_news = |hash: &u64| self.owes(*hash) || !(group.is_waiting || self.knows(*hash));
+        let is_news = |hash: &u64| self.owes(*hash) || (takes_new && !self.knows(*hash));
         let reason = if firing.iter().any(is_news) {
             if self.is_between_incidents() { Reason::First } else { Reason::NewAlerts }
         } else if !resolved.is_empty() {
@@ -56,7 +56,10 @@ impl Ledger {
         };
 
         let content = Content { reason, firing, catch_up: group.hashes(is_catch_up), resolved };
-        (reason == Reason::First || !self.is_served(group, policy)).then_some(content)
+        // A fallback gets its alerts between flushes, whenever an attempt has failed.
+        let is_urgent =
+            reason == Reason::First || (policy.is_fallback && reason == Reason::NewAlerts);
+        (is_urgent || !self.is_served(group, policy)).then_some(content)
     }
 
     fn is_between_incidents(&self) -> bool {
@@ -75,7 +78,7 @@ impl Ledger {
             .is_some_and(|sent| !sent.is_catch_up && policy.is_same_flush(sent.tick, group.tick))
     }
 
-    fn is_repeat_due(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
+    pub(super) fn is_repeat_due(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
         let Some(sent) = &self.sent else { return true };
         if policy.repeat_interval > policy.group_interval {
             return !group.is_waiting && sent.at < time::sub(group.tick, policy.repeat_interval);

@@ -85,7 +85,7 @@ impl Ledger {
     /// Records what a flush finds.
     pub fn flush(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
         for member in group.members {
-            if member.is_active() && !group.is_waiting {
+            if member.is_active() && policy.takes_new_alerts(group) {
                 self.update(member.hash, moment, Row::owe);
             } else if member.has_ended() || member.mute == Some(MuteCause::Acknowledged) {
                 self.update(member.hash, moment, |row| row.end_episode(moment));
@@ -102,6 +102,7 @@ impl Ledger {
             self.flushed_at = self.flushed_at.max(Some(group.tick));
         }
         self.note_withheld(group, policy);
+        self.end_idle_streak(group, policy, moment);
         self.prune(group, policy, moment);
     }
 

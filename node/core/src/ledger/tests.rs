@@ -129,6 +129,7 @@ fn flush(
 fn policy(keeps_incidents: bool, send_resolved: bool, muted_ends_now: bool) -> Policy {
     let repeat_interval = Duration::from_secs(REPEAT as u64 * INTERVAL as u64);
     Policy {
+        is_fallback: false,
         keeps_incidents,
         send_resolved,
         muted_ends_now,

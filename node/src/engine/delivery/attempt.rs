@@ -5,26 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use jiff::Timestamp;
-use tocsin_cluster::{Need, Release};
-use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
-use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, Unconfirmed};
-use tocsin_core::nflog::{Entry, Reason};
-use tocsin_core::notification::Content;
+use tocsin_cluster::Release;
+use tocsin_core::ledger::Ledger;
+use tocsin_core::nflog::Reason;
+use tocsin_core::notification::{Content, GroupState};
 use tokio::time::Instant;
 use tracing::error;
 
 use super::claim::Permission;
+use super::fallback::Watch;
+use super::record::RecordedAttempt;
 use crate::client::{FailureReason, SendError, report};
-use crate::engine::flush::{Flush, GroupContent};
-use crate::engine::state::config::ActiveIntegration;
+use crate::engine::flush::Flush;
 use crate::engine::state::event_data;
+use crate::engine::state::integration::ActiveIntegration;
 use crate::events::{self, EventData, NotifiedAlert};
-use crate::notify::{self, Context, ReceiverData, Sent};
+use crate::notify::{self, Context, Sent};
 use crate::trace::{Kind, Span};
 
 /// Time for a request under way when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(10);
+/// A request that takes less starts no fallback, however short `--notify.fallback-after` is.
+const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
 
 pub(super) struct AttemptTask {
     pub(super) flush: Arc<Flush>,
@@ -63,25 +65,22 @@ impl AttemptReport {
     }
 }
 
-/// An attempt that the ledger has recorded.
-struct RecordedAttempt {
-    content: Content,
-    group: GroupContent,
-    data: ReceiverData,
-    at: Timestamp,
-    moment: Moment,
-}
-
 /// The message that is due.
 pub(super) fn due(
     flush: &Flush,
     integration: &ActiveIntegration,
     ledger: &Ledger,
-    group: &GroupContent,
+    group: &GroupState<'_>,
     skips_catch_up: bool,
 ) -> Option<Content> {
     let due = if skips_catch_up { Ledger::due_without_catch_up } else { Ledger::due };
-    due(ledger, &flush.state(&group.members), &flush.policy(integration))
+    let content = due(ledger, group, &flush.policy(integration))?;
+
+    // A fallback gets repeats only while the receiver that it stands in for fails.
+    let is_needless = integration.is_fallback()
+        && content.reason == Reason::Repeat
+        && !Watch::read(flush, integration, group).has_failed();
+    (!is_needless).then_some(content)
 }
 
 impl AttemptTask {
@@ -130,7 +129,7 @@ impl AttemptTask {
         AttemptOutcome::Made { result, is_catch_up }
     }
 
-    fn integration(&self) -> &ActiveIntegration {
+    pub(super) fn integration(&self) -> &ActiveIntegration {
         &self.flush.integrations()[self.index]
     }
 
@@ -142,36 +141,14 @@ impl AttemptTask {
             && cluster.stalls() == stalls
     }
 
-    /// Decides what to send, and makes sure that a crash of this node does not hide it.
-    async fn record_attempt(&self) -> Option<RecordedAttempt> {
-        let Flush { shared, route, .. } = &*self.flush;
-        let integration = self.integration();
-        let group = self.flush.current(true);
-        let mut view = self.flush.ledger(integration);
-        let content = due(&self.flush, integration, &view.ledger, &group, self.skips_catch_up)?;
-
-        // An incident may be opened again; a chat begins a new thread for each outage.
-        let continues = content.reason != Reason::First || integration.notifier.keeps_incidents();
-        let previous = view.ledger.sent.as_ref().filter(|_| continues);
-        let data = previous.map(|sent| sent.data.clone()).unwrap_or_default();
-
-        let at = shared.clock.now();
-        let moment = shared.cluster.put(|writer| writer.moment());
-        let orphan = view.ledger.begin(&content, shared.cluster.name(), at, moment);
-        let write = shared.cluster.write(Need::Attempt, move |writer| {
-            view.write(shared, route, writer);
-            if let Some(orphan) = orphan {
-                shared.tables.history.write(writer, &view.key, orphan_entry(orphan));
-            }
-        });
-        write.await;
-
-        Some(RecordedAttempt { content, group, data, at, moment })
-    }
-
     async fn send(&mut self, attempt: &mut RecordedAttempt) -> Result<Sent, SendError> {
+        let mut alerts = attempt.group.take_texts(&attempt.content);
+        if let Some(cause) = &attempt.fallback_cause {
+            alerts = alerts.into_iter().map(|alert| alert.into_fallback(cause)).collect();
+        }
+
         let batch = notify::Batch {
-            alerts: attempt.group.take_texts(&attempt.content),
+            alerts,
             reason: attempt.content.reason.as_str(),
             receiver_data: attempt.data.clone(),
         };
@@ -188,13 +165,11 @@ impl AttemptTask {
         let result = tokio::select! {
             biased;
             result = span.scope(integration.notifier.send(&series.context, batch)) => result,
-            error = self.interruption() => Err(error.uncertain()),
+            error = self.interruption(attempt) => Err(error.uncertain()),
         };
 
         if !matches!(result, Err(SendError::Waiting(_))) {
-            let metrics =
-                self.flush.shared.metrics.integration(integration.kind, &self.flush.route.receiver);
-            metrics.attempt(began.elapsed(), result.is_err());
+            self.flush.metrics(integration).attempt(began.elapsed(), result.is_err());
         }
         span.set("alerting.notify.error.recoverable", result.as_ref().is_err_and(SendError::retry));
         if let Err(error) = &result {
@@ -206,32 +181,43 @@ impl AttemptTask {
     }
 
     /// Waits until the request has to be given up.
-    async fn interruption(&self) -> SendError {
+    async fn interruption(&self, attempt: &RecordedAttempt) -> SendError {
+        let shared = &self.flush.shared;
         let timeout = self.flush.policy(self.integration()).timeout;
+        let timed_out =
+            || SendError::unavailable("no answer in time", FailureReason::ContextDeadlineExceeded);
+
         let stopped = async {
-            self.flush.shared.stop.cancelled().await;
+            let patience = shared.options.notify_fallback_after.max(SLOW_REQUEST_MIN);
+            if tokio::time::timeout(patience, shared.stop.cancelled()).await.is_err() {
+                self.record_slow_request(attempt, &timed_out());
+            }
+            shared.stop.cancelled().await;
             tokio::time::sleep(STOP_GRACE).await;
         };
         match tokio::time::timeout(timeout, stopped).await {
             Ok(()) => SendError::unavailable("the node stopped", FailureReason::ContextCanceled),
-            Err(_) => {
-                SendError::unavailable("no answer in time", FailureReason::ContextDeadlineExceeded)
-            }
+            Err(_) => timed_out(),
         }
     }
 
     fn begin_series(&self, message: &notify::Batch) -> Box<Series> {
         let Flush { shared, active, route, batch, span, .. } = &*self.flush;
         let kind = self.integration().kind;
-        shared.metrics.integration(kind, &route.receiver).begun();
+        self.flush.metrics(self.integration()).begun();
         if let Some(why) = self.takeover {
             shared.metrics.takeover(why);
         }
 
         let labels = self.flush.labels();
         let route_labels = active.route_labels(route, &labels, &message.alerts);
+        let mut context = Context::new(Arc::clone(&batch.key), labels, route_labels);
+        if self.integration().is_fallback() {
+            context = context.into_fallback(&route.receiver);
+        }
+
         Box::new(Series {
-            context: Context::new(Arc::clone(&batch.key), labels, route_labels),
+            context,
             span: span
                 .inner("notify.RetryStage.Exec", Kind::Internal)
                 .with("alerting.group.name", &*route.receiver)
@@ -239,75 +225,6 @@ impl AttemptTask {
                 .with("alerting.label.values", [kind, &route.receiver].as_slice())
                 .with("alerting.alerts.count", batch.members.len()),
         })
-    }
-
-    async fn record_success(&self, attempt: RecordedAttempt, new_data: Option<ReceiverData>) {
-        let Flush { shared, route, batch, span, .. } = &*self.flush;
-        let history = self.history_entry(&attempt, Outcome::Sent, String::new());
-        let RecordedAttempt { content, group, data, at, moment } = attempt;
-        let data = new_data.unwrap_or(data);
-        let _span = span
-            .inner("notify.SetNotifiesStage.Exec", Kind::Internal)
-            .with("alerting.group.key", &*batch.key)
-            .with("alerting.alerts.count", content.firing.len() + content.resolved.len());
-
-        let mut view = self.flush.ledger(self.integration());
-        let is_catch_up = !content.catch_up.is_empty();
-        let message = Confirmed { moment, at, tick: batch.tick, is_catch_up, data: data.clone() };
-        view.ledger.confirm(&content.firing, &content.resolved, message);
-
-        // Alertmanager would send every resolution that the log does not list.
-        let state = self.flush.state(&group.members);
-        let resolved = state.hashes(|member| member.has_ended() && !view.ledger.needs(member.hash));
-        let entry =
-            Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };
-
-        let write = shared.cluster.write(Need::Log, move |writer| {
-            view.write(shared, route, writer);
-            shared.tables.log.write(writer, &view.key, entry, shared.log_expiry(route), moment);
-            shared.tables.history.write(writer, &view.key, history);
-        });
-        write.await;
-    }
-
-    /// Without an error, the attempt was withdrawn before its request.
-    async fn record_failure(&self, attempt: &RecordedAttempt, error: Option<&SendError>) {
-        let Flush { shared, route, .. } = &*self.flush;
-        let is_uncertain = error.is_some_and(SendError::is_uncertain);
-        let history = error.map(|error| {
-            let outcome = if error.retry() { Outcome::Retried } else { Outcome::Failed };
-            let doubt = if is_uncertain { OUTCOME_UNKNOWN } else { "" };
-            self.history_entry(attempt, outcome, format!("{doubt}{}", report(error)))
-        });
-
-        let mut view = self.flush.ledger(self.integration());
-        let failure = if is_uncertain { Failure::Unknown } else { Failure::NotDelivered };
-        view.ledger.fail(&attempt.content, attempt.moment, failure);
-
-        let write = shared.cluster.write(Need::Log, move |writer| {
-            view.write(shared, route, writer);
-            if let Some(history) = history {
-                shared.tables.history.write(writer, &view.key, history);
-            }
-        });
-        write.await;
-    }
-
-    fn history_entry(
-        &self,
-        attempt: &RecordedAttempt,
-        outcome: Outcome,
-        text: String,
-    ) -> history::Attempt {
-        history::Attempt {
-            at: attempt.at,
-            node: self.flush.shared.cluster.name().into(),
-            reason: attempt.content.reason,
-            outcome,
-            text: text.into(),
-            firing: count(&attempt.content.firing),
-            resolved: count(&attempt.content.resolved),
-        }
     }
 
     fn event(&self, alerts: Vec<NotifiedAlert>, reason: Reason) -> EventData {
@@ -326,8 +243,8 @@ impl AttemptTask {
 
     /// Continues a postponed mail beyond any reload. A notification counts as failed at most once.
     fn finish_partly_sent(&self, Sent { missed, postponed, .. }: Sent) {
-        let Flush { shared, route, .. } = &*self.flush;
-        let metrics = || shared.metrics.integration(self.integration().kind, &route.receiver);
+        let shared = &self.flush.shared;
+        let metrics = || self.flush.metrics(self.integration());
         if missed {
             metrics().failure(FailureReason::Other);
         }
@@ -342,21 +259,4 @@ impl AttemptTask {
             }
         });
     }
-}
-
-/// The history entry of an attempt whose sender has reported no outcome.
-fn orphan_entry(orphan: Unconfirmed) -> history::Attempt {
-    history::Attempt {
-        at: orphan.at,
-        node: orphan.node,
-        reason: orphan.reason,
-        outcome: Outcome::Retried,
-        text: format!("{OUTCOME_UNKNOWN}the node died or was cut off during the request").into(),
-        firing: count(&orphan.firing),
-        resolved: orphan.resolved,
-    }
-}
-
-fn count(alerts: &[u64]) -> u32 {
-    u32::try_from(alerts.len()).unwrap_or(u32::MAX)
 }

@@ -5,8 +5,10 @@
 
 mod attempt;
 mod claim;
+mod fallback;
 mod outages;
 mod progress;
+mod record;
 mod retry;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,14 +77,16 @@ impl Deliveries {
     /// Hands a flush to the deliveries of its group. `is_due` is the result of [`Flush::run`].
     pub(super) fn flushed(&mut self, flush: Flush, is_due: &[bool]) {
         let flush = Arc::new(flush);
-        for (index, is_due) in is_due.iter().enumerate() {
+        for (index, integration) in flush.integrations().iter().enumerate() {
+            let is_fallback = integration.is_fallback();
+            let is_due = if is_fallback { is_due.contains(&true) } else { is_due[index] };
             let id = (flush.batch.id, index);
             if let Some(delivery) = self.rows.get_mut(&id) {
-                let at = delivery.progress.take_over(Arc::clone(&flush), *is_due);
+                let at = delivery.progress.take_over(Arc::clone(&flush), is_due);
                 self.wake(id, at);
-            } else if *is_due {
+            } else if is_due {
                 let mut progress = Progress::new(Arc::clone(&flush), index);
-                let next = progress.take_turn();
+                let next = if is_fallback { progress.review() } else { progress.take_turn() };
                 self.rows.insert(id, Box::new(Delivery { progress, wait: None, probes: None }));
                 self.proceed(id, next);
             }
@@ -174,8 +178,7 @@ impl Deliveries {
     fn proceed(&mut self, id: DeliveryId, next: Next) {
         let Some(delivery) = self.rows.get_mut(&id) else { return };
         // A probe that makes no request passes the job on.
-        if let Some(outage) =
-            delivery.probes.take_if(|_| matches!(next, Next::End | Next::WaitForPeer(_)))
+        if let Some(outage) = delivery.probes.take_if(|_| matches!(next, Next::End | Next::Wait(_)))
         {
             self.outages.probe_now(outage);
         }
@@ -191,7 +194,7 @@ impl Deliveries {
                 self.lanes.entry(lane).or_default().queue.push(route, id);
                 return self.fill_slots(lane);
             }
-            Next::WaitForPeer(until) => Wait { until, ticket: None },
+            Next::Wait(until) => Wait { until, ticket: None },
             Next::Retry(retry) => {
                 let (until, ticket) = self.outages.join(id, &retry);
                 Wait { until, ticket: Some(ticket) }

@@ -13,11 +13,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Series, due};
 use super::claim::all_better_failed;
+use super::fallback::Watch;
 use super::outages::RetryPlan;
 use super::retry::{GiveUp, Retries};
 use crate::client::SendError;
 use crate::engine::flush::Flush;
-use crate::engine::state::config::ActiveIntegration;
+use crate::engine::state::integration::ActiveIntegration;
 use crate::notify::WAIT_MAX;
 
 /// As in Alertmanager, a notification counts as failed at the next flush, but not before this time.
@@ -26,8 +27,8 @@ const FAILED_AFTER: Duration = Duration::from_secs(10);
 pub(super) enum Next {
     End,
     Attempt,
-    /// Until then at the latest.
-    WaitForPeer(Instant),
+    /// For a peer, or as a fallback for a failure; until then at the latest.
+    Wait(Instant),
     Retry(RetryPlan),
 }
 
@@ -36,7 +37,8 @@ pub(super) struct Progress {
     flush: Arc<Flush>,
     /// Which of the receiver's integrations.
     index: usize,
-    began: Instant,
+    /// Since when a message has been due; `None` while a fallback stands by.
+    began: Option<Instant>,
     /// Messages from this time on belong into the lives of the alerts.
     noted_from: Timestamp,
     retries: Retries,
@@ -61,7 +63,7 @@ impl Progress {
             noted_from: time::sub(flush.batch.tick, flush.route.group_interval / 2),
             flush,
             index,
-            began: now,
+            began: None,
             retries: Retries::default(),
             counted_from: now,
             not_before: now,
@@ -81,7 +83,7 @@ impl Progress {
 
         self.flush = flush;
         self.skips_catch_up = false;
-        match (is_due, is_overdue) {
+        match (is_due && self.began.is_some(), is_overdue) {
             (false, _) => Instant::now(),
             (true, true) => self.not_before,
             (true, false) => self.not_before.max(self.counted_from + FAILED_AFTER),
@@ -91,18 +93,27 @@ impl Progress {
     /// Decides on the group as it is now.
     pub(super) fn review(&mut self) -> Next {
         let group = self.flush.current(false);
+        let state = self.flush.state(&group.members);
+        let watch = Watch::read(&self.flush, self.integration(), &state);
+        watch.hand_over(&self.flush, self.integration());
+
         let ledger = self.flush.ledger(self.integration()).ledger;
-        match due(&self.flush, self.integration(), &ledger, &group, self.skips_catch_up) {
-            Some(_) => self.take_turn(),
-            None => Next::End,
+        if due(&self.flush, self.integration(), &ledger, &state, self.skips_catch_up).is_some() {
+            return self.take_turn();
         }
+
+        let Some(until) = watch.until else { return Next::End };
+        if self.began.take().is_some() {
+            self.note_lives();
+        }
+        Next::Wait(Instant::now() + time::since(until, state.now))
     }
 
     /// It is this node's turn if it owns the group, has waited for its rank, or is next to try.
     pub(super) fn take_turn(&mut self) -> Next {
         let cluster = &self.flush.shared.cluster;
         let rank = cluster.rank(self.flush.batch.key.as_bytes());
-        let turn_at = self.began + cluster.rank_wait(rank.own);
+        let turn_at = *self.began.get_or_insert_with(Instant::now) + cluster.rank_wait(rank.own);
 
         self.takeover = if rank.is_owner() {
             None
@@ -111,7 +122,7 @@ impl Progress {
         } else if all_better_failed(&self.flush, self.integration(), &rank) {
             Some("failed")
         } else {
-            return Next::WaitForPeer(turn_at);
+            return Next::Wait(turn_at);
         };
         Next::Attempt
     }
@@ -134,21 +145,24 @@ impl Progress {
         let has_new_flush = !Arc::ptr_eq(&report.flush, &self.flush);
         self.series = report.series;
 
+        // A fallback goes back to standing by.
+        let is_fallback = self.integration().is_fallback();
         let has_more = match report.outcome {
+            AttemptOutcome::NothingDue if is_fallback => return self.wait_for_claim(),
             AttemptOutcome::NothingDue => false,
             AttemptOutcome::NotPermitted => return self.wait_for_claim(),
             AttemptOutcome::Made { result, is_catch_up } => {
                 self.refused_claims = 0;
                 self.retries.note(&self.flush.integrations()[self.index].name, &result);
-                match result {
+                match &result {
                     Ok(()) => self.reset_retries(),
-                    Err(error) if error.retry() => return self.retry(&error, has_new_flush),
+                    Err(error) if error.retry() => return self.retry(error, has_new_flush),
                     Err(_) => {
                         self.skips_catch_up = is_catch_up && !has_new_flush;
                         self.count_failure(GiveUp::Refused);
                     }
                 }
-                is_catch_up
+                is_catch_up || (is_fallback && result.is_ok())
             }
         };
 
@@ -182,7 +196,7 @@ impl Progress {
     fn wait_for_claim(&mut self) -> Next {
         let pause = Duration::from_millis(100 << self.refused_claims);
         self.refused_claims = (self.refused_claims + 1).min(5);
-        Next::WaitForPeer(Instant::now() + pause.mul_f64(0.75 + random_unit() / 2.0))
+        Next::Wait(Instant::now() + pause.mul_f64(0.75 + random_unit() / 2.0))
     }
 
     fn retry(&mut self, error: &SendError, has_new_flush: bool) -> Next {
@@ -211,11 +225,11 @@ impl Progress {
         let Some((reason, error)) = self.retries.failure(&self.integration().name, why) else {
             return;
         };
-        let Flush { shared, route, batch, .. } = &*self.flush;
+        let Flush { route, batch, .. } = &*self.flush;
 
         series.span.fail("notification failed");
         self.flush.span.fail("notification failed");
-        shared.metrics.integration(self.integration().kind, &route.receiver).failure(reason);
+        self.flush.metrics(self.integration()).failure(reason);
         if why == GiveUp::Stopped {
             debug!(receiver = %route.receiver, group_key = %batch.key, %error, "Notify for alerts failed");
         } else {

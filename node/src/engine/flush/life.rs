@@ -18,7 +18,7 @@ use tocsin_core::time;
 
 use super::Flush;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveIntegration;
+use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::body::{self, LifeBody, LifeStory};
 use crate::engine::tables::life::{LifeKey, Seen, days, events};
@@ -113,7 +113,7 @@ impl Flush {
             let resolved = if integration.send_resolved { &entry.resolved[..] } else { &[] };
             Some(SentMessage::new(
                 entry.timestamp,
-                (integration.kind, key.index()),
+                (&integration.addressee.kind, key.index()),
                 &entry.firing,
                 resolved,
             ))

@@ -22,8 +22,10 @@ use tracing::{debug, warn};
 pub(super) use evaluation::GroupContent;
 
 use super::state::Shared;
-use super::state::config::{ActiveConfig, ActiveIntegration};
+use super::state::config::ActiveConfig;
+use super::state::integration::ActiveIntegration;
 use super::state::ledgers::{self, LedgerView};
+use super::state::metrics::IntegrationMetrics;
 use super::write::silence_edits;
 use crate::client::report;
 use crate::trace::{Kind, Span};
@@ -175,6 +177,10 @@ impl Flush {
 
     pub(super) fn policy(&self, integration: &ActiveIntegration) -> Policy {
         integration.policy(&self.route, &self.shared.options)
+    }
+
+    pub(super) fn metrics(&self, integration: &ActiveIntegration) -> Arc<IntegrationMetrics> {
+        self.shared.metrics.integration(integration.kind, &integration.receiver)
     }
 
     fn is_owner(&self) -> bool {

@@ -10,7 +10,7 @@ use tocsin_core::time;
 use tracing::warn;
 
 use super::Flush;
-use crate::engine::state::config::ActiveIntegration;
+use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::state::ledgers;
 use crate::engine::tables::alerts::tombstone;
 use crate::trace::Kind;
@@ -33,7 +33,9 @@ impl Flush {
             .log_query(|| self.ledger(integration), |view| view.ledger.sent.is_some());
 
         let moment = shared.cluster.put(|writer| writer.moment());
-        view.ledger.owe_missed(&self.found.missed, batch.tick, moment);
+        if !policy.is_fallback {
+            view.ledger.owe_missed(&self.found.missed, batch.tick, moment);
+        }
         view.ledger.flush(group, &policy, moment);
         // Only one node drops, so that each drop is reported once.
         if self.is_owner() {
@@ -51,7 +53,9 @@ impl Flush {
     pub(in crate::engine) fn report_if_removed(&self, integration: &ActiveIntegration) {
         let view = self.ledger(integration);
         let active = self.shared.active.load();
-        let receiver = active.present_name(&integration.addressee).unwrap_or_default();
+        let mut siblings = [integration].into_iter().chain(self.integrations());
+        let receiver =
+            siblings.find_map(|one| active.present_name(&one.addressee)).unwrap_or_default();
         let mut stored = self.shared.tables.ledgers.of_group(&self.batch.key);
         stored.retain(|one| one.addressee.receiver == integration.addressee.receiver);
 

@@ -10,7 +10,8 @@ use tocsin_core::route::Route;
 use tocsin_core::time;
 
 use super::Shared;
-use super::config::{ActiveConfig, ActiveIntegration};
+use super::config::ActiveConfig;
+use super::integration::ActiveIntegration;
 use crate::engine::tables::Tables;
 use crate::engine::tables::ledger::{Addressee, StoredLedger};
 

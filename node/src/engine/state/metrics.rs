@@ -48,6 +48,7 @@ pub(crate) struct EngineCounters {
     processing: Arc<Summary>,
     takeovers: Arc<Family<Counter>>,
     dropped: Arc<Family<Counter>>,
+    fallbacks: Arc<Family<Counter>>,
 }
 
 impl EngineCounters {
@@ -144,6 +145,11 @@ impl EngineCounters {
                 )
                 .with(&[]),
             dropped,
+            fallbacks: registry.counters(
+                "tocsin_notify_fallbacks_total",
+                "Firing notifications that a fallback accepted in place of a failing receiver.",
+                &["receiver", "fallback"],
+            ),
             takeovers: registry.counters(
                 "tocsin_notify_takeovers_total",
                 "Notifications sent in place of another node, by why.",
@@ -216,6 +222,10 @@ impl EngineCounters {
 
     pub(in crate::engine) fn dropped(&self, cause: DropCause, alerts: u32) {
         self.dropped.with(&[cause.label()]).add(alerts.into());
+    }
+
+    pub(in crate::engine) fn fallbacks(&self, receiver: &str, fallback: &str) -> Arc<Counter> {
+        self.fallbacks.with(&[receiver, fallback])
     }
 
     pub(in crate::engine) fn takeover(&self, why: &'static str) {

@@ -5,6 +5,8 @@ pub(super) mod dispatch;
 pub(super) mod event_data;
 mod evidence;
 pub(super) mod fair_queue;
+mod fallback;
+pub(super) mod integration;
 pub(super) mod ledgers;
 pub(super) mod metrics;
 mod rejoin;

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::config::ActiveConfig;
 use super::dispatch::Dispatch;
@@ -127,6 +127,13 @@ impl Shared {
         });
         self.metrics.configured(&integrations.collect());
         self.metrics.reloaded(self.clock.now());
+
+        for fallback in active.fallbacks() {
+            self.metrics.fallbacks(&fallback.addressee.receiver, &fallback.receiver).add(0);
+        }
+        for error in &active.fallback_mistakes {
+            error!(error, "fallback has no effect");
+        }
     }
 
     /// When an entry of the notification log expires that is written now.

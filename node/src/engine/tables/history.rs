@@ -14,6 +14,7 @@ use tocsin_core::nflog::{Entry, EntryKey, Reason};
 
 use super::body::{self, AttemptBody, HistoryBody, LogBody, UnconfirmedBody};
 use super::keyed::{self, KeyedRows};
+use super::ledger::Addressee;
 use super::nflog;
 use crate::notify::Integration;
 
@@ -107,8 +108,17 @@ impl HistoryTable {
     /// The last results of an integration.
     #[must_use]
     pub fn latest(&self, receiver: &str, integration: &Integration) -> Option<Latest> {
-        let key = format!(":{receiver}/{}/{}", integration.kind, integration.index);
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner).get(key.as_str()).cloned()
+        self.latest_by_key(&format!(":{receiver}/{}/{}", integration.kind, integration.index))
+    }
+
+    /// The same for the integration of a ledger, which may be a fallback.
+    pub(in crate::engine) fn latest_of(&self, addressee: &Addressee) -> Option<Latest> {
+        let Addressee { receiver, kind, index, .. } = addressee;
+        self.latest_by_key(&format!(":{receiver}/{kind}/{index}"))
+    }
+
+    fn latest_by_key(&self, key: &str) -> Option<Latest> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
 
     /// Changes with every history, but not with a further failure: open pages would load again at every retry.

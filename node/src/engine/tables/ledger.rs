@@ -124,6 +124,14 @@ impl LedgerTable {
         writer.put_decoded(draft, moment, |record| self.store(addressee, group_key, record, true));
     }
 
+    /// Makes the waiting deliveries of a group read its ledgers again, as a peer's write does.
+    pub(in crate::engine) fn announce(&self, group_key: Arc<str>) {
+        if let Some(changed) = &mut self.inner.lock().changed {
+            changed.insert(group_key);
+            self.changed.notify_one();
+        }
+    }
+
     /// Waits until [`LedgerTable::take_changed`] has something.
     pub(in crate::engine) async fn wait_changed(&self) {
         self.changed.notified().await;
@@ -147,11 +155,6 @@ impl LedgerTable {
     fn store(&self, addressee: &Addressee, group_key: &str, record: &Record, is_local: bool) {
         let (_, group_key) = self.group_keys.shared(group_key);
         let mut inner = self.inner.lock();
-        if let Some(changed) = inner.changed.as_mut().filter(|_| !is_local) {
-            changed.insert(Arc::clone(&group_key));
-            self.changed.notify_one();
-        }
-
         let shared = inner.addressees.get_or_insert_with(addressee, |new| Arc::new(new.clone()));
         let stored = StoredLedger {
             addressee: Arc::clone(shared),
@@ -160,10 +163,15 @@ impl LedgerTable {
             body: record.body[..].into(),
         };
 
-        let ledgers = inner.by_group.entry(group_key).or_default();
+        let ledgers = inner.by_group.entry(Arc::clone(&group_key)).or_default();
         ledgers.retain(|one| *one.addressee != *addressee);
         ledgers.reserve_exact(1);
         ledgers.push(stored);
+        drop(inner);
+
+        if !is_local {
+            self.announce(group_key);
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 use tocsin_cluster::Malformed;
-use tocsin_core::ledger::{Confirmed, Failure, Ledger, Row, Unconfirmed};
+use tocsin_core::ledger::{Confirmed, Failure, Ledger, Row, Streak, Unconfirmed};
 use tocsin_core::nflog::Reason;
 
 use super::body::{self, DataBody, Time};
@@ -26,6 +26,32 @@ struct LedgerBody {
     attempt: Option<LastAttemptBody>,
     #[prost(message, optional, tag = "6")]
     sent: Option<ConfirmedBody>,
+    #[prost(message, optional, tag = "7")]
+    streak: Option<StreakBody>,
+    #[prost(uint64, optional, tag = "8")]
+    fallback_moment: Option<u64>,
+    #[prost(string, optional, tag = "9")]
+    fallback_cause: Option<String>,
+}
+
+#[derive(Message)]
+struct StreakBody {
+    #[prost(uint64, tag = "1")]
+    moment: u64,
+    #[prost(message, optional, tag = "2")]
+    until: Option<Time>,
+    #[prost(message, optional, tag = "3")]
+    since: Option<Time>,
+    #[prost(fixed64, repeated, tag = "4")]
+    firing: Vec<u64>,
+    #[prost(string, repeated, tag = "5")]
+    nodes: Vec<String>,
+    #[prost(bool, tag = "6")]
+    is_refused: bool,
+    #[prost(bool, tag = "7")]
+    is_rate_limited: bool,
+    #[prost(string, tag = "8")]
+    cause: String,
 }
 
 #[derive(Message)]
@@ -90,6 +116,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
         RowsBody { hashes, episode, owed, told, opened, closed, touched }
     });
 
+    let (fallback_moment, fallback_cause) = ledger.fallback_cause.clone().unzip();
     body::encode(&LedgerBody {
         rows: rows.collect(),
         pruned: ledger.pruned,
@@ -111,6 +138,18 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
             is_catch_up: sent.is_catch_up,
             data: encode_data(&sent.data),
         }),
+        streak: ledger.streak.as_ref().map(|streak| StreakBody {
+            moment: streak.moment,
+            until: Some(streak.until.into()),
+            since: Some(streak.since.into()),
+            firing: streak.firing.iter().copied().collect(),
+            nodes: streak.nodes.iter().cloned().collect(),
+            is_refused: streak.is_refused,
+            is_rate_limited: streak.is_rate_limited,
+            cause: streak.cause.clone(),
+        }),
+        fallback_moment,
+        fallback_cause,
     })
 }
 
@@ -129,6 +168,21 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
         withheld_at: body::optional_moment(ledger.withheld_at, "withheld_at")?,
         attempt: ledger.attempt.map(decode_attempt).transpose()?,
         sent: ledger.sent.map(decode_sent).transpose()?,
+        streak: ledger.streak.map(decode_streak).transpose()?,
+        fallback_cause: ledger.fallback_moment.zip(ledger.fallback_cause),
+    })
+}
+
+fn decode_streak(streak: StreakBody) -> Result<Streak, Malformed> {
+    Ok(Streak {
+        moment: streak.moment,
+        until: body::moment(streak.until, "until")?,
+        since: body::moment(streak.since, "since")?,
+        firing: streak.firing.into_iter().collect(),
+        nodes: streak.nodes.into_iter().collect(),
+        is_refused: streak.is_refused,
+        is_rate_limited: streak.is_rate_limited,
+        cause: streak.cause,
     })
 }
 

@@ -6,6 +6,7 @@ mod debts;
 mod ends;
 mod escalation;
 mod events;
+mod fallback;
 mod growth;
 mod heartbeats;
 #[cfg(feature = "kafka")]

@@ -52,6 +52,7 @@ pub(super) struct TestReceiver {
     clock: Arc<Steps>,
     heard: Mutex<Vec<Heard>>,
     statuses: Mutex<VecDeque<u16>>,
+    by_text: Mutex<Option<(&'static str, u16)>>,
     refuses: AtomicBool,
 }
 
@@ -63,6 +64,11 @@ impl TestReceiver {
     /// The next requests get these statuses, later ones 200.
     pub(super) fn answer(&self, statuses: impl IntoIterator<Item = u16>) {
         self.statuses.lock().unwrap().extend(statuses);
+    }
+
+    /// From now on, requests whose body contains the text get this status.
+    pub(super) fn answer_by_text(&self, text: &'static str, status: u16) {
+        *self.by_text.lock().unwrap() = Some((text, status));
     }
 
     pub(super) fn refuse_connections(&self, refuses: bool) {
@@ -79,7 +85,10 @@ impl TestReceiver {
     }
 
     fn respond(&self, path: String, body: &[u8]) -> Response<()> {
-        let status = self.statuses.lock().unwrap().pop_front().unwrap_or(200);
+        let status = match *self.by_text.lock().unwrap() {
+            Some((text, status)) if String::from_utf8_lossy(body).contains(text) => status,
+            _ => self.statuses.lock().unwrap().pop_front().unwrap_or(200),
+        };
         if status == 200 {
             let second = self.clock.now().duration_since(epoch()).as_secs();
             let body = serde_json::from_slice(body).unwrap();

@@ -15,7 +15,8 @@ impl Stream<'_> {
         let mut findings = Vec::new();
         for &alert in self.members {
             let facts = &self.alerts[alert];
-            for span in facts.firing.without(&facts.unmuted.not()).iter() {
+            let active = facts.firing.without(&facts.unmuted.not());
+            for span in active.iter().filter(|_| !self.is_fallback) {
                 findings.extend(self.firing_is_delivered(alert, &span));
                 findings.extend(self.firing_is_repeated(alert, &span));
             }
@@ -29,7 +30,7 @@ impl Stream<'_> {
     }
 
     /// The time by which a timer of `interval` that runs at `from` has caused a flush.
-    fn flushed_by(&self, from: Ms, interval: Ms) -> Ms {
+    pub(super) fn flushed_by(&self, from: Ms, interval: Ms) -> Ms {
         self.cluster.stalled.gap_end(from, interval + self.cluster.margin)
     }
 

@@ -4,6 +4,7 @@
 //! mistake there cannot hide itself; `tests/tidy.rs` checks that.
 
 mod alerts;
+mod fallback;
 mod faults;
 mod liveness;
 mod report;
@@ -14,7 +15,7 @@ use std::collections::BTreeMap;
 
 pub(super) use report::report;
 
-use super::config::Route;
+use super::config::{FALLBACK, Route};
 use super::scenario::{Ms, Scenario};
 use super::trace::{Request, Trace};
 use alerts::AlertFacts;
@@ -47,6 +48,10 @@ pub(super) enum Breach {
     MutedAlertSent,
     /// The alert does not belong to the route, the group or the receiver.
     Misrouted,
+    /// A receiver failed for long enough, and the fallback was not told.
+    MissedFallback,
+    /// The fallback got firing although no receiver had failed for long enough.
+    NeedlessFallback,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +71,7 @@ type Finding = (Breach, Ms, usize);
 struct Stream<'a> {
     route: &'a Route,
     send_resolved: bool,
+    is_fallback: bool,
     members: &'a [usize],
     requests: Vec<&'a Request>,
     alerts: &'a [AlertFacts],
@@ -107,13 +113,17 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (index, route) in scenario.config.routes.iter().enumerate() {
         let groups = groups(scenario, index);
+        let originals = fallback::originals(scenario, &cluster, route, groups.len());
         let endpoints = scenario.config.endpoints.iter().enumerate();
-        for (endpoint, config) in endpoints.filter(|(_, one)| one.receiver == route.receiver) {
+        for (endpoint, config) in
+            endpoints.filter(|(_, one)| [route.receiver, FALLBACK].contains(&one.receiver))
+        {
             let delivery = DeliveryFaults::new(scenario, &cluster, route, groups.len(), endpoint);
             for (group, members) in &groups {
                 let stream = Stream {
                     route,
                     send_resolved: config.send_resolved,
+                    is_fallback: config.receiver == FALLBACK,
                     members,
                     requests: requests.remove(&(index, endpoint, *group)).unwrap_or_default(),
                     alerts: &alerts,
@@ -121,7 +131,8 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
                     delivery: &delivery,
                     end: scenario.length,
                 };
-                for (breach, at, alert) in [stream.safety(), stream.liveness()].concat() {
+                let findings = [stream.safety(), stream.liveness(), stream.fallback(&originals)];
+                for (breach, at, alert) in findings.concat() {
                     violations.push(Violation { breach, at, alert, route: index, endpoint });
                 }
             }

@@ -135,6 +135,7 @@ impl Stream<'_> {
     /// Repeats count from the flush, which a delayed request follows by up to `group_interval`.
     fn earliest_repeat(&self, previous: &Request, request: &Request) -> Ms {
         let is_off_beat = previous.node != request.node
+            || self.is_fallback
             || self.delivery.may_delay(previous.at)
             || self.cluster.reloads.touches(previous.at - SECOND, previous.at);
         let delay = if is_off_beat { self.route.group_interval } else { SECOND };

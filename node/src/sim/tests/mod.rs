@@ -2,7 +2,9 @@
 
 mod checker;
 mod failover;
+mod fallback;
 mod rules;
+mod scripts;
 mod seeds;
 
 use std::ops::Range;
@@ -33,7 +35,7 @@ fn plain(nodes: usize, alerts: usize, during: &[Range<Ms>], expires: bool) -> Sc
 
     Scenario {
         length: 2 * MINUTE,
-        config: Config { routes: vec![route], endpoints: vec![endpoint], inhibits: false },
+        config: Config { routes: vec![route], endpoints: vec![endpoint], ..Config::default() },
         skews: vec![0; nodes],
         latency: 1,
         alerts: vec![Alert { name: "Down", team: "db" }; alerts],

@@ -1,6 +1,8 @@
 //! `tocsin demo`: three nodes, a balancer and a receiver on loopback, to try and to break.
 //! The nodes are processes of this same binary, so that one can really be killed.
 
+mod receiver;
+
 use std::io::{BufRead as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -17,16 +19,15 @@ use tokio::sync::mpsc;
 
 use crate::cli::DemoFlags;
 use crate::fail;
+use receiver::{Switch, notification, receive};
 
 /// Longest wait for a node to be ready, and for a process to end.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The largest notification that the receiver reads, in bytes.
-const NOTIFICATION_MAX_BYTES: u64 = 1 << 20;
 
 const KEYS: &str = "\
 Enter   send an alert through the balancer        r    resolve it
 k N     kill node N (1-3) with SIGKILL            s N  start it again
-q       end everything (as Ctrl-C does)";
+b       break or repair the receiver              q    end everything (as Ctrl-C does)";
 
 /// Runs the demo until it is told to stop.
 pub(crate) fn run(flags: DemoFlags) -> ExitCode {
@@ -107,7 +108,8 @@ async fn play(ports: Ports) -> Result<(), String> {
     let directory = TempDir::new().map_err(|error| format!("no temporary directory: {error}"))?;
     let (events, mut inbox) = mpsc::channel(64);
     watch_signals(events.clone())?;
-    receive(ports.receiver(), events.clone()).await?;
+    let switch = Switch::default();
+    receive(ports.receiver(), switch.clone(), events.clone()).await?;
     say("starting three nodes and a balancer ...");
     let mut stage = Stage::start(ports, directory.path()).await?;
     let played = tokio::select! {
@@ -120,6 +122,7 @@ async fn play(ports: Ports) -> Result<(), String> {
         while let Some(event) = inbox.recv().await {
             match event {
                 Event::Key(key) if key == "q" => break,
+                Event::Key(key) if key == "b" => say(switch.toggle()),
                 Event::Key(key) => say(&stage.key(&key).await),
                 Event::Notification(body) => say(&notification(&body)),
                 Event::Stop => break,
@@ -296,6 +299,7 @@ fn start_node(ports: Ports, directory: &Path, n: u16) -> Result<Child, String> {
         format!("--web.listen-address=127.0.0.1:{}", ports.node(n)),
         format!("--cluster.listen-address=127.0.0.1:{}", ports.cluster(n)),
         format!("--cluster.peer-name=node{n}"),
+        "--notify.fallback=demo=backup".to_owned(),
     ];
     let peers = (1..=3).filter(|peer| *peer != n);
     flags.extend(peers.map(|peer| format!("--cluster.peer=127.0.0.1:{}", ports.cluster(peer))));
@@ -324,7 +328,8 @@ fn spawn(directory: &Path, name: &str, flags: &[String]) -> Result<Child, String
 fn node_file(ports: Ports) -> String {
     format!(
         "route:\n  receiver: demo\n  group_by: [alertname, number]\n  group_wait: 1s\n  group_interval: 5s\n  repeat_interval: 4h\n\
-         receivers:\n- name: demo\n  webhook_configs:\n  - url: http://127.0.0.1:{}/\n",
+         receivers:\n- name: demo\n  webhook_configs:\n  - url: http://127.0.0.1:{0}/\n\
+         - name: backup\n  webhook_configs:\n  - url: http://127.0.0.1:{0}/\n",
         ports.receiver()
     )
 }
@@ -370,61 +375,6 @@ fn read_keys(events: mpsc::Sender<Event>) {
             }
         }
     });
-}
-
-/// The receiver: every JSON body posted to it is an event.
-async fn receive(port: u16, events: mpsc::Sender<Event>) -> Result<(), String> {
-    let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .await
-        .map_err(|error| format!("port {port}: {error}"))?;
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(read_notifications(stream, events.clone()));
-        }
-    });
-    Ok(())
-}
-
-async fn read_notifications(stream: TcpStream, events: mpsc::Sender<Event>) -> std::io::Result<()> {
-    let mut stream = BufReader::new(stream);
-    loop {
-        let mut length = 0;
-        loop {
-            let mut line = String::new();
-            if (&mut stream).take(NOTIFICATION_MAX_BYTES).read_line(&mut line).await? == 0 {
-                return Ok(());
-            }
-            if line.trim_end().is_empty() {
-                break;
-            }
-            if let Some(("content-length", value)) = line.to_ascii_lowercase().split_once(':') {
-                length = value.trim().parse::<u64>().unwrap_or(0).min(NOTIFICATION_MAX_BYTES);
-            }
-        }
-        let mut body = Vec::new();
-        (&mut stream).take(length).read_to_end(&mut body).await?;
-        if let Ok(body) = serde_json::from_slice(&body) {
-            let _demo_ended = events.send(Event::Notification(body)).await;
-        }
-        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await?;
-    }
-}
-
-fn notification(body: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or("").to_owned();
-    let alerts = body["alerts"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let alerts: Vec<String> = alerts
-        .iter()
-        .map(|alert| {
-            format!(
-                "{} number {}: {}",
-                text(&alert["labels"]["alertname"]),
-                text(&alert["labels"]["number"]),
-                text(&alert["annotations"]["summary"])
-            )
-        })
-        .collect();
-    format!("<<< notification, {}: {}", text(&body["status"]), alerts.join(", "))
 }
 
 /// One request on a connection of its own; the answer's status.

@@ -1,0 +1,165 @@
+//! When a firing notification has failed for long enough, and what a fallback is then owed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{Ledger, Moment, Row};
+use crate::nflog::Reason;
+use crate::notification::{Content, GroupState, MemberState, Policy};
+use crate::time;
+
+/// The failed attempts to deliver firing since the last success. Of two, the greater one stands.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Streak {
+    /// When the last attempt began.
+    pub moment: Moment,
+    /// When the last attempt failed.
+    pub until: Timestamp,
+    /// When the first attempt began.
+    pub since: Timestamp,
+    /// The alerts that did not get through. Empty if none of them is due any more.
+    pub firing: BTreeSet<u64>,
+    /// The names of the nodes that have tried.
+    pub nodes: BTreeSet<String>,
+    /// One of the attempts was refused for good.
+    pub is_refused: bool,
+    /// The last attempt ran into a rate limit.
+    pub is_rate_limited: bool,
+    /// Why the last attempt failed, without secrets.
+    pub cause: String,
+}
+
+impl Streak {
+    /// When the fallback takes over. `nodes` names the nodes that may notify; `last_success` is the
+    /// integration's last accepted message about any group.
+    pub fn falls_back_at<'a>(
+        &self,
+        after: Duration,
+        mut nodes: impl Iterator<Item = &'a str>,
+        last_success: Option<Timestamp>,
+    ) -> Timestamp {
+        let deadline = time::add(self.since, after);
+        if self.is_refused {
+            let have_all_tried = nodes.all(|node| self.nodes.contains(node));
+            return if have_all_tried { Timestamp::MIN } else { deadline };
+        }
+
+        // While other messages get through, this one may only be waiting for its turn.
+        let is_queued = |success: &Timestamp| {
+            self.is_rate_limited || (self.until < *success && self.until < deadline)
+        };
+        last_success.filter(is_queued).map_or(deadline, |at| time::add(at, after).max(deadline))
+    }
+}
+
+impl Ledger {
+    /// Whether a message is more than a resolution.
+    #[must_use]
+    pub fn notifies_firing(
+        &self,
+        content: &Content,
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> bool {
+        match content.reason {
+            Reason::First | Reason::NewAlerts | Reason::Repeat => true,
+            Reason::SomeResolved | Reason::AllResolved => {
+                !content.firing.is_empty() && self.is_repeat_due(group, policy)
+            }
+        }
+    }
+
+    /// The firing alerts of the due message; empty if it only resolves.
+    #[must_use]
+    pub fn pending_firing(&self, group: &GroupState<'_>, policy: &Policy) -> Vec<u64> {
+        let content = self.due(group, policy);
+        let content = content.filter(|content| self.notifies_firing(content, group, policy));
+        content.map(|content| content.firing).unwrap_or_default()
+    }
+
+    /// Adds one failed attempt to the streak.
+    pub fn extend_streak(&mut self, mut failure: Streak) {
+        if let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty()) {
+            failure.since = failure.since.min(streak.since);
+            failure.is_refused |= streak.is_refused;
+            failure.nodes.extend(streak.nodes.iter().cloned());
+            failure.firing.extend(streak.firing.iter().filter(|hash| self.owes(**hash)));
+        }
+        self.merge_streak(Some(failure));
+    }
+
+    /// Makes this ledger of a fallback owe the members that `failed` could not deliver.
+    pub fn take_over(
+        &mut self,
+        failed: &Self,
+        members: &[MemberState],
+        cause: &str,
+        moment: Moment,
+    ) {
+        for member in members {
+            let debt = failed.rows.get(&member.hash).map_or(0, |row| row.owed);
+            // A resolved alert stays owed to the failed integration after the fallback has had it.
+            let is_covered = |row: &Row| row.is_owed() || (member.has_ended() && row.opened > debt);
+            if !self.rows.get(&member.hash).is_some_and(is_covered) {
+                self.update(member.hash, moment, Row::owe);
+            }
+        }
+
+        if self.rows.values().any(|row| row.touched == moment) {
+            self.fallback_cause = Some((moment, cause.to_owned()));
+        }
+    }
+
+    /// Ends a streak whose alerts are no longer due, so that the next failure counts from its start.
+    pub(super) fn end_idle_streak(
+        &mut self,
+        group: &GroupState<'_>,
+        policy: &Policy,
+        moment: Moment,
+    ) {
+        if let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty())
+            && !self.pending_firing(group, policy).iter().any(|hash| streak.firing.contains(hash))
+        {
+            self.merge_streak(Some(Streak { moment, ..Streak::default() }));
+        }
+    }
+
+    /// Keeps the later streak, unless a message has been confirmed since.
+    pub(super) fn merge_streak(&mut self, other: Option<Streak>) {
+        let confirmed = self.sent.as_ref().map_or(0, |sent| sent.moment);
+        self.streak = self.streak.take().max(other).filter(|streak| streak.moment > confirmed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    #[test]
+    fn other_groups_postpone_the_fallback_only_of_a_message_that_waits_for_its_turn() {
+        // The last failure, whether it was a rate limit, the last success, the fallback.
+        let cases = [
+            (10, false, None, 120),
+            (10, false, Some(5), 120),
+            (10, false, Some(100), 220),
+            (121, false, Some(122), 120),
+            (121, true, Some(100), 220),
+            (121, true, Some(-50), 120),
+        ];
+        for (until, is_rate_limited, success, expected) in cases {
+            let streak =
+                Streak { since: at(0), until: at(until), is_rate_limited, ..Streak::default() };
+            let after = Duration::from_secs(120);
+            assert_eq!(
+                streak.falls_back_at(after, ["a"].into_iter(), success.map(at)),
+                at(expected)
+            );
+        }
+    }
+}

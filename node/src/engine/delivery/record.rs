@@ -1,0 +1,219 @@
+//! What an attempt writes to the ledger, the notification log and the history.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use tocsin_cluster::Need;
+use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
+use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, Streak, Unconfirmed};
+use tocsin_core::nflog::{Entry, Reason};
+use tocsin_core::notification::Content;
+use tracing::warn;
+
+use super::attempt::{AttemptTask, due};
+use crate::client::{FailureReason, SendError, report};
+use crate::engine::flush::{Flush, GroupContent};
+use crate::notify::ReceiverData;
+use crate::trace::Kind;
+
+/// An attempt that the ledger has recorded.
+pub(super) struct RecordedAttempt {
+    pub(super) content: Content,
+    pub(super) group: GroupContent,
+    pub(super) data: ReceiverData,
+    /// Why a fallback gets the message.
+    pub(super) fallback_cause: Option<String>,
+    /// The message is more than a resolution.
+    notifies_firing: bool,
+    at: Timestamp,
+    moment: Moment,
+}
+
+impl AttemptTask {
+    /// Decides what to send, and makes sure that a crash of this node does not hide it.
+    pub(super) async fn record_attempt(&self) -> Option<RecordedAttempt> {
+        let Flush { shared, route, .. } = &*self.flush;
+        let integration = self.integration();
+        let group = self.flush.current(true);
+        let mut view = self.flush.ledger(integration);
+        let state = self.flush.state(&group.members);
+        let content = due(&self.flush, integration, &view.ledger, &state, self.skips_catch_up)?;
+        let notifies_firing =
+            view.ledger.notifies_firing(&content, &state, &self.flush.policy(integration));
+        let fallback_cause = view.ledger.fallback_cause.clone().map(|(_, cause)| cause);
+
+        // An incident may be opened again; a chat begins a new thread for each outage.
+        let continues = content.reason != Reason::First || integration.notifier.keeps_incidents();
+        let previous = view.ledger.sent.as_ref().filter(|_| continues);
+        let data = previous.map(|sent| sent.data.clone()).unwrap_or_default();
+
+        let at = shared.clock.now();
+        let moment = shared.cluster.put(|writer| writer.moment());
+        let orphan = view.ledger.begin(&content, shared.cluster.name(), at, moment);
+        let write = shared.cluster.write(Need::Attempt, move |writer| {
+            view.write(shared, route, writer);
+            if let Some(orphan) = orphan {
+                shared.tables.history.write(writer, &view.key, orphan_entry(orphan));
+            }
+        });
+        write.await;
+
+        Some(RecordedAttempt { content, group, data, fallback_cause, notifies_firing, at, moment })
+    }
+
+    pub(super) async fn record_success(
+        &self,
+        attempt: RecordedAttempt,
+        new_data: Option<ReceiverData>,
+    ) {
+        let Flush { shared, route, batch, span, .. } = &*self.flush;
+        let note = self.report_fallback(&attempt).unwrap_or_default();
+        let history = self.history_entry(&attempt, Outcome::Sent, note);
+        let RecordedAttempt { content, group, data, at, moment, .. } = attempt;
+        let data = new_data.unwrap_or(data);
+        let _span = span
+            .inner("notify.SetNotifiesStage.Exec", Kind::Internal)
+            .with("alerting.group.key", &*batch.key)
+            .with("alerting.alerts.count", content.firing.len() + content.resolved.len());
+
+        let mut view = self.flush.ledger(self.integration());
+        let is_catch_up = !content.catch_up.is_empty();
+        let message = Confirmed { moment, at, tick: batch.tick, is_catch_up, data: data.clone() };
+        view.ledger.confirm(&content.firing, &content.resolved, message);
+
+        // Alertmanager would send every resolution that the log does not list.
+        let state = self.flush.state(&group.members);
+        let resolved = state.hashes(|member| member.has_ended() && !view.ledger.needs(member.hash));
+        let entry =
+            Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };
+
+        let write = shared.cluster.write(Need::Log, move |writer| {
+            view.write(shared, route, writer);
+            shared.tables.log.write(writer, &view.key, entry, shared.log_expiry(route), moment);
+            shared.tables.history.write(writer, &view.key, history);
+        });
+        write.await;
+        self.wake_fallback();
+    }
+
+    /// Without an error, the attempt was withdrawn before its request.
+    pub(super) async fn record_failure(
+        &self,
+        attempt: &RecordedAttempt,
+        error: Option<&SendError>,
+    ) {
+        let Flush { shared, route, .. } = &*self.flush;
+        let is_uncertain = error.is_some_and(SendError::is_uncertain);
+        let history = error.map(|error| {
+            let outcome = if error.retry() { Outcome::Retried } else { Outcome::Failed };
+            let doubt = if is_uncertain { OUTCOME_UNKNOWN } else { "" };
+            self.history_entry(attempt, outcome, format!("{doubt}{}", report(error)))
+        });
+
+        let mut view = self.flush.ledger(self.integration());
+        let failure = if is_uncertain { Failure::Unknown } else { Failure::NotDelivered };
+        view.ledger.fail(&attempt.content, attempt.moment, failure);
+        if let Some(error) = error {
+            self.extend_streak(&mut view.ledger, attempt, error);
+        }
+
+        let write = shared.cluster.write(Need::Log, move |writer| {
+            view.write(shared, route, writer);
+            if let Some(history) = history {
+                shared.tables.history.write(writer, &view.key, history);
+            }
+        });
+        write.await;
+        self.wake_fallback();
+    }
+
+    /// Counts a request that is still under way as failed, but only for the fallback.
+    pub(super) fn record_slow_request(&self, attempt: &RecordedAttempt, error: &SendError) {
+        let Flush { shared, route, .. } = &*self.flush;
+        let mut view = self.flush.ledger(self.integration());
+        self.extend_streak(&mut view.ledger, attempt, error);
+
+        if view.needs_write(shared, route) {
+            shared.cluster.put(|writer| view.write(shared, route, writer));
+            self.wake_fallback();
+        }
+    }
+
+    fn extend_streak(&self, ledger: &mut Ledger, attempt: &RecordedAttempt, error: &SendError) {
+        let shared = &self.flush.shared;
+        let is_shutdown = error.reason() == FailureReason::ContextCanceled;
+        if !self.has_fallback() || !attempt.notifies_firing || is_shutdown {
+            return;
+        }
+
+        let is_rate_limited = error.reason() == FailureReason::RateLimited;
+        ledger.extend_streak(Streak {
+            moment: attempt.moment,
+            until: shared.clock.now(),
+            since: attempt.at,
+            firing: attempt.content.firing.iter().copied().collect(),
+            nodes: [shared.cluster.name().to_owned()].into(),
+            is_refused: !error.retry() && !is_rate_limited,
+            is_rate_limited,
+            cause: error.summary(),
+        });
+    }
+
+    fn has_fallback(&self) -> bool {
+        !self.integration().is_fallback()
+            && self.flush.integrations().iter().any(|one| one.is_fallback())
+    }
+
+    fn wake_fallback(&self) {
+        if self.has_fallback() {
+            self.flush.shared.tables.ledgers.announce(Arc::clone(&self.flush.batch.key));
+        }
+    }
+
+    /// Logs and counts a message that a fallback has accepted. Returns its note for the history.
+    fn report_fallback(&self, attempt: &RecordedAttempt) -> Option<String> {
+        let Flush { shared, route, batch, .. } = &*self.flush;
+        let cause = attempt.fallback_cause.as_ref()?;
+        let fallback = &self.integration().receiver;
+
+        if attempt.notifies_firing {
+            shared.metrics.fallbacks(&route.receiver, fallback).inc();
+            warn!(receiver = %route.receiver, %fallback, group_key = %batch.key, cause, "fallback notified");
+        }
+        Some(format!("sent to {fallback}. {cause}"))
+    }
+
+    fn history_entry(
+        &self,
+        attempt: &RecordedAttempt,
+        outcome: Outcome,
+        text: String,
+    ) -> history::Attempt {
+        history::Attempt {
+            at: attempt.at,
+            node: self.flush.shared.cluster.name().into(),
+            reason: attempt.content.reason,
+            outcome,
+            text: text.into(),
+            firing: count(&attempt.content.firing),
+            resolved: count(&attempt.content.resolved),
+        }
+    }
+}
+
+/// The history entry of an attempt whose sender has reported no outcome.
+fn orphan_entry(orphan: Unconfirmed) -> history::Attempt {
+    history::Attempt {
+        at: orphan.at,
+        node: orphan.node,
+        reason: orphan.reason,
+        outcome: Outcome::Retried,
+        text: format!("{OUTCOME_UNKNOWN}the node died or was cut off during the request").into(),
+        firing: count(&orphan.firing),
+        resolved: orphan.resolved,
+    }
+}
+
+fn count(alerts: &[u64]) -> u32 {
+    u32::try_from(alerts.len()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,123 @@
+//! What a fallback receiver gets. `sim::tests::fallback` has the timing in a cluster.
+
+use super::world::{TestNode, World, hms};
+
+/// Part of every request to the receiver `team`.
+const TEAM: &str = r#""receiver":"team""#;
+
+/// Groups are due at second 30, then each minute. `routes` come before the route to `team`.
+async fn start(routes: &str, flags: &[&str]) -> (World, TestNode) {
+    let world = World::new().await;
+    world.configure(&format!(
+        "
+route:
+  receiver: team
+  group_by: [alertname]
+  group_interval: 1m
+  repeat_interval: 10m
+  routes: [{routes} {{receiver: team}}]
+receivers:
+- {{name: team, webhook_configs: [url: URL/a, url: URL/b]}}
+- {{name: backup, webhook_configs: [url: URL/backup]}}
+- {{name: third, webhook_configs: [url: URL/third]}}
+time_intervals: [{{name: always, time_intervals: [weekdays: ['sunday:saturday']]}}]"
+    ));
+    world.sink.answer_by_text(TEAM, 401);
+
+    let mut options = world.options();
+    options.notify_fallbacks = flags.iter().map(|flag| flag.parse().unwrap()).collect();
+    let node = world.node_with(options, tocsin_cluster::Options::default()).await;
+    node.fire(&["Down/a"]).await;
+    (world, node)
+}
+
+/// The accepted messages of the next minutes, without those to the team's second integration.
+async fn heard(world: &World, node: &TestNode, minutes: u64) -> Vec<String> {
+    world.run(&[node], hms(0, minutes, 0)).await;
+    let mut lines = world.heard();
+    lines.retain(|line| !line.contains(" /b:"));
+    lines.sort();
+    lines
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_fallback_is_resolved_by_its_alerts_and_not_by_the_recovery() {
+    let (world, node) = start("", &["team=backup"]).await;
+    assert_eq!(heard(&world, &node, 2).await, ["30 /backup: firing Down/a"]);
+    node.fire(&["Down/b"]).await;
+    assert_eq!(heard(&world, &node, 1).await, ["150 /backup: firing Down/a Down/b"]);
+
+    world.sink.answer_by_text(TEAM, 200);
+    node.fire(&["Down/c"]).await;
+    let expected = ["210 /a: firing Down/a Down/b Down/c", "870 /a: firing Down/a Down/b Down/c"];
+    assert_eq!(heard(&world, &node, 12).await, expected);
+
+    node.resolve(&["Down/a", "Down/b"]).await;
+    let expected =
+        ["930 /a: firing Down/a! Down/b! Down/c", "930 /backup: resolved Down/a! Down/b!"];
+    assert_eq!(heard(&world, &node, 2).await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_repeat_falls_back_and_is_repeated_while_the_receiver_fails() {
+    let (world, node) = start("", &["*=backup"]).await;
+    world.sink.answer_by_text(TEAM, 200);
+    assert_eq!(heard(&world, &node, 1).await, ["30 /a: firing Down/a"]);
+
+    world.sink.answer_by_text(TEAM, 401);
+    assert_eq!(heard(&world, &node, 11).await, ["690 /backup: firing Down/a"]);
+    assert_eq!(heard(&world, &node, 11).await, ["1350 /backup: firing Down/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_receiver_that_has_opted_out_has_no_fallback() {
+    let (world, node) = start("", &["*=backup", "team="]).await;
+    assert_eq!(heard(&world, &node, 3).await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_fallback_stays_owed_and_starts_no_chain() {
+    let (world, node) = start("", &["team=backup", "backup=third"]).await;
+    world.sink.answer([400; 3]);
+    assert_eq!(heard(&world, &node, 4).await, ["210 /backup: firing Down/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_to_the_fallback_replaces_it_unless_that_route_is_muted_or_waits() {
+    let cases = [("", false), ("group_wait: 30m", true), ("mute_time_intervals: [always]", true)];
+    for (setting, falls_back) in cases {
+        let route = format!("{{receiver: backup, continue: true, {setting}}},");
+        let (world, node) = start(&route, &["team=backup"]).await;
+        world.run(&[&node], hms(0, 2, 0)).await;
+
+        let messages = world.sink.take().into_iter();
+        let marks =
+            messages.map(|one| one.body["commonAnnotations"]["tocsin_fallback"].is_string());
+        assert_eq!(Vec::from_iter(marks), [falls_back], "{setting}");
+        node.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silence_holds_back_the_fallback_and_restarts_its_time() {
+    let (world, node) = start("", &["team=backup"]).await;
+    world.sink.answer_by_text(TEAM, 503);
+    world.run(&[&node], hms(0, 1, 0)).await;
+    node.silence("Down", hms(0, 3, 0)).await;
+
+    assert_eq!(heard(&world, &node, 6).await, ["390 /backup: firing Down/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rate_limit_starts_no_fallback_while_other_messages_get_through() {
+    let (world, node) = start("", &["team=backup"]).await;
+    world.sink.answer_by_text(r#""groupKey":"{}/{}:{alertname=\"Down\"}""#, 429);
+    for minute in 0..4 {
+        node.fire(&[&format!("Other{minute}/a")]).await;
+        let lines = heard(&world, &node, 1).await;
+        assert!(matches!(&lines[..], [line] if line.contains("/a: firing Other")), "{lines:?}");
+    }
+
+    let lines = heard(&world, &node, 2).await;
+    assert!(matches!(&lines[..], [line] if line.ends_with("/backup: firing Down/a")), "{lines:?}");
+}

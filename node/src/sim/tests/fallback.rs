@@ -1,0 +1,90 @@
+//! Scripted scenarios for what starts a fallback in a cluster, and when.
+
+use super::scripts::{delivered, down, firing, post, receiver};
+use super::seconds;
+use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Reload, SECOND, Scenario};
+
+/// One alert is due at second 22, and its receiver fails throughout.
+fn failing(nodes: usize, behaviour: Behaviour) -> Scenario {
+    let mut scenario = firing(nodes, 1, 5 * MINUTE);
+    scenario.faults.push(receiver(behaviour, seconds(0, 120)));
+    scenario
+}
+
+/// Adds a fallback that takes over after 30 s, and compares its messages.
+#[track_caller]
+fn check(mut scenario: Scenario, expected: &[&str]) {
+    let fallback = scenario.config.endpoints.len();
+    scenario.config.add_fallback(30 * SECOND);
+
+    let requests = delivered(scenario).into_iter().filter(|request| request.endpoint == fallback);
+    let lines = requests.map(|request| {
+        let status = if request.firing.is_empty() { "resolved" } else { "firing" };
+        format!("{} {status}", request.at / SECOND)
+    });
+    assert_eq!(Vec::from_iter(lines), expected);
+}
+
+#[test]
+fn a_refusal_falls_back_at_once_and_other_failures_after_the_configured_time() {
+    for nodes in [1, 3] {
+        check(failing(nodes, Behaviour::Reject), &["22 firing"]);
+        for behaviour in [
+            Behaviour::Unavailable,
+            Behaviour::RefuseConnections,
+            Behaviour::DropPackets,
+            Behaviour::Hang,
+            Behaviour::RateLimit(5 * MINUTE),
+        ] {
+            check(failing(nodes, behaviour), &["52 firing"]);
+        }
+    }
+}
+
+#[test]
+fn nothing_falls_back_while_one_node_gets_through() {
+    for behaviour in [Behaviour::Reject, Behaviour::RefuseConnections] {
+        let mut scenario = firing(3, 12, 5 * MINUTE);
+        for node in [0, 1] {
+            let kind = FaultKind::Receiver { endpoint: 0, only_node: Some(node), behaviour };
+            scenario.faults.push(Fault { during: seconds(0, 120), kind });
+        }
+        check(scenario, &[]);
+    }
+}
+
+#[test]
+fn queueing_starts_no_fallback() {
+    let mut scenario = firing(1, 200, 5 * MINUTE);
+    scenario.faults.push(receiver(Behaviour::Slow(20 * SECOND), seconds(0, 120)));
+    check(scenario, &[]);
+}
+
+#[test]
+fn a_failed_resolution_starts_no_fallback() {
+    let mut scenario = firing(1, 2, 10 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.posts.extend([post(30, 0..1, seconds(20, 30)), post(70, 1..2, seconds(20, 70))]);
+    scenario.faults.push(receiver(Behaviour::Reject, seconds(25, 120)));
+    check(scenario, &[]);
+}
+
+#[test]
+fn restarts_and_reloads_neither_delay_nor_repeat_the_fallback() {
+    for (nodes, node) in [(1, 0), (3, 0), (3, 1), (3, 2)] {
+        let mut scenario = failing(nodes, Behaviour::Unavailable);
+        scenario.faults.extend([down(node, seconds(30, 35), 0), down(node, seconds(60, 65), 0)]);
+        for (second, is_renamed) in [(45, true), (90, false)] {
+            scenario.reloads.push(Reload { at: second * SECOND, is_renamed, ..Reload::default() });
+        }
+        check(scenario, &["52 firing"]);
+    }
+}
+
+#[test]
+fn an_alert_that_resolves_before_the_fallback_takes_over_gets_one_catch_up() {
+    let mut scenario = failing(3, Behaviour::Unavailable);
+    scenario.config.routes[0].group_interval = 20 * SECOND;
+    scenario.posts.push(post(30, 0..1, seconds(20, 30)));
+    check(scenario, &["52 firing", "52 resolved"]);
+}

@@ -1,0 +1,103 @@
+//! The demo's webhook server. It serves the receiver, which a key can break, and its fallback.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+
+use super::Event;
+
+/// The largest notification that the receiver reads, in bytes.
+const NOTIFICATION_MAX_BYTES: u64 = 1 << 20;
+
+#[derive(Clone, Default)]
+pub(super) struct Switch {
+    is_broken: Arc<AtomicBool>,
+}
+
+impl Switch {
+    /// Breaks or repairs the receiver, and says which.
+    pub(super) fn toggle(&self) -> &'static str {
+        if self.is_broken.fetch_not(Ordering::Relaxed) {
+            "repaired the receiver; it gets what it has missed"
+        } else {
+            "broke the receiver: it responds 401; send an alert, and the fallback gets it"
+        }
+    }
+}
+
+/// Turns every accepted notification into an event.
+pub(super) async fn receive(
+    port: u16,
+    switch: Switch,
+    events: mpsc::Sender<Event>,
+) -> Result<(), String> {
+    let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        .await
+        .map_err(|error| format!("port {port}: {error}"))?;
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(read_notifications(stream, switch.clone(), events.clone()));
+        }
+    });
+    Ok(())
+}
+
+async fn read_notifications(
+    stream: TcpStream,
+    switch: Switch,
+    events: mpsc::Sender<Event>,
+) -> std::io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    loop {
+        let mut length = 0;
+        loop {
+            let mut line = String::new();
+            if (&mut stream).take(NOTIFICATION_MAX_BYTES).read_line(&mut line).await? == 0 {
+                return Ok(());
+            }
+            if line.trim_end().is_empty() {
+                break;
+            }
+            if let Some(("content-length", value)) = line.to_ascii_lowercase().split_once(':') {
+                length = value.trim().parse::<u64>().unwrap_or(0).min(NOTIFICATION_MAX_BYTES);
+            }
+        }
+        let mut body = Vec::new();
+        (&mut stream).take(length).read_to_end(&mut body).await?;
+        if let Ok(body) = serde_json::from_slice::<Value>(&body) {
+            if body["receiver"] == "demo" && switch.is_broken.load(Ordering::Relaxed) {
+                stream.write_all(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n").await?;
+                continue;
+            }
+            let _demo_ended = events.send(Event::Notification(body)).await;
+        }
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await?;
+    }
+}
+
+pub(super) fn notification(body: &Value) -> String {
+    let text = |value: &Value| value.as_str().unwrap_or("").to_owned();
+    let alerts = body["alerts"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let alerts: Vec<String> = alerts
+        .iter()
+        .map(|alert| {
+            format!(
+                "{} number {}: {}",
+                text(&alert["labels"]["alertname"]),
+                text(&alert["labels"]["number"]),
+                text(&alert["annotations"]["summary"])
+            )
+        })
+        .collect();
+
+    let message = format!("{}: {}", text(&body["status"]), alerts.join(", "));
+    match body["commonAnnotations"]["tocsin_fallback"].as_str() {
+        Some(cause) => format!("<<< fallback, {message}. {cause}"),
+        None => format!("<<< notification, {message}"),
+    }
+}
