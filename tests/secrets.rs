@@ -141,11 +141,11 @@ fn certificate() -> (String, String) {
     (format!("cert: {}, key: {}", quoted(&cert), quoted(&key)), line)
 }
 
-/// The samples in the receivers' files: raw strings that begin with the receiver's key, see `node/src/notify/testing.rs`.
+/// The samples in the receivers' files: raw strings that begin with the receiver's key, see `node/src/notify/tests/testing.rs`.
 fn samples() -> String {
     let mut text = String::new();
     for kind in tocsin_node::notify::KINDS {
-        let file = format!("{}/node/src/notify/{kind}.rs", env!("CARGO_MANIFEST_DIR"));
+        let file = crate::tidy::receiver_file(kind);
         let source = std::fs::read_to_string(file).expect("a receiver is one file");
         let key = format!("{kind}_configs:\n");
         let start = format!("#\"{key}");

@@ -322,13 +322,44 @@ fn every_file_says_what_it_holds() {
     }
 }
 
+const RECEIVERS: &str = "node/src/notify/receivers";
+
+/// The file with a receiver's settings and samples.
+pub(crate) fn receiver_file(kind: &str) -> PathBuf {
+    let module = root().join(RECEIVERS).join(kind);
+    if module.is_dir() { module.join("mod.rs") } else { module.with_extension("rs") }
+}
+
+#[test]
+fn support_code_imports_no_receiver() {
+    let mut files = 0;
+    each_module(NODE, |module, text| {
+        let ["notify", "support", ..] = module else { return };
+
+        files += 1;
+        for import in imports::imports(text, module) {
+            let is_receiver = |name: &String| name == "receivers" || name == "Settings";
+            assert!(!import.path.iter().any(is_receiver), "{module:?} imports {import:?}");
+        }
+    });
+    assert!(files > 0);
+}
+
+#[test]
+fn the_folder_of_receivers_holds_only_receivers() {
+    for entry in std::fs::read_dir(root().join(RECEIVERS)).expect("readable").flatten() {
+        let name = entry.file_name().into_string().expect("UTF-8");
+        let name = name.trim_end_matches(".rs");
+        assert!(name == "mod" || tocsin_node::notify::KINDS.contains(&name), "{name}");
+    }
+}
+
 /// Files that name single receivers: tests, the SMTP of e-mail, the demo's configuration.
-const NAME_RECEIVERS: [&str; 5] = ["tests.rs", "every.rs", "testing.rs", "smtp.rs", "demo.rs"];
+const NAME_RECEIVERS: [&str; 4] = ["tests.rs", "testing.rs", "smtp.rs", "demo.rs"];
 
 /// All else comes from these: the YAML key and its order, metrics, checks, migration, and the tests that all receivers share.
 #[test]
 fn a_receiver_is_one_file_its_mod_line_and_its_line_in_the_list() {
-    let notify = root().join("node/src/notify");
     let mut files = sources();
     files.retain(|file| {
         let is_test = |part: &str| ["tests", "benches", "sim"].contains(&part);
@@ -337,13 +368,14 @@ fn a_receiver_is_one_file_its_mod_line_and_its_line_in_the_list() {
     });
     for kind in tocsin_node::notify::KINDS {
         let names = [format!("\"{kind}\""), format!("{kind}_configs")];
-        for file in files.iter().filter(|file| **file != notify.join(format!("{kind}.rs"))) {
+        for file in files.iter().filter(|file| **file != receiver_file(kind)) {
             let text = std::fs::read_to_string(file).expect("readable");
             let text = text.split("#[cfg(test)]").next().unwrap_or_default();
             let named = names.iter().find(|name| text.contains(*name));
             assert_eq!(named, None, "{} names a receiver", file.display());
         }
-        let list = std::fs::read_to_string(notify.join("mod.rs")).expect("readable");
+        let list =
+            std::fs::read_to_string(root().join(RECEIVERS).join("mod.rs")).expect("readable");
         let is_word = |c: char| c.is_alphanumeric() || c == '_';
         let lines = list.lines().filter(|line| !line.trim().starts_with("//"));
         let lines = lines.filter(|line| line.split(|c| !is_word(c)).any(|word| word == *kind));

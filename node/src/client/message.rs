@@ -45,7 +45,7 @@ impl Request {
         Self { method, url, headers: HeaderMap::new(), body: Bytes::new() }
     }
 
-    /// A request with a JSON document; see `notify::json::body`.
+    /// A request with a JSON document; see `notify::support::json::body`.
     #[must_use]
     pub fn json(method: Method, url: Url, body: impl Into<Bytes>) -> Self {
         Self { body: body.into(), ..Self::new(method, url).header(CONTENT_TYPE, JSON) }

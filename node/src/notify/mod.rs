@@ -3,45 +3,10 @@
 //! The engine builds the notifiers of a configuration with [`Notifier::build`], and makes each attempt with [`Notifier::send`]. Nothing here
 //! knows routes, retries, the notification log or peers.
 
-pub mod discord;
-pub mod email;
-pub mod incidentio;
-pub mod jira;
-pub mod mattermost;
-pub mod msteams;
-pub mod msteamsv2;
-pub mod opsgenie;
-pub mod pagerduty;
-pub mod pushover;
-pub mod rocketchat;
-pub mod slack;
-pub mod sns;
-pub mod telegram;
-pub mod victorops;
-pub mod webex;
-pub mod webhook;
-pub mod wechat;
-
-mod accounts;
-mod aws;
-mod bots;
-mod call;
-mod cut;
 mod destination;
-mod dialogue;
-#[cfg(test)]
-mod every;
-mod json;
-mod mail;
-mod markup;
-mod postponed;
 pub(crate) mod receiver;
-mod smtp;
-mod teams;
-#[cfg(test)]
-pub(crate) mod testing;
-mod tree;
-mod waits;
+pub mod receivers;
+mod support;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -56,21 +21,21 @@ use tocsin_service::clock::Clock;
 use tokio::time::Instant;
 use url::Url;
 
-pub use accounts::SmtpAccounts;
-pub(crate) use call::hash as group_id;
-pub use postponed::PostponedMail;
 pub use receiver::{Integration, Receiver};
-pub(crate) use smtp::converse_with;
-pub(crate) use waits::WAIT_MAX;
-pub use waits::Waits;
+pub(crate) use receivers::email::converse_with;
+pub use receivers::email::{PostponedMail, SmtpAccounts};
+pub use receivers::{KINDS, Settings};
+pub(crate) use support::call::hash as group_id;
+pub(crate) use support::waits::WAIT_MAX;
+pub use support::waits::Waits;
+#[cfg(test)]
+pub(crate) use tests::testing;
 
-use crate::block::Block;
-use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source};
 use crate::client::{BuildError, Client, Deny, FailureReason, SendError, read_secret, report};
 use crate::message::{Alert, Kv, Templates};
-use call::Call;
-use receiver::{IntegrationKind, ReadIntegrations, read_kind};
+use receivers::Sender;
+use support::call::Call;
 
 /// Implemented by the `Sender` in each receiver's file, which also has the `Config` and a function `check` that reads it.
 pub(crate) trait Notify: Sized {
@@ -95,96 +60,6 @@ pub(crate) trait Notify: Sized {
     /// # Errors
     /// [`SendError::retry`] says whether another attempt may succeed.
     fn send(&self, call: Call<'_>) -> impl Future<Output = Result<Sent, SendError>> + Send;
-}
-
-/// Makes [`KINDS`], [`Settings`] and `Sender` from the list of receivers. Integrations of one receiver are notified in the order of
-/// the list; the number orders their keys where the configuration is shown.
-macro_rules! receivers {
-    ($($module:ident => $variant:ident, $place:literal;)*) => {
-        /// Names of all kinds of integration, as in metric labels and log entries.
-        pub const KINDS: &[&str] = &[$(stringify!($module)),*];
-
-        #[cfg(test)]
-        const SAMPLES: &[&[testing::Sample]] = &[$($module::tests::SAMPLES),*];
-
-        /// Settings of one integration.
-        #[derive(Clone, Debug)]
-        pub enum Settings {
-            $(#[doc = concat!("`", stringify!($module), "_configs`")] $variant(Box<$module::Config>),)*
-        }
-
-        impl Settings {
-            /// The integration's name, one of [`KINDS`].
-            #[must_use]
-            pub fn kind(&self) -> &'static str {
-                match self { $(Self::$variant(_) => stringify!($module),)* }
-            }
-        }
-
-        /// Reads all integrations of a receiver.
-        pub(crate) fn check_all(receiver: &Block<'_>, global: &Global, found: &mut ReadIntegrations) {
-            $(
-                let kind = IntegrationKind {
-                    name: stringify!($module),
-                    key: concat!(stringify!($module), "_configs"),
-                    place: $place,
-                    send_resolved: <$module::Sender as Notify>::SEND_RESOLVED,
-                };
-                let wrap = |config| Settings::$variant(Box::new(config));
-                read_kind(receiver, global, found, &kind, $module::check, wrap);
-            )*
-        }
-
-        enum Sender {
-            $($variant(Box<$module::Sender>),)*
-        }
-
-        impl Sender {
-            fn build(settings: &Settings, parts: &Parts) -> Result<Self, BuildError> {
-                match settings {
-                    $(Settings::$variant(config) => {
-                        let sender = $module::Sender::build(config, parts)?;
-                        Ok(Self::$variant(Box::new(sender)))
-                    })*
-                }
-            }
-
-            async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-                match self {
-                    $(Self::$variant(sender) => Box::pin(sender.send(call)).await,)*
-                }
-            }
-
-            fn timeout(&self) -> Option<Duration> {
-                match self { $(Self::$variant(sender) => sender.timeout(),)* }
-            }
-
-            fn keeps_incidents(&self) -> bool {
-                match self { $(Self::$variant(_) => <$module::Sender as Notify>::KEEPS_INCIDENTS,)* }
-            }
-        }
-    };
-}
-
-receivers! {
-    webhook => Webhook, 6;
-    email => Email, 2;
-    pagerduty => PagerDuty, 4;
-    opsgenie => OpsGenie, 7;
-    wechat => WeChat, 8;
-    slack => Slack, 5;
-    victorops => VictorOps, 10;
-    pushover => Pushover, 9;
-    sns => Sns, 11;
-    telegram => Telegram, 12;
-    discord => Discord, 1;
-    webex => Webex, 13;
-    msteams => MsTeams, 14;
-    msteamsv2 => MsTeamsV2, 15;
-    jira => Jira, 16;
-    incidentio => IncidentIo, 3;
-    rocketchat => RocketChat, 17;
-    mattermost => Mattermost, 18;
 }
 
 /// Data that a receiver keeps in the notification log between notifications of one group.
@@ -450,8 +325,10 @@ fn within<T>(
 #[cfg(test)]
 mod tests {
     mod documented;
+    mod every;
     mod recipes;
     mod services;
+    pub(crate) mod testing;
 
     use super::testing::{context, firing, notifier};
 

@@ -6,8 +6,9 @@ use std::fmt::Write as _;
 use serde_json::Value;
 
 use super::documented::documented;
+use crate::notify::receivers::SAMPLES;
 use crate::notify::testing::*;
-use crate::notify::{Batch, SAMPLES, SendError, report};
+use crate::notify::{Batch, SendError, report};
 
 fn samples() -> impl Iterator<Item = &'static Sample> {
     SAMPLES.iter().copied().flatten()

@@ -1,0 +1,137 @@
+//! Discord: a webhook of a channel.
+
+use std::time::Duration;
+
+use http::Method;
+use serde::Serialize;
+use serde_json::Value;
+use tracing::warn;
+use url::Url;
+
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::block::{Block, Form};
+use crate::client::{Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::{TextLimit, is_blank};
+use crate::notify::support::json;
+use crate::notify::{BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
+
+/// Settings of a Discord integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub webhook_url: Source,
+    pub content: String,
+    pub title: String,
+    pub message: String,
+    pub username: String,
+    pub avatar_url: String,
+    pub http: HttpConfig,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let webhook_url = block.exactly_one("webhook_url", "webhook_url_file", Form::Link);
+    Config {
+        http,
+        webhook_url,
+        content: block.text("content", r#"{{ template "discord.default.content" . }}"#),
+        title: block.text("title", r#"{{ template "discord.default.title" . }}"#),
+        message: block.text("message", r#"{{ template "discord.default.message" . }}"#),
+        username: block.text("username", ""),
+        avatar_url: block.text("avatar_url", ""),
+    }
+}
+
+const CONTENT_MAX: TextLimit = TextLimit::chars(2000);
+const TITLE_MAX: TextLimit = TextLimit::chars(256);
+const DESCRIPTION_MAX: TextLimit = TextLimit::chars(4096);
+const USERNAME_MAX: TextLimit = TextLimit::chars(80);
+/// Old versions of the API name milliseconds where new ones name seconds.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+const RED: u32 = 0x99_2D_22;
+const GREEN: u32 = 0x2E_CC_71;
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+#[derive(Serialize)]
+struct DiscordMessage {
+    content: String,
+    embeds: [Embed; 1],
+    #[serde(skip_serializing_if = "str::is_empty")]
+    username: String,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    avatar_url: String,
+}
+
+#[derive(Serialize)]
+struct Embed {
+    title: String,
+    description: String,
+    color: u32,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let config = &self.config;
+        let mut embed = Embed {
+            title: call.cut_title("title", &call.text(&config.title)?, TITLE_MAX),
+            description: call.cut_body("message", &call.text(&config.message)?, DESCRIPTION_MAX),
+            color: if call.fires() { RED } else { GREEN },
+        };
+        if is_blank(&embed.title) && is_blank(&embed.description) {
+            embed.title = call.replaced("title", TITLE_MAX.cut(&call.headline(), ""));
+        }
+        let message = DiscordMessage {
+            content: call.cut_body("content", &call.text(&config.content)?, CONTENT_MAX),
+            embeds: [embed],
+            username: call.cut_value("username", &config.username, USERNAME_MAX),
+            avatar_url: self.avatar(),
+        };
+        let url = parse_url(&secret(&config.webhook_url)?)?;
+        call.check_wait(&self.client, &url)?;
+        let request = Request::json(Method::POST, url, json::body(&message)?);
+        let answer = self.client.send(request).await?;
+        answer.check().map_err(|error| {
+            error.after(wait(&answer.body).unwrap_or(answer.retry_after).min(WAIT_MAX))
+        })?;
+        Ok(Sent::default())
+    }
+}
+
+impl Sender {
+    fn avatar(&self) -> String {
+        let text = &self.config.avatar_url;
+        if !text.is_empty() && Url::parse(text).is_err() {
+            warn!(avatar_url = %text, "avatar is no URL, sent without it");
+            return String::new();
+        }
+        text.clone()
+    }
+}
+
+/// The wait in the body of an answer, which is more exact than its header.
+fn wait(body: &[u8]) -> Option<Duration> {
+    Duration::try_from_secs_f64(json::read::<Value>(body).ok()?["retry_after"].as_f64()?).ok()
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r#"discord_configs:
+- webhook_url: URL
+  username: bot
+  avatar_url: "not a url""#;
+    pub(crate) const SAMPLES: &[Sample] = &[Sample::new("discord", CONFIG, &[(200, "")])];
+}

@@ -1,0 +1,799 @@
+//! E-mail over SMTP.
+
+mod accounts;
+mod dialogue;
+mod mail;
+mod postponed;
+mod smtp;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::tz::TimeZone;
+use tracing::warn;
+
+pub use self::accounts::SmtpAccounts;
+pub use self::postponed::PostponedMail;
+pub(crate) use self::smtp::converse_with;
+use self::smtp::{Letter, Login, MailDelivery, MailServer, Security};
+use crate::block::Block;
+use crate::block::global::{self, Global, Smtp};
+use crate::block::http::{Source, TlsConfig, canonical_header, tls_keys};
+use crate::client::{Tokens, read_secret};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::TextLimit;
+use crate::notify::{BuildError, Deny, FailureReason, Notify, Parts, SendError, Sent, report};
+
+pub use crate::block::http::HostPort;
+
+/// Settings of an e-mail integration. Of two forms of a secret the file wins.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub to: String,
+    pub from: String,
+    pub hello: String,
+    pub smarthost: HostPort,
+    pub auth_username: String,
+    pub auth_password: Source,
+    pub auth_secret: Source,
+    pub auth_identity: String,
+    /// By canonical name, sorted.
+    pub headers: Vec<(String, String)>,
+    /// Empty: the mail has no HTML part.
+    pub html: String,
+    /// Empty: the mail has no text part.
+    pub text: String,
+    pub require_tls: bool,
+    pub tls: TlsConfig,
+    /// `None`: by the port.
+    pub force_implicit_tls: Option<bool>,
+    pub threading: Threading,
+}
+
+/// Threads that mail programs show.
+#[derive(Clone, Debug, Default)]
+pub struct Threading {
+    /// Whether the mails of a group are one thread.
+    pub enabled: bool,
+    /// Whether each day begins a new thread.
+    pub by_date: bool,
+}
+
+const SUBJECT: &str = r#"{{ template "email.default.subject" . }}"#;
+const DEFAULT_SUBJECT: &str = r#"{{ template "email.default.subject" . }}"#;
+const DEFAULT_TEXT: &str = r#"{{ template "email.default.text" . }}"#;
+const HTML: &str = r#"{{ template "email.default.html" . }}"#;
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let smtp = &global.smtp;
+    let to = block.required("to");
+    let from = block.text_or_outer("from", &smtp.from);
+    let hello = block.text_or_outer("hello", &smtp.hello);
+    let smarthost = global::host_port(block, "smarthost", &smtp.smarthost);
+    if smarthost.is_empty() {
+        block.mistake_at("smarthost", "no smarthost, here or as global smtp_smarthost");
+    }
+    if from.is_empty() {
+        block.mistake_at("from", "no from, here or as global smtp_from");
+    }
+    for (key, addresses) in [("to", &to), ("from", &from)] {
+        if !addresses.is_empty()
+            && !addresses.contains("{{")
+            && let Err(error) = mail::addresses(addresses)
+        {
+            block.section().warn(format!("{key}: no mail will be sent: {error}"));
+        }
+    }
+    let auth_username = block.text_or_outer("auth_username", &smtp.auth_username);
+    let auth_password = secret(block, "auth_password", "auth_password_file", &smtp.auth_password);
+    let auth_secret = secret(block, "auth_secret", "auth_secret_file", &smtp.auth_secret);
+    let auth_identity = block.text_or_outer("auth_identity", &smtp.auth_identity);
+    let headers = headers(block);
+    show_headers(block, &headers, &to, &from);
+    let (html, text) = bodies(block);
+    let require_tls = block.choice("require_tls", Some(smtp.require_tls)).unwrap_or(true);
+    let tls = tls(block, smtp);
+    let force_implicit_tls = block.choice("force_implicit_tls", smtp.force_implicit_tls);
+    let threading = threading(block, &headers);
+    Config {
+        to,
+        from,
+        hello,
+        smarthost,
+        auth_username,
+        auth_password,
+        auth_secret,
+        auth_identity,
+        headers,
+        html,
+        text,
+        require_tls,
+        tls,
+        force_implicit_tls,
+        threading,
+    }
+}
+
+/// Reads a secret of which both forms may be given: the file wins.
+fn secret(
+    block: &mut Block<'_>,
+    key: &'static str,
+    file_key: &'static str,
+    outer: &Source,
+) -> Source {
+    let inline = block.section().text_or(key, "");
+    let file = block.section().text_or(file_key, "");
+    let source = match (inline.as_str(), file.as_str()) {
+        ("", "") => outer.clone(),
+        (inline, "") => Source::Inline(inline.into()),
+        (_, file) => Source::File(file.into()),
+    };
+    block.show_source(key, file_key, &source);
+    source
+}
+
+fn tls(block: &mut Block<'_>, smtp: &Smtp) -> TlsConfig {
+    match block.sub("tls_config", |block| tls_keys(block, None)) {
+        Some(own) => own,
+        None => {
+            block.show("tls_config", smtp.tls_shown.clone());
+            smtp.tls.clone()
+        }
+    }
+}
+
+/// Reads the headers by canonical name; `subject` is a short form of one.
+fn headers(block: &mut Block<'_>) -> Vec<(String, String)> {
+    let mut headers: Vec<(String, String)> = Vec::new();
+    for (name, field) in block.field("headers").map(|field| field.entries()).unwrap_or_default() {
+        let name = canonical_header(name);
+        let Some(value) = field.text() else { continue };
+        if headers.iter().any(|(known, _)| *known == name) {
+            field.mistake(format!("duplicate header {name:?} in email config"));
+        }
+        headers.push((name, value));
+    }
+    if let Some(field) = block.given("subject")
+        && let Some(subject) = field.text()
+    {
+        if headers.iter().any(|(name, _)| name == "Subject") {
+            let message = "at most one of subject & headers.Subject must be configured";
+            field.mistake(message);
+        }
+        headers.push(("Subject".to_owned(), subject));
+    }
+    headers.sort();
+    headers
+}
+
+/// Shows all headers of the mail, those with defaults too.
+fn show_headers(block: &mut Block<'_>, headers: &[(String, String)], to: &str, from: &str) {
+    let mut shown = headers.to_vec();
+    for (name, default) in [("From", from), ("Subject", SUBJECT), ("To", to)] {
+        if !shown.iter().any(|(known, _)| known == name) {
+            shown.push((name.to_owned(), default.to_owned()));
+        }
+    }
+    shown.sort();
+    block.show_map("headers", &shown);
+}
+
+/// Reads the templates of HTML and text; `body` is the short form of a mail with text alone.
+fn bodies(block: &mut Block<'_>) -> (String, String) {
+    let body = block.given("body");
+    if let (Some(body), true) = (&body, block.has("text")) {
+        body.mistake("at most one of body & text must be configured");
+    }
+    let html = block.section().text_or("html", if body.is_some() { "" } else { HTML });
+    let own_text = block.section().text_or("text", "");
+    let text = body.and_then(|body| body.text()).unwrap_or(own_text);
+    // Shown even when empty, because a missing one means the default.
+    block.show("html", html.as_str());
+    if !text.is_empty() {
+        block.show("text", text.as_str());
+    }
+    (html, text)
+}
+
+fn threading(block: &mut Block<'_>, headers: &[(String, String)]) -> Threading {
+    let threading = block.sub("threading", |block| {
+        let enabled = block.bool("enabled", false);
+        let by_date = block.text("thread_by_date", "");
+        if enabled && !matches!(by_date.as_str(), "none" | "daily") {
+            let message = "thread_by_date must be none or daily";
+            block.mistake_at("thread_by_date", message);
+        }
+        Threading { enabled, by_date: by_date == "daily" }
+    });
+    let threading = threading.unwrap_or_default();
+    for name in ["References", "In-Reply-To"] {
+        if threading.enabled && headers.iter().any(|(known, _)| known == name) {
+            let message = format!("header {name} cannot be set when threading is enabled");
+            block.mistake_at("headers", message);
+        }
+    }
+    threading
+}
+
+/// Servers limit the size of all headers, too, and encoding triples this.
+const SUBJECT_MAX: TextLimit = TextLimit::bytes(8000);
+/// For the text that takes the place of a mail which is too large for its server.
+const SHORT_TEXT_MAX: TextLimit = TextLimit::bytes(16 << 10);
+
+#[derive(Clone)]
+pub(crate) struct Sender {
+    config: Arc<Config>,
+    deny: Arc<Deny>,
+    tokens: Option<Arc<Tokens>>,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+    const SEND_RESOLVED: bool = false;
+
+    /// Only warns of TLS settings that cannot be used: their files are read again for each mail, and other receivers must work.
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        let host = config.smarthost.host.as_str();
+        let host = if host.is_empty() { "localhost" } else { host };
+        if let Err(failure) = smtp::connector(&config.tls, host) {
+            warn!(to = config.to, smarthost = host, error = %report(&failure), "TLS cannot be used for e-mails");
+        }
+        let account = parts.smtp_accounts.find(&config.smarthost, &config.auth_username);
+        if account.is_none() && host.eq_ignore_ascii_case("smtp.office365.com") {
+            warn!(
+                smarthost = host,
+                user = config.auth_username,
+                "Exchange Online turns passwords off: list the user in --receivers.smtp-oauth2-file"
+            );
+        }
+        let tokens = account.map(|client| Tokens::build(client, &parts.deny, &parts.clock));
+        let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
+        Ok(Self { config, deny, tokens: tokens.transpose()?.map(Arc::new) })
+    }
+
+    /// Sends one mail to all recipients that the server accepts, and fails if there is none. No recipient waits, or gets it twice,
+    /// because another was refused. All templates are rendered before the server is connected.
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let letter = self.letter(&call)?;
+        let delivery = self.deliver(&letter).await?;
+        if !delivery.delivered {
+            let first = delivery.postponed.first().or(delivery.refused.first());
+            let what = first.map(|(to, reply)| format!("send RCPT command: {to}: {reply}"));
+            return Err(SendError::unavailable(what.unwrap_or_default(), FailureReason::Other));
+        }
+        let group_key = call.context.group_key.to_string();
+        for (address, reply) in &delivery.postponed {
+            warn!(%group_key, %address, reply, "recipient postponed, will retry");
+        }
+        let missed = delivery.log_refused(&group_key);
+        let letter = Letter { to: delivery.waiting(), ..letter };
+        let postponed = (!letter.to.is_empty())
+            .then(|| Box::new(PostponedMail { sender: self.clone(), letter, group_key }));
+        Ok(Sent { missed, postponed, ..Sent::default() })
+    }
+}
+
+impl Sender {
+    async fn deliver(&self, letter: &Letter) -> Result<MailDelivery, SendError> {
+        let config = &self.config;
+        let port = config.smarthost.port.as_str();
+        let implicit = config.force_implicit_tls.unwrap_or(port == "465");
+        let server = MailServer {
+            host: &config.smarthost.host,
+            port,
+            hello: if config.hello.is_empty() { "localhost" } else { &config.hello },
+            security: match (implicit, config.require_tls) {
+                (true, _) => Security::Implicit,
+                (false, true) => Security::StartTls,
+                (false, false) => Security::None,
+            },
+            tls: &config.tls,
+            login: self.login()?,
+        };
+        server.deliver(&self.deny, letter).await
+    }
+
+    fn login(&self) -> Result<Option<Login>, SendError> {
+        let config = &self.config;
+        if config.auth_username.is_empty() {
+            return Ok(None);
+        }
+        // The CRAM-MD5 secret is used as the file has it, upstream does not trim it.
+        let secret = match &config.auth_secret {
+            Source::File(path) => std::fs::read_to_string(path)
+                .map_err(|error| SendError::network("read auth_secret_file", error))?,
+            source => read_secret(source)?,
+        };
+        Ok(Some(Login {
+            username: config.auth_username.clone(),
+            identity: config.auth_identity.clone(),
+            password: read_secret(&config.auth_password)?,
+            secret,
+            tokens: self.tokens.clone(),
+        }))
+    }
+
+    /// Renders the mail.
+    fn letter(&self, call: &Call<'_>) -> Result<Letter, SendError> {
+        let config = &self.config;
+        let from_text = call.text(&config.from)?;
+        let to_text = call.text(&config.to)?;
+        let mut from = mail::addresses(&from_text)?;
+        let (Some(from), true) = (from.pop(), from.is_empty()) else {
+            return Err(SendError::invalid(format!(
+                "must be exactly one from address, got {from_text:?}"
+            )));
+        };
+        let to = mail::addresses(&to_text)?;
+        let mut headers: BTreeMap<String, String> = BTreeMap::new();
+        for (name, value) in &config.headers {
+            headers.insert(name.clone(), call.text(value)?);
+        }
+        headers.entry("From".to_owned()).or_insert(from_text);
+        headers.entry("To".to_owned()).or_insert(to_text);
+        if !headers.contains_key("Subject") {
+            headers.insert("Subject".to_owned(), call.text(DEFAULT_SUBJECT)?);
+        }
+        if let Some(subject) = headers.get_mut("Subject") {
+            *subject = call.cut_title("subject", subject, SUBJECT_MAX);
+        }
+        let now = call.now.to_zoned_datetime(TimeZone::system());
+        headers.entry("Message-Id".to_owned()).or_insert_with(|| mail::message_id(call.now));
+        if config.threading.enabled {
+            let thread = mail::thread_id(&call.hash(), &now, config.threading.by_date);
+            headers.insert("References".to_owned(), thread.clone());
+            headers.insert("In-Reply-To".to_owned(), thread);
+        }
+        // The settings decide which parts there are, even if they render to nothing: a mail without any is invalid.
+        let text = match (config.text.as_str(), config.html.as_str()) {
+            // The default text goes only with the default HTML: it would not say the same as a user's own.
+            ("", HTML) if call.parts.templates.is_built_in("email.default.html") => {
+                Some(call.text(DEFAULT_TEXT)?)
+            }
+            ("", html) if !html.is_empty() => None,
+            (text, _) => Some(call.text(text)?),
+        };
+        let html = match config.html.as_str() {
+            "" => None,
+            html => Some(call.html(html)?),
+        };
+        let bytes = mail::write(&headers, &now, text.as_deref(), html.as_deref());
+        let short = (SHORT_TEXT_MAX.max < bytes.len()).then(|| {
+            let start = SHORT_TEXT_MAX.prefix(text.as_deref().unwrap_or_default());
+            mail::write(
+                &headers,
+                &now,
+                Some(&format!("{start}…{}", call.note(SHORT_TEXT_MAX))),
+                None,
+            )
+        });
+        Ok(Letter { from, to, bytes, short })
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use serde_json::Value;
+    use tocsin_testkit::{Smtp, throughout};
+
+    use crate::message::Templates;
+    use crate::notify::testing::*;
+    use crate::notify::{Notifier, Parts, SmtpAccounts};
+
+    /// None, for these are of HTTP services.
+    pub(crate) const SAMPLES: &[Sample] = &[];
+
+    impl Receiving for Smtp {
+        fn notifier(&self, config: &str) -> Notifier {
+            notifier_with_parts(self, &parts(), config)
+        }
+    }
+
+    /// A notifier with one e-mail integration that sends resolved alerts too.
+    fn notifier_with_parts(server: &Smtp, parts: &Parts, config: &str) -> Notifier {
+        let base = "email_configs:\n- from: am@example.org\n  send_resolved: true";
+        let config = format!("{base}\n  smarthost: 127.0.0.1:{}\n{config}", server.port);
+        notifier_of(parts, "", &config)
+    }
+
+    const PLAIN: &str = "  to: ops@example.org\n  require_tls: false\n";
+
+    /// The mail with line feeds alone and without soft line breaks.
+    fn text(mail: &Value) -> String {
+        let text = mail["mail"].as_str().unwrap().replace("\r\n", "\n");
+        let (headers, parts) = text.split_once("\n\n").unwrap();
+        format!("{headers}\n\n{}", parts.replace("=\n", ""))
+    }
+
+    #[tokio::test]
+    async fn the_guides_short_forms_make_a_plain_mail() {
+        let mut server = Smtp::start(&[]);
+        let body = "  subject: 'CRITICAL: {{ .GroupLabels.alertname }}'\n  body: |\n    {{ range .Alerts }}\n    Instance: {{ .Labels.instance }}\n    {{ end }}\n";
+        let notifier = server.notifier(&format!("{PLAIN}{body}"));
+        send(&notifier, &firing()).await.unwrap();
+        let mail = server.mail();
+        assert_eq!(
+            (mail["from"].as_str(), mail["to"][0].as_str()),
+            (Some("am@example.org"), Some("ops@example.org"))
+        );
+        assert_eq!(mail["options"], serde_json::json!(["BODY=8BITMIME", "SMTPUTF8"]));
+        assert_eq!(mail["hello"], "localhost");
+        let text = text(&mail);
+        assert!(
+            text.starts_with(
+                "From: am@example.org\nTo: ops@example.org\nSubject: CRITICAL: DiskFull\n"
+            ),
+            "{text}"
+        );
+        assert!(
+            text.contains("Date: Wed, 01 May 2024 ") && text.contains("\nMessage-Id: <"),
+            "{text}"
+        );
+        assert!(text.contains("\nInstance: a:9100\n\nInstance: b:9100\n"), "{text}");
+        assert!(!text.contains("text/html"), "{text}");
+    }
+
+    #[test]
+    fn a_bad_address_is_a_warning_of_the_configuration() {
+        for (to, expected) in [
+            ("Ops [prod] <a@x.org>", None),
+            ("'{{ .Receiver }}'", None),
+            (
+                "a@x.org b@x.org",
+                Some("to: no mail will be sent: no address at the start of \"a@x.org b@x.org\""),
+            ),
+        ] {
+            let text = format!(
+                "route: {{receiver: r}}\nreceivers:\n- name: r\n  email_configs:\n  - to: {to}\n    from: am@x.org\n    smarthost: x:25\n"
+            );
+            let config =
+                crate::config::check(&text, "", crate::options::Features::default()).unwrap();
+            let warnings: Vec<String> = config.warnings.iter().map(ToString::to_string).collect();
+            assert_eq!(warnings.len(), usize::from(expected.is_some()), "{warnings:?}");
+            assert!(expected.is_none_or(|expected| warnings[0].contains(expected)), "{warnings:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn text_and_html_are_alternatives() {
+        let mut server = Smtp::start(&[]);
+        let notifier = server.notifier(&format!(
+            "{PLAIN}  text: 'Status: {{{{ .Status }}}}'\n  headers:\n    x-team: ä\n"
+        ));
+        send(&notifier, &firing()).await.unwrap();
+        let text = text(&server.mail());
+        assert!(text.contains("\nX-Team: =?utf-8?q?=C3=A4?=\n"), "{text}");
+        assert!(text.contains("multipart/alternative;"), "{text}");
+        let (plain, html) =
+            (text.find("text/plain; charset=").unwrap(), text.find("text/html; charset=").unwrap());
+        assert!(plain < html && text.contains("Status: firing"), "{text}");
+        assert!(text.contains("2 alerts for alertname=3DDiskFull"), "{text}");
+        assert!(text.contains("http://prom.example.org/g?a=3D1&amp;b=3D2"), "{text}");
+    }
+
+    #[tokio::test]
+    async fn the_default_mail_can_be_read_without_html() {
+        let mut server = Smtp::start(&[]);
+        send(&server.notifier(PLAIN), &firing()).await.unwrap();
+        let mail = text(&server.mail());
+        assert!(
+            mail.contains("[FIRING:2] DiskFull (critical)\n\nAlerts Firing:\nLabels:\n"),
+            "{mail}"
+        );
+        assert!(mail.contains("text/plain") && mail.contains("text/html"), "{mail}");
+        send(&server.notifier(&format!("{PLAIN}  html: <b>own</b>\n")), &firing()).await.unwrap();
+        let mail = text(&server.mail());
+        assert!(!mail.contains("text/plain"), "{mail}");
+        // Neither does a page of the user's own under the old name.
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(
+            file.path(),
+            r#"{{ define "email.default.html" }}<p>Only {{ .Status }}</p>{{ end }}"#,
+        )
+        .unwrap();
+        let templates = Templates::load(&[file.path().display().to_string()]).unwrap();
+        let parts = Parts { templates: Arc::new(templates), ..parts() };
+        send(&notifier_with_parts(&server, &parts, PLAIN), &firing()).await.unwrap();
+        let mail = text(&server.mail());
+        assert!(mail.contains("<p>Only firing</p>") && !mail.contains("text/plain"), "{mail}");
+    }
+
+    #[tokio::test]
+    async fn a_mail_whose_texts_render_empty_has_its_parts() {
+        let mut server = Smtp::start(&[]);
+        let empty = "'{{ if false }}x{{ end }}'";
+        for (config, expected) in [
+            (format!("  html: {empty}\n"), (false, true)),
+            (format!("  html: {empty}\n  text: {empty}\n"), (true, true)),
+            (format!("  html: ''\n  text: {empty}\n"), (true, false)),
+            ("  html: ''\n".to_owned(), (true, false)),
+        ] {
+            send(&server.notifier(&format!("{PLAIN}{config}")), &firing()).await.unwrap();
+            let mail = text(&server.mail());
+            assert_eq!(
+                (mail.contains("text/plain"), mail.contains("text/html")),
+                expected,
+                "{mail}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_thread_refers_to_the_group() {
+        let mut server = Smtp::start(&[]);
+        let config = format!("{PLAIN}  threading:\n    enabled: true\n    thread_by_date: none\n");
+        send(&server.notifier(&config), &firing()).await.unwrap();
+        let text = text(&server.mail());
+        let id = "<alert-17c4e445d234645c-@alertmanager>";
+        assert!(text.contains(&format!("\nIn-Reply-To: {id}\n")), "{text}");
+        assert!(text.contains(&format!("\nReferences: {id}\n")), "{text}");
+    }
+
+    #[tokio::test]
+    async fn the_server_decides_how_to_authenticate() {
+        for offered in ["PLAIN", "LOGIN", "CRAM-MD5"] {
+            let mut server = Smtp::start(&["--auth", offered]);
+            let login =
+                "  auth_username: user\n  auth_password: pass word\n  auth_secret: open sesame\n";
+            send(&server.notifier(&format!("{PLAIN}{login}")), &firing()).await.unwrap();
+            let mail = server.mail();
+            assert_eq!(mail["mechanism"].as_str(), Some(offered));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_wrong_password_is_tried_again() {
+        let server = Smtp::start(&["--auth", "PLAIN"]);
+        let login = "  auth_username: user\n  auth_password: wrong\n";
+        let error =
+            send(&server.notifier(&format!("{PLAIN}{login}")), &firing()).await.unwrap_err();
+        assert!(error.retry() && !crate::client::report(&error).contains("wrong"), "{error:?}");
+    }
+
+    fn certificate() -> (tempfile::TempDir, String) {
+        let dir = tempfile::tempdir().unwrap();
+        let signed =
+            rcgen::generate_simple_self_signed(["127.0.0.1".to_owned(), "mail.test".to_owned()])
+                .unwrap();
+        std::fs::write(dir.path().join("cert.pem"), signed.cert.pem()).unwrap();
+        std::fs::write(dir.path().join("key.pem"), signed.signing_key.serialize_pem()).unwrap();
+        let path = dir.path().display().to_string();
+        (dir, path)
+    }
+
+    async fn encrypted(mode: &str, config: &str) -> Result<Value, String> {
+        encrypted_by(mode, config, &[]).await
+    }
+
+    async fn encrypted_by(mode: &str, config: &str, more: &[&str]) -> Result<Value, String> {
+        let (_dir, path) = certificate();
+        let (cert, key) = (format!("{path}/cert.pem"), format!("{path}/key.pem"));
+        let arguments = [&["--tls", mode, "--cert", &cert, "--key", &key], more].concat();
+        let mut server = Smtp::start(&arguments);
+        let config = format!("  to: ops@example.org\n{}", config.replace("CERT", &cert));
+        send(&server.notifier(&config), &firing()).await.map_err(|error| {
+            assert!(error.retry(), "{error:?}");
+            crate::client::report(&error)
+        })?;
+        Ok(server.mail())
+    }
+
+    #[tokio::test]
+    async fn the_connection_is_encrypted_as_configured() {
+        let ca = "  tls_config:\n    ca_file: CERT\n";
+        let implicit = format!("  force_implicit_tls: true\n{ca}");
+        assert_eq!(encrypted("starttls", ca).await.unwrap()["tls"], true);
+        assert_eq!(encrypted("implicit", &implicit).await.unwrap()["tls"], true);
+        let careless = "  tls_config:\n    insecure_skip_verify: true\n";
+        assert_eq!(encrypted("starttls", careless).await.unwrap()["tls"], true);
+        assert_eq!(encrypted("starttls", "  require_tls: false\n").await.unwrap()["tls"], false);
+    }
+
+    #[tokio::test]
+    async fn an_unknown_certificate_and_a_wrong_name_are_refused() {
+        let error = encrypted("starttls", "").await.unwrap_err();
+        assert!(error.contains("STARTTLS") && error.contains("certificate"), "{error}");
+        let other = "  tls_config:\n    ca_file: CERT\n    server_name: other.test\n";
+        let error = encrypted("starttls", other).await.unwrap_err();
+        assert!(error.contains("certificate"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn the_version_is_one_that_was_allowed() {
+        for (limit, expected) in [
+            ("", "TLSv1.3"),
+            ("    max_version: TLS12\n", "TLSv1.2"),
+            ("    min_version: TLS13\n", "TLSv1.3"),
+        ] {
+            let config = format!("  tls_config:\n    ca_file: CERT\n{limit}");
+            let mail = encrypted("starttls", &config).await.unwrap();
+            assert_eq!(mail["version"], expected, "{limit}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_client_certificate_comes_with_its_chain() {
+        use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+        let authority = |name: &str| {
+            let mut params = CertificateParams::new(Vec::new()).unwrap();
+            params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+            params.distinguished_name.push(DnType::CommonName, name);
+            (params, KeyPair::generate().unwrap())
+        };
+        let (root, root_key) = authority("root");
+        let root_pem = root.self_signed(&root_key).unwrap().pem();
+        let (middle, middle_key) = authority("middle");
+        let middle_pem = middle.signed_by(&middle_key, &Issuer::new(root, root_key)).unwrap().pem();
+        let mut leaf = CertificateParams::new(vec!["node.test".to_owned()]).unwrap();
+        leaf.distinguished_name.push(DnType::CommonName, "the node");
+        let key = KeyPair::generate().unwrap();
+        let leaf_pem = leaf.signed_by(&key, &Issuer::new(middle, middle_key)).unwrap().pem();
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name).display().to_string();
+        std::fs::write(path("root.pem"), root_pem).unwrap();
+        std::fs::write(path("leaf.pem"), &leaf_pem).unwrap();
+        std::fs::write(path("chain.pem"), format!("{leaf_pem}{middle_pem}")).unwrap();
+        std::fs::write(path("key.pem"), key.serialize_pem()).unwrap();
+        let shown = |cert: &str| {
+            format!(
+                "  tls_config:\n    ca_file: CERT\n    cert_file: {}\n    key_file: {}\n",
+                path(cert),
+                path("key.pem")
+            )
+        };
+        let wants = ["--client-ca", &path("root.pem")];
+        let mail = encrypted_by("starttls", &shown("chain.pem"), &wants).await.unwrap();
+        assert_eq!(mail["client"], "the node");
+        encrypted_by("starttls", &shown("leaf.pem"), &wants).await.unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn a_server_that_knows_no_ehlo_is_greeted_with_helo() {
+        let mut server = Smtp::start(&["--only-helo"]);
+        send(&server.notifier(&format!("{PLAIN}  hello: node.test\n")), &firing()).await.unwrap();
+        let mail = server.mail();
+        assert_eq!(mail["hello"], "node.test");
+        assert_eq!(mail["options"], serde_json::json!([]));
+    }
+
+    #[tokio::test]
+    async fn a_server_without_starttls_gets_no_mail_when_it_is_required() {
+        let server = Smtp::start(&[]);
+        let error = send(&server.notifier("  to: ops@example.org\n"), &firing()).await.unwrap_err();
+        assert!(
+            error.retry() && error.to_string().contains("does not advertise STARTTLS"),
+            "{error}"
+        );
+    }
+
+    #[tokio::test]
+    async fn a_missing_certificate_fails_the_mail_and_not_the_start() {
+        let server = Smtp::start(&[]);
+        let config = "  to: ops@example.org\n  tls_config:\n    ca_file: /nowhere/ca.pem\n";
+        let error = send(&server.notifier(config), &firing()).await.unwrap_err();
+        assert!(crate::client::report(&error).contains("/nowhere/ca.pem"), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn one_bad_address_does_not_keep_the_others_from_the_mail() {
+        let mut server = Smtp::start(&["--refuse", "gone@example.org=550 no such user"]);
+        let config = "  to: ops@example.org, gone@example.org\n  require_tls: false\n";
+        send(&server.notifier(config), &firing()).await.unwrap();
+        assert_eq!(server.mail()["to"], serde_json::json!(["ops@example.org"]));
+    }
+
+    #[tokio::test]
+    async fn a_full_mailbox_delays_nobody_and_is_given_up_at_last() {
+        let mut server = Smtp::start(&["--refuse", "full@example.org=452 mailbox full"]);
+        let config = "  to: ops@example.org, full@example.org\n  require_tls: false\n";
+        let sent = send(&server.notifier(config), &firing()).await.unwrap();
+        assert_eq!(server.mail()["to"], serde_json::json!(["ops@example.org"]));
+        tokio::time::pause();
+        assert!(!sent.postponed.unwrap().deliver().await);
+        assert_eq!(server.mails().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn long_headers_are_read_as_they_were_meant() {
+        let mut server = Smtp::start(&[]);
+        let to: Vec<_> = (0..80).map(|number| format!("Jörg <j{number}@example.org>")).collect();
+        for subject in ["word ".repeat(400), "wörd ".repeat(400), "w".repeat(2000)] {
+            let config = format!(
+                "  to: {}\n  require_tls: false\n  subject: \"{subject}\\n\"",
+                to.join(",")
+            );
+            send(&server.notifier(&config), &firing()).await.unwrap();
+            let mail = server.mail();
+            assert_eq!(mail["subject"], subject.trim());
+            assert_eq!(mail["headers"]["To"], to.join(", "));
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_mail_that_is_too_large_for_its_server_is_cut() {
+        for (size_max, is_cut) in [("100000", true), ("9000000", false)] {
+            let mut server = Smtp::start(&["--size-max", size_max]);
+            let mut batch = storm();
+            batch.alerts.drain(..550);
+            send(&server.notifier(PLAIN), &batch).await.unwrap();
+            let mail = server.mail();
+            let text = mail["parts"]["text/plain"].as_str().unwrap().trim_end();
+            assert_eq!(text.ends_with("[FIRING:50] DiskFull, HostDown"), is_cut);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_listed_user_logs_in_by_a_token_that_is_kept_until_it_is_refused() {
+        let mut server = Smtp::start(&["--auth", "LOGIN,XOAUTH2"]);
+        let token = |token| Reply::json(200, &format!(r#"{{"access_token":"{token}"}}"#));
+        let issuer = Server::start(["SECRET", "good"].map(token));
+        let (file, port, url) =
+            (tempfile::NamedTempFile::new().unwrap(), server.port, issuer.url("/"));
+        let account = format!(
+            "smarthost: '127.0.0.1:{port}', auth_username: app, client_id: c, token_url: '{url}'"
+        );
+        std::fs::write(file.path(), format!("accounts: [{{{account}}}]")).unwrap();
+        let parts =
+            Parts { smtp_accounts: SmtpAccounts::load(file.path()).unwrap().into(), ..parts() };
+        let [app, user] = ["app", "user"].map(|name| {
+            let config = format!("{PLAIN}  auth_username: {name}\n  auth_password: pass word");
+            notifier_with_parts(&server, &parts, &config)
+        });
+        let error = send(&app, &firing()).await.unwrap_err();
+        assert!(
+            error.retry() && crate::client::report(&error).starts_with("XOAUTH2 auth: 535"),
+            "{error:?}"
+        );
+        for (notifier, mechanism) in [(&app, "XOAUTH2"), (&app, "XOAUTH2"), (&user, "LOGIN")] {
+            send(notifier, &firing()).await.unwrap();
+            assert_eq!(server.mail()["mechanism"], mechanism);
+        }
+        assert_eq!(issuer.seen().len(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_server_that_takes_few_recipients_gets_several_mails() {
+        let mut server = Smtp::start(&["--recipients-max", "2"]);
+        let config = "  to: a@x.org, b@x.org, c@x.org, d@x.org, e@x.org\n  require_tls: false\n";
+        let (notifier, context) = (server.notifier(config), context());
+        let sent = notifier.send(&context, firing()).await.unwrap();
+        assert!(!sent.missed && sent.postponed.is_none());
+        for expected in [&["a@x.org", "b@x.org"][..], &["c@x.org", "d@x.org"], &["e@x.org"]] {
+            assert_eq!(server.mail()["to"], serde_json::json!(expected));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_refused_text_is_tried_again() {
+        let server = Smtp::start(&["--refuse-data", "554 looks like spam"]);
+        let error = send(&server.notifier(PLAIN), &firing()).await.unwrap_err();
+        assert!(error.retry() && crate::client::report(&error).contains("spam"), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn a_silent_server_ends_with_the_deadline() {
+        for step in ["greeting", "mail", "data"] {
+            let server = Smtp::start(&["--hang", step]);
+            let notifier = server.notifier(PLAIN);
+            let context = context();
+            let work = notifier.send(&context, firing());
+            let ended = tokio::time::timeout(std::time::Duration::from_millis(500), work).await;
+            assert!(ended.is_err(), "{step}: {ended:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_broken_template_sends_nothing() {
+        let server = Smtp::start(&[]);
+        let error =
+            send(&server.notifier(&format!("{PLAIN}  html: '{{{{ .Nope }}}}'\n")), &firing())
+                .await
+                .unwrap_err();
+        assert!(!error.retry(), "{error:?}");
+        throughout("no mail", Duration::from_millis(200), || server.mails().is_empty());
+    }
+}

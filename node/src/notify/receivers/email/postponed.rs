@@ -1,0 +1,73 @@
+//! Mails that some recipients have got while others were refused temporarily, as by greylisting. The notification is logged as
+//! sent, so these wait outside of any flush, in memory.
+
+use std::fmt;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tracing::{error, info, warn};
+
+use super::Sender;
+use super::smtp::Letter;
+use crate::notify::report;
+
+/// Waits double from the first to the longest.
+const WAIT_FIRST: Duration = Duration::from_secs(2);
+const WAIT_MAX: Duration = Duration::from_secs(120);
+const GIVE_UP_AFTER: Duration = Duration::from_secs(2 * 3600);
+const SLOT_BYTES: usize = 64 << 10;
+
+/// Room for waiting mails, of which each takes at least one slot. One that finds none is given up.
+static SLOTS: Semaphore = Semaphore::const_new(1024);
+
+/// A mail with the recipients who still wait for it. Dropping it logs them.
+pub struct PostponedMail {
+    pub(super) sender: Sender,
+    pub(super) letter: Letter,
+    pub(super) group_key: String,
+}
+
+impl PostponedMail {
+    /// Tries until each recipient has the mail or is given up. Returns whether all have it.
+    pub async fn deliver(mut self) -> bool {
+        let slots = u32::try_from(self.letter.bytes.len().div_ceil(SLOT_BYTES)).unwrap_or(u32::MAX);
+        let Ok(_room) = SLOTS.try_acquire_many(slots) else { return false };
+        tokio::time::timeout(GIVE_UP_AFTER, self.retry()).await.unwrap_or(false)
+    }
+
+    async fn retry(&mut self) -> bool {
+        let Self { sender, letter, group_key } = self;
+        let (mut wait, mut has_missed) = (WAIT_FIRST, false);
+        while !letter.to.is_empty() {
+            tokio::time::sleep(wait).await;
+            wait = WAIT_MAX.min(wait * 2);
+            match sender.deliver(letter).await {
+                Ok(delivery) => {
+                    if delivery.delivered {
+                        info!(%group_key, "postponed mail sent");
+                    }
+                    has_missed |= delivery.log_refused(group_key);
+                    letter.to = delivery.waiting();
+                }
+                Err(error) => {
+                    warn!(%group_key, error = %report(&error), "postponed mail failed, will retry");
+                }
+            }
+        }
+        !has_missed
+    }
+}
+
+impl Drop for PostponedMail {
+    fn drop(&mut self) {
+        for address in &self.letter.to {
+            error!(group_key = %self.group_key, %address, "postponed recipient given up, the others have the mail");
+        }
+    }
+}
+
+impl fmt::Debug for PostponedMail {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostponedMail").field("to", &self.letter.to).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,476 @@
+//! Delivers a mail to a server: connection, TLS, authentication, envelope, data. Every step has its
+//! own timeout besides the deadline of the flush. It knows neither headers nor alerts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use rustls::pki_types::ServerName;
+use tokio_rustls::TlsConnector;
+use tracing::{debug, error, warn};
+
+use super::dialogue::{Dialogue, DialogueError, SmtpReply};
+use super::mail::{self, Address};
+use crate::block::http::TlsConfig;
+use crate::client::tls::{self, Material};
+use crate::client::{Tokens, Wire};
+use crate::md5;
+use crate::notify::{BuildError, Deny, FailureReason, SendError};
+
+/// For the connection; all addresses of the host share it.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// For the greeting and for each reply. Servers delay unknown clients, and RFC 5321, section 4.5.3.2, allows them five minutes; but
+/// that is a whole flush, which must survive a connection that hangs.
+const STEP_TIMEOUT: Duration = Duration::from_secs(100);
+/// For the reply to the mail's text, which servers scan first.
+const DATA_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Encryption of the connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Security {
+    /// None, even if the server has STARTTLS.
+    None,
+    /// By STARTTLS, which the server must offer.
+    StartTls,
+    /// TLS from the first byte.
+    Implicit,
+}
+
+/// Credentials of all mechanisms; the server's list decides which is used.
+pub(super) struct Login {
+    pub(super) username: String,
+    /// For PLAIN.
+    pub(super) identity: String,
+    /// For PLAIN and LOGIN.
+    pub(super) password: String,
+    /// For CRAM-MD5.
+    pub(super) secret: String,
+    /// For XOAUTH2; with these no other mechanism is used.
+    pub(super) tokens: Option<Arc<Tokens>>,
+}
+
+/// A mail server and how to deliver to it.
+pub(super) struct MailServer<'a> {
+    pub(super) host: &'a str,
+    pub(super) port: &'a str,
+    pub(super) hello: &'a str,
+    pub(super) security: Security,
+    pub(super) tls: &'a TlsConfig,
+    pub(super) login: Option<Login>,
+}
+
+/// A rendered mail.
+pub(super) struct Letter {
+    pub(super) from: Address,
+    pub(super) to: Vec<Address>,
+    pub(super) bytes: Vec<u8>,
+    /// Takes the place of a large mail where the server announces that it would refuse that.
+    pub(super) short: Option<Vec<u8>>,
+}
+
+/// Result of a delivery; recipients who were refused stand with the server's reply.
+#[derive(Debug, Default)]
+pub(crate) struct MailDelivery {
+    /// Whether the server has accepted the mail for all other recipients.
+    pub(super) delivered: bool,
+    /// Refused with 5xx: permanently.
+    pub(super) refused: Vec<(Address, String)>,
+    /// Refused with 4xx: temporarily.
+    pub(super) postponed: Vec<(Address, String)>,
+}
+
+impl MailDelivery {
+    /// The recipients who were refused temporarily.
+    pub(super) fn waiting(&self) -> Vec<Address> {
+        self.postponed.iter().map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Logs the recipients who were refused for good, and returns whether there are any.
+    pub(super) fn log_refused(&self, group_key: &str) -> bool {
+        for (address, reply) in &self.refused {
+            error!(%group_key, %address, reply, "recipient refused, the others have the mail");
+        }
+        !self.refused.is_empty()
+    }
+}
+
+impl MailServer<'_> {
+    /// Delivers to all recipients that the server accepts, perhaps none.
+    /// # Errors
+    /// Retryable whatever the server replies; not on TLS settings that cannot be used.
+    pub(super) async fn deliver(
+        &self,
+        deny: &Deny,
+        letter: &Letter,
+    ) -> Result<MailDelivery, SendError> {
+        let mut dialogue = self.connect(deny).await?;
+        // RFC 1870; 0 is no limit.
+        let size_max = dialogue.offer("SIZE").and_then(|size| size.trim().parse().ok());
+        let is_too_large = size_max.is_some_and(|max| (1..letter.bytes.len()).contains(&max));
+        let short = letter.short.as_ref().filter(|_| is_too_large);
+        if short.is_some() {
+            warn!(
+                smarthost = self.host,
+                size_max, "mail too large for the server, a short one is sent"
+            );
+        }
+        let mail = short.unwrap_or(&letter.bytes);
+        let sent = self.converse(&mut dialogue, &letter.from, &letter.to, mail).await;
+        match step("send QUIT command", QUIT_TIMEOUT, dialogue.ask("QUIT", 221)).await {
+            Err(error) if sent.is_ok() => {
+                debug!(error = %crate::notify::report(&error), "mail server did not say goodbye");
+            }
+            _ => {}
+        }
+        sent
+    }
+
+    async fn connect(&self, deny: &Deny) -> Result<Dialogue, SendError> {
+        if self.hello.contains(['\r', '\n']) {
+            return Err(SendError::invalid("hello holds a line break"));
+        }
+        let host = if self.host.is_empty() { "localhost" } else { self.host };
+        let what = format!("establish connection to {host}:{}", self.port);
+        let port = service_port(self.port)
+            .ok_or_else(|| SendError::invalid(format!("unknown port {:?}", self.port)))?;
+        let tls = (self.security != Security::None).then(|| connector(self.tls, host));
+        let mut tls = tls.transpose().map_err(|error| SendError::invalid_by("email", error))?;
+        let implicit = if self.security == Security::Implicit { tls.take() } else { None };
+        let dial = async {
+            let stream = deny.connect(host, port, CONNECT_TIMEOUT).await?;
+            let wire: Wire = match implicit {
+                Some((tls, name)) => Box::new(tls.connect(name, stream).await?),
+                None => Box::new(stream),
+            };
+            Dialogue::open(wire, self.hello).await
+        };
+        let dialogue =
+            step(&what, STEP_TIMEOUT, dial).await.map_err(|error| error.unreachable_at(&what))?;
+        let Some((tls, name)) = tls else { return Ok(dialogue) };
+        if dialogue.offer("STARTTLS").is_none() {
+            return Err(failure(
+                "'require_tls' is true but the server does not advertise STARTTLS",
+            ));
+        }
+        let encrypt = dialogue.encrypt(&tls, name, self.hello);
+        step("send STARTTLS command", STEP_TIMEOUT, encrypt).await
+    }
+
+    /// Sends the mail as often as needed: a server may accept only some recipients at once.
+    async fn converse(
+        &self,
+        dialogue: &mut Dialogue,
+        from: &Address,
+        to: &[Address],
+        mail: &[u8],
+    ) -> Result<MailDelivery, SendError> {
+        if let Some(login) = &self.login {
+            self.authenticate(dialogue, login).await?;
+        }
+        let mut delivery = self.transaction(dialogue, from, to, mail).await?;
+        let mut goes_on = delivery.delivered;
+        while goes_on && !delivery.postponed.is_empty() {
+            match self.transaction(dialogue, from, &delivery.waiting(), mail).await {
+                Ok(next) => {
+                    goes_on = next.delivered;
+                    delivery.refused.extend(next.refused);
+                    delivery.postponed = next.postponed;
+                }
+                // No error of the delivery, or the others would get the mail again.
+                Err(error) => {
+                    warn!(error = %crate::notify::report(&error), "mail server took no second mail");
+                    goes_on = false;
+                }
+            }
+        }
+        Ok(delivery)
+    }
+
+    /// Sends the mail once, to the recipients that the server accepts for it.
+    async fn transaction(
+        &self,
+        dialogue: &mut Dialogue,
+        from: &Address,
+        to: &[Address],
+        mail: &[u8],
+    ) -> Result<MailDelivery, SendError> {
+        let mut command = format!("MAIL FROM:<{from}>");
+        for (offer, option) in [("8BITMIME", " BODY=8BITMIME"), ("SMTPUTF8", " SMTPUTF8")] {
+            if dialogue.offer(offer).is_some() {
+                command.push_str(option);
+            }
+        }
+        ask(dialogue, "send MAIL command", &command, 250).await?;
+        let (mut delivery, mut anyone) = (MailDelivery::default(), false);
+        for address in to {
+            let command = format!("RCPT TO:<{address}>");
+            match tokio::time::timeout(STEP_TIMEOUT, dialogue.ask(&command, 25)).await {
+                Ok(Ok(_)) => anyone = true,
+                Ok(Err(error)) => match error.class() {
+                    Some(5) => delivery.refused.push((address.clone(), error.to_string())),
+                    Some(4) => delivery.postponed.push((address.clone(), error.to_string())),
+                    _ => return Err(SendError::network("send RCPT command", error)),
+                },
+                Err(elapsed) => return Err(SendError::network("send RCPT command", elapsed)),
+            }
+        }
+        if !anyone {
+            return Ok(delivery);
+        }
+        ask(dialogue, "send DATA command", "DATA", 354).await?;
+        let sent = step("delivery failure", DATA_TIMEOUT, dialogue.message(mail)).await;
+        sent.map_err(SendError::uncertain)?;
+        delivery.delivered = true;
+        Ok(delivery)
+    }
+
+    /// Authenticates by the first mechanism of the server's list that can be used; without a list not at all.
+    async fn authenticate(&self, dialogue: &mut Dialogue, login: &Login) -> Result<(), SendError> {
+        let Some(offered) = dialogue.offer("AUTH") else { return Ok(()) };
+        let offered: Vec<String> = offered.split_whitespace().map(str::to_uppercase).collect();
+        if let Some(tokens) = &login.tokens {
+            if !offered.iter().any(|name| name == "XOAUTH2") {
+                return Err(failure("XOAUTH2 auth: the server does not offer it"));
+            }
+            self.check_private("XOAUTH2")?;
+            return xoauth2(dialogue, &login.username, tokens).await;
+        }
+        match choose(&offered, login)? {
+            Mechanism::CramMd5 => cram_md5(dialogue, login).await,
+            Mechanism::Plain => {
+                self.check_private("PLAIN")?;
+                let Login { identity, username, password, .. } = login;
+                let token = STANDARD.encode(format!("{identity}\0{username}\0{password}"));
+                ask(dialogue, "PLAIN auth", &format!("AUTH PLAIN {token}"), 235).await.map(drop)
+            }
+            Mechanism::Login => plain_login(dialogue, login).await,
+        }
+    }
+
+    fn check_private(&self, mechanism: &str) -> Result<(), SendError> {
+        let local = ["localhost", "127.0.0.1", "::1"].contains(&self.host);
+        if self.security == Security::None && !local {
+            return Err(failure(&format!("{mechanism} auth: unencrypted connection")));
+        }
+        Ok(())
+    }
+}
+
+/// Delivers a mail over `wire`: for the fuzzer.
+pub(crate) async fn converse_with(wire: Wire) -> Result<MailDelivery, SendError> {
+    let mut dialogue = Dialogue::open(wire, "localhost")
+        .await
+        .map_err(|error| SendError::network("greeting", error))?;
+    let word = || "word".to_owned();
+    let login = Login {
+        username: word(),
+        identity: String::new(),
+        password: word(),
+        secret: word(),
+        tokens: None,
+    };
+    let server = MailServer {
+        host: "localhost",
+        port: "25",
+        hello: "localhost",
+        security: Security::None,
+        tls: &TlsConfig::default(),
+        login: Some(login),
+    };
+    let mut to = mail::addresses("a@example.org, b@example.org, c@example.org")?;
+    let from = to.remove(0);
+    server.converse(&mut dialogue, &from, &to, b"Subject: x\r\n\r\nx\r\n").await
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mechanism {
+    CramMd5,
+    Plain,
+    Login,
+}
+
+/// The first mechanism of the server's list for which there are credentials.
+fn choose(offered: &[String], login: &Login) -> Result<Mechanism, SendError> {
+    let mut reasons = Vec::new();
+    for name in offered {
+        let (needed, what, mechanism) = match name.as_str() {
+            "CRAM-MD5" => (&login.secret, "secret", Mechanism::CramMd5),
+            "PLAIN" => (&login.password, "password", Mechanism::Plain),
+            "LOGIN" => (&login.password, "password", Mechanism::Login),
+            _ => {
+                reasons.push(format!("unknown auth mechanism: {name}"));
+                continue;
+            }
+        };
+        if !needed.is_empty() {
+            return Ok(mechanism);
+        }
+        reasons.push(format!("missing {what} for {name} auth mechanism"));
+    }
+    Err(failure(&format!("find auth mechanism: {}", reasons.join("; "))))
+}
+
+async fn xoauth2(dialogue: &mut Dialogue, user: &str, tokens: &Tokens) -> Result<(), SendError> {
+    let what = "XOAUTH2 auth";
+    let bearer = tokio::time::timeout(STEP_TIMEOUT, tokens.authorization()).await;
+    let bearer = bearer.map_err(|late| SendError::network("oauth2 token", late))??;
+    let answer = [b"user=", user.as_bytes(), b"\x01auth=", bearer.as_bytes(), b"\x01\x01"].concat();
+    // On a line of its own: tokens are longer than a command may be (RFC 4954, section 4).
+    ask(dialogue, what, "AUTH XOAUTH2", 334).await?;
+    let mut reply = step(what, STEP_TIMEOUT, dialogue.say(&STANDARD.encode(answer))).await?;
+    if reply.code == 235 {
+        return Ok(());
+    }
+    tokens.forget();
+    // Some servers give their refusal only after one more line.
+    if reply.code == 334 {
+        reply = step(what, STEP_TIMEOUT, dialogue.say("")).await?;
+    }
+    Err(SendError::network(what, DialogueError::Refused(reply)))
+}
+
+async fn cram_md5(dialogue: &mut Dialogue, login: &Login) -> Result<(), SendError> {
+    let challenge = ask(dialogue, "CRAM-MD5 auth", "AUTH CRAM-MD5", 334).await?;
+    let challenge = decoded(&challenge)?;
+    let digest = crate::notify::support::call::hex(&hmac_md5(login.secret.as_bytes(), &challenge));
+    let answer = STANDARD.encode(format!("{} {digest}", login.username));
+    ask(dialogue, "CRAM-MD5 auth", &answer, 235).await.map(drop)
+}
+
+async fn plain_login(dialogue: &mut Dialogue, login: &Login) -> Result<(), SendError> {
+    let what = "LOGIN auth";
+    let mut answer = "AUTH LOGIN".to_owned();
+    for _ in 0..4 {
+        let reply = step(what, STEP_TIMEOUT, dialogue.say(&answer)).await?;
+        match reply.code {
+            235 => return Ok(()),
+            334 => {}
+            _ => return Err(SendError::network(what, DialogueError::Refused(reply))),
+        }
+        let prompt = String::from_utf8_lossy(&decoded(&reply)?).to_lowercase();
+        // Upstream knows only `username:` and `password:`; some servers ask for a `User Name`.
+        answer = match prompt.get(..4) {
+            Some("user") => STANDARD.encode(&login.username),
+            Some("pass") => STANDARD.encode(&login.password),
+            _ => {
+                let _ = step(what, STEP_TIMEOUT, dialogue.say("*")).await;
+                return Err(failure(&format!(
+                    "LOGIN auth: unexpected server challenge {prompt:?}"
+                )));
+            }
+        };
+    }
+    Err(failure("LOGIN auth: too many challenges"))
+}
+
+fn decoded(challenge: &SmtpReply) -> Result<Vec<u8>, SendError> {
+    STANDARD
+        .decode(challenge.lines.first().map_or("", |line| line.trim()))
+        .map_err(|error| SendError::network("decode the server's challenge", error))
+}
+
+/// RFC 2104 over MD5.
+fn hmac_md5(key: &[u8], message: &[u8]) -> [u8; 16] {
+    let mut block = [0_u8; 64];
+    let hashed = md5::digest(key);
+    let key = if key.len() > block.len() { &hashed } else { key };
+    block[..key.len()].copy_from_slice(key);
+    let inner = md5::digest(&[&block.map(|byte| byte ^ 0x36), message].concat());
+    md5::digest(&[&block.map(|byte| byte ^ 0x5c)[..], &inner].concat())
+}
+
+async fn ask(
+    dialogue: &mut Dialogue,
+    what: &str,
+    command: &str,
+    expected: u16,
+) -> Result<SmtpReply, SendError> {
+    step(what, STEP_TIMEOUT, dialogue.ask(command, expected)).await
+}
+
+async fn step<T>(
+    what: &str,
+    limit: Duration,
+    work: impl Future<Output = Result<T, DialogueError>>,
+) -> Result<T, SendError> {
+    match tokio::time::timeout(limit, work).await {
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(error)) => Err(SendError::network(what, error)),
+        Err(elapsed) => Err(SendError::network(what, elapsed)),
+    }
+}
+
+fn failure(what: &str) -> SendError {
+    SendError::unavailable(what, FailureReason::Other)
+}
+
+/// A port by number or by the name of a mail service.
+fn service_port(text: &str) -> Option<u16> {
+    match text {
+        "smtp" => Some(25),
+        "smtps" | "submissions" => Some(465),
+        "submission" => Some(587),
+        number => number.parse().ok(),
+    }
+}
+
+/// TLS settings and the name that the server's certificate must have: `host` unless configured.
+/// # Errors
+/// On settings that hold no certificate, key or name.
+pub(super) fn connector(
+    config: &TlsConfig,
+    host: &str,
+) -> Result<(TlsConnector, ServerName<'static>), BuildError> {
+    let client = tls::client_config(config, &Material::read(config)?)?;
+    let name = if config.server_name.is_empty() { host } else { &config.server_name };
+    let name = ServerName::try_from(name.to_owned())
+        .map_err(|error| BuildError::new(format!("tls_config: name {name:?}"), error))?;
+    Ok((TlsConnector::from(Arc::new(client)), name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hmac_md5_is_rfc_2195s() {
+        let challenge = b"<1896.697170952@postoffice.reston.mci.net>";
+        let digest = hmac_md5(b"tanstaaftanstaaf", challenge);
+        assert_eq!(crate::notify::support::call::hex(&digest), "b913a602c7eda7a495b4e6e7334d3890");
+        let long = hmac_md5(&[0xaa; 80], b"Test Using Larger Than Block-Size Key - Hash Key First");
+        assert_eq!(crate::notify::support::call::hex(&long), "6b1ab7fe4bd7bf8f0b62e6ce61b9d0cd");
+    }
+
+    #[track_caller]
+    fn check(offered: &str, password: &str, secret: &str, expected: Result<Mechanism, &str>) {
+        let offered: Vec<String> = offered.split(' ').map(str::to_owned).collect();
+        let login = Login {
+            username: "u".to_owned(),
+            identity: String::new(),
+            password: password.to_owned(),
+            secret: secret.to_owned(),
+            tokens: None,
+        };
+        let chosen = choose(&offered, &login).map_err(|error| error.to_string());
+        assert_eq!(chosen.as_ref().map_err(String::as_str), expected.as_ref().map_err(|e| *e));
+    }
+
+    #[test]
+    fn the_servers_order_decides() {
+        check("CRAM-MD5 PLAIN", "p", "s", Ok(Mechanism::CramMd5));
+        check("CRAM-MD5 LOGIN PLAIN", "p", "", Ok(Mechanism::Login));
+        check("XOAUTH2 PLAIN", "p", "", Ok(Mechanism::Plain));
+        let both = "find auth mechanism: unknown auth mechanism: XOAUTH2; \
+                    missing password for PLAIN auth mechanism";
+        check("XOAUTH2 PLAIN", "", "s", Err(both));
+    }
+
+    #[test]
+    fn ports_have_names() {
+        assert_eq!(service_port("submission"), Some(587));
+        assert_eq!(service_port("2525"), Some(2525));
+        assert_eq!(service_port("nope"), None);
+    }
+}

@@ -1,0 +1,619 @@
+//! Jira: one issue for a group.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use http::Method;
+use http::header::{ACCEPT_LANGUAGE, HeaderValue};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tocsin_core::time;
+use tocsin_go::quote::quoted;
+use tocsin_service::yaml::Kind;
+use tracing::warn;
+use url::Url;
+
+use crate::block::Block;
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, of_receiver};
+use crate::block::tree::Tree;
+use crate::client::{Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::{TextLimit, is_blank, json_bytes, one_line};
+use crate::notify::support::json;
+use crate::notify::{
+    BuildError, FailureReason, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url,
+};
+
+/// Settings of a Jira integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub api_url: Url,
+    /// `auto`, `cloud` or `datacenter`.
+    pub api_type: String,
+    pub project: String,
+    pub summary: IssueText,
+    pub description: IssueText,
+    pub labels: Vec<String>,
+    pub priority: String,
+    pub issue_type: String,
+    pub reopen_transition: String,
+    pub resolve_transition: String,
+    pub wont_fix_resolution: String,
+    pub reopen_duration: Duration,
+    pub fields: Vec<(String, Tree)>,
+    pub http: HttpConfig,
+}
+
+/// A text of the issue.
+#[derive(Clone, Debug)]
+pub struct IssueText {
+    /// Template of the text.
+    pub template: String,
+    /// Whether existing issues get it too.
+    pub enable_update: bool,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let api_url = block.link("api_url", global.jira_api_url.as_ref());
+    let api_url = block.needed(api_url, "api_url", "no api_url, here or as global jira_api_url");
+    Config {
+        http,
+        api_url,
+        api_type: block.word("api_type", "auto", &["auto", "cloud", "datacenter"]),
+        project: block.required("project"),
+        summary: text(block, "summary", r#"{{ template "jira.default.summary" . }}"#),
+        description: text(block, "description", r#"{{ template "jira.default.description" . }}"#),
+        labels: block.texts("labels"),
+        priority: block.text("priority", r#"{{ template "jira.default.priority" . }}"#),
+        issue_type: block.required("issue_type"),
+        reopen_transition: block.text("reopen_transition", ""),
+        resolve_transition: block.text("resolve_transition", ""),
+        wont_fix_resolution: block.text("wont_fix_resolution", ""),
+        reopen_duration: block.duration("reopen_duration", Duration::ZERO),
+        fields: block.trees("fields"),
+    }
+}
+
+/// Reads a text, or a mapping of `template` and `enable_update`.
+fn text(block: &mut Block<'_>, key: &'static str, default: &str) -> IssueText {
+    let is_map = block.field(key).is_some_and(|field| matches!(field.node().kind(), Kind::Map(_)));
+    if is_map {
+        let read = |block: &mut Block<'_>| IssueText {
+            template: block.text("template", default),
+            enable_update: block.flag("enable_update", true),
+        };
+        return block
+            .sub(key, read)
+            .unwrap_or(IssueText { template: String::new(), enable_update: true });
+    }
+    IssueText { template: block.text(key, default), enable_update: true }
+}
+
+const SUMMARY_MAX: TextLimit = TextLimit::utf16(255);
+const DESCRIPTION_MAX: TextLimit = TextLimit::utf16(32_767);
+/// For the text in a document of API v3, whose JSON counts.
+const DOCUMENT_TEXT_MAX: TextLimit = TextLimit { max: 32_000, width: json_bytes };
+const LABEL_MAX: TextLimit = TextLimit::utf16(255);
+/// Names in the notification log of the key of a group's issue, and of the project for which it was made.
+const ISSUE: &str = "issueKey";
+const PROJECT: &str = "project";
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+#[derive(Serialize)]
+struct Search<'a> {
+    fields: [&'static str; 1],
+    jql: &'a str,
+    #[serde(rename = "maxResults")]
+    max_results: u32,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SearchResult {
+    issues: Vec<Issue>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Issue {
+    key: String,
+    fields: Option<IssueFields>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct IssueFields {
+    status: Option<IssueStatus>,
+    labels: Vec<String>,
+    resolution: Option<IssueResolution>,
+    resolutiondate: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct IssueResolution {
+    id: String,
+    name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct IssueStatus {
+    #[serde(rename = "statusCategory")]
+    category: Category,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Category {
+    key: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Transitions {
+    transitions: Vec<Transition>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Transition {
+    id: String,
+    name: String,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+    const KEEPS_INCIDENTS: bool = true;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    /// Finds the group's issue, then creates it, or updates it and its status.
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        call.check_wait(&self.client, &self.config.api_url)?;
+        let label = format!("ALERT{{{}}}", call.hash());
+        let project = call.text(&self.config.project)?;
+        let key = match self.find(&call, &project, &label).await? {
+            Some(issue) => {
+                let fields = self.fields(&call, &label, false)?;
+                let url = self.url(&format!("issue/{}", issue.key));
+                self.change(Method::PUT, url, &json!({"fields": fields})).await?;
+                self.transition(&call, &issue).await?;
+                issue.key
+            }
+            None if call.fires() => {
+                let body = json!({"fields": self.fields(&call, &label, true)?});
+                let answer = self.change(Method::POST, self.url("issue"), &body).await?;
+                // The issue exists even if the answer breaks off; the search will find it.
+                json::read::<Issue>(&answer).unwrap_or_default().key
+            }
+            None => return Ok(Sent::default()),
+        };
+        let receiver_data = Some(data_of([(ISSUE, key), (PROJECT, project)]));
+        Ok(Sent { receiver_data, ..Sent::default() })
+    }
+}
+
+impl Sender {
+    /// The issue of the last notification if it still counts, else one that the search finds. The search lags behind changes,
+    /// so it is believed only if none is known.
+    async fn find(
+        &self,
+        call: &Call<'_>,
+        project: &str,
+        label: &str,
+    ) -> Result<Option<Issue>, SendError> {
+        let data = &call.batch.receiver_data;
+        let kept = kept_text(data, ISSUE).filter(|_| kept_text(data, PROJECT) == Some(project));
+        if let Some(key) = kept
+            && let Some(issue) = self.read(call, key, label).await?
+        {
+            return Ok(Some(issue));
+        }
+        let mut found = self.search(call, label).await?.issues;
+        found.retain(|issue| Some(issue.key.as_str()) != kept);
+        if let [first, _, ..] = &found[..] {
+            warn!(group_key = %call.context.group_key, issue = first.key, "more than one issue for the group, the first is used");
+        }
+        match found.into_iter().next() {
+            Some(issue) if kept.is_some() => self.read(call, &issue.key, label).await,
+            first => Ok(first),
+        }
+    }
+
+    /// The issue as it is now, if it exists and meets the conditions of the search.
+    async fn read(
+        &self,
+        call: &Call<'_>,
+        key: &str,
+        label: &str,
+    ) -> Result<Option<Issue>, SendError> {
+        let mut url = self.url(&format!("issue/{key}"));
+        url.set_query(Some("fields=status,labels,resolution,resolutiondate"));
+        let issue: Issue = match self.ask(Method::GET, url, None::<&()>).await {
+            Err(SendError::Refused { reason: FailureReason::ClientError, .. }) => return Ok(None),
+            body => decode(&body?)?,
+        };
+        let Some(fields) = &issue.fields else { return Ok(None) };
+        let wont_fix = self.config.wont_fix_resolution.to_lowercase();
+        let is_declined = !wont_fix.is_empty()
+            && fields
+                .resolution
+                .iter()
+                .any(|one| one.id == wont_fix || one.name.to_lowercase() == wont_fix);
+        let is_over = match self.reopen_minutes(call) {
+            Some(minutes) => fields
+                .resolutiondate
+                .parse()
+                .is_ok_and(|at: Timestamp| minutes * 60 < time::since(call.now, at).as_secs()),
+            None => fields.status.iter().any(|status| status.category.key == "done"),
+        };
+        let is_ours = fields.labels.iter().any(|one| one == label);
+        Ok((is_ours && !is_declined && !is_over).then_some(issue))
+    }
+
+    /// For how long after its end this notification would open an issue again.
+    fn reopen_minutes(&self, call: &Call<'_>) -> Option<u64> {
+        let minutes = self.config.reopen_duration.as_secs() / 60;
+        (call.fires() && !self.config.reopen_transition.is_empty() && minutes > 0)
+            .then_some(minutes)
+    }
+
+    async fn search(&self, call: &Call<'_>, label: &str) -> Result<SearchResult, SendError> {
+        let jql = self.jql(call, label)?;
+        let search = Search { fields: ["status"], jql: &jql, max_results: 2 };
+        let body = self.ask(Method::POST, self.search_url()?, Some(&search)).await?;
+        decode(&body)
+    }
+
+    fn jql(&self, call: &Call<'_>, label: &str) -> Result<String, SendError> {
+        let config = &self.config;
+        let mut jql = String::new();
+        if !config.wont_fix_resolution.is_empty() {
+            let quoted = quoted(&config.wont_fix_resolution);
+            let _ = write!(jql, "(resolution is EMPTY or resolution != {quoted}) and ");
+        }
+        if let Some(minutes) = self.reopen_minutes(call) {
+            let _ = write!(jql, "(resolutiondate is EMPTY OR resolutiondate >= -{minutes}m) and ");
+        } else {
+            jql.push_str("statusCategory != Done and ");
+        }
+        let project = quoted(&call.text(&config.project)?);
+        let label = quoted(label);
+        let _ = write!(
+            jql,
+            "project={project} and labels={label} order by status ASC,resolutiondate DESC"
+        );
+        Ok(jql)
+    }
+
+    /// Jira's cloud has its search only in version 3 of the API.
+    fn search_url(&self) -> Result<Url, SendError> {
+        let base = &self.config.api_url;
+        let cloud = match self.config.api_type.as_str() {
+            "cloud" => true,
+            "datacenter" => false,
+            _ => base.host_str().is_some_and(|host| host.ends_with("atlassian.net")),
+        };
+        if !cloud {
+            return Ok(self.url("search"));
+        }
+        let text = self.url("search/jql").to_string();
+        parse_url(&text.replacen("/rest/api/2/", "/rest/api/3/", 1))
+    }
+
+    fn url(&self, path: &str) -> Url {
+        let mut url = self.config.api_url.clone();
+        let base: Vec<&str> = url.path().split('/').filter(|part| !part.is_empty()).collect();
+        let path = format!("/{}/{path}", base.join("/"));
+        url.set_path(path.trim_start_matches('/'));
+        url
+    }
+
+    fn is_v3(&self) -> bool {
+        self.config.api_url.path().trim_end_matches('/').ends_with("/3")
+    }
+
+    /// Fields of the issue; an update leaves out those without `enable_update`.
+    fn fields(&self, call: &Call<'_>, label: &str, create: bool) -> Result<Value, SendError> {
+        let config = &self.config;
+        let mut fields = serde_json::Map::new();
+        let mut set = |name: &str, value: Value| fields.insert(name.to_owned(), value);
+        set("project", json!({"key": call.text(&config.project)?}));
+        let issue_type = call.text(&config.issue_type)?;
+        if !is_blank(&issue_type) {
+            set("issuetype", json!({"name": issue_type}));
+        } else if create {
+            set("issuetype", json!({"name": call.replaced("issue_type", "Task")}));
+        }
+        if create || config.summary.enable_update {
+            let summary = one_line(&call.required("summary", &config.summary.template)?);
+            set("summary", json!(call.cut_title("summary", &summary, SUMMARY_MAX)));
+        }
+        if (create || config.description.enable_update)
+            && let Some(description) = self.description(call)?
+        {
+            set("description", description);
+        }
+        let mut labels = vec![label.to_owned()];
+        for template in &config.labels {
+            // A label is one word.
+            let word = call.text(template)?.split_whitespace().collect::<Vec<_>>().join("_");
+            labels.extend((!word.is_empty()).then(|| call.cut_value("labels", &word, LABEL_MAX)));
+        }
+        labels.sort();
+        set("labels", json!(labels));
+        let priority = one_line(&call.text(&config.priority)?);
+        if !priority.is_empty() {
+            set("priority", json!({ "name": priority }));
+        }
+        for (name, value) in &config.fields {
+            fields.insert(call.text(name)?, call.tree(value)?);
+        }
+        Ok(Value::Object(fields))
+    }
+
+    /// A text for version 2 of the API, a JSON document for version 3; nothing when empty.
+    fn description(&self, call: &Call<'_>) -> Result<Option<Value>, SendError> {
+        let text = call.text(&self.config.description.template)?;
+        if !self.is_v3() {
+            return Ok((!text.is_empty())
+                .then(|| json!(call.cut_body("description", &text, DESCRIPTION_MAX))));
+        }
+        let text = match serde_json::from_str::<Value>(&text).ok().filter(Value::is_object) {
+            Some(document) if DESCRIPTION_MAX.fits(&document.to_string()) => {
+                return Ok(Some(document));
+            }
+            Some(document) => call.replaced("description", text_of(&document)),
+            None => text,
+        };
+        let text = call.cut_body("description", text.trim(), DOCUMENT_TEXT_MAX);
+        let paragraph = json!({"type": "paragraph", "content": [{"type": "text", "text": text}]});
+        Ok((!text.is_empty()).then(|| json!({"type": "doc", "version": 1, "content": [paragraph]})))
+    }
+
+    async fn transition(&self, call: &Call<'_>, issue: &Issue) -> Result<(), SendError> {
+        let status = issue.fields.as_ref().and_then(|fields| fields.status.as_ref());
+        let Some(status) = status else { return Ok(()) };
+        let name = match (call.fires(), status.category.key == "done") {
+            (true, true) => &self.config.reopen_transition,
+            (false, false) => &self.config.resolve_transition,
+            _ => return Ok(()),
+        };
+        if name.is_empty() {
+            return Ok(());
+        }
+        let url = self.url(&format!("issue/{}/transitions", issue.key));
+        let body = self.ask(Method::GET, url.clone(), None::<&()>).await?;
+        let known: Transitions = decode(&body)?;
+        let Some(transition) = known.transitions.iter().find(|one| one.name == *name) else {
+            let what = format!("can't find transition {name} for issue {}", issue.key);
+            return Err(SendError::refused(what, FailureReason::Other));
+        };
+        let body = json!({"transition": {"id": transition.id}});
+        self.change(Method::POST, url, &body).await.map(drop)
+    }
+
+    /// Sends a request that changes nothing.
+    async fn ask(
+        &self,
+        method: Method,
+        url: Url,
+        body: Option<&impl Serialize>,
+    ) -> Result<Vec<u8>, SendError> {
+        let body = body.map_or_else(|| Ok(Vec::new()), json::body)?;
+        let request = Request::json(method, url, body)
+            .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
+        let answer = self.client.send(request).await?;
+        answer.check()?;
+        Ok(answer.body)
+    }
+
+    /// Sends a change. It may have been made when the network fails, so it is not retried within the
+    /// flush; the next one finds the issue by its label.
+    async fn change(&self, method: Method, url: Url, body: &Value) -> Result<Vec<u8>, SendError> {
+        match self.ask(method, url, Some(body)).await {
+            Err(SendError::Unavailable { what, source: source @ Some(_), .. }) => {
+                Err(SendError::Invalid { what, source })
+            }
+            answer => answer,
+        }
+    }
+}
+
+/// The text of a document of API v3, with a line for each block.
+fn text_of(node: &Value) -> String {
+    match node["content"].as_array() {
+        Some(children) => children.iter().map(text_of).collect::<String>() + "\n",
+        None => node["text"].as_str().unwrap_or(" ").to_owned(),
+    }
+}
+
+fn decode<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, SendError> {
+    json::read(body)
+        .map_err(|error| SendError::network("jira: the answer is not understood", error))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use expect_test::expect_file;
+
+    use super::{ISSUE, PROJECT, Sender, data_of, json, kept_text};
+    use crate::notify::Notify as _;
+    use crate::notify::testing::*;
+    use crate::notify::{Batch, SendError, Sent, Settings};
+
+    const CONFIG: &str = r#"jira_configs:
+- api_url: SHOWN_URL/rest/api/2
+  project: OPS
+  issue_type: Bug
+  labels: [alertmanager]
+  wont_fix_resolution: "Won't Do"
+  reopen_transition: Reopen
+  reopen_duration: 1h
+  resolve_transition: Done
+  fields:
+    customfield_1: "{{ len .Alerts }}""#;
+    const NONE: &str = r#"{"issues":[]}"#;
+    pub(crate) const SAMPLES: &[Sample] =
+        &[Sample::new("jira", CONFIG, &[(200, NONE), (201, r#"{"key":"OPS-1"}"#)])];
+
+    const OPEN: &str =
+        r#"{"issues":[{"key":"OPS-1","fields":{"status":{"statusCategory":{"key":"new"}}}}]}"#;
+    const DONE: &str =
+        r#"{"issues":[{"key":"OPS-1","fields":{"status":{"statusCategory":{"key":"done"}}}}]}"#;
+    const MOVES: &str =
+        r#"{"transitions":[{"id":"11","name":"Done"},{"id":"12","name":"Reopen"}]}"#;
+
+    async fn dialogue(batch: &Batch, answers: &[&str]) -> (Result<Sent, SendError>, String) {
+        let server = Server::start(answers.iter().map(|body| Reply::json(200, body)));
+        let result = send(&server.notifier(CONFIG), batch).await;
+        (result, server.seen().iter().map(Seen::dump).collect::<Vec<_>>().join("\n"))
+    }
+
+    #[tokio::test]
+    async fn a_new_group_makes_an_issue() {
+        let (result, requests) = dialogue(&firing(), &[NONE, "{}"]).await;
+        result.unwrap();
+        expect_file!["../golden/jira-create.txt"].assert_eq(&requests);
+    }
+
+    #[tokio::test]
+    async fn a_done_issue_is_updated_and_opened_again() {
+        let (result, requests) = dialogue(&firing(), &[DONE, "", MOVES, ""]).await;
+        result.unwrap();
+        expect_file!["../golden/jira-reopen.txt"].assert_eq(&requests);
+    }
+
+    #[tokio::test]
+    async fn a_resolved_group_ends_its_issue_and_makes_none() {
+        let (result, requests) = dialogue(&resolved(), &[OPEN, "", MOVES, ""]).await;
+        result.unwrap();
+        expect_file!["../golden/jira-resolve.txt"].assert_eq(&requests);
+        let (result, requests) = dialogue(&resolved(), &[NONE]).await;
+        result.unwrap();
+        assert_eq!(requests.matches("HTTP/1.1").count(), 1, "{requests}");
+    }
+
+    #[track_caller]
+    fn check_search(api_url: &str, api_type: &str, expected: &str) {
+        let text = format!(
+            "jira_configs:\n- api_url: {api_url}\n  api_type: {api_type}\n  project: P\n  issue_type: T"
+        );
+        let Settings::Jira(config) = settings(&text) else { panic!("not jira") };
+        let sender = Sender::build(&config, &parts()).unwrap();
+        assert_eq!(sender.search_url().unwrap().as_str(), expected, "{api_url} {api_type}");
+    }
+
+    #[test]
+    fn the_cloud_searches_elsewhere() {
+        let cloud = "https://x.atlassian.net/rest/api/2";
+        check_search(cloud, "auto", "https://x.atlassian.net/rest/api/3/search/jql");
+        check_search(cloud, "datacenter", "https://x.atlassian.net/rest/api/2/search");
+        check_search(
+            "https://jira.test/rest/api/2/",
+            "auto",
+            "https://jira.test/rest/api/2/search",
+        );
+        check_search(
+            "https://jira.test/rest/api/2",
+            "cloud",
+            "https://jira.test/rest/api/3/search/jql",
+        );
+        check_search(
+            "https://jira.test/a//rest/api/3",
+            "cloud",
+            "https://jira.test/a/rest/api/3/search/jql",
+        );
+    }
+
+    #[tokio::test]
+    async fn a_missing_transition_is_final() {
+        let (result, _) = dialogue(&resolved(), &[OPEN, "", r#"{"transitions":[]}"#]).await;
+        let error = result.unwrap_err();
+        assert_eq!(error.to_string(), "can't find transition Done for issue OPS-1");
+        assert!(!error.retry());
+    }
+
+    #[tokio::test]
+    async fn a_search_that_is_cut_off_is_made_again() {
+        let text = failure(CONFIG, Reply::json(200, NONE).without_end()).await;
+        assert!(text.starts_with("retry other: jira: the answer is not understood"), "{text}");
+    }
+
+    #[tokio::test]
+    async fn version_three_gets_a_document() {
+        let document = |text: &str| {
+            let paragraph =
+                json!({"type": "paragraph", "content": [{"type": "text", "text": text}]});
+            json!({"type": "doc", "version": 1, "content": [paragraph]})
+        };
+        let cut = format!("{}… (cut)\n[FIRING:2] DiskFull", "x".repeat(31_970));
+        for (description, expected) in [
+            (r#"{"type":"doc"}"#.to_owned(), json!({"type": "doc"})),
+            ("plain".to_owned(), document("plain")),
+            (document(&"x".repeat(40_000)).to_string(), document(&cut)),
+        ] {
+            let server = Server::start([Reply::json(200, NONE)]);
+            let config =
+                format!("{}\n  description: '{description}'", CONFIG.replace("api/2", "api/3/"));
+            send(&server.notifier(&config), &firing()).await.unwrap();
+            assert_eq!(server.seen()[1].json()["fields"]["description"], expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn labels_are_words_and_an_issue_has_a_type() {
+        let server = Server::start([Reply::json(200, NONE)]);
+        let config = CONFIG
+            .replace("alertmanager", "'', 'a b'")
+            .replace("Bug", "'{{ .CommonLabels.type }}'");
+        send(&server.notifier(&config), &firing()).await.unwrap();
+        let fields = &server.seen()[1].json()["fields"];
+        assert_eq!(fields["labels"].as_array().unwrap()[1..], ["a_b"]);
+        assert_eq!(fields["issuetype"]["name"], "Task");
+    }
+
+    #[tokio::test]
+    async fn the_kept_issue_counts_and_not_what_the_search_still_says() {
+        let ours = format!("ALERT{{{}}}", crate::notify::group_id(&context().group_key));
+        let issue = |label: &str, status: &str, resolution: &str, hour: &str| {
+            let fields = json!({
+                "labels": [label],
+                "status": {"statusCategory": {"key": status}},
+                "resolution": (status == "done").then(|| json!({"name": resolution})),
+                "resolutiondate": (status == "done").then(|| format!("2024-05-01T{hour}:00:00.000+0200")),
+            });
+            Reply::json(200, &json!({"key": "OPS-1", "fields": fields}).to_string())
+        };
+        let (moved, anew) = (["", MOVES], [OPEN, r#"{"key":"OPS-2"}"#]);
+        for (mut batch, issue, answers, expected) in [
+            (firing(), issue(&ours, "new", "", ""), moved, "GET PUT OPS-1"),
+            (resolved(), issue(&ours, "new", "", ""), moved, "GET PUT GET POST OPS-1"),
+            (firing(), issue(&ours, "done", "Done", "12"), moved, "GET PUT GET POST OPS-1"),
+            (firing(), issue(&ours, "done", "Done", "11"), anew, "GET POST POST OPS-2"),
+            (firing(), issue(&ours, "done", "Won't Do", "12"), anew, "GET POST POST OPS-2"),
+            (firing(), issue("other", "new", "", ""), anew, "GET POST POST OPS-2"),
+            (firing(), Reply::json(404, "{}"), anew, "GET POST POST OPS-2"),
+        ] {
+            batch.receiver_data = data_of([(ISSUE, "OPS-1".into()), (PROJECT, "OPS".into())]);
+            let server = Server::start(
+                [issue].into_iter().chain(answers.map(|body| Reply::json(200, body))),
+            );
+            let data = send(&server.notifier(CONFIG), &batch).await.unwrap().receiver_data.unwrap();
+            let seen = server.seen();
+            let methods = seen.iter().filter_map(|seen| seen.line.split(' ').next());
+            assert_eq!(Vec::from_iter(methods.chain(kept_text(&data, ISSUE))).join(" "), expected);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The kinds of receiver, one module each, and their list.
+
+pub mod discord;
+pub mod email;
+pub mod incidentio;
+pub mod jira;
+pub mod mattermost;
+pub mod msteams;
+pub mod msteamsv2;
+pub mod opsgenie;
+pub mod pagerduty;
+pub mod pushover;
+pub mod rocketchat;
+pub mod slack;
+pub mod sns;
+pub mod telegram;
+pub mod victorops;
+pub mod webex;
+pub mod webhook;
+pub mod wechat;
+
+use std::time::Duration;
+
+use super::receiver::{IntegrationKind, ReadIntegrations, read_kind};
+use super::support::call::Call;
+use super::{BuildError, Notify, Parts, SendError, Sent};
+use crate::block::Block;
+use crate::block::global::Global;
+
+/// Makes [`KINDS`], [`Settings`] and `Sender` from the list of receivers. Integrations of one receiver are notified in the order of
+/// the list; the number orders their keys where the configuration is shown.
+macro_rules! receivers {
+    ($($module:ident => $variant:ident, $place:literal;)*) => {
+        /// Names of all kinds of integration, as in metric labels and log entries.
+        pub const KINDS: &[&str] = &[$(stringify!($module)),*];
+
+        #[cfg(test)]
+        pub(super) const SAMPLES: &[&[super::testing::Sample]] = &[$($module::tests::SAMPLES),*];
+
+        /// Settings of one integration.
+        #[derive(Clone, Debug)]
+        pub enum Settings {
+            $(#[doc = concat!("`", stringify!($module), "_configs`")] $variant(Box<$module::Config>),)*
+        }
+
+        impl Settings {
+            /// The integration's name, one of [`KINDS`].
+            #[must_use]
+            pub fn kind(&self) -> &'static str {
+                match self { $(Self::$variant(_) => stringify!($module),)* }
+            }
+        }
+
+        /// Reads all integrations of a receiver.
+        pub(crate) fn check_all(receiver: &Block<'_>, global: &Global, found: &mut ReadIntegrations) {
+            $(
+                let kind = IntegrationKind {
+                    name: stringify!($module),
+                    key: concat!(stringify!($module), "_configs"),
+                    place: $place,
+                    send_resolved: <$module::Sender as Notify>::SEND_RESOLVED,
+                };
+                let wrap = |config| Settings::$variant(Box::new(config));
+                read_kind(receiver, global, found, &kind, $module::check, wrap);
+            )*
+        }
+
+        pub(super) enum Sender {
+            $($variant(Box<$module::Sender>),)*
+        }
+
+        impl Sender {
+            pub(super) fn build(settings: &Settings, parts: &Parts) -> Result<Self, BuildError> {
+                match settings {
+                    $(Settings::$variant(config) => {
+                        let sender = $module::Sender::build(config, parts)?;
+                        Ok(Self::$variant(Box::new(sender)))
+                    })*
+                }
+            }
+
+            pub(super) async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+                match self {
+                    $(Self::$variant(sender) => Box::pin(sender.send(call)).await,)*
+                }
+            }
+
+            pub(super) fn timeout(&self) -> Option<Duration> {
+                match self { $(Self::$variant(sender) => sender.timeout(),)* }
+            }
+
+            pub(super) fn keeps_incidents(&self) -> bool {
+                match self { $(Self::$variant(_) => <$module::Sender as Notify>::KEEPS_INCIDENTS,)* }
+            }
+        }
+    };
+}
+
+receivers! {
+    webhook => Webhook, 6;
+    email => Email, 2;
+    pagerduty => PagerDuty, 4;
+    opsgenie => OpsGenie, 7;
+    wechat => WeChat, 8;
+    slack => Slack, 5;
+    victorops => VictorOps, 10;
+    pushover => Pushover, 9;
+    sns => Sns, 11;
+    telegram => Telegram, 12;
+    discord => Discord, 1;
+    webex => Webex, 13;
+    msteams => MsTeams, 14;
+    msteamsv2 => MsTeamsV2, 15;
+    jira => Jira, 16;
+    incidentio => IncidentIo, 3;
+    rocketchat => RocketChat, 17;
+    mattermost => Mattermost, 18;
+}

@@ -1,0 +1,96 @@
+//! Microsoft Teams by the connector's cards.
+
+use serde::Serialize;
+
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::block::{Block, Form};
+use crate::client::Client;
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::is_blank;
+use crate::notify::support::teams::{self, TEXTS_MAX, TITLE_MAX};
+use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
+
+/// Settings of a Teams integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub webhook_url: Source,
+    pub title: String,
+    pub summary: String,
+    pub text: String,
+    pub http: HttpConfig,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let webhook_url = block.exactly_one("webhook_url", "webhook_url_file", Form::Link);
+    if !block.rules.shown {
+        block.section().warn("Microsoft has retired the connectors of Teams: make a workflow and notify it by msteamsv2");
+    }
+    Config {
+        http,
+        webhook_url,
+        title: block.text("title", r#"{{ template "msteams.default.title" . }}"#),
+        summary: block.text("summary", r#"{{ template "msteams.default.summary" . }}"#),
+        text: block.text("text", r#"{{ template "msteams.default.text" . }}"#),
+    }
+}
+
+const RED: &str = "8C1A1A";
+const GREEN: &str = "2DC72D";
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+#[derive(Serialize)]
+struct MessageCard {
+    #[serde(rename = "@context")]
+    context: &'static str,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    title: String,
+    summary: String,
+    text: String,
+    #[serde(rename = "themeColor")]
+    theme_color: &'static str,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let config = &self.config;
+        let title = call.cut_title("title", &call.text(&config.title)?, TITLE_MAX);
+        let summary = call.cut_title("summary", &call.text(&config.summary)?, TITLE_MAX);
+        let text = if is_blank(&summary) {
+            call.required("text", &config.text)?
+        } else {
+            call.text(&config.text)?
+        };
+        let card = MessageCard {
+            context: "http://schema.org/extensions",
+            kind: "MessageCard",
+            text: call.cut_body("text", &text, TEXTS_MAX.after(&title).after(&summary)),
+            title,
+            summary,
+            theme_color: if call.fires() { RED } else { GREEN },
+        };
+        teams::post(&call, &self.client, &config.webhook_url, card).await
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r#"msteams_configs:
+- webhook_url: URL"#;
+    pub(crate) const SAMPLES: &[Sample] = &[Sample::new("msteams", CONFIG, &[(200, "")])];
+}

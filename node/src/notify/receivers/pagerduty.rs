@@ -1,0 +1,510 @@
+//! PagerDuty: events of version 2 by a routing key, of version 1 by a service key.
+
+use std::time::Duration;
+
+use http::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use tracing::warn;
+use url::Url;
+
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::block::tree::Tree;
+use crate::block::{Block, Form};
+use crate::client::{Answer, Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::{TextLimit, is_blank};
+use crate::notify::support::json;
+use crate::notify::{
+    BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, report, secret,
+    some_time, within,
+};
+
+/// Settings of a PagerDuty integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    /// Wins over the routing key.
+    pub service_key: Source,
+    pub routing_key: Source,
+    pub url: Url,
+    pub client: String,
+    pub client_url: String,
+    pub description: String,
+    /// Sorted by name, with the defaults of `DETAILS`.
+    pub details: Vec<(String, Tree)>,
+    pub images: Vec<Image>,
+    pub links: Vec<Reference>,
+    pub source: String,
+    pub severity: String,
+    pub class: String,
+    pub component: String,
+    pub group: String,
+    /// Zero: none.
+    pub timeout: Duration,
+    pub http: HttpConfig,
+}
+
+/// An image of the incident.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Image {
+    pub src: String,
+    pub alt: String,
+    pub href: String,
+}
+
+/// A link of the incident.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Reference {
+    pub href: String,
+    pub text: String,
+}
+
+/// Default details.
+const DETAILS: [(&str, &str); 4] = [
+    ("firing", "{{ .Alerts.Firing | toJson }}"),
+    ("resolved", "{{ .Alerts.Resolved | toJson }}"),
+    ("num_firing", "{{ .Alerts.Firing | len }}"),
+    ("num_resolved", "{{ .Alerts.Resolved | len }}"),
+];
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let none = &Source::None;
+    let service_key = block.source("service_key", "service_key_file", Form::Text, none);
+    let routing_key = block.source("routing_key", "routing_key_file", Form::Text, none);
+    if service_key.is_none() && routing_key.is_none() {
+        block.section().mistake(
+            "one of routing_key, routing_key_file, service_key & service_key_file is missing",
+        );
+    }
+    let url = block.link("url", global.pagerduty_url.as_ref());
+    let url = block.needed(url, "url", "no url, here or as global pagerduty_url");
+    let client = block.text("client", r#"{{ template "pagerduty.default.client" . }}"#);
+    let client_url = block.text("client_url", r#"{{ template "pagerduty.default.clientURL" . }}"#);
+    let description =
+        block.text("description", r#"{{ template "pagerduty.default.description" . }}"#);
+    let details = details(block);
+    let images = block.items("images", |block| Image {
+        src: block.text("src", ""),
+        alt: block.text("alt", ""),
+        href: block.text("href", ""),
+    });
+    let links = block.items("links", |block| Reference {
+        href: block.text("href", ""),
+        text: block.text("text", ""),
+    });
+    let source = block.text("source", &client);
+    let severity = block.text("severity", "");
+    let class = block.text("class", "");
+    let component = block.text("component", "");
+    let group = block.text("group", "");
+    let timeout = block.timeout();
+    Config {
+        service_key,
+        routing_key,
+        url,
+        client,
+        client_url,
+        description,
+        details,
+        images,
+        links,
+        source,
+        severity,
+        class,
+        component,
+        group,
+        timeout,
+        http,
+    }
+}
+
+fn details(block: &mut Block<'_>) -> Vec<(String, Tree)> {
+    let mut details = block.own_trees("details");
+    for (name, default) in DETAILS {
+        if !details.iter().any(|(known, _)| known == name) {
+            details.push((name.to_owned(), Tree::Text(default.to_owned())));
+        }
+    }
+    details.sort_by(|left, right| left.0.cmp(&right.0));
+    block.show_trees("details", &details);
+    details
+}
+
+const V1_URL: &str = "https://events.pagerduty.com/generic/2010-04-15/create_event.json";
+const V1_DESCRIPTION_MAX: TextLimit = TextLimit::chars(1024);
+const V2_SUMMARY_MAX: TextLimit = TextLimit::chars(1024);
+/// For source, class, component and group, so that an event without details is never too large.
+const VALUE_MAX: TextLimit = TextLimit::chars(1024);
+/// The service refuses all others. The highest is first.
+const SEVERITIES: [&str; 4] = ["critical", "error", "warning", "info"];
+const SEVERITY_DEFAULT: &str = "error";
+/// The service refuses larger events.
+const EVENT_MAX_BYTES: usize = 512_000;
+const TOO_LARGE: &str = "the original event exceeds the maximum size of 512KB";
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+#[derive(Serialize)]
+struct EventV1 {
+    service_key: String,
+    incident_key: String,
+    event_type: &'static str,
+    description: String,
+    event_action: &'static str,
+    payload: (),
+    #[serde(skip_serializing_if = "String::is_empty")]
+    client: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    client_url: String,
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    details: Map<String, Value>,
+}
+
+#[derive(Serialize)]
+struct EventV2 {
+    routing_key: String,
+    dedup_key: String,
+    event_action: &'static str,
+    payload: Payload,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    client: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    client_url: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    images: Vec<ImageOut>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    links: Vec<LinkOut>,
+}
+
+#[derive(Serialize)]
+struct Payload {
+    summary: String,
+    source: String,
+    severity: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    class: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    component: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    group: String,
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    custom_details: Map<String, Value>,
+}
+
+#[derive(Serialize)]
+struct ImageOut {
+    src: String,
+    alt: String,
+    href: String,
+}
+
+#[derive(Serialize)]
+struct LinkOut {
+    href: String,
+    text: String,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+    const KEEPS_INCIDENTS: bool = true;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn timeout(&self) -> Option<Duration> {
+        some_time(self.config.timeout)
+    }
+
+    /// Sends an event, with a service key in version 1.
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let details = self.details(&call);
+        if self.config.service_key.is_none() {
+            self.send_v2(&call, details).await
+        } else {
+            self.send_v1(&call, details).await
+        }
+    }
+}
+
+impl Sender {
+    /// The rendered details; when that fails, the error in their place, so that the event is sent all the same.
+    fn details(&self, call: &Call<'_>) -> Map<String, Value> {
+        let made: Result<_, SendError> = self
+            .config
+            .details
+            .iter()
+            .map(|(name, value)| Ok((name.clone(), call.tree(value)?)))
+            .collect();
+        made.unwrap_or_else(|error| {
+            removed_details(call, &format!("they cannot be made: {}", report(&error)))
+        })
+    }
+
+    async fn send_v1(
+        &self,
+        call: &Call<'_>,
+        details: Map<String, Value>,
+    ) -> Result<Sent, SendError> {
+        let config = &self.config;
+        let fires = call.fires();
+        let only_firing = |text: &str| if fires { call.text(text) } else { Ok(String::new()) };
+        let mut event = EventV1 {
+            description: call.cut_title(
+                "description",
+                &call.required("description", &config.description)?,
+                V1_DESCRIPTION_MAX,
+            ),
+            service_key: key(call, &config.service_key, "service key")?,
+            incident_key: call.hash(),
+            event_type: action(fires),
+            event_action: "",
+            payload: (),
+            client: only_firing(&config.client)?,
+            client_url: only_firing(&config.client_url)?,
+            details,
+        };
+        let mut body = json::body(&event)?;
+        if body.len() > EVENT_MAX_BYTES {
+            event.details = removed_details(call, TOO_LARGE);
+            body = json::body(&event)?;
+        }
+        call.check_wait(&self.client, (V1_URL, &event.service_key))?;
+        let answer = self.post(parse_url(V1_URL)?, body).await?;
+        if answer.success() {
+            return Ok(Sent::default());
+        }
+        let failure = answer.failure(&detail(&answer));
+        Err(match failure {
+            // Version 1 says "too many requests" by 403.
+            _ if matches!(answer.status, 403 | 429) => answer.rate_limited(failure.to_string()),
+            SendError::Unavailable { what, .. } => {
+                SendError::unavailable(what, FailureReason::Other).after(answer.retry_after)
+            }
+            SendError::Refused { what, .. } => SendError::refused(what, FailureReason::Other),
+            other => other,
+        })
+    }
+
+    async fn send_v2(
+        &self,
+        call: &Call<'_>,
+        details: Map<String, Value>,
+    ) -> Result<Sent, SendError> {
+        let config = &self.config;
+        let value = |field, template: &str| {
+            call.text(template).map(|text| call.cut_value(field, &text, VALUE_MAX))
+        };
+        let source = Some(value("source", &config.source)?).filter(|source| !is_blank(source));
+        let mut event = EventV2 {
+            routing_key: key(call, &config.routing_key, "routing key")?,
+            dedup_key: call.hash(),
+            event_action: action(call.fires()),
+            payload: Payload {
+                summary: call.cut_title(
+                    "description",
+                    &call.required("description", &config.description)?,
+                    V2_SUMMARY_MAX,
+                ),
+                source: source
+                    .unwrap_or_else(|| call.replaced("source", call.data.external_url.to_string())),
+                severity: severity(call, &config.severity)?,
+                class: value("class", &config.class)?,
+                component: value("component", &config.component)?,
+                group: value("group", &config.group)?,
+                custom_details: details,
+            },
+            client: call.text(&config.client)?,
+            client_url: call.text(&config.client_url)?,
+            images: images(call, config)?,
+            links: links(call, config)?,
+        };
+        let mut body = json::body(&event)?;
+        if body.len() > EVENT_MAX_BYTES {
+            event.payload.custom_details = removed_details(call, TOO_LARGE);
+            body = json::body(&event)?;
+        }
+        call.check_wait(&self.client, (&config.url, &event.routing_key))?;
+        let answer = self.post(config.url.clone(), body).await?;
+        if !answer.success() {
+            return Err(answer.failure(&detail(&answer)));
+        }
+        Ok(Sent::default())
+    }
+
+    async fn post(&self, url: Url, body: Vec<u8>) -> Result<Answer, SendError> {
+        let request = Request::json(Method::POST, url, body);
+        within(self.timeout(), "pagerduty", self.client.send(request)).await
+    }
+}
+
+fn action(fires: bool) -> &'static str {
+    if fires { "trigger" } else { "resolve" }
+}
+
+/// The configured severity; for one that the service would refuse, the highest among the labels of the alerts.
+fn severity(call: &Call<'_>, template: &str) -> Result<&'static str, SendError> {
+    let known =
+        |text: &str| SEVERITIES.into_iter().find(|one| one.eq_ignore_ascii_case(text.trim()));
+    if template.is_empty() {
+        return Ok(SEVERITY_DEFAULT);
+    }
+    let is_there = |severity: &&str| {
+        let mut labels =
+            call.data.with_status(call.data.status).map(|alert| alert.labels.get("severity"));
+        labels.any(|label| known(label).unwrap_or(SEVERITY_DEFAULT) == *severity)
+    };
+    let highest = || call.replaced("severity", SEVERITIES.into_iter().find(is_there));
+    Ok(known(&call.text(template)?).or_else(highest).unwrap_or(SEVERITY_DEFAULT))
+}
+
+fn key(call: &Call<'_>, source: &Source, what: &str) -> Result<String, SendError> {
+    let key = call.text(&secret(source)?)?;
+    if key.is_empty() {
+        return Err(SendError::invalid(format!("the {what} is empty")));
+    }
+    Ok(key)
+}
+
+fn images(call: &Call<'_>, config: &Config) -> Result<Vec<ImageOut>, SendError> {
+    let mut images = Vec::new();
+    for image in &config.images {
+        let (src, alt) = (call.text(&image.src)?, call.text(&image.alt)?);
+        let href = call.text(&image.href)?;
+        if !src.is_empty() {
+            images.push(ImageOut { src, alt, href });
+        }
+    }
+    Ok(images)
+}
+
+fn links(call: &Call<'_>, config: &Config) -> Result<Vec<LinkOut>, SendError> {
+    let mut links = Vec::new();
+    for link in &config.links {
+        let (href, text) = (call.text(&link.href)?, call.text(&link.text)?);
+        if !href.is_empty() {
+            links.push(LinkOut { href, text });
+        }
+    }
+    Ok(links)
+}
+
+fn removed_details(call: &Call<'_>, why: &str) -> Map<String, Value> {
+    warn!(group_key = %call.context.group_key, why, "details of an event removed");
+    let note = format!("Custom details have been removed because {why}");
+    let alerts = TextLimit::bytes(EVENT_MAX_BYTES / 16).cut(&call.headline(), "");
+    Map::from_iter([
+        ("alerts".to_owned(), Value::from(alerts)),
+        ("error".to_owned(), Value::from(note)),
+    ])
+}
+
+/// The service's explanation of a bad request.
+fn detail(answer: &Answer) -> String {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct EventRefusal {
+        message: String,
+        errors: Vec<String>,
+    }
+    if answer.status != 400 {
+        return String::new();
+    }
+    let Ok(reply) = json::read::<EventRefusal>(&answer.body) else { return String::new() };
+    match reply.errors.as_slice() {
+        [] => reply.message,
+        errors => format!("{}: {}", reply.message, errors.join(",")),
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r#"pagerduty_configs:
+- routing_key: SECRET
+  url: SHOWN_URL
+  class: c
+  images:
+  - src: http://i/x.png
+    alt: x
+  - alt: dropped
+  links:
+  - href: http://l/
+    text: "{{ .Status }}"
+  - text: dropped"#;
+    const OLD: &str = r#"pagerduty_configs:
+- service_key: SECRET
+  routing_key: rk"#;
+    pub(crate) const SAMPLES: &[Sample] = &[
+        Sample::new("pagerduty v2", CONFIG, &[(202, "{}")]),
+        Sample::new("pagerduty v1", OLD, &[(200, "")]).reached_as("events.pagerduty.com"),
+    ];
+
+    #[tokio::test]
+    async fn the_error_of_a_bad_request_has_the_services_explanation() {
+        let body = r#"{"message":"Event object is invalid","errors":["a","b"]}"#;
+        let text = failure(CONFIG, Reply::json(400, body)).await;
+        assert_eq!(
+            text,
+            "final clientError: unexpected status code 400: Event object is invalid: a,b"
+        );
+        let text = failure(CONFIG, Reply::json(400, r#"{"message":"m","errors":null}"#)).await;
+        assert_eq!(text, "final clientError: unexpected status code 400: m");
+        let text = failure(CONFIG, Reply::json(404, body)).await;
+        assert_eq!(text, "final clientError: unexpected status code 404");
+    }
+
+    #[tokio::test]
+    async fn a_large_event_loses_its_details() {
+        let server = Server::start([Reply::text(202, "")]);
+        let mut batch = firing();
+        batch.alerts = (0..4000).map(|_| alert("a:9100", false)).collect();
+        let json = request_of(&server.notifier(CONFIG), &batch, &server).await.json();
+        let details = json["payload"]["custom_details"].as_object().unwrap();
+        assert_eq!(details.keys().collect::<Vec<_>>(), ["alerts", "error"]);
+        assert_eq!(details["alerts"], "[FIRING:4000] DiskFull");
+    }
+
+    #[tokio::test]
+    async fn an_event_whose_details_cannot_be_made_goes_without_them() {
+        let server = Server::start([Reply::text(202, "")]);
+        let config = format!("{CONFIG}\n  details:\n    last: '{{{{ index .Alerts 9 }}}}'");
+        let json = request_of(&server.notifier(&config), &firing(), &server).await.json();
+        let note = json["payload"]["custom_details"]["error"].as_str().unwrap();
+        assert!(note.contains("removed because they cannot be made: template: "), "{note}");
+    }
+
+    #[tokio::test]
+    async fn an_empty_key_is_final() {
+        let config = "pagerduty_configs:\n- routing_key: '{{ .CommonLabels.nope }}'\n  url: URL";
+        let text = failure(config, Reply::text(202, "")).await;
+        assert_eq!(text, "final other: the routing key is empty");
+    }
+
+    #[tokio::test]
+    async fn a_mixed_group_has_its_highest_severity() {
+        for (labels, expected) in [
+            (["warning", "critical"], "critical"),
+            (["info", "warning"], "warning"),
+            (["info", "page"], "error"),
+            (["Info", "Info"], "info"),
+        ] {
+            let (server, mut batch) = (Server::start([Reply::text(202, "")]), firing());
+            for (alert, label) in batch.alerts.iter_mut().zip(labels) {
+                alert.labels = [("severity", label)].into_iter().collect();
+            }
+            let config = format!("{CONFIG}\n  severity: '{{{{ .CommonLabels.severity }}}}'");
+            let json = request_of(&server.notifier(&config), &batch, &server).await.json();
+            assert_eq!(json["payload"]["severity"], expected, "{labels:?}");
+        }
+    }
+}

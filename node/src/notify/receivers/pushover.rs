@@ -1,0 +1,212 @@
+//! Pushover: messages to telephones.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use http::Method;
+use tocsin_go::duration::format_go_duration;
+use url::Url;
+
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::block::{Block, Form};
+use crate::client::{Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::TextLimit;
+use crate::notify::{BuildError, Notify, Parts, SendError, Sent, secret};
+
+/// Settings of a Pushover integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    /// A template, unless it is a file.
+    pub user_key: Source,
+    /// A template, unless it is a file.
+    pub token: Source,
+    pub title: String,
+    pub message: String,
+    pub url: String,
+    pub url_title: String,
+    pub device: String,
+    pub sound: String,
+    pub priority: String,
+    pub retry: Duration,
+    pub expire: Duration,
+    /// Zero: no end.
+    pub ttl: Duration,
+    pub html: bool,
+    pub monospace: bool,
+    pub http: HttpConfig,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let user_key = block.exactly_one("user_key", "user_key_file", Form::Text);
+    let token = block.exactly_one("token", "token_file", Form::Text);
+    let config = Config {
+        http,
+        user_key,
+        token,
+        title: block.text("title", r#"{{ template "pushover.default.title" . }}"#),
+        message: block.text("message", r#"{{ template "pushover.default.message" . }}"#),
+        url: block.text("url", r#"{{ template "pushover.default.url" . }}"#),
+        url_title: block.text("url_title", ""),
+        device: block.text("device", ""),
+        sound: block.text("sound", ""),
+        priority: block.text("priority", PRIORITY),
+        retry: duration(block, "retry", Duration::from_secs(60)),
+        expire: duration(block, "expire", Duration::from_secs(3600)),
+        ttl: duration(block, "ttl", Duration::ZERO),
+        html: block.bool("html", false),
+        monospace: block.bool("monospace", false),
+    };
+    if config.html && config.monospace {
+        block.both("monospace", "html");
+    }
+    config
+}
+
+fn duration(block: &mut Block<'_>, key: &'static str, default: Duration) -> Duration {
+    let Some(field) = block.field(key) else {
+        if let (false, Ok(shown)) = (default.is_zero(), default.try_into()) {
+            block.show(key, format_go_duration(shown));
+        }
+        return default;
+    };
+    let duration = field.strict_go_duration().unwrap_or_default();
+    if !duration.is_zero() {
+        block.show(key, format_go_duration(duration));
+    }
+    Duration::try_from(duration).unwrap_or_default()
+}
+
+const URL: &str = "https://api.pushover.net/1/messages.json";
+const TITLE_MAX: TextLimit = TextLimit::chars(250);
+const MESSAGE_MAX: TextLimit = TextLimit::chars(1024);
+const LINK_MAX: TextLimit = TextLimit::chars(512);
+const LINK_TITLE_MAX: TextLimit = TextLimit::chars(100);
+const RETRY_MIN_SECONDS: u64 = 30;
+const EXPIRE_MAX_SECONDS: u64 = 10_800;
+/// Web servers commonly refuse a request line of more than 8 KiB.
+const QUERY_MAX_BYTES: usize = 4 << 10;
+const PRIORITY: &str = r#"{{ if eq .Status "firing" }}2{{ else }}0{{ end }}"#;
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+    url: Url,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        let url = Url::parse(URL).map_err(|error| BuildError::new("pushover URL", error))?;
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)?, url })
+    }
+
+    /// Posts all parameters in the query, or as a form if they are too long for that.
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let mut url = self.url.clone();
+        let parameters = self.parameters(&call)?;
+        call.check_wait(&self.client, (URL, parameters.get("token")))?;
+        url.query_pairs_mut().extend_pairs(parameters);
+        let request = match url.query().filter(|query| QUERY_MAX_BYTES < query.len()) {
+            Some(form) => Request::with_body(
+                Method::POST,
+                self.url.clone(),
+                "application/x-www-form-urlencoded",
+                form.into(),
+            ),
+            None => Request::with_body(Method::POST, url, "text/plain", Vec::new()),
+        };
+        self.client.send(request).await?.check()?;
+        Ok(Sent::default())
+    }
+}
+
+impl Sender {
+    fn parameters(&self, call: &Call<'_>) -> Result<BTreeMap<&'static str, String>, SendError> {
+        let config = &self.config;
+        let message =
+            if config.html { call.html(&config.message)? } else { call.text(&config.message)? };
+        let message = call.cut_body("message", &message, MESSAGE_MAX);
+        let message = match message.trim() {
+            "" => "(no details)",
+            text => text,
+        };
+        let priority = match call.text(&config.priority)?.trim() {
+            known @ ("" | "-2" | "-1" | "0" | "1" | "2") => known.to_owned(),
+            _ => call.replaced("priority", call.text(PRIORITY)?),
+        };
+        let mut parameters = BTreeMap::from([
+            ("token", call.text(&secret(&config.token)?)?),
+            ("user", call.text(&secret(&config.user_key)?)?),
+            ("title", call.cut_title("title", &call.text(&config.title)?, TITLE_MAX)),
+            ("message", message.to_owned()),
+            ("url", call.cut_value("url", &call.text(&config.url)?, LINK_MAX)),
+            (
+                "url_title",
+                call.cut_value("url_title", &call.text(&config.url_title)?, LINK_TITLE_MAX),
+            ),
+            ("priority", priority),
+            ("retry", config.retry.as_secs().max(RETRY_MIN_SECONDS).to_string()),
+            ("expire", config.expire.as_secs().min(EXPIRE_MAX_SECONDS).to_string()),
+            ("device", call.text(&config.device)?),
+            ("sound", call.text(&config.sound)?),
+        ]);
+        if config.html {
+            parameters.insert("html", "1".to_owned());
+        }
+        if config.monospace {
+            parameters.insert("monospace", "1".to_owned());
+        }
+        if config.ttl.as_secs() > 0 {
+            parameters.insert("ttl", config.ttl.as_secs().to_string());
+        }
+        Ok(parameters)
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::support::call::Call;
+    use crate::notify::testing::*;
+    use crate::notify::{Batch, Settings};
+
+    use super::*;
+
+    const CONFIG: &str = r#"pushover_configs:
+- user_key: SECRET
+  token: SECRET"#;
+    pub(crate) const SAMPLES: &[Sample] =
+        &[Sample::new("pushover", CONFIG, &[(200, r#"{"status":1}"#)])
+            .reached_as("api.pushover.net")];
+
+    /// The service's address is fixed, so the parameters are looked at and the exchange is the
+    /// client's, which has its own tests.
+    fn parameters(config: &str, batch: &Batch) -> String {
+        let config = settings(&format!("pushover_configs:\n- user_key: u\n  token: t\n{config}"));
+        let Settings::Pushover(config) = config else { panic!("not pushover") };
+        let parts = parts();
+        let sender = Sender::build(&config, &parts).unwrap();
+        let context = context();
+        let call = Call::new(("all", "pushover"), &context, batch, batch.alerts.clone(), &parts);
+        let parameters = sender.parameters(&call).unwrap();
+        url::form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
+    }
+
+    #[test]
+    fn a_resolved_group_has_no_priority_and_options_are_numbers() {
+        let text = parameters("  html: true\n  ttl: 1m\n  message: ' '", &resolved());
+        for part in ["priority=0&", "html=1&", "ttl=60&", "message=%28no+details%29&"] {
+            assert!(text.contains(part), "{part} in {text}");
+        }
+    }
+
+    #[test]
+    fn priority_and_retry_are_those_that_the_service_takes() {
+        let text = parameters("  priority: critical\n  retry: 5s", &firing());
+        assert!(text.contains("&priority=2&retry=30&"), "{text}");
+    }
+}

@@ -1,0 +1,341 @@
+//! Rocket.Chat: messages to a channel.
+
+use std::time::Duration;
+
+use http::Method;
+use http::header::HeaderName;
+use serde::{Deserialize, Serialize};
+use tocsin_service::secret::Secret;
+use url::Url;
+
+use crate::block::Block;
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::client::{Answer, Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::{TextLimit, is_blank};
+use crate::notify::support::json;
+use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, secret};
+
+/// Settings of a Rocket.Chat integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub api_url: Url,
+    pub token_id: Source,
+    pub token: Source,
+    pub channel: String,
+    pub color: String,
+    pub title: String,
+    pub title_link: String,
+    pub text: String,
+    pub message_text: String,
+    pub fields: Vec<RocketChatField>,
+    pub short_fields: bool,
+    pub emoji: String,
+    pub icon_url: String,
+    pub image_url: String,
+    pub thumb_url: String,
+    pub link_names: bool,
+    pub actions: Vec<RocketChatAction>,
+    pub http: HttpConfig,
+}
+
+/// A field of a message.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct RocketChatField {
+    /// `None`: the value of `short_fields`.
+    pub short: Option<bool>,
+    pub title: String,
+    pub value: String,
+}
+
+/// A button; keys that upstream reads but does not send are missing.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct RocketChatAction {
+    pub text: String,
+    pub url: String,
+    pub msg: String,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let api_url = block.link("api_url", global.rocketchat_api_url.as_ref());
+    let api_url =
+        block.needed(api_url, "api_url", "no api_url, here or as global rocketchat_api_url");
+    let outer = &global.rocketchat_token_id;
+    let token_id = block.nearest_source("token_id", "token_id_file", outer);
+    if token_id.is_none() {
+        block.section().mistake("no token_id, here or as global rocketchat_token_id");
+    }
+    let token = block.nearest_source("token", "token_file", &global.rocketchat_token);
+    if token.is_none() {
+        block.section().mistake("no token, here or as global rocketchat_token");
+    }
+    Config {
+        http,
+        api_url,
+        token_id,
+        token,
+        channel: block.text("channel", ""),
+        color: block.text("color", r#"{{ if eq .Status "firing" }}red{{ else }}green{{ end }}"#),
+        title: default(block, "title", "title"),
+        title_link: default(block, "title_link", "titlelink"),
+        text: default(block, "text", "text"),
+        message_text: block.text("message_text", ""),
+        fields: block.items("fields", |block| RocketChatField {
+            short: block.choice("short", None),
+            title: block.text("title", ""),
+            value: block.text("value", ""),
+        }),
+        short_fields: block.bool("short_fields", false),
+        emoji: default(block, "emoji", "emoji"),
+        icon_url: default(block, "icon_url", "iconurl"),
+        image_url: block.text("image_url", ""),
+        thumb_url: block.text("thumb_url", ""),
+        link_names: block.bool("link_names", false),
+        actions: block.items("actions", action),
+    }
+}
+
+fn default(block: &mut Block<'_>, key: &'static str, name: &str) -> String {
+    block.text(key, &format!("{{{{ template \"rocketchat.default.{name}\" . }}}}"))
+}
+
+/// Reads a button, whose keys have no underscores.
+fn action(block: &mut Block<'_>) -> RocketChatAction {
+    block.text("type", "");
+    let text = block.text("text", "");
+    let url = block.text("url", "");
+    block.text("imageurl", "");
+    block.bool("iswebview", false);
+    block.text("webviewheightratio", "");
+    let msg = block.text("msg", "");
+    block.bool("msginchatwindow", false);
+    block.text("msgprocessingtype", "");
+    RocketChatAction { text, url, msg }
+}
+
+const TITLE_MAX: TextLimit = TextLimit::chars(1024);
+/// The default of a server's setting.
+const MESSAGE_MAX: TextLimit = TextLimit::utf16(5000);
+const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
+const USER: HeaderName = HeaderName::from_static("x-user-id");
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+    token: Secret,
+    user: Secret,
+}
+
+#[derive(Serialize)]
+struct RocketChatMessage {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    channel: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    emoji: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    avatar: String,
+    /// What desktops and phones show. Attachments are folded when it is there, even empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    text: String,
+    attachments: [RocketChatAttachment; 1],
+}
+
+#[derive(Serialize)]
+struct RocketChatAttachment {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    title: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    title_link: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    text: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    image_url: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    thumb_url: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    color: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    fields: Vec<RocketChatFieldOut>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    actions: Vec<RocketChatActionOut>,
+}
+
+#[derive(Serialize)]
+struct RocketChatFieldOut {
+    short: bool,
+    title: String,
+    value: String,
+}
+
+#[derive(Serialize)]
+struct RocketChatActionOut {
+    #[serde(rename = "type")]
+    kind: &'static str,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    text: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    url: String,
+    is_webview: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    msg: String,
+    msg_in_chat_window: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct RocketChatReply {
+    success: bool,
+    error: String,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+    const SEND_RESOLVED: bool = false;
+
+    /// The token and the user's id are read once.
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        let read = |source: &Source, what: &str| {
+            secret(source).map(Secret::new).map_err(|error| BuildError::new(what, error))
+        };
+        Ok(Self {
+            config: config.clone(),
+            client: parts.client(&config.http)?,
+            token: read(&config.token, "token_file")?,
+            user: read(&config.token_id, "token_id_file")?,
+        })
+    }
+
+    /// An answer without `"success": true` is a failure.
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let message = self.message(&call)?;
+        let channel = format!("channel {:?}", message.channel);
+        let base = self.config.api_url.as_str().trim_end_matches('/');
+        let url = parse_url(&format!("{base}/api/v1/chat.postMessage"))?;
+        call.check_wait(&self.client, (&url, self.user.reveal()))?;
+        let request = Request::json(Method::POST, url, json::body(&message)?)
+            .secret(TOKEN, self.token.reveal())?
+            .secret(USER, self.user.reveal())?;
+        let answer = self.client.send(request).await.map_err(|error| error.prefixed(&channel))?;
+        read_reply(&answer).map_err(|error| error.after(asked_wait(&answer)).prefixed(&channel))?;
+        Ok(Sent::default())
+    }
+}
+
+/// Rocket.Chat names the wait in the text of its error; only a proxy before it sends `Retry-After`.
+fn asked_wait(answer: &Answer) -> Duration {
+    let text = answer.text();
+    let seconds = text
+        .split_once("must wait ")
+        .and_then(|(_, rest)| rest.split_once(" second")?.0.parse().ok());
+    seconds.map_or(answer.retry_after, Duration::from_secs)
+}
+
+impl Sender {
+    fn message(&self, call: &Call<'_>) -> Result<RocketChatMessage, SendError> {
+        let config = &self.config;
+        let attachment = RocketChatAttachment {
+            title: call.cut_title("title", &call.text(&config.title)?, TITLE_MAX),
+            title_link: call.text(&config.title_link)?,
+            text: call.text(&config.text)?,
+            image_url: call.text(&config.image_url)?,
+            thumb_url: call.text(&config.thumb_url)?,
+            color: call.text(&config.color)?,
+            fields: self.fields(call)?,
+            actions: self.actions(call)?,
+        };
+        Ok(RocketChatMessage {
+            channel: call.text(&config.channel)?,
+            emoji: call.text(&config.emoji)?,
+            avatar: call.text(&config.icon_url)?,
+            text: call.cut_body("message_text", &call.text(&config.message_text)?, MESSAGE_MAX),
+            attachments: [attachment],
+        })
+    }
+
+    fn fields(&self, call: &Call<'_>) -> Result<Vec<RocketChatFieldOut>, SendError> {
+        let required = |text: String| {
+            if is_blank(&text) { call.replaced("fields", "-".to_owned()) } else { text }
+        };
+        let field = |field: &RocketChatField| {
+            Ok(RocketChatFieldOut {
+                short: field.short.unwrap_or(self.config.short_fields),
+                title: required(call.text(&field.title)?),
+                value: required(call.text(&field.value)?),
+            })
+        };
+        self.config.fields.iter().map(field).collect()
+    }
+
+    fn actions(&self, call: &Call<'_>) -> Result<Vec<RocketChatActionOut>, SendError> {
+        let action = |action: &RocketChatAction| {
+            Ok(RocketChatActionOut {
+                kind: "button",
+                text: call.text(&action.text)?,
+                url: call.text(&action.url)?,
+                is_webview: false,
+                msg: call.text(&action.msg)?,
+                msg_in_chat_window: false,
+            })
+        };
+        self.config.actions.iter().map(action).collect()
+    }
+}
+
+fn read_reply(answer: &Answer) -> Result<(), SendError> {
+    answer.check()?;
+    match json::read::<RocketChatReply>(&answer.body) {
+        Ok(RocketChatReply { success: true, .. }) => Ok(()),
+        Ok(RocketChatReply { error, .. }) => {
+            let what = format!("error response from Rocket.Chat: {error}");
+            Err(SendError::refused(what, FailureReason::ClientError))
+        }
+        Err(_) if !answer.whole => Ok(()),
+        Err(_) => {
+            let what = format!("could not decode Rocket.Chat's answer {:?}", answer.text());
+            Err(SendError::unavailable(what, FailureReason::ClientError))
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r##"rocketchat_configs:
+- api_url: SHOWN_URL
+  channel: "#ops"
+  token: SECRET
+  token_id: SECRET
+  send_resolved: true
+  actions:
+  - type: x
+    text: t
+    msg: m"##;
+    pub(crate) const SAMPLES: &[Sample] =
+        &[Sample::new("rocketchat", CONFIG, &[(200, r#"{"success":true}"#)])];
+
+    #[tokio::test]
+    async fn the_text_of_desktop_notifications_is_beside_the_attachment() {
+        let server = Server::start([Reply::json(200, r#"{"success":true}"#)]);
+        let config = format!("{CONFIG}\n  message_text: '{{{{ .CommonLabels.alertname }}}}'");
+        let json = request_of(&server.notifier(&config), &firing(), &server).await.json();
+        assert_eq!(json["text"], "DiskFull");
+        assert_ne!(json["attachments"][0]["text"], "DiskFull");
+    }
+
+    #[tokio::test]
+    async fn a_success_says_so() {
+        let text =
+            failure(CONFIG, Reply::json(200, r#"{"success":false,"error":"no room"}"#)).await;
+        assert_eq!(
+            text,
+            r##"final clientError: channel "#ops": error response from Rocket.Chat: no room"##
+        );
+        assert!(failure(CONFIG, Reply::json(200, "?")).await.starts_with("retry clientError"));
+    }
+}

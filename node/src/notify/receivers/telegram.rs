@@ -1,0 +1,323 @@
+//! Telegram: messages of a bot.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use http::Method;
+use serde::Deserialize;
+use tocsin_service::yaml::Value;
+use tracing::warn;
+use url::Url;
+
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::block::{Block, Form};
+use crate::client::{Client, Request, read_secret};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::{TextLimit, is_blank};
+use crate::notify::support::json;
+use crate::notify::support::markup::ParseMode;
+use crate::notify::{
+    BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time, within,
+};
+
+/// Settings of a Telegram integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub api_url: Url,
+    pub bot_token: Source,
+    /// An integer as text.
+    pub chat_id: Source,
+    /// 0: none.
+    pub message_thread_id: i64,
+    pub message: String,
+    pub disable_notifications: bool,
+    /// `HTML`, `Markdown`, `MarkdownV2` or empty.
+    pub parse_mode: String,
+    /// Zero: none.
+    pub timeout: Duration,
+    pub http: HttpConfig,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let api_url = block.link("api_url", global.telegram_api_url.as_ref());
+    let api_url =
+        block.needed(api_url, "api_url", "no api_url, here or as global telegram_api_url");
+    let outer = &global.telegram_bot_token;
+    let bot_token = block.source("bot_token", "bot_token_file", Form::Text, outer);
+    if bot_token.is_none() {
+        block.section().mistake("no bot_token, here or as global telegram_bot_token");
+    }
+    Config {
+        http,
+        api_url,
+        bot_token,
+        chat_id: chat_id(block),
+        message_thread_id: block.integer("message_thread_id", 0),
+        message: block.text("message", MESSAGE),
+        disable_notifications: block.bool("disable_notifications", false),
+        parse_mode: block.word("parse_mode", "HTML", &["HTML", "Markdown", "MarkdownV2", ""]),
+        // Shown only when given, so that older versions of amtool can read the rest.
+        timeout: if block.has("timeout") { block.timeout() } else { Duration::ZERO },
+    }
+}
+
+fn chat_id(block: &mut Block<'_>) -> Source {
+    let id = match block.field("chat_id").map(|field| field.integer()) {
+        None => 0,
+        Some(Some(id)) => id,
+        // The mistake is reported already.
+        Some(None) => 1,
+    };
+    let file = block.section().text_or("chat_id_file", "");
+    match (id, file.as_str()) {
+        (0, "") => {
+            block.missing_both("chat_id", "chat_id_file");
+            Source::None
+        }
+        (0, file) => {
+            block.show("chat_id_file", file);
+            Source::File(file.into())
+        }
+        (id, file) => {
+            if !file.is_empty() {
+                block.both("chat_id", "chat_id_file");
+            }
+            block.show("chat_id", Value::Int(id));
+            Source::Inline(id.to_string().into())
+        }
+    }
+}
+
+const MESSAGE_MAX: TextLimit = TextLimit::utf16(4096);
+const MESSAGE: &str = r#"{{ template "telegram.default.message" . }}"#;
+/// The templates that make up [`MESSAGE`].
+const MESSAGE_PARTS: [&str; 3] = ["telegram.default.message", "__halves_wide", "__text_alert_list"];
+/// Words in the service's refusals of markup that is wrong, too much, or all there is.
+const BAD_MARKUP: [&str; 4] = ["entit", "too long", "too_long", "empty"];
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TelegramReply {
+    ok: bool,
+    error_code: u16,
+    description: String,
+    parameters: ReplyParameters,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ReplyParameters {
+    /// Seconds.
+    retry_after: u64,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn timeout(&self) -> Option<Duration> {
+        some_time(self.config.timeout)
+    }
+
+    /// Every answer but success is retried; a text whose markup is refused goes again at once, without it.
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let config = &self.config;
+        let token = read_secret(&config.bot_token)?;
+        let base = config.api_url.as_str().trim_end_matches('/');
+        let url = parse_url(&format!("{base}/bot{token}/sendMessage"))?;
+        call.check_wait(&self.client, (&url, self.chat_id()?))?;
+        let mode = self.mode(&call);
+        let is_html = mode == ParseMode::Html;
+        let text = if is_html { call.html(&config.message)? } else { call.text(&config.message)? };
+        let post = async {
+            match self.post(url.clone(), &self.message(&call, &text, mode)?).await {
+                Err(error) if mode != ParseMode::Plain && is_bad_markup(&error) => {
+                    warn!(group_key = %call.context.group_key, %error, "markup refused, sent as plain text");
+                    // Marks of Markdown stay: the wrong ones are usually part of a name.
+                    let text = if is_html {
+                        mode.visible(&text).take(MESSAGE_MAX.max + 1).collect()
+                    } else {
+                        text
+                    };
+                    self.post(url, &self.message(&call, &text, ParseMode::Plain)?).await
+                }
+                result => result,
+            }
+        };
+        within(self.timeout(), "telegram", post).await
+    }
+}
+
+impl Sender {
+    async fn post(
+        &self,
+        url: Url,
+        message: &BTreeMap<&'static str, String>,
+    ) -> Result<Sent, SendError> {
+        let answer =
+            self.client.send(Request::json(Method::POST, url, json::body(message)?)).await?;
+        let reply: TelegramReply = match json::read(&answer.body) {
+            Ok(reply) => reply,
+            Err(_) if answer.success() && !answer.whole => return Ok(Sent::default()),
+            Err(_) if matches!(answer.status, 413 | 429) => TelegramReply {
+                error_code: answer.status,
+                description: answer.text(),
+                ..TelegramReply::default()
+            },
+            Err(error) => return Err(SendError::network("telegram: answer is not JSON", error)),
+        };
+        if reply.ok {
+            return Ok(Sent::default());
+        }
+        let what = format!("telegram: {} ({})", reply.description, reply.error_code);
+        let error = SendError::unavailable(what, FailureReason::of_status(reply.error_code));
+        Err(error.after(answer.retry_after.max(Duration::from_secs(reply.parameters.retry_after))))
+    }
+
+    /// The built-in text has no markup, and only HTML is escaped by templates.
+    fn mode(&self, call: &Call<'_>) -> ParseMode {
+        let is_built_in = |name| call.parts.templates.is_built_in(name);
+        match self.config.parse_mode.as_str() {
+            "HTML" => ParseMode::Html,
+            _ if self.config.message == MESSAGE && MESSAGE_PARTS.into_iter().all(is_built_in) => {
+                ParseMode::Plain
+            }
+            "Markdown" => ParseMode::Markdown,
+            "MarkdownV2" => ParseMode::MarkdownV2,
+            _ => ParseMode::Plain,
+        }
+    }
+
+    fn message(
+        &self,
+        call: &Call<'_>,
+        text: &str,
+        mode: ParseMode,
+    ) -> Result<BTreeMap<&'static str, String>, SendError> {
+        let config = &self.config;
+        let (text, mode) = if is_blank(text) {
+            (call.replaced("message", MESSAGE_MAX.cut(&call.headline(), "")), ParseMode::Plain)
+        } else {
+            (mode.cut(text, MESSAGE_MAX, || call.note_of_cut("message", MESSAGE_MAX)), mode)
+        };
+        let mut message = BTreeMap::from([
+            ("chat_id", self.chat_id()?),
+            ("disable_web_page_preview", "true".to_owned()),
+            ("text", text),
+        ]);
+        if config.disable_notifications {
+            message.insert("disable_notification", "true".to_owned());
+        }
+        if config.message_thread_id != 0 {
+            message.insert("message_thread_id", config.message_thread_id.to_string());
+        }
+        if mode != ParseMode::Plain {
+            message.insert("parse_mode", config.parse_mode.clone());
+        }
+        Ok(message)
+    }
+
+    fn chat_id(&self) -> Result<String, SendError> {
+        let text = read_secret(&self.config.chat_id)?;
+        let number = text
+            .parse::<i64>()
+            .map_err(|error| SendError::network("telegram: the chat id is not a number", error))?;
+        Ok(number.to_string())
+    }
+}
+
+fn is_bad_markup(error: &SendError) -> bool {
+    let text = error.to_string().to_lowercase();
+    error.reason() == FailureReason::ClientError
+        && BAD_MARKUP.iter().any(|word| text.contains(word))
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r#"telegram_configs:
+- api_url: SHOWN_URL
+  bot_token: "1:SECRET"
+  chat_id: -1234
+  message_thread_id: 7
+  disable_notifications: true"#;
+    pub(crate) const SAMPLES: &[Sample] =
+        &[Sample::new("telegram", CONFIG, &[(200, r#"{"ok":true,"result":{"message_id":1}}"#)])];
+
+    #[tokio::test]
+    async fn every_failure_is_tried_again() {
+        let answer = |code: u16, text: &str| {
+            Reply::json(
+                code,
+                &format!(r#"{{"ok":false,"error_code":{code},"description":"{text}"}}"#),
+            )
+        };
+        assert_eq!(
+            failure(CONFIG, answer(401, "Unauthorized")).await,
+            "retry authError: telegram: Unauthorized (401)"
+        );
+        assert_eq!(
+            failure(CONFIG, answer(429, "Too Many")).await,
+            "retry rateLimited: telegram: Too Many (429)"
+        );
+        assert!(failure(CONFIG, Reply::text(200, "?")).await.starts_with("retry other"));
+    }
+
+    #[tokio::test]
+    async fn a_request_takes_no_longer_than_the_timeout() {
+        let text = failure(&format!("{CONFIG}\n  timeout: 50ms"), Reply::hang()).await;
+        assert_eq!(text, "retry other: configured telegram timeout reached (50ms)");
+    }
+
+    #[tokio::test]
+    async fn links_do_not_make_a_message_too_long() {
+        let server = Server::start([Reply::json(200, r#"{"ok":true,"result":{}}"#)]);
+        let link = format!("<a href='http://x/{}'>x</a>", "y".repeat(4100));
+        let config = format!("{CONFIG}\n  message: \"{link}\"");
+        let json = request_of(&server.notifier(&config), &firing(), &server).await.json();
+        assert_eq!(json["text"], link);
+    }
+
+    #[tokio::test]
+    async fn the_built_in_text_is_no_markdown() {
+        for mode in ["Markdown", "MarkdownV2"] {
+            let server = Server::start([Reply::json(200, r#"{"ok":true}"#)]);
+            let notifier = server.notifier(&format!("{CONFIG}\n  parse_mode: {mode}"));
+            let json = request_of(&notifier, &firing(), &server).await.json();
+            assert!(json["text"].as_str().unwrap().contains(" - instance = a:9100"), "{json}");
+            assert!(json["parse_mode"].is_null(), "{json}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_text_whose_markup_is_refused_goes_without() {
+        let refusal =
+            r#"{"ok":false,"error_code":400,"description":"Bad Request: can't parse entities"}"#;
+        for (mode, text, expected) in
+            [("HTML", "<p>a &lt; b", "a < b"), ("Markdown", "*a* b_c", "*a* b_c")]
+        {
+            let server =
+                Server::start([Reply::json(400, refusal), Reply::json(200, r#"{"ok":true}"#)]);
+            let config = format!("{CONFIG}\n  parse_mode: {mode}\n  message: '{text}'");
+            send(&server.notifier(&config), &firing()).await.unwrap();
+            let [first, second] = [0, 1].map(|at| server.seen()[at].json());
+            assert_eq!(
+                (first["parse_mode"].as_str(), second["parse_mode"].as_str()),
+                (Some(mode), None)
+            );
+            assert_eq!(second["text"], expected);
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! VictorOps: alerts of a REST endpoint.
+
+use std::collections::BTreeMap;
+
+use http::Method;
+use url::Url;
+
+use crate::block::Block;
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, Source, of_receiver};
+use crate::client::{Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::TextLimit;
+use crate::notify::support::json;
+use crate::notify::{BuildError, Notify, Parts, SendError, Sent, secret};
+
+/// Settings of a VictorOps integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub api_key: Source,
+    /// Ends with a slash.
+    pub api_url: Url,
+    pub routing_key: String,
+    pub message_type: String,
+    pub state_message: String,
+    pub entity_display_name: String,
+    pub monitoring_tool: String,
+    pub custom_fields: Vec<(String, String)>,
+    pub http: HttpConfig,
+}
+
+/// Names that no custom field may have.
+const RESERVED: [&str; 7] = [
+    "routing_key",
+    "message_type",
+    "state_message",
+    "entity_display_name",
+    "monitoring_tool",
+    "entity_id",
+    "entity_state",
+];
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    let outer = &global.victorops_api_key;
+    let api_key = block.nearest_source("api_key", "api_key_file", outer);
+    if api_key.is_none() {
+        block.section().mistake("no api_key, here or as global victorops_api_key");
+    }
+    let api_url = block.link_with_slash("api_url", global.victorops_api_url.as_ref());
+    let api_url =
+        block.needed(api_url, "api_url", "no api_url, here or as global victorops_api_url");
+    let routing_key = block.required("routing_key");
+    let config = Config {
+        http,
+        api_key,
+        api_url,
+        routing_key,
+        message_type: block.text("message_type", "CRITICAL"),
+        state_message: default(block, "state_message"),
+        entity_display_name: default(block, "entity_display_name"),
+        monitoring_tool: default(block, "monitoring_tool"),
+        custom_fields: block.map("custom_fields"),
+    };
+    for (name, field) in
+        block.field("custom_fields").map(|field| field.entries()).unwrap_or_default()
+    {
+        if RESERVED.contains(&name) {
+            field.mistake(format!("custom field {name:?} is a name of the message itself"));
+        }
+    }
+    config
+}
+
+fn default(block: &mut Block<'_>, key: &'static str) -> String {
+    block.text_always(key, &format!("{{{{ template \"victorops.default.{key}\" . }}}}"))
+}
+
+const STATE_MESSAGE_MAX: TextLimit = TextLimit::chars(20_480);
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+    const KEEPS_INCIDENTS: bool = true;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let url = self.url(&call)?;
+        call.check_wait(&self.client, &url)?;
+        let request = Request::json(Method::POST, url, json::body(&self.message(&call)?)?);
+        self.client.send(request).await?.check()?;
+        Ok(Sent::default())
+    }
+}
+
+impl Sender {
+    /// The URL, which no error shows because it holds the key.
+    fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
+        let key = secret(&self.config.api_key)?;
+        let routing_key = call.text(&self.config.routing_key)?;
+        let mut url = self.config.api_url.clone();
+        url.path_segments_mut()
+            .map_err(|()| SendError::invalid("api_url cannot have a path"))?
+            .pop_if_empty()
+            .extend(key.split('/'))
+            .extend(routing_key.split('/'));
+        Ok(url)
+    }
+
+    fn message(&self, call: &Call<'_>) -> Result<BTreeMap<String, String>, SendError> {
+        let config = &self.config;
+        let message_type = match call.text(&config.message_type)? {
+            _ if !call.fires() => "RECOVERY".to_owned(),
+            text if ["INFO", "WARNING", "CRITICAL"].contains(&text.as_str()) => text,
+            _ => "CRITICAL".to_owned(),
+        };
+        let state =
+            call.cut_body("state_message", &call.text(&config.state_message)?, STATE_MESSAGE_MAX);
+        let mut message = BTreeMap::from(
+            [
+                ("entity_display_name", call.text(&config.entity_display_name)?),
+                ("entity_id", call.hash()),
+                ("message_type", message_type),
+                ("monitoring_tool", call.text(&config.monitoring_tool)?),
+                ("state_message", state),
+            ]
+            .map(|(name, value)| (name.to_owned(), value)),
+        );
+        for (name, value) in &config.custom_fields {
+            message.insert(name.clone(), call.text(value)?);
+        }
+        Ok(message)
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r#"victorops_configs:
+- api_key: "SECRET/1"
+  api_url: SHOWN_URL
+  routing_key: "team {{ .Status }}"
+  custom_fields:
+    f: "{{ .Status }}""#;
+    pub(crate) const SAMPLES: &[Sample] = &[Sample::new("victorops", CONFIG, &[(200, "")])];
+
+    #[tokio::test]
+    async fn only_known_types_are_sent() {
+        for (configured, expected) in
+            [("INFO", "INFO"), ("WARNING", "WARNING"), ("odd", "CRITICAL")]
+        {
+            let server = Server::start([Reply::text(200, "")]);
+            let config = format!(
+                "victorops_configs:\n- api_key: k\n  api_url: URL\n  routing_key: r\n  message_type: {configured}"
+            );
+            let json = request_of(&server.notifier(&config), &firing(), &server).await.json();
+            assert_eq!(json["message_type"], expected);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Webex: messages to a room.
+
+use http::Method;
+use serde::Serialize;
+use url::Url;
+
+use crate::block::Block;
+use crate::block::global::Global;
+use crate::block::http::{HttpConfig, of_receiver, own_authorization};
+use crate::client::{Client, Request};
+use crate::notify::support::call::Call;
+use crate::notify::support::cut::TextLimit;
+use crate::notify::support::json;
+use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
+
+/// Settings of a Webex integration.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names are those of the file")]
+pub struct Config {
+    pub api_url: Url,
+    pub message: String,
+    pub room_id: String,
+    /// Holds the token.
+    pub http: HttpConfig,
+}
+
+pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
+    let http = of_receiver(block, global);
+    if !own_authorization(block.section()) {
+        let message =
+            "missing webex_configs.http_config.authorization; the global one does not count";
+        block.mistake_at("http_config", message);
+    }
+    let api_url = block.link("api_url", global.webex_api_url.as_ref());
+    let api_url = block.needed(api_url, "api_url", "no api_url, here or as global webex_api_url");
+    let message = block.text("message", r#"{{ template "webex.default.message" . }}"#);
+    let room_id = block.required("room_id");
+    Config { api_url, message, room_id, http }
+}
+
+const MESSAGE_MAX: TextLimit = TextLimit::bytes(7439);
+/// The status of a room that is unavailable for now.
+const LOCKED: u16 = 423;
+
+pub(crate) struct Sender {
+    config: Config,
+    client: Client,
+}
+
+#[derive(Serialize)]
+struct WebexMessage {
+    markdown: String,
+    #[serde(rename = "roomId", skip_serializing_if = "String::is_empty")]
+    room_id: String,
+}
+
+impl Notify for Sender {
+    type Config = Config;
+
+    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+        Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        call.check_wait(&self.client, &self.config.api_url)?;
+        let markdown =
+            call.cut_body("message", &call.required("message", &self.config.message)?, MESSAGE_MAX);
+        let message = WebexMessage { markdown, room_id: call.text(&self.config.room_id)? };
+        let request =
+            Request::json(Method::POST, self.config.api_url.clone(), json::body(&message)?);
+        let answer = self.client.send(request).await?;
+        match answer.check() {
+            Err(error) if answer.status == LOCKED => {
+                Err(SendError::unavailable(error.to_string(), error.reason())
+                    .after(answer.retry_after))
+            }
+            result => result.map(|()| Sent::default()),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use crate::notify::testing::*;
+
+    const CONFIG: &str = r#"webex_configs:
+- api_url: SHOWN_URL
+  room_id: room1
+  http_config:
+    authorization:
+      credentials: SECRET"#;
+    pub(crate) const SAMPLES: &[Sample] = &[Sample::new("webex", CONFIG, &[(200, "")])];
+
+    #[tokio::test]
+    async fn long_texts_are_cut_by_bytes() {
+        let server = Server::start([Reply::text(200, "")]);
+        let mut batch = firing();
+        batch.alerts = (0..200).map(|_| alert("a:9100", false)).collect();
+        let json = request_of(&server.notifier(CONFIG), &batch, &server).await.json();
+        assert_eq!(json["markdown"].as_str().unwrap().len(), 7439);
+    }
+
+    #[tokio::test]
+    async fn a_locked_room_is_tried_again_when_it_asks() {
+        let server = Server::start([Reply::text(423, "").with_header("Retry-After", "7")]);
+        let error = send(&server.notifier(CONFIG), &firing()).await.unwrap_err();
+        assert_eq!((error.retry(), error.retry_after().as_secs()), (true, 7));
+    }
+}

@@ -1,0 +1,242 @@
+//! One attempt as a receiver's file sees it: the template data, the texts rendered from it, and the group's identity.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::sync::{OnceLock, PoisonError};
+
+use jiff::Timestamp;
+use serde_json::Value;
+use tocsin_core::message_id::{MessageId, group_sum};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::cut::{TextLimit, is_blank, one_line};
+use crate::client::Client;
+use crate::message::{Alert, AlertStatus, Data, Group, Kv, Rendering};
+use crate::notify::{Batch, Context, Parts, SendError};
+
+/// One attempt of one integration.
+pub(crate) struct Call<'a> {
+    pub(crate) context: &'a Context,
+    /// Data of the templates.
+    pub(crate) data: Data,
+    /// Holds also what the receiver kept at the last notification.
+    pub(crate) batch: &'a Batch,
+    pub(crate) parts: &'a Parts,
+    /// Start of the attempt.
+    pub(crate) now: Timestamp,
+    /// Made for the first template.
+    rendering: OnceLock<Rendering>,
+    receiver: &'a str,
+    integration: &'a str,
+}
+
+impl<'a> Call<'a> {
+    /// An attempt with `alerts`, which are those of `batch` that the integration sends.
+    pub(crate) fn new(
+        (receiver, integration): (&'a str, &'a str),
+        context: &'a Context,
+        batch: &'a Batch,
+        alerts: Vec<Alert>,
+        parts: &'a Parts,
+    ) -> Self {
+        let now = parts.clock.now();
+        // With `group_by: [...]` there are many groups, and their labels need no copy.
+        let first = alerts.first().map(|alert| &alert.labels);
+        let same = first.filter(|labels| labels.iter().eq(context.group_labels.iter()));
+        let group = Group {
+            receiver: receiver.to_owned(),
+            labels: same.map_or_else(|| context.group_labels.iter().collect(), Kv::clone),
+            route_labels: context.route_labels.clone(),
+            external_url: parts.external_url.to_string(),
+            acknowledge_url: acknowledge_url(parts, context, receiver, &alerts, now),
+        };
+        let data = Data::new(&group, alerts, batch.reason);
+        let rendering = OnceLock::new();
+        Self { context, data, batch, parts, now, rendering, receiver, integration }
+    }
+
+    /// Keeps the first `max` alerts (0: all) and returns how many were dropped. Status and common labels are those of the kept ones, the
+    /// link is about all.
+    pub(crate) fn first(self, max: usize) -> (Self, usize) {
+        let dropped = if max == 0 { 0 } else { self.data.alerts.len().saturating_sub(max) };
+        if dropped == 0 {
+            return (self, 0);
+        }
+        let alerts = self.data.alerts[..max].to_vec();
+        let names = (self.receiver, self.integration);
+        let mut first = Self::new(names, self.context, self.batch, alerts, self.parts);
+        first.data.acknowledge_url = self.data.acknowledge_url;
+        (first, dropped)
+    }
+
+    pub(crate) fn fires(&self) -> bool {
+        self.data.status == AlertStatus::Firing
+    }
+
+    /// Renders a template as plain text.
+    /// # Errors
+    /// On a template error, which no retry would mend.
+    pub(crate) fn text(&self, template: &str) -> Result<String, SendError> {
+        if !template.contains("{{") {
+            return Ok(template.to_owned());
+        }
+        self.rendering().text(template).map_err(|error| SendError::invalid(error.to_string()))
+    }
+
+    /// Renders a template with HTML escaping.
+    /// # Errors
+    /// On a template error, which no retry would mend.
+    pub(crate) fn html(&self, template: &str) -> Result<String, SendError> {
+        self.rendering().html(template).map_err(|error| SendError::invalid(error.to_string()))
+    }
+
+    fn rendering(&self) -> &Rendering {
+        self.rendering.get_or_init(|| self.parts.templates.over(&self.data, self.now))
+    }
+
+    /// Renders a text that the service requires; the headline stands in for a blank one.
+    /// # Errors
+    /// On a template error.
+    pub(crate) fn required(&self, field: &str, template: &str) -> Result<String, SendError> {
+        let text = self.text(template)?;
+        Ok(if is_blank(&text) { self.replaced(field, self.headline()) } else { text })
+    }
+
+    /// Logs that `value` stands in for what a field has rendered to.
+    pub(crate) fn replaced<T>(&self, field: &str, value: T) -> T {
+        self.warn(field, "value that the receiver would refuse replaced");
+        value
+    }
+
+    /// Status and names of the alerts in one line, without tags: `[FIRING:3] DiskFull, HostDown [RESOLVED:1] Slow`.
+    pub(crate) fn headline(&self) -> String {
+        let part = |status: AlertStatus| {
+            let alerts = || self.data.with_status(status);
+            let names = Vec::from_iter(names(alerts())).join(", ").replace(['<', '>'], " ");
+            match alerts().count() {
+                0 => String::new(),
+                count => format!("[{}:{count}] {names}\n", status.as_str().to_uppercase()),
+            }
+        };
+        one_line(&[AlertStatus::Firing, AlertStatus::Resolved].map(part).concat())
+    }
+
+    /// Cuts the main text of a message; it then ends with [`Call::note_of_cut`].
+    pub(crate) fn cut_body(&self, field: &str, text: &str, limit: TextLimit) -> String {
+        if limit.fits(text) {
+            text.to_owned()
+        } else {
+            limit.cut(text, &self.note_of_cut(field, limit))
+        }
+    }
+
+    /// Logs that a text is cut, and returns the same for its readers, with the headline.
+    pub(crate) fn note_of_cut(&self, field: &str, limit: TextLimit) -> String {
+        self.warn_of_cut(field);
+        self.note(limit)
+    }
+
+    /// What follows the `…` of a text that is cut.
+    pub(crate) fn note(&self, limit: TextLimit) -> String {
+        format!(" (cut)\n{}", limit.divided(2).cut(&self.headline(), ""))
+    }
+
+    /// Cuts a title; it ends with the headline if it would lose the name of an alert.
+    pub(crate) fn cut_title(&self, field: &str, text: &str, limit: TextLimit) -> String {
+        let cut = self.cut_value(field, text, limit);
+        if cut == text || names(self.data.alerts.iter()).iter().all(|name| cut.contains(name)) {
+            return cut;
+        }
+        limit.cut(text, &format!(" {}", limit.divided(2).cut(&self.headline(), "")))
+    }
+
+    /// Cuts a tag, a link or another value in which names of alerts have no place.
+    pub(crate) fn cut_value(&self, field: &str, text: &str, limit: TextLimit) -> String {
+        if !limit.fits(text) {
+            self.warn_of_cut(field);
+        }
+        limit.cut(text, "")
+    }
+
+    /// Logs that a field of the message was cut.
+    pub(crate) fn warn_of_cut(&self, field: &str) {
+        self.warn(field, "text cut to the receiver's limit");
+    }
+
+    /// Logs that the message is not sent as a key of the configuration says.
+    pub(crate) fn warn(&self, field: &str, what: &str) {
+        let Self { receiver, integration, context: Context { group_key, .. }, .. } = self;
+        warn!(%receiver, integration, %group_key, field, "{what}");
+    }
+
+    /// Names what the service counts this attempt's requests by, besides the account of `client`: address, key, channel.
+    /// # Errors
+    /// While the service wants no request to that destination.
+    pub(crate) fn check_wait(
+        &self,
+        client: &Client,
+        destination: impl Hash,
+    ) -> Result<(), SendError> {
+        let mut hasher = DefaultHasher::new();
+        client.hash_account(&mut hasher);
+        destination.hash(&mut hasher);
+        let destination = hasher.finish();
+        *self.context.destination.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(destination);
+        let left = self.parts.waits.left(destination, Instant::now());
+        left.map_or(Ok(()), |left| Err(SendError::Waiting(left)))
+    }
+
+    /// Renders a value whose texts are templates; see `tree.rs`.
+    /// # Errors
+    /// On a template error.
+    pub(crate) fn tree(&self, tree: &crate::block::tree::Tree) -> Result<Value, SendError> {
+        super::tree::expand(tree, &|template| self.text(template))
+    }
+
+    /// The group's identity for receivers: SHA-256 of its key in hex.
+    pub(crate) fn hash(&self) -> String {
+        hash(&self.context.group_key)
+    }
+}
+
+fn names<'a>(alerts: impl Iterator<Item = &'a Alert>) -> BTreeSet<&'a str> {
+    alerts.map(|alert| alert.labels.get("alertname")).filter(|name| !name.is_empty()).collect()
+}
+
+/// The address of the page on which somebody takes the firing alerts; empty if there are none, or nobody knows the address of pages.
+fn acknowledge_url(
+    parts: &Parts,
+    context: &Context,
+    receiver: &str,
+    alerts: &[Alert],
+    now: Timestamp,
+) -> String {
+    if !parts.has_pages || !alerts.iter().any(|alert| alert.status == AlertStatus::Firing) {
+        return String::new();
+    }
+    let group = context.original_group.unwrap_or_else(|| group_sum(&context.group_key, receiver));
+    let message = MessageId { group, at: now };
+    format!("{}/ack/{message}", parts.external_url)
+}
+
+/// SHA-256 of a group key in lower-case hex.
+pub(crate) fn hash(group_key: &str) -> String {
+    hex(ring::digest::digest(&ring::digest::SHA256, group_key.as_bytes()).as_ref())
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hash_is_over_the_raw_key() {
+        let expected = "17c4e445d234645c9e547ff6d32a864af0ebdadcd1902771c24c8d366637ff41";
+        assert_eq!(hash(r#"{}:{alertname="DiskFull"}"#), expected);
+    }
+}

@@ -1,0 +1,124 @@
+//! Cuts texts to a service's limit. It knows no service.
+
+/// The most that a service takes of a text, and how it counts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TextLimit {
+    pub(crate) max: usize,
+    /// What a character counts.
+    pub(crate) width: fn(char) -> usize,
+}
+
+impl TextLimit {
+    pub(crate) const fn chars(max: usize) -> Self {
+        Self { max, width: |_| 1 }
+    }
+
+    pub(crate) const fn bytes(max: usize) -> Self {
+        Self { max, width: char::len_utf8 }
+    }
+
+    /// Characters as Java and JavaScript count them: most emoji are two.
+    pub(crate) const fn utf16(max: usize) -> Self {
+        Self { max, width: char::len_utf16 }
+    }
+
+    /// What is left after `text`.
+    pub(crate) fn after(self, text: &str) -> Self {
+        Self { max: self.max.saturating_sub(text.chars().map(self.width).sum()), ..self }
+    }
+
+    pub(crate) fn divided(self, parts: usize) -> Self {
+        Self { max: self.max / parts, ..self }
+    }
+
+    /// The longest beginning of `text` that fits.
+    pub(crate) fn prefix(self, text: &str) -> &str {
+        let mut used = 0;
+        let is_beyond = |c| {
+            used += (self.width)(c);
+            self.max < used
+        };
+        &text[..text.find(is_beyond).unwrap_or(text.len())]
+    }
+
+    pub(crate) fn fits(self, text: &str) -> bool {
+        self.prefix(text).len() == text.len()
+    }
+
+    /// The text if it fits, else its beginning, `…` and the note.
+    pub(crate) fn cut(self, text: &str, note: &str) -> String {
+        if self.fits(text) {
+            return text.to_owned();
+        }
+        let end = format!("…{note}");
+        [self.after(&end).prefix(text), self.prefix(&end)].concat()
+    }
+
+    /// Cuts the longest texts until all of them together fit. Returns whether any was cut.
+    pub(crate) fn share<'a>(mut self, texts: impl Iterator<Item = &'a mut String>) -> bool {
+        let mut texts: Vec<_> = texts.collect();
+        texts.sort_by_cached_key(|text| text.chars().map(self.width).sum::<usize>());
+        let mut is_cut = false;
+        for (left, text) in (1..=texts.len()).rev().zip(texts) {
+            is_cut |= !self.divided(left).fits(text);
+            *text = self.divided(left).cut(text, "");
+            self = self.after(text);
+        }
+        is_cut
+    }
+}
+
+/// The most bytes that a character takes in a JSON string of `json::body`.
+pub(crate) fn json_bytes(c: char) -> usize {
+    match c {
+        '"' | '\\' | '\n' | '\r' | '\t' => 2,
+        '\0'..' ' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => 6,
+        _ => c.len_utf8(),
+    }
+}
+
+/// The text with one blank in place of line ends and other control characters, and none at its ends.
+pub(crate) fn one_line(text: &str) -> String {
+    let lines = text.split(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'));
+    lines.map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+pub(crate) fn is_blank(text: &str) -> bool {
+    text.trim().is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn long_texts_end_with_an_ellipsis_and_the_note() {
+        assert_eq!(TextLimit::chars(5).cut("a⌘cde", "!"), "a⌘cde");
+        assert_eq!(TextLimit::chars(4).cut("a⌘cde", "!"), "a⌘…!");
+        assert_eq!(TextLimit::bytes(5).cut("a⌘cde", ""), "a…");
+        assert_eq!(TextLimit::utf16(4).cut("🔥🔥🔥", ""), "🔥…");
+    }
+
+    #[test]
+    fn short_texts_leave_their_share_to_long_ones() {
+        let mut texts = ["abcdefgh", "a", "abcdefg"].map(str::to_owned);
+        assert!(!TextLimit::chars(16).share(texts.iter_mut()));
+        assert!(TextLimit::chars(11).share(texts.iter_mut()));
+        assert_eq!(texts, ["abcd…", "a", "abcd…"]);
+    }
+
+    #[test]
+    fn lines_are_joined() {
+        assert_eq!(one_line("\n a  b \r\n\n\tc\0d\n"), "a  b c d");
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_cut_fits(text in "(?s).{0,40}", note in ".{0,9}", max in 0..60_usize) {
+            let cut = TextLimit { max, width: json_bytes }.cut(&text, &note);
+            prop_assert!(super::super::json::body(&cut).unwrap().len() <= max + "\"\"\n".len());
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Code that receivers share. Nothing here imports a receiver.
+
+pub(super) mod bots;
+pub(super) mod call;
+pub(super) mod cut;
+pub(super) mod json;
+pub(super) mod markup;
+pub(super) mod teams;
+pub(super) mod tree;
+pub(super) mod waits;

@@ -1,0 +1,75 @@
+//! What both kinds of card for Microsoft Teams share: their size, and the answers of connectors and workflows.
+
+use http::Method;
+use serde::Serialize;
+use url::Url;
+
+use super::call::Call;
+use super::cut::{TextLimit, json_bytes};
+use super::json;
+use crate::block::http::Source;
+use crate::client::{Answer, Client, Request};
+use crate::notify::{FailureReason, SendError, Sent, parse_url, secret};
+
+/// For all texts of a card, which may have about 28 KB. Parts of Teams count UTF-16, and a workflow answers 202 before it looks,
+/// so each character counts in its longer form.
+pub(crate) const TEXTS_MAX: TextLimit =
+    TextLimit { max: 26_000, width: |c| json_bytes(c).max(2 * c.len_utf16()) };
+pub(crate) const TITLE_MAX: TextLimit = TextLimit { max: 2000, ..TEXTS_MAX };
+
+pub(crate) fn is_connector(url: &Url) -> bool {
+    url.host_str()
+        .is_some_and(|host| host.ends_with(".office.com") || host.ends_with(".office365.com"))
+}
+
+/// Posts a card.
+/// # Errors
+/// Also when a connector reports one with status 200.
+pub(crate) async fn post(
+    call: &Call<'_>,
+    client: &Client,
+    url: &Source,
+    card: impl Serialize,
+) -> Result<Sent, SendError> {
+    let url = parse_url(&secret(url)?)?;
+    call.check_wait(client, &url)?;
+    let is_connector = is_connector(&url);
+    let answer = client.send(Request::json(Method::POST, url, json::body(&card)?)).await?;
+    answer.check()?;
+    let text = answer.text();
+    let inner = text
+        .split_once("Teams endpoint returned HTTP error ")
+        .and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+    if let Some(status) = inner {
+        return Err(Answer { status, ..answer }.failure(&text));
+    }
+    // A connector's success is `1`; a relay may say anything.
+    if text.starts_with("Webhook message delivery failed")
+        || (is_connector && !matches!(text.as_str(), "" | "1"))
+    {
+        let what = format!("error response from Teams: {text}");
+        return Err(SendError::refused(what, FailureReason::ClientError));
+    }
+    Ok(Sent::default())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::notify::testing::*;
+
+    #[test]
+    fn connectors_are_warned_of() {
+        for (config, expected) in [
+            ("msteams_configs: [{webhook_url_file: url}]", true),
+            ("msteamsv2_configs: [{webhook_url: 'https://x.webhook.office.com/SECRET'}]", true),
+            ("msteamsv2_configs: [{webhook_url: 'https://x.logic.azure.com/SECRET'}]", false),
+        ] {
+            let text = warnings(config);
+            assert_eq!(
+                (text.contains("retired"), text.contains("SECRET")),
+                (expected, false),
+                "{text}"
+            );
+        }
+    }
+}
