@@ -43,6 +43,24 @@ use tree::Template;
 #[error("{0}")]
 pub struct TemplateError(String);
 
+impl TemplateError {
+    /// Whether the rendering passed one of the [`Limits`] that less data may stay within.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        let causes = ["is too large", "makes too much data", "takes too many steps"];
+        causes.iter().any(|cause| self.0.ends_with(cause))
+    }
+
+    /// Position and cause, without the source of the failing action, which may hold a secret.
+    #[must_use]
+    pub fn without_action(&self) -> String {
+        match (self.0.split_once(": executing "), self.0.rsplit_once(">: ")) {
+            (Some((position, _)), Some((_, cause))) => format!("{position}: {cause}"),
+            _ => self.0.clone(),
+        }
+    }
+}
+
 /// Named templates that can call each other. Rendering is safe from many threads at once, and copies share them.
 #[derive(Clone, Debug)]
 pub struct Templates {

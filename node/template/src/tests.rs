@@ -409,3 +409,24 @@ proptest! {
         prop_assert_eq!(html(format!("{{{{range 40}}}}{body}{{{{end}}}}")), html(body.repeat(40)));
     }
 }
+
+#[test]
+fn errors_tell_a_passed_limit_from_a_mistake() {
+    let usual = Limits::default();
+    let template = r#"{{ print "abc" }}{{ print "def" }}{{ slice "secret" 9 }}"#;
+    for (limits, is_too_large) in [
+        (Limits { output_bytes: 2, ..usual }, true),
+        (Limits { output_bytes: 4, ..usual }, true),
+        (Limits { made_bytes: 2, ..usual }, true),
+        (Limits { steps: 1, ..usual }, true),
+        (usual, false),
+    ] {
+        let templates = Templates::new([]).with_limits(limits);
+        for render in [Templates::text, Templates::html] {
+            let error =
+                render(&templates, template, &Value::Int(0), &Functions::new()).unwrap_err();
+            assert_eq!(error.is_too_large(), is_too_large, "{error}");
+            assert!(!error.without_action().contains("secret"), "{error}");
+        }
+    }
+}
