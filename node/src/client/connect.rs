@@ -11,7 +11,7 @@ use http::Uri;
 use http::header::{ACCEPT, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
 use http_body_util::Full;
 use hyper::rt::{Read, ReadBufCursor, Write};
-use hyper_util::client::legacy::connect::proxy::{SocksV4, SocksV5, Tunnel};
+use hyper_util::client::legacy::connect::proxy::{SocksV4, SocksV5};
 use hyper_util::client::legacy::connect::{Connected, Connection};
 use hyper_util::client::legacy::{self, Client, ResponseFuture};
 use hyper_util::client::proxy::matcher::Intercept;
@@ -22,7 +22,7 @@ use tower_service::Service;
 
 use super::proxy::Proxies;
 use super::tls::{self, Material};
-use super::{BoxError, BuildError, Deny, Wire};
+use super::{BoxError, BuildError, Deny, HEADERS_MAX, Wire, tunnel};
 use crate::block::http::TlsConfig;
 
 /// For name resolution, connection, proxy and TLS together: the system waits 5 s for a dead name server before it asks the next.
@@ -87,6 +87,11 @@ impl Connections {
             .pool_max_idle_per_host(IDLE_MAX)
             // Receivers that people wrote themselves may expect `Content-Type` in this case.
             .http1_title_case_headers(true)
+            // Go accepts such headers. An error would repeat a message that has arrived.
+            .http1_allow_spaces_after_header_name_in_responses(true)
+            .http1_allow_obsolete_multiline_headers_in_responses(true)
+            .http1_ignore_invalid_headers_in_responses(true)
+            .http1_max_headers(HEADERS_MAX)
             .http2_only(version == Version::Two)
             .http2_keep_alive_interval(PING_EVERY)
             .build(dial);
@@ -160,42 +165,40 @@ impl Dial {
         {
             return Ok((wire, true));
         }
+
+        let resolves_here = scheme == "socks4" || (scheme == "socks5" && !self.deny.is_empty());
+        let target = self.target(to, resolves_here).await?;
+        if scheme.starts_with("http") {
+            let mut headers = self.proxies.headers.clone();
+            if let Some(login) = proxy.basic_auth() {
+                headers.insert(PROXY_AUTHORIZATION, login.clone());
+            }
+            return Ok((tunnel::open(wire, &target, headers).await?, false));
+        }
+
         let opened = ProxyConnection(Some(TokioIo::new(wire)));
-        let wire = match scheme {
-            "socks4" | "socks4a" => {
-                let to = self.target(to, scheme == "socks4").await?;
-                SocksV4::new(at.clone(), opened).call(to).await?
+        let target = format!("tcp://{target}/").parse()?;
+        let wire = if scheme.starts_with("socks4") {
+            SocksV4::new(at.clone(), opened).call(target).await?
+        } else {
+            let mut socks = SocksV5::new(at.clone(), opened);
+            if let Some((name, password)) = proxy.raw_auth() {
+                socks = socks.with_auth(name.to_owned(), password.to_owned());
             }
-            "socks5" | "socks5h" => {
-                let to = self.target(to, scheme == "socks5").await?;
-                let mut socks = SocksV5::new(at.clone(), opened);
-                if let Some((name, password)) = proxy.raw_auth() {
-                    socks = socks.with_auth(name.to_owned(), password.to_owned());
-                }
-                socks.call(to).await?
-            }
-            _ => {
-                let headers = self.proxies.headers.clone();
-                let mut tunnel = Tunnel::new(at.clone(), opened).with_headers(headers);
-                if let Some(login) = proxy.basic_auth() {
-                    tunnel = tunnel.with_auth(login.clone());
-                }
-                tunnel.call(to.clone()).await?
-            }
+            socks.call(target).await?
         };
         Ok((wire.into_inner(), false))
     }
 
-    /// The destination for a SOCKS proxy: the name, or its address where names are resolved here.
-    async fn target(&self, to: &Uri, resolved: bool) -> Result<Uri, BoxError> {
+    /// Host and port to ask a proxy for. With `resolves_here`, the host is an allowed address.
+    async fn target(&self, to: &Uri, resolves_here: bool) -> Result<String, BoxError> {
         let (host, port) = address(to)?;
-        let place = if resolved {
-            let found = self.deny.lookup(host, port).await?;
-            found.first().ok_or("the name has no address")?.to_string()
-        } else {
-            format!("{}:{port}", to.host().unwrap_or_default())
-        };
-        Ok(format!("tcp://{place}/").parse()?)
+        if !resolves_here {
+            return Ok(format!("{}:{port}", to.host().unwrap_or_default()));
+        }
+
+        let found = self.deny.lookup(host, port).await?;
+        Ok(found.first().ok_or("the name has no address")?.to_string())
     }
 
     /// The name that the certificate must have.
@@ -485,12 +488,12 @@ mod tests {
             ("socks5h://me:pw@", "http://hooks.test/", "me:pw hooks.test:80".to_owned()),
             ("socks5h://", "http://hooks.test:81/", "hooks.test:81".to_owned()),
             ("socks5://", "http://127.0.0.1:82/", "127.0.0.1:82".to_owned()),
-            ("socks5://", &server.named_url("/"), format!("127.0.0.1:{port}")),
+            ("socks5://", &server.named_url("/"), format!("localhost:{port}")),
         ] {
             let connections =
                 connections(&by(&format!("{proxy}{}", socks.place)), &[], &Arc::default());
             assert_eq!(post(&connections, url).await, Ok(200), "{proxy} {url}");
-            let asked = socks.asked.lock().unwrap().pop().unwrap().replace("[::1]", "127.0.0.1");
+            let asked = socks.asked.lock().unwrap().pop().unwrap();
             assert_eq!(asked, expected, "{proxy}");
         }
         assert_eq!(server.seen()[0].line, "POST / HTTP/1.1");
@@ -519,6 +522,38 @@ mod tests {
         let connections = connections(&by("http://u:secret@127.0.0.1:1"), &[], &Arc::default());
         let error = post(&connections, "http://hooks.test/").await.unwrap_err();
         assert_eq!(error, "proxy: connection refused");
+    }
+
+    #[tokio::test]
+    async fn a_refused_tunnel_names_the_proxys_status() {
+        for (status, expected) in [
+            (403, "403 Forbidden"),
+            (407, "407 Proxy Authentication Required"),
+            (502, "502 Bad Gateway"),
+        ] {
+            let proxy = Server::start([Reply::text(status, "an error page").stalled()]);
+            let connections = connections(&by(&proxy.url("")), &[], &Arc::default());
+
+            let error = post(&connections, "https://hooks.test/").await.unwrap_err();
+            assert_eq!(error, format!("proxy: CONNECT refused: {expected}"));
+        }
+    }
+
+    #[tokio::test]
+    async fn malformed_headers_that_go_accepts_are_no_failure() {
+        let ok = || Reply::text(200, "ok");
+        for reply in [
+            ok().with_header("Folded", "a;\r\n  b"),
+            ok().with_header("Server ", "relay"),
+            ok().with_header("Powered By", "relay"),
+            ok().with_header("", "no name"),
+            ok().with_header("Content-Length", "2"),
+            (0..1000).fold(ok(), |reply, _| reply.with_header("Set-Cookie", "a=1")),
+        ] {
+            let server = Server::start([reply.clone()]);
+            let connections = connections(&ProxyConfig::default(), &[], &Arc::default());
+            assert_eq!(post(&connections, &server.url("/")).await, Ok(200), "{reply:?}");
+        }
     }
 
     /// Reads a request and answers it.

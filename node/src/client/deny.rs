@@ -56,7 +56,6 @@ impl Deny {
     }
 
     /// Whether no network is denied.
-    #[cfg(feature = "kafka")]
     pub(crate) fn is_empty(&self) -> bool {
         self.networks.is_empty()
     }

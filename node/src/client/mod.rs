@@ -9,6 +9,7 @@ mod oauth;
 mod proxy;
 mod redirect;
 pub(crate) mod tls;
+mod tunnel;
 mod wire;
 
 use std::error::Error as StdError;
@@ -37,6 +38,8 @@ use tls::Material;
 pub(crate) use wire::Dialer;
 pub(crate) use wire::Wire;
 
+/// Most headers of an answer.
+const HEADERS_MAX: usize = 1024;
 const REDIRECTS_MAX: usize = 10;
 /// How often a request is sent again that the server has not processed.
 const REPEATS_MAX: usize = 2;
