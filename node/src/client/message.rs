@@ -16,6 +16,7 @@ use tocsin_core::time;
 use tocsin_service::clock::{Clock as _, SystemClock};
 use url::{Position, Url};
 
+use super::redirect::BodyDropped;
 use super::{BoxError, FailureReason, SendError, secret_header};
 
 /// For the body of an answer whose status is known; shorter in tests.
@@ -93,6 +94,9 @@ impl Request {
 pub struct Answer {
     /// The status code.
     pub status: u16,
+    pub(crate) headers: HeaderMap,
+    /// Set if this is the answer to a redirected request that lacked the body.
+    pub(crate) body_dropped: Option<BodyDropped>,
     /// `Content-Type` as sent, or empty.
     pub(crate) content_type: String,
     /// The wait that `Retry-After` asks for.
@@ -143,8 +147,18 @@ impl Answer {
         let content_type = text(CONTENT_TYPE).unwrap_or("").to_owned();
         let status = response.status().as_u16();
         let retry_after = retry_after(response.headers());
-        let answer = Self { status, content_type, retry_after, body: Vec::new(), whole: true };
-        (answer, response.into_body(), gzip)
+
+        let (head, body) = response.into_parts();
+        let answer = Self {
+            status,
+            headers: head.headers,
+            body_dropped: head.extensions.get().copied(),
+            content_type,
+            retry_after,
+            body: Vec::new(),
+            whole: true,
+        };
+        (answer, body, gzip)
     }
 
     /// Whether the status is 2xx.

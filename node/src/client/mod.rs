@@ -33,6 +33,7 @@ pub(crate) use message::retry_after;
 pub use message::{Answer, Request};
 pub(crate) use oauth::Tokens;
 pub(crate) use proxy::{Proxies, environment};
+use redirect::BodyDropped;
 use tls::Material;
 #[cfg(test)]
 pub(crate) use wire::Dialer;
@@ -131,10 +132,37 @@ impl Client {
         self.deny.check(&request.url).map_err(|error| SendError::invalid_by(what, error))?;
         self.authorize(&mut request).await?;
         self.add_headers(&mut request)?;
+
+        let mut may_renew_token = true;
+        loop {
+            let (response, span) = self.exchange(&mut request, what).await?;
+
+            // A service may have accepted the message before it redirected.
+            let is_refused = response.status() == http::StatusCode::UNAUTHORIZED
+                && response.extensions().get::<BodyDropped>().is_none();
+            match (&self.tokens, request.headers.get(AUTHORIZATION)) {
+                (Some(tokens), Some(token)) if is_refused && may_renew_token => {
+                    tokens.forget(token);
+                }
+                _ => return Ok((response, span)),
+            }
+
+            drop((response, span));
+            may_renew_token = false;
+            self.authorize(&mut request).await?;
+        }
+    }
+
+    /// Sends an authorized request in a span of its own.
+    async fn exchange(
+        &self,
+        request: &mut Request,
+        what: &str,
+    ) -> Result<(http::Response<Incoming>, Span), SendError> {
         let connections = self.connections().map_err(|error| SendError::network(what, error))?;
         let mut span = Span::request(&request.method);
         span.inject(&mut request.headers);
-        match self.follow(&connections, &request).await {
+        match self.follow(&connections, request).await {
             Ok(response) => {
                 let status = response.status().as_u16();
                 span.set("http.response.status_code", usize::from(status));
@@ -160,15 +188,20 @@ impl Client {
         first: &Request,
     ) -> Result<http::Response<Incoming>, BoxError> {
         let (mut redirected, mut redirects, mut repeats) = (None::<Box<Request>>, 0, 0);
+        let mut body_dropped = None;
         loop {
             let request = redirected.as_deref().unwrap_or(first);
-            let response = match connections.request(request.message()?).await {
+            let mut response = match connections.request(request.message()?).await {
                 Err(error) if repeats < REPEATS_MAX && is_unprocessed(&error) => {
                     repeats += 1;
                     continue;
                 }
                 response => response?,
             };
+            if let Some(dropped) = body_dropped {
+                response.extensions_mut().insert(dropped);
+            }
+
             if !self.config.follow_redirects {
                 return Ok(response);
             }
@@ -178,6 +211,10 @@ impl Client {
                 return Err("stopped after 10 redirects".into());
             }
             self.deny.check(&next.url)?;
+
+            if next.method != request.method {
+                body_dropped = Some(BodyDropped { status: response.status().as_u16() });
+            }
             (redirected, redirects) = (Some(Box::new(next)), redirects + 1);
         }
     }
@@ -482,6 +519,50 @@ mod tests {
         assert_eq!(asked[0].header("authorization"), "Basic bXkraWQ6cw==");
         assert_eq!(asked[0].body, "grant_type=client_credentials&scope=a+b&x=1");
         assert!(asked[1].body.ends_with("&client_id=my+id&client_secret=s"), "{asked:?}");
+    }
+
+    fn oauth2_webhook(issuer: &Server) -> String {
+        let url = issuer.url("/");
+        webhook("URL", &format!("oauth2: {{client_id: a, client_secret: b, token_url: '{url}'}}"))
+    }
+
+    /// Issues the tokens `t1`, `t2` and so on, which never expire.
+    fn issuer() -> Server {
+        Server::start((1..20).map(|n| Reply::json(200, &format!(r#"{{"access_token":"t{n}"}}"#))))
+    }
+
+    #[tokio::test]
+    async fn a_refused_token_is_replaced_once() {
+        for (statuses, is_sent, expected) in [
+            ([401, 200], true, "Bearer t1, Bearer t2"),
+            ([401, 401], false, "Bearer t1, Bearer t2"),
+            ([403, 200], false, "Bearer t1"),
+            ([302, 401], false, "Bearer t1, Bearer t1"),
+        ] {
+            let issuer = issuer();
+            let server = Server::start(statuses.map(|status| Reply::redirect(status, "/")));
+
+            let result = send(&server.notifier(&oauth2_webhook(&issuer)), &firing()).await;
+
+            let seen = server.seen();
+            let tokens = Vec::from_iter(seen.iter().map(|seen| seen.header("authorization")));
+            assert_eq!((result.is_ok(), tokens.join(", ").as_str()), (is_sent, expected));
+        }
+    }
+
+    #[tokio::test]
+    async fn concurrent_requests_share_a_token_fetch_and_its_failure() {
+        let failing = Server::start([Reply::text(429, "")]);
+        for (issuer, status, fetches) in [(issuer(), 200, 1), (issuer(), 401, 2), (failing, 200, 1)]
+        {
+            let server = Server::start([Reply::text(status, "")]);
+            let notifier = server.notifier(&oauth2_webhook(&issuer));
+            let batch = firing();
+
+            futures_util::future::join_all((0..10).map(|_| send(&notifier, &batch))).await;
+
+            assert_eq!(issuer.seen().len(), fetches, "{status}");
+        }
     }
 
     #[tokio::test]

@@ -17,6 +17,7 @@ use rustls::pki_types::pem::PemObject as _;
 use serde_json::{Map, Value, json};
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
+use tokio::sync::OnceCell;
 use url::Url;
 use url::form_urlencoded::{Serializer, byte_serialize, parse};
 
@@ -40,12 +41,15 @@ pub(crate) struct Tokens {
 
 #[derive(Default)]
 struct TokenState {
-    token: Option<Token>,
+    fetch: Arc<TokenFetch>,
     /// Whether the server takes the client's secret in the body or by HTTP Basic, once that is known.
     in_body: Option<bool>,
 }
 
-#[derive(Clone)]
+/// The result of one token request, shared by all who wait for it. If the caller who makes the
+/// request is cancelled, another caller takes over.
+type TokenFetch = OnceCell<Result<Token, SendError>>;
+
 struct Token {
     authorization: HeaderValue,
     expires_at: Option<Timestamp>,
@@ -86,42 +90,49 @@ impl Tokens {
     /// # Errors
     /// Retryable whatever the token server answers: it may recover during the flush.
     pub(crate) async fn authorization(&self) -> Result<HeaderValue, SendError> {
-        self.token().await.map_err(|error| {
-            let failure =
-                SendError::unavailable(report(&error), error.reason()).after(error.retry_after());
-            match error.unreachable() {
-                Some(place) => failure.unreachable_at(place),
-                None => failure,
-            }
-        })
-    }
-
-    /// Drops a token that was refused before its end.
-    pub(crate) fn forget(&self) {
-        self.state().token = None;
-    }
-
-    async fn token(&self) -> Result<HeaderValue, SendError> {
         let secret = match self.config.grant_type.as_str() {
-            JWT_GRANT => self.signing_key()?,
-            _ => read_secret(&self.config.client_secret)?,
+            JWT_GRANT => self.signing_key(),
+            _ => read_secret(&self.config.client_secret),
         };
-        let now = self.clock.now();
-        if let Some(token) = &self.state().token {
-            let ends = token.expires_at.is_some_and(|at| at <= now + RENEW_BEFORE);
-            if !ends && token.secret == secret {
-                return Ok(token.authorization.clone());
-            }
+        let secret = secret.map_err(|error| retryable(&error))?;
+
+        let fetch = self.current_fetch(&secret);
+        let token = fetch.get_or_init(|| self.fetch(secret)).await;
+        token.as_ref().map(|token| token.authorization.clone()).map_err(retryable)
+    }
+
+    /// Discards a token that was refused, unless another request has replaced it already.
+    pub(crate) fn forget(&self, refused: &HeaderValue) {
+        let mut state = self.state();
+        if matches!(state.fetch.get(), Some(Ok(token)) if token.authorization == refused) {
+            state.fetch = Arc::default();
         }
+    }
+
+    /// The fetch that is under way or holds a valid token; otherwise a new one.
+    fn current_fetch(&self, secret: &str) -> Arc<TokenFetch> {
+        let needed_until = self.clock.now() + RENEW_BEFORE;
+        let is_valid = |token: &Token| {
+            token.secret == secret && token.expires_at.is_none_or(|at| at > needed_until)
+        };
+
+        let mut state = self.state();
+        if state.fetch.get().is_some_and(|result| !result.as_ref().is_ok_and(is_valid)) {
+            state.fetch = Arc::default();
+        }
+        Arc::clone(&state.fetch)
+    }
+
+    async fn fetch(&self, secret: String) -> Result<Token, SendError> {
+        let now = self.clock.now();
         let answer = match self.config.grant_type.as_str() {
             JWT_GRANT => self.ask_with_assertion(&secret, now).await?,
             _ => self.ask_with_secret(&secret).await?,
         };
+
         let (authorization, life) = parse_token(&answer)?;
         let expires_at = life.map(|life| time::add(now, life));
-        let token = Token { authorization: authorization.clone(), expires_at, secret };
-        self.state().token = Some(token);
-        Ok(authorization)
+        Ok(Token { authorization, expires_at, secret })
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, TokenState> {
@@ -242,6 +253,14 @@ impl Tokens {
         }
         claims.extend(config.claims.iter().cloned());
         claims
+    }
+}
+
+fn retryable(error: &SendError) -> SendError {
+    let failure = SendError::unavailable(report(error), error.reason()).after(error.retry_after());
+    match error.unreachable() {
+        Some(place) => failure.unreachable_at(place),
+        None => failure,
     }
 }
 

@@ -23,6 +23,13 @@ const OF_HOST: [HeaderName; 6] = [
     WWW_AUTHENTICATE,
 ];
 
+/// A redirect has turned a request into a `GET` without a body.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BodyDropped {
+    /// Status of the redirect.
+    pub(crate) status: u16,
+}
+
 /// The next request when the answer to `request` is a redirect. `first` is the URL before all redirects.
 /// # Errors
 /// On a redirect from `https` to `http` or to another protocol.

@@ -77,7 +77,11 @@ impl Alert {
 }
 
 /// The annotation of a firing alert that resolved before it could be delivered.
-const ALREADY_RESOLVED: &str = "tocsin_already_resolved";
+pub(crate) const ALREADY_RESOLVED: &str = "tocsin_already_resolved";
+
+/// The annotation of every alert in a message to a fallback receiver: a sentence that says which
+/// receiver failed, and why. Built-in texts show the sentence.
+pub const FALLBACK_ANNOTATION: &str = "tocsin_fallback";
 
 /// Data of a group, which all attempts of a flush share.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,10 +3,12 @@
 mod data;
 mod kv;
 mod object;
+mod severity;
 mod text;
 
-pub(crate) use data::NO_TIME;
-pub use data::{Alert, AlertStatus, Data, Group};
+pub(crate) use data::{ALREADY_RESOLVED, NO_TIME};
+pub use data::{Alert, AlertStatus, Data, FALLBACK_ANNOTATION, Group};
 pub use kv::Kv;
+pub(crate) use severity::{most_severe_first, severity_rank};
 pub(crate) use text::function_names;
 pub use text::{Rendering, TemplateError, Templates};

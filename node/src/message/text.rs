@@ -100,14 +100,14 @@ impl Templates {
     /// # Errors
     /// With Go's text.
     pub fn text(&self, text: &str, data: &Data, now: Timestamp) -> Result<String, TemplateError> {
-        self.over(data, now).text(text)
+        Ok(self.over(data, now).text(text)?)
     }
 
     /// Renders a text of the configuration with HTML escaping.
     /// # Errors
     /// With Go's text.
     pub fn html(&self, text: &str, data: &Data, now: Timestamp) -> Result<String, TemplateError> {
-        self.over(data, now).html(text)
+        Ok(self.over(data, now).html(text)?)
     }
 
     /// The templates with the data of a notification, to render many texts.
@@ -158,21 +158,21 @@ impl Rendering {
     /// Renders a text of the configuration.
     /// # Errors
     /// With Go's text.
-    pub fn text(&self, text: &str) -> Result<String, TemplateError> {
+    pub fn text(&self, text: &str) -> Result<String, tocsin_template::TemplateError> {
         if !text.contains("{{") {
             return Ok(text.to_owned());
         }
-        Ok(self.templates.text(text, &self.dot, &self.functions)?)
+        self.templates.text(text, &self.dot, &self.functions)
     }
 
     /// Renders a text of the configuration with HTML escaping.
     /// # Errors
     /// With Go's text.
-    pub fn html(&self, text: &str) -> Result<String, TemplateError> {
+    pub fn html(&self, text: &str) -> Result<String, tocsin_template::TemplateError> {
         if text.is_empty() {
             return Ok(String::new());
         }
-        Ok(self.templates.html(text, &self.dot, &self.functions)?)
+        self.templates.html(text, &self.dot, &self.functions)
     }
 }
 

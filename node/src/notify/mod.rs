@@ -19,15 +19,17 @@ use tocsin_core::message_id::group_sum;
 use tocsin_core::nflog::DataValue;
 use tocsin_service::clock::Clock;
 use tokio::time::Instant;
+use tracing::warn;
 use url::Url;
 
 pub use receiver::{Integration, Receiver};
 pub(crate) use receivers::email::converse_with;
-pub use receivers::email::{PostponedMail, SmtpAccounts};
+pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::hash as group_id;
 pub(crate) use support::waits::WAIT_MAX;
 pub use support::waits::Waits;
+pub use support::warning::{SendWarning as Warning, WarningKind};
 #[cfg(test)]
 pub(crate) use tests::testing;
 
@@ -94,6 +96,8 @@ pub struct Parts {
     pub waits: Arc<Waits>,
     /// Users of mail servers who log in by OAuth2.
     pub smtp_accounts: Arc<SmtpAccounts>,
+    /// How many connections mail servers take at once.
+    pub smtp_limits: Arc<SmtpLimits>,
 }
 
 impl Parts {
@@ -105,8 +109,16 @@ impl Parts {
         external_url: Arc<str>,
         deny: Arc<Deny>,
     ) -> Self {
-        let (waits, smtp_accounts) = Default::default();
-        Self { templates, clock, external_url, has_pages: false, deny, waits, smtp_accounts }
+        Self {
+            templates,
+            clock,
+            external_url,
+            has_pages: false,
+            deny,
+            waits: Arc::default(),
+            smtp_accounts: Arc::default(),
+            smtp_limits: Arc::default(),
+        }
     }
 
     fn client(&self, config: &HttpConfig) -> Result<Client, BuildError> {
@@ -185,6 +197,8 @@ pub struct Sent {
     pub missed: bool,
     /// The mail for recipients who were refused temporarily; the caller delivers it.
     pub postponed: Option<Box<PostponedMail>>,
+    /// At most one of each kind. [`Notifier::send`] has logged them.
+    pub warnings: Vec<Warning>,
 }
 
 /// One integration of one receiver, with its connections.
@@ -277,7 +291,9 @@ impl Notifier {
         let alerts = std::mem::take(&mut batch.alerts);
         let names = (self.receiver.as_str(), self.kind);
         let call = Call::new(names, context, &batch, alerts, &self.parts);
+        let warnings = Arc::clone(&call.warnings);
         let result = self.sender.send(call).await;
+
         let destination = context.destination.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Err(SendError::Unavailable {
             reason: FailureReason::RateLimited, retry_after, ..
@@ -286,7 +302,34 @@ impl Notifier {
         {
             self.parts.waits.begin(destination, *retry_after, Instant::now());
         }
-        result
+
+        self.with_warnings(context, result, warnings.take())
+    }
+
+    /// Logs the warnings of a success. A failure names a redirect, which is its likely cause.
+    fn with_warnings(
+        &self,
+        context: &Context,
+        result: Result<Sent, SendError>,
+        warnings: Vec<Warning>,
+    ) -> Result<Sent, SendError> {
+        let redirect = warnings.iter().find(|warning| warning.kind == WarningKind::Redirect);
+        let sent = result.map_err(|error| match redirect {
+            Some(redirect) => error.prefixed(&redirect.text),
+            None => error,
+        })?;
+
+        for warning in &warnings {
+            warn!(
+                receiver = %self.receiver,
+                integration = self.kind,
+                group_key = %context.group_key,
+                reason = warning.kind.label(),
+                warning = warning.text,
+                "notification sent with a warning"
+            );
+        }
+        Ok(Sent { warnings, ..sent })
     }
 }
 
@@ -329,6 +372,7 @@ mod tests {
     mod recipes;
     mod services;
     pub(crate) mod testing;
+    mod texts;
 
     use super::testing::{context, firing, notifier};
 

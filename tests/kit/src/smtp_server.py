@@ -25,6 +25,9 @@ parser.add_argument("--refuse", action="append", default=[], help="ADDRESS=REPLY
 parser.add_argument("--greylist", action="append", default=[], help="an address that is postponed once for each time it is given")
 parser.add_argument("--size-max", type=int, default=32 << 20, help="bytes of a mail")
 parser.add_argument("--recipients-max", type=int, default=100, help="as many may one mail have")
+parser.add_argument("--recipients-reply", default="452 too many recipients")
+parser.add_argument("--no-smtputf8", action="store_true")
+parser.add_argument("--busy-at", choices=["greeting", "rcpt", "data"], help="where a third connection is refused; no mail is accepted before that")
 parser.add_argument("--refuse-data", default="", help="answered to the final dot")
 parser.add_argument("--hang", choices=["", "greeting", "mail", "data"], default="")
 options = parser.parse_args()
@@ -42,6 +45,27 @@ def client_name(session):
     """The common name of the certificate that the client has shown, without STARTTLS None."""
     shown = (session.ssl or {}).get("peercert") or {}
     return dict(pair for names in shown.get("subject", ()) for pair in names).get("commonName")
+
+
+class Limit:
+    """Admits two connections at a time."""
+
+    admitted = set()
+    refusals = 0
+    reached = asyncio.Event()
+
+    @classmethod
+    def refuses(cls, server, step):
+        if step != options.busy_at:
+            return False
+
+        if len(cls.admitted - {server}) < 2:
+            cls.admitted.add(server)
+            return False
+
+        cls.refusals += 1
+        cls.reached.set()
+        return True
 
 
 class Handler:
@@ -68,6 +92,8 @@ class Handler:
         return "250 OK"
 
     async def handle_RCPT(self, server, session, envelope, address, rcpt_options):
+        if Limit.refuses(server, "rcpt"):
+            return "450 4.7.1 too many connections"
         for refused in options.refuse:
             name, reply = refused.split("=", 1)
             if name == address:
@@ -76,13 +102,18 @@ class Handler:
             options.greylist.remove(address)
             return "450 greylisted"
         if len(envelope.rcpt_tos) >= options.recipients_max:
-            return "452 too many recipients"
+            return options.recipients_reply
         envelope.rcpt_tos.append(address)
         return "250 OK"
 
     async def handle_DATA(self, server, session, envelope):
         if options.hang == "data":
             await asyncio.sleep(3600)
+        if Limit.refuses(server, "data"):
+            return "432 4.3.2 busy"
+        if options.busy_at:
+            await Limit.reached.wait()
+            Limit.admitted.discard(server)
         if options.refuse_data:
             return options.refuse_data
         mail = email.message_from_bytes(envelope.original_content, policy=email.policy.default)
@@ -94,6 +125,7 @@ class Handler:
             "from": envelope.mail_from,
             "options": envelope.mail_options,
             "to": envelope.rcpt_tos,
+            "refusals": Limit.refusals,
             "hello": session.host_name,
             "version": session.ssl["cipher"][1] if session.ssl else None,
             "client": client_name(session),
@@ -109,6 +141,10 @@ class Server(SMTP):
     async def _handle_client(self):
         if options.hang == "greeting":
             await asyncio.sleep(3600)
+        if Limit.refuses(self, "greeting"):
+            await self.push("421 busy")
+            self.transport.close()
+            return
         await super()._handle_client()
 
     async def smtp_EHLO(self, hostname):
@@ -127,7 +163,7 @@ async def main():
             context.load_verify_locations(options.client_ca)
             context.verify_mode = ssl.CERT_REQUIRED
     offered = [name for name in options.auth.split(",") if name]
-    settings = {"enable_SMTPUTF8": True, "hostname": "test.example.org", "data_size_limit": options.size_max}
+    settings = {"enable_SMTPUTF8": not options.no_smtputf8, "hostname": "test.example.org", "data_size_limit": options.size_max}
     if options.tls == "starttls":
         settings["tls_context"] = context
     if offered:

@@ -85,23 +85,33 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let config = &self.config;
         let mut embed = Embed {
-            title: call.cut_title("title", &call.text(&config.title)?, TITLE_MAX),
-            description: call.cut_body("message", &call.text(&config.message)?, DESCRIPTION_MAX),
+            title: call.cut_title("title", &call.title("title", &config.title), TITLE_MAX),
+            description: call.cut_body(
+                "message",
+                &call.body("message", &config.message),
+                DESCRIPTION_MAX,
+            ),
             color: if call.fires() { RED } else { GREEN },
         };
         if is_blank(&embed.title) && is_blank(&embed.description) {
             embed.title = call.replaced("title", TITLE_MAX.cut(&call.headline(), ""));
         }
         let message = DiscordMessage {
-            content: call.cut_body("content", &call.text(&config.content)?, CONTENT_MAX),
+            content: call.cut_body("content", &call.title("content", &config.content), CONTENT_MAX),
             embeds: [embed],
             username: call.cut_value("username", &config.username, USERNAME_MAX),
             avatar_url: self.avatar(),
         };
-        let url = parse_url(&secret(&config.webhook_url)?)?;
+
+        let mut url = parse_url(&secret(&config.webhook_url)?)?;
+        // Without `wait`, Discord answers 204 even if it fails to save the message.
+        if !url.query_pairs().any(|(name, _)| name == "wait") {
+            url.query_pairs_mut().append_pair("wait", "true");
+        }
+
         call.check_wait(&self.client, &url)?;
         let request = Request::json(Method::POST, url, json::body(&message)?);
-        let answer = self.client.send(request).await?;
+        let answer = call.send(&self.client, request).await?;
         answer.check().map_err(|error| {
             error.after(wait(&answer.body).unwrap_or(answer.retry_after).min(WAIT_MAX))
         })?;
@@ -134,4 +144,19 @@ pub(super) mod tests {
   username: bot
   avatar_url: "not a url""#;
     pub(crate) const SAMPLES: &[Sample] = &[Sample::new("discord", CONFIG, &[(200, "")])];
+
+    #[tokio::test]
+    async fn discord_is_asked_to_confirm_that_it_saved_the_message() {
+        for (query, expected) in [
+            ("", "?wait=true"),
+            ("?thread_id=2", "?thread_id=2&wait=true"),
+            ("?wait=false", "?wait=false"),
+        ] {
+            let server = Server::start([Reply::json(200, "{}")]);
+            let notifier = server.notifier(&format!("discord_configs:\n- webhook_url: URL{query}"));
+
+            let seen = request_of(&notifier, &firing(), &server).await;
+            assert_eq!(seen.line, format!("POST /SECRET{expected} HTTP/1.1"));
+        }
+    }
 }

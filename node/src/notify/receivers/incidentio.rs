@@ -14,12 +14,13 @@ use crate::block::global::Global;
 use crate::block::http::{Auth, HttpConfig, Source, of_receiver_at, own_authorization};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request};
-use crate::message::{Alert, AlertStatus, Kv};
+use crate::message::{Alert, AlertStatus, Kv, severity_rank};
+use crate::notify::support::built_in::left_out;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::{
-    BuildError, Notify, Parts, SendError, Sent, parse_url, secret, some_time, within,
+    BuildError, Notify, Parts, SendError, Sent, WarningKind, parse_url, secret, some_time, within,
 };
 
 /// Settings of an incident.io integration.
@@ -106,7 +107,7 @@ impl Notify for Sender {
         let (call, dropped) = call.first(self.config.max_alerts);
         let mut document = Document::new(&call, dropped, "1");
         for (name, template) in &self.config.metadata {
-            document.metadata.push((name, call.text(template)?));
+            document.metadata.push((name, call.exact(template)?));
         }
         let mut body = document.body();
         if body.len() > DOCUMENT_MAX_BYTES {
@@ -118,7 +119,7 @@ impl Notify for Sender {
         let url = parse_url(&secret(&self.config.url)?)?;
         call.check_wait(&self.client, &url)?;
         let request = Request::json(Method::POST, url, body);
-        let answer = within(self.timeout(), "incidentio", self.client.send(request)).await?;
+        let answer = within(self.timeout(), "incidentio", call.send(&self.client, request)).await?;
         if !answer.success() {
             return Err(answer.failure(&detail(&answer.body)));
         }
@@ -126,16 +127,18 @@ impl Notify for Sender {
     }
 }
 
-/// The document with short annotations and as few alerts as it takes: firing ones first, and among them one of each name.
+/// The document with short annotations and as many alerts as fit: firing ones first, then by
+/// severity, and within a severity one of each name first.
 fn shortened(call: &Call<'_>, document: Document<'_>) -> Vec<u8> {
     call.warn_of_cut("alerts");
     let mut seen = HashSet::new();
     let mut ranked = Vec::new();
     for alert in &*call.data.alerts {
         let has_ended = alert.status != AlertStatus::Firing;
-        let is_repeated = !seen.insert((has_ended, alert.labels.get("alertname")));
+        let severity = severity_rank(alert.labels.get("severity"));
+        let is_repeated = !seen.insert((has_ended, severity, alert.labels.get("alertname")));
         let alert = Alert { annotations: short(&alert.annotations), ..alert.clone() };
-        ranked.push(((has_ended, is_repeated), alert));
+        ranked.push(((has_ended, severity, is_repeated), alert));
     }
     ranked.sort_by_key(|(rank, _)| *rank);
     let alerts: Vec<Alert> = ranked.into_iter().map(|(_, alert)| alert).collect();
@@ -145,6 +148,10 @@ fn shortened(call: &Call<'_>, document: Document<'_>) -> Vec<u8> {
         document.keep(&alerts[..count], &common);
         let body = document.body();
         if body.len() <= DOCUMENT_MAX_BYTES || count <= 1 {
+            if count < alerts.len() {
+                let text = format!("document too large: {}", left_out(count, alerts.len()));
+                call.warnings.add(WarningKind::Truncated, text);
+            }
             return body;
         }
         count /= 2;

@@ -18,10 +18,11 @@ use crate::block::Block;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, of_receiver};
 use crate::block::tree::Tree;
-use crate::client::{Client, Request};
+use crate::client::{Answer, Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::json;
+use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url,
 };
@@ -182,18 +183,18 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         call.check_wait(&self.client, &self.config.api_url)?;
         let label = format!("ALERT{{{}}}", call.hash());
-        let project = call.text(&self.config.project)?;
+        let project = call.exact(&self.config.project)?;
         let key = match self.find(&call, &project, &label).await? {
             Some(issue) => {
                 let fields = self.fields(&call, &label, false)?;
                 let url = self.url(&format!("issue/{}", issue.key));
-                self.change(Method::PUT, url, &json!({"fields": fields})).await?;
+                self.change(&call, Method::PUT, url, &json!({"fields": fields})).await?;
                 self.transition(&call, &issue).await?;
                 issue.key
             }
             None if call.fires() => {
                 let body = json!({"fields": self.fields(&call, &label, true)?});
-                let answer = self.change(Method::POST, self.url("issue"), &body).await?;
+                let answer = self.change(&call, Method::POST, self.url("issue"), &body).await?;
                 // The issue exists even if the answer breaks off; the search will find it.
                 json::read::<Issue>(&answer).unwrap_or_default().key
             }
@@ -240,7 +241,7 @@ impl Sender {
     ) -> Result<Option<Issue>, SendError> {
         let mut url = self.url(&format!("issue/{key}"));
         url.set_query(Some("fields=status,labels,resolution,resolutiondate"));
-        let issue: Issue = match self.ask(Method::GET, url, None::<&()>).await {
+        let issue: Issue = match self.ask(call, Method::GET, url, None::<&()>).await {
             Err(SendError::Refused { reason: FailureReason::ClientError, .. }) => return Ok(None),
             body => decode(&body?)?,
         };
@@ -272,7 +273,7 @@ impl Sender {
     async fn search(&self, call: &Call<'_>, label: &str) -> Result<SearchResult, SendError> {
         let jql = self.jql(call, label)?;
         let search = Search { fields: ["status"], jql: &jql, max_results: 2 };
-        let body = self.ask(Method::POST, self.search_url()?, Some(&search)).await?;
+        let body = self.ask(call, Method::POST, self.search_url()?, Some(&search)).await?;
         decode(&body)
     }
 
@@ -288,7 +289,7 @@ impl Sender {
         } else {
             jql.push_str("statusCategory != Done and ");
         }
-        let project = quoted(&call.text(&config.project)?);
+        let project = quoted(&call.exact(&config.project)?);
         let label = quoted(label);
         let _ = write!(
             jql,
@@ -329,57 +330,70 @@ impl Sender {
         let config = &self.config;
         let mut fields = serde_json::Map::new();
         let mut set = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        set("project", json!({"key": call.text(&config.project)?}));
-        let issue_type = call.text(&config.issue_type)?;
+        set("project", json!({"key": call.exact(&config.project)?}));
+        let issue_type = call.exact(&config.issue_type)?;
         if !is_blank(&issue_type) {
             set("issuetype", json!({"name": issue_type}));
         } else if create {
             set("issuetype", json!({"name": call.replaced("issue_type", "Task")}));
         }
         if create || config.summary.enable_update {
-            let summary = one_line(&call.required("summary", &config.summary.template)?);
+            let summary = one_line(
+                &call.required("summary", call.title("summary", &config.summary.template)),
+            );
             set("summary", json!(call.cut_title("summary", &summary, SUMMARY_MAX)));
         }
         if (create || config.description.enable_update)
-            && let Some(description) = self.description(call)?
+            && let Some(description) = self.description(call)
         {
             set("description", description);
         }
         let mut labels = vec![label.to_owned()];
         for template in &config.labels {
             // A label is one word.
-            let word = call.text(template)?.split_whitespace().collect::<Vec<_>>().join("_");
+            let word =
+                call.optional("labels", template).split_whitespace().collect::<Vec<_>>().join("_");
             labels.extend((!word.is_empty()).then(|| call.cut_value("labels", &word, LABEL_MAX)));
         }
         labels.sort();
         set("labels", json!(labels));
-        let priority = one_line(&call.text(&config.priority)?);
+        let priority = one_line(&call.optional("priority", &config.priority));
         if !priority.is_empty() {
             set("priority", json!({ "name": priority }));
         }
         for (name, value) in &config.fields {
-            fields.insert(call.text(name)?, call.tree(value)?);
+            fields.insert(call.exact(name)?, call.tree(value)?);
         }
         Ok(Value::Object(fields))
     }
 
     /// A text for version 2 of the API, a JSON document for version 3; nothing when empty.
-    fn description(&self, call: &Call<'_>) -> Result<Option<Value>, SendError> {
-        let text = call.text(&self.config.description.template)?;
-        if !self.is_v3() {
-            return Ok((!text.is_empty())
-                .then(|| json!(call.cut_body("description", &text, DESCRIPTION_MAX))));
+    fn description(&self, call: &Call<'_>) -> Option<Value> {
+        let template = &self.config.description.template;
+        let mut rendered = call.readable("description", template, TextFormat::Plain);
+        // The notice of a truncation cannot precede a JSON document.
+        if let RenderedText::Truncated { text, .. } = &mut rendered
+            && self.is_v3()
+            && let Some(document) = parse_document(text)
+        {
+            *text = text_of(&document);
         }
-        let text = match serde_json::from_str::<Value>(&text).ok().filter(Value::is_object) {
+
+        let text = rendered.into_body(&call.data, TextFormat::Plain);
+        if !self.is_v3() {
+            return (!text.is_empty())
+                .then(|| json!(call.cut_body("description", &text, DESCRIPTION_MAX)));
+        }
+        let text = match parse_document(&text) {
             Some(document) if DESCRIPTION_MAX.fits(&document.to_string()) => {
-                return Ok(Some(document));
+                return Some(document);
             }
             Some(document) => call.replaced("description", text_of(&document)),
             None => text,
         };
         let text = call.cut_body("description", text.trim(), DOCUMENT_TEXT_MAX);
         let paragraph = json!({"type": "paragraph", "content": [{"type": "text", "text": text}]});
-        Ok((!text.is_empty()).then(|| json!({"type": "doc", "version": 1, "content": [paragraph]})))
+        (!text.is_empty()).then(|| json!({"type": "doc", "version": 1, "content": [paragraph]}))
     }
 
     async fn transition(&self, call: &Call<'_>, issue: &Issue) -> Result<(), SendError> {
@@ -394,19 +408,20 @@ impl Sender {
             return Ok(());
         }
         let url = self.url(&format!("issue/{}/transitions", issue.key));
-        let body = self.ask(Method::GET, url.clone(), None::<&()>).await?;
+        let body = self.ask(call, Method::GET, url.clone(), None::<&()>).await?;
         let known: Transitions = decode(&body)?;
         let Some(transition) = known.transitions.iter().find(|one| one.name == *name) else {
             let what = format!("can't find transition {name} for issue {}", issue.key);
             return Err(SendError::refused(what, FailureReason::Other));
         };
         let body = json!({"transition": {"id": transition.id}});
-        self.change(Method::POST, url, &body).await.map(drop)
+        self.change(call, Method::POST, url, &body).await.map(drop)
     }
 
     /// Sends a request that changes nothing.
     async fn ask(
         &self,
+        call: &Call<'_>,
         method: Method,
         url: Url,
         body: Option<&impl Serialize>,
@@ -414,21 +429,47 @@ impl Sender {
         let body = body.map_or_else(|| Ok(Vec::new()), json::body)?;
         let request = Request::json(method, url, body)
             .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
-        let answer = self.client.send(request).await?;
+        let answer = call.send(&self.client, request).await?;
+        check_login(&answer)?;
         answer.check()?;
         Ok(answer.body)
     }
 
     /// Sends a change. It may have been made when the network fails, so it is not retried within the
     /// flush; the next one finds the issue by its label.
-    async fn change(&self, method: Method, url: Url, body: &Value) -> Result<Vec<u8>, SendError> {
-        match self.ask(method, url, Some(body)).await {
+    async fn change(
+        &self,
+        call: &Call<'_>,
+        method: Method,
+        url: Url,
+        body: &Value,
+    ) -> Result<Vec<u8>, SendError> {
+        match self.ask(call, method, url, Some(body)).await {
             Err(SendError::Unavailable { what, source: source @ Some(_), .. }) => {
                 Err(SendError::Invalid { what, source })
             }
             answer => answer,
         }
     }
+}
+
+/// Jira serves a request whose login failed as an anonymous one: a search succeeds and finds
+/// nothing. Only a header tells.
+fn check_login(answer: &Answer) -> Result<(), SendError> {
+    let headers = answer.headers.get_all("x-seraph-loginreason").iter();
+    let reasons = headers.filter_map(|value| value.to_str().ok()).flat_map(|list| list.split(','));
+
+    for reason in reasons.map(str::trim) {
+        if matches!(reason, "AUTHENTICATED_FAILED" | "AUTHENTICATION_DENIED") {
+            let what = format!("jira: login failed with status {}: {reason}", answer.status);
+            return Err(SendError::refused(what, FailureReason::AuthError));
+        }
+    }
+    Ok(())
+}
+
+fn parse_document(text: &str) -> Option<Value> {
+    serde_json::from_str(text).ok().filter(Value::is_object)
 }
 
 /// The text of a document of API v3, with a line for each block.
@@ -614,6 +655,22 @@ pub(super) mod tests {
             let seen = server.seen();
             let methods = seen.iter().filter_map(|seen| seen.line.split(' ').next());
             assert_eq!(Vec::from_iter(methods.chain(kept_text(&data, ISSUE))).join(" "), expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn an_anonymous_answer_after_a_failed_login_is_a_failure() {
+        for (status, reason, expected) in [
+            (200, "OK", None),
+            (200, "AUTHENTICATED_FAILED", Some("authError")),
+            (200, "OUT, AUTHENTICATION_DENIED", Some("authError")),
+            (404, "AUTHENTICATED_FAILED", Some("authError")),
+        ] {
+            let reply = Reply::json(status, NONE).with_header("X-Seraph-LoginReason", reason);
+            let server = Server::start([reply]);
+
+            let result = send(&server.notifier(CONFIG), &resolved()).await;
+            assert_eq!(result.err().map(|error| error.reason().as_str()), expected, "{reason}");
         }
     }
 }

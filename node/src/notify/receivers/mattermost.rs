@@ -228,7 +228,7 @@ impl Notify for Sender {
         let message = self.message(&call)?;
         let channel = format!("channel {:?}", message.channel);
         let request = Request::json(Method::POST, parse_url(&url)?, json::body(&message)?);
-        let answer = self.client.send(request).await.and_then(|answer| answer.check());
+        let answer = call.send(&self.client, request).await.and_then(|answer| answer.check());
         answer.map_err(|error| error.prefixed(&channel))?;
         Ok(Sent::default())
     }
@@ -239,48 +239,48 @@ impl Sender {
     fn message(&self, call: &Call<'_>) -> Result<MattermostMessage, SendError> {
         let config = &self.config;
         let (text, attachments) = if config.attachments.is_empty() {
-            (String::new(), vec![attachment_out(call, &config.attachment, ATTACHMENT_TEXTS_MAX)?])
+            (String::new(), vec![attachment_out(call, &config.attachment, ATTACHMENT_TEXTS_MAX)])
         } else {
             let text_max = ATTACHMENT_TEXTS_MAX.divided(config.attachments.len());
             let all = config.attachments.iter().map(|one| attachment_out(call, one, text_max));
-            let text = call.cut_body("text", &call.text(&config.attachment.text)?, TEXT_MAX);
-            (text, all.collect::<Result<_, _>>()?)
+            let text = call.cut_body("text", &call.body("text", &config.attachment.text), TEXT_MAX);
+            (text, all.collect())
         };
         Ok(MattermostMessage {
             text,
             attachments,
-            channel: call.text(&config.channel)?,
-            username: call.text(&config.username)?,
-            icon_url: call.text(&config.icon_url)?,
-            icon_emoji: call.text(&config.icon_emoji)?,
-            kind: call.text(&config.kind)?,
-            props: self.props(call)?,
-            priority: self.priority(call)?,
+            channel: call.exact(&config.channel)?,
+            username: call.optional("username", &config.username),
+            icon_url: call.optional("icon_url", &config.icon_url),
+            icon_emoji: call.optional("icon_emoji", &config.icon_emoji),
+            kind: call.optional("type", &config.kind),
+            props: self.props(call),
+            priority: self.priority(call),
         })
     }
 
-    fn props(&self, call: &Call<'_>) -> Result<Option<PropsOut>, SendError> {
+    fn props(&self, call: &Call<'_>) -> Option<PropsOut> {
         match self.config.props_card.as_str() {
-            "" => Ok(None),
-            card => Ok(Some(PropsOut { card: call.text(card)? })),
+            "" => None,
+            card => Some(PropsOut { card: call.body("props", card) }),
         }
     }
 
-    fn priority(&self, call: &Call<'_>) -> Result<Option<PriorityOut>, SendError> {
-        let Some(configured) = &self.config.priority else { return Ok(None) };
+    fn priority(&self, call: &Call<'_>) -> Option<PriorityOut> {
+        let Some(configured) = &self.config.priority else { return None };
         if configured.priority.is_empty() {
-            return Ok(None);
+            return None;
         }
-        let mut priority = call.text(&configured.priority)?.to_lowercase();
+        let mut priority = call.optional("priority", &configured.priority).to_lowercase();
         if !["urgent", "important", "standard"].contains(&priority.as_str()) {
             warn!(priority, "unknown mattermost priority, standard is used");
             "standard".clone_into(&mut priority);
         }
-        Ok(Some(PriorityOut {
+        Some(PriorityOut {
             requested_ack: configured.requested_ack && priority != "standard",
             persistent_notifications: configured.persistent_notifications && priority == "urgent",
             priority,
-        }))
+        })
     }
 }
 
@@ -288,30 +288,28 @@ fn attachment_out(
     call: &Call<'_>,
     one: &MattermostAttachment,
     text_max: TextLimit,
-) -> Result<AttachmentOut, SendError> {
-    let field = |field: &MattermostField| {
-        Ok(MattermostFieldOut {
-            title: call.text(&field.title)?,
-            value: call.text(&field.value)?,
-            short: field.short,
-        })
+) -> AttachmentOut {
+    let field = |field: &MattermostField| MattermostFieldOut {
+        title: call.title("fields", &field.title),
+        value: call.title("fields", &field.value),
+        short: field.short,
     };
-    Ok(AttachmentOut {
-        fallback: call.text(&one.fallback)?,
-        color: call.text(&one.color)?,
-        pretext: call.text(&one.pretext)?,
-        text: call.cut_body("text", &call.text(&one.text)?, text_max),
-        author_name: call.text(&one.author_name)?,
-        author_link: call.text(&one.author_link)?,
-        author_icon: call.text(&one.author_icon)?,
-        title: call.text(&one.title)?,
-        title_link: call.text(&one.title_link)?,
-        fields: one.fields.iter().map(field).collect::<Result<_, SendError>>()?,
-        thumb_url: call.text(&one.thumb_url)?,
-        footer: call.text(&one.footer)?,
-        footer_icon: call.text(&one.footer_icon)?,
-        image_url: call.text(&one.image_url)?,
-    })
+    AttachmentOut {
+        fallback: call.title("fallback", &one.fallback),
+        color: call.optional("color", &one.color),
+        pretext: call.title("pretext", &one.pretext),
+        text: call.cut_body("text", &call.body("text", &one.text), text_max),
+        author_name: call.optional("author_name", &one.author_name),
+        author_link: call.optional("author_link", &one.author_link),
+        author_icon: call.optional("author_icon", &one.author_icon),
+        title: call.title("title", &one.title),
+        title_link: call.optional("title_link", &one.title_link),
+        fields: one.fields.iter().map(field).collect(),
+        thumb_url: call.optional("thumb_url", &one.thumb_url),
+        footer: call.title("footer", &one.footer),
+        footer_icon: call.optional("footer_icon", &one.footer_icon),
+        image_url: call.optional("image_url", &one.image_url),
+    }
 }
 
 #[cfg(test)]

@@ -67,13 +67,10 @@ impl Notify for Sender {
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let config = &self.config;
-        let title = call.cut_title("title", &call.text(&config.title)?, TITLE_MAX);
-        let summary = call.cut_title("summary", &call.text(&config.summary)?, TITLE_MAX);
-        let text = if is_blank(&summary) {
-            call.required("text", &config.text)?
-        } else {
-            call.text(&config.text)?
-        };
+        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
+        let summary = call.cut_title("summary", &call.title("summary", &config.summary), TITLE_MAX);
+        let text = call.body("text", &config.text);
+        let text = if is_blank(&summary) { call.required("text", text) } else { text };
         let card = MessageCard {
             context: "http://schema.org/extensions",
             kind: "MessageCard",

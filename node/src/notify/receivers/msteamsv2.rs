@@ -103,24 +103,23 @@ impl Notify for Sender {
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        teams::post(&call, &self.client, &self.config.webhook_url, self.message(&call)?).await
+        teams::post(&call, &self.client, &self.config.webhook_url, self.message(&call)).await
     }
 }
 
 impl Sender {
-    fn message(&self, call: &Call<'_>) -> Result<CardMessage, SendError> {
+    fn message(&self, call: &Call<'_>) -> CardMessage {
         let heading = TextBlock {
             kind: "TextBlock",
-            text: call.cut_title("title", &call.text(&self.config.title)?, TITLE_MAX),
+            text: call.cut_title("title", &call.title("title", &self.config.title), TITLE_MAX),
             weight: "Bolder",
             size: "Medium",
             wrap: true,
             style: "heading",
             color: if call.fires() { "Attention" } else { "Good" },
         };
-        let text = &self.config.text;
-        let text =
-            if is_blank(&heading.text) { call.required("text", text)? } else { call.text(text)? };
+        let text = call.body("text", &self.config.text);
+        let text = if is_blank(&heading.text) { call.required("text", text) } else { text };
         let text = call.cut_body("text", &text, TEXTS_MAX.after(&heading.text));
         let body = TextBlock {
             kind: "TextBlock",
@@ -140,7 +139,7 @@ impl Sender {
         };
         let content_type = "application/vnd.microsoft.card.adaptive";
         let attachment = CardAttachment { content_type, content_url: None, content };
-        Ok(CardMessage { kind: "message", attachments: [attachment] })
+        CardMessage { kind: "message", attachments: [attachment] }
     }
 }
 

@@ -167,13 +167,13 @@ impl Notify for Sender {
 
     /// Creates, updates or closes the alert of the group; stops at the first failure.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let key = call.text(&secret(&self.config.api_key)?)?;
+        let key = call.exact(&secret(&self.config.api_key)?)?;
         let authorization = format!("GenieKey {}", key.trim());
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
         for (method, path, body) in self.requests(&call)? {
             let request = Request::json(method, self.url(&path), body)
                 .secret(AUTHORIZATION, &authorization)?;
-            self.client.send(request).await?.check()?;
+            call.send(&self.client, request).await?.check()?;
         }
         Ok(Sent::default())
     }
@@ -195,17 +195,20 @@ impl Sender {
             Ok((Method::PUT, path, json::body(&json!({ name: text }))?))
         };
         if !call.fires() {
-            let body = json::body(&json!({"source": self.source(call)?}))?;
+            let body = json::body(&json!({"source": self.source(call)}))?;
             let path = format!("v2/alerts/{alias}/close");
             return Ok(vec![(Method::POST, path, body)]);
         }
         let message = call.cut_title(
             "message",
-            &call.required("message", &self.config.message)?,
+            &call.required("message", call.title("message", &self.config.message)),
             MESSAGE_MAX,
         );
-        let description =
-            call.cut_body("description", &call.text(&self.config.description)?, DESCRIPTION_MAX);
+        let description = call.cut_body(
+            "description",
+            &call.body("description", &self.config.description),
+            DESCRIPTION_MAX,
+        );
         let create = self.create(call, &alias, &message, &description)?;
         let mut requests = vec![(Method::POST, "v2/alerts".to_owned(), json::body(&create)?)];
         if self.config.update_alerts {
@@ -231,7 +234,7 @@ impl Sender {
         let mut details: BTreeMap<String, String> =
             common.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         for (name, value) in &config.details {
-            details.insert(name.clone(), call.text(value)?);
+            details.insert(name.clone(), call.title("details", value));
         }
         if details
             .keys()
@@ -240,35 +243,35 @@ impl Sender {
         {
             call.warn_of_cut("details");
         }
-        let priority = call.text(&config.priority)?.trim().to_uppercase();
+        let priority = call.optional("priority", &config.priority).trim().to_uppercase();
         let is_known = ["", "P1", "P2", "P3", "P4", "P5"].contains(&priority.as_str());
         Ok(Create {
             alias,
             message,
             description,
             details,
-            source: self.source(call)?,
+            source: self.source(call),
             responders: self.responders(call)?,
-            tags: list(call, "tags", &call.text(&config.tags)?, TAGS_MAX),
-            note: call.cut_body("note", &call.text(&config.note)?, NOTE_MAX),
+            tags: list(call, "tags", &call.optional("tags", &config.tags), TAGS_MAX),
+            note: call.cut_body("note", &call.body("note", &config.note), NOTE_MAX),
             priority: if is_known { priority } else { call.replaced("priority", String::new()) },
-            entity: call.cut_value("entity", &call.text(&config.entity)?, ENTITY_MAX),
-            actions: list(call, "actions", &call.text(&config.actions)?, ACTIONS_MAX),
+            entity: call.cut_value("entity", &call.optional("entity", &config.entity), ENTITY_MAX),
+            actions: list(call, "actions", &call.optional("actions", &config.actions), ACTIONS_MAX),
         })
     }
 
-    fn source(&self, call: &Call<'_>) -> Result<String, SendError> {
-        Ok(call.cut_value("source", &call.text(&self.config.source)?, SOURCE_MAX))
+    fn source(&self, call: &Call<'_>) -> String {
+        call.cut_value("source", &call.optional("source", &self.config.source), SOURCE_MAX)
     }
 
     fn responders(&self, call: &Call<'_>) -> Result<Vec<ResponderOut>, SendError> {
         let mut all = Vec::new();
         for responder in &self.config.responders {
             let mut one = ResponderOut {
-                id: call.text(&responder.id)?,
-                name: call.text(&responder.name)?,
-                username: call.text(&responder.username)?,
-                kind: call.text(&responder.kind)?,
+                id: call.exact(&responder.id)?,
+                name: call.exact(&responder.name)?,
+                username: call.exact(&responder.username)?,
+                kind: call.exact(&responder.kind)?,
             };
             if one.kind == "teams" {
                 let names = one.name.split(',').filter(|name| !name.is_empty());

@@ -5,7 +5,6 @@ use std::time::Duration;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tracing::warn;
 use url::Url;
 
 use crate::block::global::Global;
@@ -15,10 +14,10 @@ use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
-use crate::notify::support::json;
+use crate::notify::support::{json, tree};
 use crate::notify::{
-    BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, report, secret,
-    some_time, within,
+    BuildError, FailureReason, Notify, Parts, SendError, Sent, WarningKind, parse_url, report,
+    secret, some_time, within,
 };
 
 /// Settings of a PagerDuty integration.
@@ -236,17 +235,13 @@ impl Notify for Sender {
 }
 
 impl Sender {
-    /// The rendered details; when that fails, the error in their place, so that the event is sent all the same.
+    /// The rendered details. An error takes the place of its own detail only.
     fn details(&self, call: &Call<'_>) -> Map<String, Value> {
-        let made: Result<_, SendError> = self
-            .config
-            .details
-            .iter()
-            .map(|(name, value)| Ok((name.clone(), call.tree(value)?)))
-            .collect();
-        made.unwrap_or_else(|error| {
-            removed_details(call, &format!("they cannot be made: {}", report(&error)))
-        })
+        let detail = |(name, value): &(String, Tree)| {
+            let value = tree::expand_readable(value, &|template| call.body("details", template));
+            (name.clone(), value.unwrap_or_else(|error| report(&error).into()))
+        };
+        self.config.details.iter().map(detail).collect()
     }
 
     async fn send_v1(
@@ -256,11 +251,12 @@ impl Sender {
     ) -> Result<Sent, SendError> {
         let config = &self.config;
         let fires = call.fires();
-        let only_firing = |text: &str| if fires { call.text(text) } else { Ok(String::new()) };
+        let only_firing =
+            |field, text: &str| if fires { call.optional(field, text) } else { String::new() };
         let mut event = EventV1 {
             description: call.cut_title(
                 "description",
-                &call.required("description", &config.description)?,
+                &call.required("description", call.title("description", &config.description)),
                 V1_DESCRIPTION_MAX,
             ),
             service_key: key(call, &config.service_key, "service key")?,
@@ -268,17 +264,17 @@ impl Sender {
             event_type: action(fires),
             event_action: "",
             payload: (),
-            client: only_firing(&config.client)?,
-            client_url: only_firing(&config.client_url)?,
+            client: only_firing("client", &config.client),
+            client_url: only_firing("client_url", &config.client_url),
             details,
         };
         let mut body = json::body(&event)?;
         if body.len() > EVENT_MAX_BYTES {
-            event.details = removed_details(call, TOO_LARGE);
+            event.details = removed_details(call);
             body = json::body(&event)?;
         }
         call.check_wait(&self.client, (V1_URL, &event.service_key))?;
-        let answer = self.post(parse_url(V1_URL)?, body).await?;
+        let answer = self.post(call, parse_url(V1_URL)?, body).await?;
         if answer.success() {
             return Ok(Sent::default());
         }
@@ -301,9 +297,9 @@ impl Sender {
     ) -> Result<Sent, SendError> {
         let config = &self.config;
         let value = |field, template: &str| {
-            call.text(template).map(|text| call.cut_value(field, &text, VALUE_MAX))
+            call.cut_value(field, &call.optional(field, template), VALUE_MAX)
         };
-        let source = Some(value("source", &config.source)?).filter(|source| !is_blank(source));
+        let source = Some(value("source", &config.source)).filter(|source| !is_blank(source));
         let mut event = EventV2 {
             routing_key: key(call, &config.routing_key, "routing key")?,
             dedup_key: call.hash(),
@@ -311,38 +307,38 @@ impl Sender {
             payload: Payload {
                 summary: call.cut_title(
                     "description",
-                    &call.required("description", &config.description)?,
+                    &call.required("description", call.title("description", &config.description)),
                     V2_SUMMARY_MAX,
                 ),
                 source: source
                     .unwrap_or_else(|| call.replaced("source", call.data.external_url.to_string())),
-                severity: severity(call, &config.severity)?,
-                class: value("class", &config.class)?,
-                component: value("component", &config.component)?,
-                group: value("group", &config.group)?,
+                severity: severity(call, &config.severity),
+                class: value("class", &config.class),
+                component: value("component", &config.component),
+                group: value("group", &config.group),
                 custom_details: details,
             },
-            client: call.text(&config.client)?,
-            client_url: call.text(&config.client_url)?,
-            images: images(call, config)?,
-            links: links(call, config)?,
+            client: call.optional("client", &config.client),
+            client_url: call.optional("client_url", &config.client_url),
+            images: images(call, config),
+            links: links(call, config),
         };
         let mut body = json::body(&event)?;
         if body.len() > EVENT_MAX_BYTES {
-            event.payload.custom_details = removed_details(call, TOO_LARGE);
+            event.payload.custom_details = removed_details(call);
             body = json::body(&event)?;
         }
         call.check_wait(&self.client, (&config.url, &event.routing_key))?;
-        let answer = self.post(config.url.clone(), body).await?;
+        let answer = self.post(call, config.url.clone(), body).await?;
         if !answer.success() {
             return Err(answer.failure(&detail(&answer)));
         }
         Ok(Sent::default())
     }
 
-    async fn post(&self, url: Url, body: Vec<u8>) -> Result<Answer, SendError> {
+    async fn post(&self, call: &Call<'_>, url: Url, body: Vec<u8>) -> Result<Answer, SendError> {
         let request = Request::json(Method::POST, url, body);
-        within(self.timeout(), "pagerduty", self.client.send(request)).await
+        within(self.timeout(), "pagerduty", call.send(&self.client, request)).await
     }
 }
 
@@ -351,11 +347,11 @@ fn action(fires: bool) -> &'static str {
 }
 
 /// The configured severity; for one that the service would refuse, the highest among the labels of the alerts.
-fn severity(call: &Call<'_>, template: &str) -> Result<&'static str, SendError> {
+fn severity(call: &Call<'_>, template: &str) -> &'static str {
     let known =
         |text: &str| SEVERITIES.into_iter().find(|one| one.eq_ignore_ascii_case(text.trim()));
     if template.is_empty() {
-        return Ok(SEVERITY_DEFAULT);
+        return SEVERITY_DEFAULT;
     }
     let is_there = |severity: &&str| {
         let mut labels =
@@ -363,43 +359,46 @@ fn severity(call: &Call<'_>, template: &str) -> Result<&'static str, SendError> 
         labels.any(|label| known(label).unwrap_or(SEVERITY_DEFAULT) == *severity)
     };
     let highest = || call.replaced("severity", SEVERITIES.into_iter().find(is_there));
-    Ok(known(&call.text(template)?).or_else(highest).unwrap_or(SEVERITY_DEFAULT))
+    known(&call.optional("severity", template)).or_else(highest).unwrap_or(SEVERITY_DEFAULT)
 }
 
 fn key(call: &Call<'_>, source: &Source, what: &str) -> Result<String, SendError> {
-    let key = call.text(&secret(source)?)?;
+    let key = call.exact(&secret(source)?)?;
     if key.is_empty() {
         return Err(SendError::invalid(format!("the {what} is empty")));
     }
     Ok(key)
 }
 
-fn images(call: &Call<'_>, config: &Config) -> Result<Vec<ImageOut>, SendError> {
+fn images(call: &Call<'_>, config: &Config) -> Vec<ImageOut> {
     let mut images = Vec::new();
     for image in &config.images {
-        let (src, alt) = (call.text(&image.src)?, call.text(&image.alt)?);
-        let href = call.text(&image.href)?;
+        let src = call.optional("images", &image.src);
+        let alt = call.optional("images", &image.alt);
+        let href = call.optional("images", &image.href);
         if !src.is_empty() {
             images.push(ImageOut { src, alt, href });
         }
     }
-    Ok(images)
+    images
 }
 
-fn links(call: &Call<'_>, config: &Config) -> Result<Vec<LinkOut>, SendError> {
+fn links(call: &Call<'_>, config: &Config) -> Vec<LinkOut> {
     let mut links = Vec::new();
     for link in &config.links {
-        let (href, text) = (call.text(&link.href)?, call.text(&link.text)?);
+        let href = call.optional("links", &link.href);
+        let text = call.optional("links", &link.text);
         if !href.is_empty() {
             links.push(LinkOut { href, text });
         }
     }
-    Ok(links)
+    links
 }
 
-fn removed_details(call: &Call<'_>, why: &str) -> Map<String, Value> {
-    warn!(group_key = %call.context.group_key, why, "details of an event removed");
-    let note = format!("Custom details have been removed because {why}");
+fn removed_details(call: &Call<'_>) -> Map<String, Value> {
+    call.warnings.add(WarningKind::Truncated, format!("details left out: {TOO_LARGE}"));
+
+    let note = format!("Custom details have been removed because {TOO_LARGE}");
     let alerts = TextLimit::bytes(EVENT_MAX_BYTES / 16).cut(&call.headline(), "");
     Map::from_iter([
         ("alerts".to_owned(), Value::from(alerts)),
@@ -427,6 +426,8 @@ fn detail(answer: &Answer) -> String {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use serde_json::Value;
+
     use crate::notify::testing::*;
 
     const CONFIG: &str = r#"pagerduty_configs:
@@ -475,12 +476,36 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn an_event_whose_details_cannot_be_made_goes_without_them() {
+    async fn a_failing_detail_leaves_the_others() {
         let server = Server::start([Reply::text(202, "")]);
         let config = format!("{CONFIG}\n  details:\n    last: '{{{{ index .Alerts 9 }}}}'");
         let json = request_of(&server.notifier(&config), &firing(), &server).await.json();
-        let note = json["payload"]["custom_details"]["error"].as_str().unwrap();
-        assert!(note.contains("removed because they cannot be made: template: "), "{note}");
+        let details = &json["payload"]["custom_details"];
+        assert!(details["last"].as_str().unwrap().contains("template of details failed"));
+        assert_eq!(details["num_firing"], 2);
+    }
+
+    #[tokio::test]
+    async fn details_stay_text_unless_they_are_json() {
+        let words = ["0042", "#db", "a: b", "- a", "[db]", "NO", "True", "~", ""];
+        let numbers = ["1.10", "1.0", "12e3", "0x10", ".inf", " 1", "123456789012345678901234"];
+        let values = ["42", "-1.5", "true", r#""0042""#, r#" {"a": ["1", 2]} "#, "[]"];
+        let texts = words.into_iter().chain(numbers).map(|text| (text, Value::from(text)));
+
+        let server = Server::start([Reply::text(202, "")]);
+        let details = "details: {x: '{{ .CommonLabels.x }}', nested: ['{{ .CommonLabels.x }}']}";
+        let notifier = server.notifier(&format!("{CONFIG}\n  {details}"));
+        for (text, expected) in texts.chain(values.map(|text| (text, text.parse().unwrap()))) {
+            let mut batch = firing();
+            for alert in &mut batch.alerts {
+                alert.labels = [("x", text)].into_iter().collect();
+            }
+
+            send(&notifier, &batch).await.unwrap();
+
+            let details = &server.seen().pop().unwrap().json()["payload"]["custom_details"];
+            assert_eq!([&details["x"], &details["nested"][0]], [&expected; 2]);
+        }
     }
 
     #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use http::Method;
+use serde_json::Value;
 use tocsin_go::duration::format_go_duration;
 use url::Url;
 
@@ -13,7 +14,9 @@ use crate::block::{Block, Form};
 use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent, secret};
+use crate::notify::support::json;
+use crate::notify::support::render::TextFormat;
+use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
 
 /// Settings of a Pushover integration.
 #[derive(Clone, Debug)]
@@ -120,7 +123,13 @@ impl Notify for Sender {
             ),
             None => Request::with_body(Method::POST, url, "text/plain", Vec::new()),
         };
-        self.client.send(request).await?.check()?;
+        let answer = call.send(&self.client, request).await?;
+        answer.check()?;
+
+        if json::read::<Value>(&answer.body).is_ok_and(|reply| reply["status"] == 0) {
+            let what = format!("error response from Pushover: {}", answer.text());
+            return Err(SendError::refused(what, FailureReason::ClientError));
+        }
         Ok(Sent::default())
     }
 }
@@ -128,32 +137,37 @@ impl Notify for Sender {
 impl Sender {
     fn parameters(&self, call: &Call<'_>) -> Result<BTreeMap<&'static str, String>, SendError> {
         let config = &self.config;
-        let message =
-            if config.html { call.html(&config.message)? } else { call.text(&config.message)? };
+        let format = if config.html { TextFormat::InlineHtml } else { TextFormat::Plain };
+        let message = call.body_as("message", &config.message, format);
         let message = call.cut_body("message", &message, MESSAGE_MAX);
         let message = match message.trim() {
             "" => "(no details)",
             text => text,
         };
-        let priority = match call.text(&config.priority)?.trim() {
-            known @ ("" | "-2" | "-1" | "0" | "1" | "2") => known.to_owned(),
-            _ => call.replaced("priority", call.text(PRIORITY)?),
-        };
+        let priority =
+            match call.try_optional("priority", &config.priority).as_deref().map(str::trim) {
+                Some(known @ ("" | "-2" | "-1" | "0" | "1" | "2")) => known.to_owned(),
+                _ => call.replaced("priority", call.exact(PRIORITY)?),
+            };
         let mut parameters = BTreeMap::from([
-            ("token", call.text(&secret(&config.token)?)?),
-            ("user", call.text(&secret(&config.user_key)?)?),
-            ("title", call.cut_title("title", &call.text(&config.title)?, TITLE_MAX)),
+            ("token", call.exact(&secret(&config.token)?)?),
+            ("user", call.exact(&secret(&config.user_key)?)?),
+            ("title", call.cut_title("title", &call.title("title", &config.title), TITLE_MAX)),
             ("message", message.to_owned()),
-            ("url", call.cut_value("url", &call.text(&config.url)?, LINK_MAX)),
+            ("url", call.cut_value("url", &call.optional("url", &config.url), LINK_MAX)),
             (
                 "url_title",
-                call.cut_value("url_title", &call.text(&config.url_title)?, LINK_TITLE_MAX),
+                call.cut_value(
+                    "url_title",
+                    &call.optional("url_title", &config.url_title),
+                    LINK_TITLE_MAX,
+                ),
             ),
             ("priority", priority),
             ("retry", config.retry.as_secs().max(RETRY_MIN_SECONDS).to_string()),
             ("expire", config.expire.as_secs().min(EXPIRE_MAX_SECONDS).to_string()),
-            ("device", call.text(&config.device)?),
-            ("sound", call.text(&config.sound)?),
+            ("device", call.exact(&config.device)?),
+            ("sound", call.optional("sound", &config.sound)),
         ]);
         if config.html {
             parameters.insert("html", "1".to_owned());

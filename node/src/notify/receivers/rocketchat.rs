@@ -220,7 +220,8 @@ impl Notify for Sender {
         let request = Request::json(Method::POST, url, json::body(&message)?)
             .secret(TOKEN, self.token.reveal())?
             .secret(USER, self.user.reveal())?;
-        let answer = self.client.send(request).await.map_err(|error| error.prefixed(&channel))?;
+        let answer =
+            call.send(&self.client, request).await.map_err(|error| error.prefixed(&channel))?;
         read_reply(&answer).map_err(|error| error.after(asked_wait(&answer)).prefixed(&channel))?;
         Ok(Sent::default())
     }
@@ -239,50 +240,53 @@ impl Sender {
     fn message(&self, call: &Call<'_>) -> Result<RocketChatMessage, SendError> {
         let config = &self.config;
         let attachment = RocketChatAttachment {
-            title: call.cut_title("title", &call.text(&config.title)?, TITLE_MAX),
-            title_link: call.text(&config.title_link)?,
-            text: call.text(&config.text)?,
-            image_url: call.text(&config.image_url)?,
-            thumb_url: call.text(&config.thumb_url)?,
-            color: call.text(&config.color)?,
-            fields: self.fields(call)?,
-            actions: self.actions(call)?,
+            title: call.cut_title("title", &call.title("title", &config.title), TITLE_MAX),
+            title_link: call.optional("title_link", &config.title_link),
+            text: call.body("text", &config.text),
+            image_url: call.optional("image_url", &config.image_url),
+            thumb_url: call.optional("thumb_url", &config.thumb_url),
+            color: call.optional("color", &config.color),
+            fields: self.fields(call),
+            actions: self.actions(call),
         };
         Ok(RocketChatMessage {
-            channel: call.text(&config.channel)?,
-            emoji: call.text(&config.emoji)?,
-            avatar: call.text(&config.icon_url)?,
-            text: call.cut_body("message_text", &call.text(&config.message_text)?, MESSAGE_MAX),
+            channel: call.exact(&config.channel)?,
+            emoji: call.optional("emoji", &config.emoji),
+            avatar: call.optional("icon_url", &config.icon_url),
+            text: call.cut_body(
+                "message_text",
+                &call.body("message_text", &config.message_text),
+                MESSAGE_MAX,
+            ),
             attachments: [attachment],
         })
     }
 
-    fn fields(&self, call: &Call<'_>) -> Result<Vec<RocketChatFieldOut>, SendError> {
+    fn fields(&self, call: &Call<'_>) -> Vec<RocketChatFieldOut> {
         let required = |text: String| {
             if is_blank(&text) { call.replaced("fields", "-".to_owned()) } else { text }
         };
-        let field = |field: &RocketChatField| {
-            Ok(RocketChatFieldOut {
-                short: field.short.unwrap_or(self.config.short_fields),
-                title: required(call.text(&field.title)?),
-                value: required(call.text(&field.value)?),
-            })
+        let field = |field: &RocketChatField| RocketChatFieldOut {
+            short: field.short.unwrap_or(self.config.short_fields),
+            title: required(call.title("fields", &field.title)),
+            value: required(call.title("fields", &field.value)),
         };
         self.config.fields.iter().map(field).collect()
     }
 
-    fn actions(&self, call: &Call<'_>) -> Result<Vec<RocketChatActionOut>, SendError> {
+    /// A button with a failing template is left out.
+    fn actions(&self, call: &Call<'_>) -> Vec<RocketChatActionOut> {
         let action = |action: &RocketChatAction| {
-            Ok(RocketChatActionOut {
+            Some(RocketChatActionOut {
                 kind: "button",
-                text: call.text(&action.text)?,
-                url: call.text(&action.url)?,
+                text: call.try_optional("actions", &action.text)?,
+                url: call.try_optional("actions", &action.url)?,
                 is_webview: false,
-                msg: call.text(&action.msg)?,
+                msg: call.try_optional("actions", &action.msg)?,
                 msg_in_chat_window: false,
             })
         };
-        self.config.actions.iter().map(action).collect()
+        self.config.actions.iter().filter_map(action).collect()
     }
 }
 

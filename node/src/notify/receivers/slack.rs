@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tracing::warn;
 use url::Url;
 
@@ -339,8 +340,6 @@ struct ConfirmOut {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct SlackReply {
-    ok: bool,
-    error: String,
     ts: String,
     channel: String,
 }
@@ -369,7 +368,7 @@ impl Notify for Sender {
             if self.config.update_message || self.config.post_updates_to_thread {
                 return self.follow(&call, url, message).await.map(Some);
             }
-            self.post(url, &message).await.map(|_| None)
+            self.post(&call, url, &message).await.map(|_| None)
         };
         let sent = within(self.timeout(), "slack", work).await;
         let receiver_data = sent.map_err(|error| error.prefixed(&channel))?;
@@ -378,9 +377,14 @@ impl Notify for Sender {
 }
 
 impl Sender {
-    async fn post(&self, url: Url, message: &SlackMessage) -> Result<SlackReply, SendError> {
+    async fn post(
+        &self,
+        call: &Call<'_>,
+        url: Url,
+        message: &SlackMessage,
+    ) -> Result<SlackReply, SendError> {
         let request = Request::json(Method::POST, url, json::body(message)?);
-        read_reply(&self.client.send(request).await?)
+        read_reply(&call.send(&self.client, request).await?)
     }
 
     /// Follows up the group's first message. Sends a first one if there is none, or if it was deleted or locked. Returns what
@@ -394,7 +398,7 @@ impl Sender {
         let Config { update_message, post_updates_to_thread, .. } = self.config;
         let data = call.context.kept().unwrap_or_else(|| call.batch.receiver_data.clone());
         if let Some(first) = first_message(&data) {
-            match self.follow_up(url.clone(), first, message).await {
+            match self.follow_up(call, url.clone(), first, message).await {
                 Err(SendError::Refused { what, .. }) => {
                     warn!(group_key = %call.context.group_key, error = what, "first message cannot be followed up, a new one is posted");
                     message = self.message(call)?;
@@ -402,7 +406,7 @@ impl Sender {
                 result => return result.map(|()| data),
             }
         }
-        let reply = self.post(url.clone(), &message).await?;
+        let reply = self.post(call, url.clone(), &message).await?;
         let data = data_of([(THREAD, reply.ts), (CHANNEL, reply.channel)]);
         // An attempt that fails after this one must not post a second first message.
         call.context.keep(&data);
@@ -411,7 +415,7 @@ impl Sender {
             && update_message
             && post_updates_to_thread
         {
-            self.post(url, &SlackMessage { thread_ts, channel, ..message }).await?;
+            self.post(call, url, &SlackMessage { thread_ts, channel, ..message }).await?;
         }
         Ok(data)
     }
@@ -419,17 +423,18 @@ impl Sender {
     /// Changes or answers a message, or both.
     async fn follow_up(
         &self,
+        call: &Call<'_>,
         url: Url,
         (ts, channel): (String, String),
         message: SlackMessage,
     ) -> Result<(), SendError> {
         let mut message = SlackMessage { ts, channel, ..message };
         if self.config.update_message {
-            self.post(self.update_url.clone(), &message).await?;
+            self.post(call, self.update_url.clone(), &message).await?;
         }
         if self.config.post_updates_to_thread {
             message.thread_ts = std::mem::take(&mut message.ts);
-            self.post(url, &message).await?;
+            self.post(call, url, &message).await?;
         }
         Ok(())
     }
@@ -438,70 +443,72 @@ impl Sender {
         let config = &self.config;
         let limit = if config.update_message { UPDATED_TEXT_MAX } else { TEXT_MAX };
         Ok(SlackMessage {
-            channel: call.text(&config.channel)?,
+            channel: call.exact(&config.channel)?,
             ts: String::new(),
             thread_ts: String::new(),
-            username: call.text(&config.username)?,
-            icon_emoji: call.text(&config.icon_emoji)?,
-            icon_url: call.text(&config.icon_url)?,
+            username: call.optional("username", &config.username),
+            icon_emoji: call.optional("icon_emoji", &config.icon_emoji),
+            icon_url: call.optional("icon_url", &config.icon_url),
             link_names: config.link_names,
-            text: call.cut_body("message_text", &call.text(&config.message_text)?, limit),
-            attachments: [self.attachment(call)?],
+            text: call.cut_body(
+                "message_text",
+                &call.body("message_text", &config.message_text),
+                limit,
+            ),
+            attachments: [self.attachment(call)],
         })
     }
 
-    fn attachment(&self, call: &Call<'_>) -> Result<SlackAttachment, SendError> {
+    fn attachment(&self, call: &Call<'_>) -> SlackAttachment {
         let config = &self.config;
         let mrkdwn_in = if config.mrkdwn_in.is_empty() {
             ["fallback", "pretext", "text"].map(str::to_owned).to_vec()
         } else {
             config.mrkdwn_in.clone()
         };
-        Ok(SlackAttachment {
-            title: call.cut_title("title", &call.text(&config.title)?, TITLE_MAX),
-            title_link: call.text(&config.title_link)?,
-            pretext: call.text(&config.pretext)?,
-            text: call.cut_body("text", &call.text(&config.text)?, TEXT_MAX),
-            fallback: call.text(&config.fallback)?,
-            callback_id: call.text(&config.callback_id)?,
-            fields: self.fields(call)?,
-            actions: self.actions(call)?,
-            image_url: call.text(&config.image_url)?,
-            thumb_url: call.text(&config.thumb_url)?,
-            footer: call.text(&config.footer)?,
-            color: call.text(&config.color)?,
+        SlackAttachment {
+            title: call.cut_title("title", &call.title("title", &config.title), TITLE_MAX),
+            title_link: call.optional("title_link", &config.title_link),
+            pretext: call.title("pretext", &config.pretext),
+            text: call.cut_body("text", &call.body("text", &config.text), TEXT_MAX),
+            fallback: call.title("fallback", &config.fallback),
+            callback_id: call.optional("callback_id", &config.callback_id),
+            fields: self.fields(call),
+            actions: self.actions(call),
+            image_url: call.optional("image_url", &config.image_url),
+            thumb_url: call.optional("thumb_url", &config.thumb_url),
+            footer: call.title("footer", &config.footer),
+            color: call.optional("color", &config.color),
             mrkdwn_in,
-        })
+        }
     }
 
-    fn fields(&self, call: &Call<'_>) -> Result<Vec<SlackFieldOut>, SendError> {
-        let field = |field: &SlackField| {
-            Ok(SlackFieldOut {
-                title: call.text(&field.title)?,
-                value: call.text(&field.value)?,
-                short: field.short.unwrap_or(self.config.short_fields),
-            })
+    fn fields(&self, call: &Call<'_>) -> Vec<SlackFieldOut> {
+        let field = |field: &SlackField| SlackFieldOut {
+            title: call.title("fields", &field.title),
+            value: call.title("fields", &field.value),
+            short: field.short.unwrap_or(self.config.short_fields),
         };
         self.config.fields.iter().map(field).collect()
     }
 
-    fn actions(&self, call: &Call<'_>) -> Result<Vec<SlackActionOut>, SendError> {
+    /// A button with a failing template is left out.
+    fn actions(&self, call: &Call<'_>) -> Vec<SlackActionOut> {
         let action = |action: &SlackAction| {
-            Ok(SlackActionOut {
-                kind: call.text(&action.kind)?,
-                text: call.text(&action.text)?,
-                url: call.text(&action.url)?,
-                style: call.text(&action.style)?,
-                name: call.text(&action.name)?,
-                value: call.text(&action.value)?,
-                confirm: action
-                    .confirm
-                    .as_ref()
-                    .map(|confirm| confirm_out(call, confirm))
-                    .transpose()?,
+            Some(SlackActionOut {
+                kind: call.try_optional("actions", &action.kind)?,
+                text: call.try_optional("actions", &action.text)?,
+                url: call.try_optional("actions", &action.url)?,
+                style: call.try_optional("actions", &action.style)?,
+                name: call.try_optional("actions", &action.name)?,
+                value: call.try_optional("actions", &action.value)?,
+                confirm: match &action.confirm {
+                    Some(confirm) => Some(confirm_out(call, confirm)?),
+                    None => None,
+                },
             })
         };
-        self.config.actions.iter().map(action).collect()
+        self.config.actions.iter().filter_map(action).collect()
     }
 }
 
@@ -510,16 +517,16 @@ fn first_message(data: &ReceiverData) -> Option<(String, String)> {
     Some((kept_text(data, THREAD)?.to_owned(), kept_text(data, CHANNEL)?.to_owned()))
 }
 
-fn confirm_out(call: &Call<'_>, confirm: &Confirm) -> Result<ConfirmOut, SendError> {
-    Ok(ConfirmOut {
-        text: call.text(&confirm.text)?,
-        title: call.text(&confirm.title)?,
-        ok_text: call.text(&confirm.ok_text)?,
-        dismiss_text: call.text(&confirm.dismiss_text)?,
+fn confirm_out(call: &Call<'_>, confirm: &Confirm) -> Option<ConfirmOut> {
+    Some(ConfirmOut {
+        text: call.try_optional("actions", &confirm.text)?,
+        title: call.try_optional("actions", &confirm.title)?,
+        ok_text: call.try_optional("actions", &confirm.ok_text)?,
+        dismiss_text: call.try_optional("actions", &confirm.dismiss_text)?,
     })
 }
 
-/// Reads an answer: success is the text `ok` from a webhook, `"ok": true` from the API.
+/// Reads an answer of Slack, or of a service that imitates Slack's webhooks.
 fn read_reply(answer: &Answer) -> Result<SlackReply, SendError> {
     answer.check()?;
     let failed = |prefix: &str, code: &str| {
@@ -532,24 +539,37 @@ fn read_reply(answer: &Answer) -> Result<SlackReply, SendError> {
             _ => SendError::refused(what, FailureReason::ClientError),
         })
     };
-    if !answer.content_type.starts_with("application/json") {
-        return match answer.text().as_str() {
-            "ok" => Ok(SlackReply::default()),
-            start if !answer.whole && "ok".starts_with(start) => Ok(SlackReply::default()),
-            text => failed("received an ", text),
-        };
+
+    let text = answer.text();
+    let is_cut_ok = !answer.whole && "ok".starts_with(&text);
+    if text.is_empty() || is_cut_ok || is_success_word(text.trim_matches('"')) {
+        return Ok(SlackReply::default());
     }
-    let Ok(reply) = json::read::<SlackReply>(&answer.body) else {
-        if !answer.whole {
-            return Ok(SlackReply::default());
+
+    match json::read::<Value>(&answer.body) {
+        Ok(reply) if reports_success(&reply) => {
+            Ok(serde_json::from_value(reply).unwrap_or_default())
         }
-        let what = format!("could not decode Slack's answer {:?}", answer.text());
-        return Err(SendError::unavailable(what, FailureReason::ClientError));
-    };
-    if reply.ok {
-        return Ok(reply);
+        Ok(reply) => failed("", reply["error"].as_str().unwrap_or(&text)),
+        Err(_) if !answer.content_type.starts_with("application/json") => {
+            failed("received an ", &text)
+        }
+        Err(_) if !answer.whole => Ok(SlackReply::default()),
+        Err(_) => {
+            let what = format!("could not decode Slack's answer {text:?}");
+            Err(SendError::unavailable(what, FailureReason::ClientError))
+        }
     }
-    failed("", &reply.error)
+}
+
+/// The first verdict counts: Slack has `ok`, Rocket.Chat `success`, others `result` or `status`.
+fn reports_success(reply: &Value) -> bool {
+    let verdict = ["ok", "success", "result", "status"].iter().find_map(|name| reply.get(name));
+    verdict.is_some_and(|value| value == true || value.as_str().is_some_and(is_success_word))
+}
+
+fn is_success_word(text: &str) -> bool {
+    ["ok", "success"].iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]
@@ -660,10 +680,23 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_broken_template_is_final() {
-        let config = "slack_configs:\n- api_url: URL\n  channel: '#ops'\n  title: '{{ .Nope }}'";
-        let text = failure(config, Reply::text(200, "ok")).await;
-        assert!(text.starts_with("final other: template"), "{text}");
+    async fn other_services_report_success_in_their_own_words() {
+        for (reply, is_sent) in [
+            (Reply::json(200, r#"{"success":true,"ts":1}"#), true),
+            (Reply::json(200, r#"{"result":"success","msg":""}"#), true),
+            (Reply::json(200, "ok"), true),
+            (Reply::text(200, r#"{"ok":true}"#), true),
+            (Reply::text(200, "OK"), true),
+            (Reply::text(204, ""), true),
+            (Reply::json(200, r#"{"success":false}"#), false),
+            (Reply::json(200, r#"{"ok":false,"status":"ok"}"#), false),
+            (Reply::json(200, r#"{"errcode":40008}"#), false),
+            (Reply::text(200, "<html>Log in</html>"), false),
+        ] {
+            let server = Server::start([reply.clone()]);
+            let result = send(&server.notifier(CONFIG), &firing()).await;
+            assert_eq!(result.is_ok(), is_sent, "{reply:?}");
+        }
     }
 
     /// Source: <https://api.slack.com/methods/chat.update>

@@ -12,11 +12,12 @@ use url::Url;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
-use crate::client::{Client, Request, read_secret};
+use crate::client::{Answer, Client, Request, read_secret};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::markup::ParseMode;
+use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time, within,
 };
@@ -117,6 +118,8 @@ struct TelegramReply {
 struct ReplyParameters {
     /// Seconds.
     retry_after: u64,
+    /// The new id of a group that has become a supergroup.
+    migrate_to_chat_id: Option<i64>,
 }
 
 impl Notify for Sender {
@@ -137,20 +140,18 @@ impl Notify for Sender {
         let base = config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/bot{token}/sendMessage"))?;
         call.check_wait(&self.client, (&url, self.chat_id()?))?;
-        let mode = self.mode(&call);
-        let is_html = mode == ParseMode::Html;
-        let text = if is_html { call.html(&config.message)? } else { call.text(&config.message)? };
+        let (text, mode) = self.text(&call);
         let post = async {
-            match self.post(url.clone(), &self.message(&call, &text, mode)?).await {
+            match self.post(&call, &url, self.message(&call, &text, mode)?).await {
                 Err(error) if mode != ParseMode::Plain && is_bad_markup(&error) => {
                     warn!(group_key = %call.context.group_key, %error, "markup refused, sent as plain text");
                     // Marks of Markdown stay: the wrong ones are usually part of a name.
-                    let text = if is_html {
+                    let text = if mode == ParseMode::Html {
                         mode.visible(&text).take(MESSAGE_MAX.max + 1).collect()
                     } else {
                         text
                     };
-                    self.post(url, &self.message(&call, &text, ParseMode::Plain)?).await
+                    self.post(&call, &url, self.message(&call, &text, ParseMode::Plain)?).await
                 }
                 result => result,
             }
@@ -160,13 +161,41 @@ impl Notify for Sender {
 }
 
 impl Sender {
+    fn text(&self, call: &Call<'_>) -> (String, ParseMode) {
+        let mode = self.mode(call);
+        let format =
+            if mode == ParseMode::Html { TextFormat::InlineHtml } else { TextFormat::Plain };
+
+        match call.readable("message", &self.config.message, format) {
+            failed @ RenderedText::Failed { .. } => {
+                (failed.into_body(&call.data, TextFormat::Plain), ParseMode::Plain)
+            }
+            rendered => (rendered.into_body(&call.data, format), mode),
+        }
+    }
+
+    /// Posts a message, and once more if the chat has a new id.
     async fn post(
         &self,
-        url: Url,
-        message: &BTreeMap<&'static str, String>,
+        call: &Call<'_>,
+        url: &Url,
+        mut message: BTreeMap<&'static str, String>,
     ) -> Result<Sent, SendError> {
-        let answer =
-            self.client.send(Request::json(Method::POST, url, json::body(message)?)).await?;
+        let request = |body| Request::json(Method::POST, url.clone(), body);
+        let mut answer = call.send(&self.client, request(json::body(&message)?)).await?;
+
+        if let Ok(TelegramReply { ok: false, parameters, .. }) = json::read(&answer.body)
+            && let Some(chat_id) = parameters.migrate_to_chat_id
+        {
+            call.warn("chat_id", &format!("group has become a supergroup, configure {chat_id}"));
+            message.insert("chat_id", chat_id.to_string());
+            answer = call.send(&self.client, request(json::body(&message)?)).await?;
+        }
+
+        Self::read_reply(&answer)
+    }
+
+    fn read_reply(answer: &Answer) -> Result<Sent, SendError> {
         let reply: TelegramReply = match json::read(&answer.body) {
             Ok(reply) => reply,
             Err(_) if answer.success() && !answer.whole => return Ok(Sent::default()),
@@ -318,6 +347,23 @@ pub(super) mod tests {
                 (Some(mode), None)
             );
             assert_eq!(second["text"], expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_group_is_followed_to_its_supergroup_once() {
+        let moved = r#"{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-1009}}"#;
+        for (second, is_sent) in
+            [(Reply::json(200, r#"{"ok":true}"#), true), (Reply::json(400, moved), false)]
+        {
+            let server = Server::start([Reply::json(400, moved), second]);
+
+            let result = send(&server.notifier(CONFIG), &firing()).await;
+
+            let chats =
+                Vec::from_iter(server.seen().iter().map(|seen| seen.json()["chat_id"].take()));
+            assert_eq!(chats, ["-1234", "-1009"]);
+            assert_eq!(result.is_ok(), is_sent);
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::Method;
+use serde_json::Value;
 use url::Url;
 
 use crate::block::Block;
@@ -12,7 +13,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent, secret};
+use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
 
 /// Settings of a VictorOps integration.
 #[derive(Clone, Debug)]
@@ -95,8 +96,14 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let url = self.url(&call)?;
         call.check_wait(&self.client, &url)?;
-        let request = Request::json(Method::POST, url, json::body(&self.message(&call)?)?);
-        self.client.send(request).await?.check()?;
+        let request = Request::json(Method::POST, url, json::body(&self.message(&call))?);
+        let answer = call.send(&self.client, request).await?;
+        answer.check()?;
+
+        if json::read::<Value>(&answer.body).is_ok_and(|reply| reply["result"] == "failure") {
+            let what = format!("error response from Splunk On-Call: {}", answer.text());
+            return Err(SendError::refused(what, FailureReason::ClientError));
+        }
         Ok(Sent::default())
     }
 }
@@ -105,7 +112,7 @@ impl Sender {
     /// The URL, which no error shows because it holds the key.
     fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
         let key = secret(&self.config.api_key)?;
-        let routing_key = call.text(&self.config.routing_key)?;
+        let routing_key = call.exact(&self.config.routing_key)?;
         let mut url = self.config.api_url.clone();
         url.path_segments_mut()
             .map_err(|()| SendError::invalid("api_url cannot have a path"))?
@@ -115,29 +122,35 @@ impl Sender {
         Ok(url)
     }
 
-    fn message(&self, call: &Call<'_>) -> Result<BTreeMap<String, String>, SendError> {
+    fn message(&self, call: &Call<'_>) -> BTreeMap<String, String> {
         let config = &self.config;
-        let message_type = match call.text(&config.message_type)? {
+        let message_type = match call.optional("message_type", &config.message_type) {
             _ if !call.fires() => "RECOVERY".to_owned(),
             text if ["INFO", "WARNING", "CRITICAL"].contains(&text.as_str()) => text,
             _ => "CRITICAL".to_owned(),
         };
-        let state =
-            call.cut_body("state_message", &call.text(&config.state_message)?, STATE_MESSAGE_MAX);
+        let state = call.cut_body(
+            "state_message",
+            &call.body("state_message", &config.state_message),
+            STATE_MESSAGE_MAX,
+        );
         let mut message = BTreeMap::from(
             [
-                ("entity_display_name", call.text(&config.entity_display_name)?),
+                (
+                    "entity_display_name",
+                    call.title("entity_display_name", &config.entity_display_name),
+                ),
                 ("entity_id", call.hash()),
                 ("message_type", message_type),
-                ("monitoring_tool", call.text(&config.monitoring_tool)?),
+                ("monitoring_tool", call.optional("monitoring_tool", &config.monitoring_tool)),
                 ("state_message", state),
             ]
             .map(|(name, value)| (name.to_owned(), value)),
         );
         for (name, value) in &config.custom_fields {
-            message.insert(name.clone(), call.text(value)?);
+            message.insert(name.clone(), call.title("custom_fields", value));
         }
-        Ok(message)
+        message
     }
 }
 

@@ -63,12 +63,15 @@ impl Notify for Sender {
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         call.check_wait(&self.client, &self.config.api_url)?;
-        let markdown =
-            call.cut_body("message", &call.required("message", &self.config.message)?, MESSAGE_MAX);
-        let message = WebexMessage { markdown, room_id: call.text(&self.config.room_id)? };
+        let markdown = call.cut_body(
+            "message",
+            &call.required("message", call.body("message", &self.config.message)),
+            MESSAGE_MAX,
+        );
+        let message = WebexMessage { markdown, room_id: call.exact(&self.config.room_id)? };
         let request =
             Request::json(Method::POST, self.config.api_url.clone(), json::body(&message)?);
-        let answer = self.client.send(request).await?;
+        let answer = call.send(&self.client, request).await?;
         match answer.check() {
             Err(error) if answer.status == LOCKED => {
                 Err(SendError::unavailable(error.to_string(), error.reason())

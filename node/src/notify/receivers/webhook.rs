@@ -96,7 +96,7 @@ impl Notify for Sender {
     /// Posts the document or the configured payload.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let (call, dropped) = call.first(self.config.max_alerts);
-        let url = call.text(&secret(&self.config.url)?)?;
+        let url = call.exact(&secret(&self.config.url)?)?;
         if url.is_empty() {
             return Err(SendError::invalid("the webhook's URL is empty"));
         }
@@ -111,7 +111,7 @@ impl Notify for Sender {
         call.check_wait(&self.client, &url)?;
         let bot = ChatBot::at(&url);
         let request = Request::json(Method::POST, url, body);
-        let answer = within(self.timeout(), "webhook", self.client.send(request)).await?;
+        let answer = within(self.timeout(), "webhook", call.send(&self.client, request)).await?;
         bot.map_or_else(|| answer.check(), |bot| bot.check(&answer))?;
         Ok(Sent::default())
     }
@@ -267,20 +267,6 @@ pub(super) mod tests {
         );
         assert_eq!(seen.body, expected);
         assert!(seen.header("user-agent").starts_with("Alertmanager/0.35.1+tocsin."), "{seen:?}");
-    }
-
-    #[tokio::test]
-    async fn max_alerts_cuts_before_the_status_is_computed() {
-        let server = Server::start([Reply::text(200, "")]);
-        let notifier = server.notifier("webhook_configs:\n- url: URL\n  max_alerts: 1");
-        let batch =
-            Batch { alerts: vec![alert("a:9100", true), alert("b:9100", false)], ..firing() };
-        let json = request_of(&notifier, &batch, &server).await.json();
-        assert_eq!(
-            (json["status"].as_str(), json["truncatedAlerts"].as_u64()),
-            (Some("resolved"), Some(1))
-        );
-        assert_eq!(json["commonLabels"]["instance"], "a:9100");
     }
 
     #[tokio::test]

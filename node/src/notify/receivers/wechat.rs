@@ -138,13 +138,13 @@ impl Notify for Sender {
     /// Sends a message, with a new access token when there is none.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let message = self.message(&call)?;
-        let corp_id = call.text(&self.config.corp_id)?;
+        let corp_id = call.exact(&self.config.corp_id)?;
         call.check_wait(&self.client, (&self.config.api_url, corp_id, &message.agentid))?;
         let token = self.token(&call).await?;
         let mut url = self.url("message/send");
         url.query_pairs_mut().append_pair("access_token", &token);
         let request = Request::json(Method::POST, url, json::body(&message)?);
-        let answer = self.client.send(request).await?;
+        let answer = call.send(&self.client, request).await?;
         if answer.status != 200 {
             let what = format!("unexpected status code {}: {}", answer.status, answer.text());
             return Err(SendError::unavailable(what, FailureReason::of_status(answer.status))
@@ -171,7 +171,7 @@ impl Notify for Sender {
 impl Sender {
     fn message(&self, call: &Call<'_>) -> Result<WeChatMessage, SendError> {
         let config = &self.config;
-        let text = call.required("message", &config.message)?;
+        let text = call.required("message", call.body("message", &config.message));
         let content = Content { content: call.cut_body("message", &text, MESSAGE_MAX) };
         let (text, markdown) = if config.message_type == "markdown" {
             (Content::default(), content)
@@ -181,10 +181,10 @@ impl Sender {
         Ok(WeChatMessage {
             text,
             markdown,
-            touser: call.text(&config.to_user)?,
-            toparty: call.text(&config.to_party)?,
-            totag: call.text(&config.to_tag)?,
-            agentid: call.text(&config.agent_id)?,
+            touser: call.exact(&config.to_user)?,
+            toparty: call.exact(&config.to_party)?,
+            totag: call.exact(&config.to_tag)?,
+            agentid: call.exact(&config.agent_id)?,
             safe: "0",
             msgtype: config.message_type.clone(),
         })
@@ -204,9 +204,9 @@ impl Sender {
         }
         let mut url = self.url("gettoken");
         url.query_pairs_mut()
-            .append_pair("corpid", &call.text(&self.config.corp_id)?)
-            .append_pair("corpsecret", &call.text(&secret(&self.config.api_secret)?)?);
-        let answer = self.client.send(Request::new(Method::GET, url)).await?;
+            .append_pair("corpid", &call.exact(&self.config.corp_id)?)
+            .append_pair("corpsecret", &call.exact(&secret(&self.config.api_secret)?)?);
+        let answer = call.send(&self.client, Request::new(Method::GET, url)).await?;
         if answer.status == 429 {
             return Err(answer.failure(""));
         }

@@ -1,8 +1,8 @@
-//! One attempt as a receiver's file sees it: the template data, the texts rendered from it, and the group's identity.
+//! One attempt as a receiver's file sees it: the template data, the group's identity, cuts and
+//! requests. `render.rs` has the methods that render templates.
 
-use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
-use std::sync::{OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock, PoisonError};
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -10,9 +10,11 @@ use tocsin_core::message_id::{MessageId, group_sum};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::cut::{TextLimit, is_blank, one_line};
-use crate::client::Client;
-use crate::message::{Alert, AlertStatus, Data, Group, Kv, Rendering};
+use super::built_in::{headline, names};
+use super::cut::{TextLimit, is_blank};
+use super::warning::{AttemptWarnings, WarningKind};
+use crate::client::{Answer, Client, Request};
+use crate::message::{Alert, AlertStatus, Data, Group, Kv, Rendering, most_severe_first};
 use crate::notify::{Batch, Context, Parts, SendError};
 
 /// One attempt of one integration.
@@ -25,6 +27,7 @@ pub(crate) struct Call<'a> {
     pub(crate) parts: &'a Parts,
     /// Start of the attempt.
     pub(crate) now: Timestamp,
+    pub(crate) warnings: Arc<AttemptWarnings>,
     /// Made for the first template.
     rendering: OnceLock<Rendering>,
     receiver: &'a str,
@@ -53,20 +56,37 @@ impl<'a> Call<'a> {
         };
         let data = Data::new(&group, alerts, batch.reason);
         let rendering = OnceLock::new();
-        Self { context, data, batch, parts, now, rendering, receiver, integration }
+        Self {
+            context,
+            data,
+            batch,
+            parts,
+            now,
+            warnings: Arc::default(),
+            rendering,
+            receiver,
+            integration,
+        }
     }
 
-    /// Keeps the first `max` alerts (0: all) and returns how many were dropped. Status and common labels are those of the kept ones, the
-    /// link is about all.
+    /// Keeps the first `max` alerts (0: all) and returns how many were dropped. If that would drop
+    /// every firing alert, the most severe alerts are kept. Common labels are those of the kept
+    /// alerts; the link is about all.
     pub(crate) fn first(self, max: usize) -> (Self, usize) {
         let dropped = if max == 0 { 0 } else { self.data.alerts.len().saturating_sub(max) };
         if dropped == 0 {
             return (self, 0);
         }
-        let alerts = self.data.alerts[..max].to_vec();
+
+        let mut alerts = self.data.alerts[..max].to_vec();
+        if self.fires() && alerts.iter().all(|alert| alert.status != AlertStatus::Firing) {
+            alerts = most_severe_first(&self.data.alerts).take(max).cloned().collect();
+        }
+
         let names = (self.receiver, self.integration);
         let mut first = Self::new(names, self.context, self.batch, alerts, self.parts);
         first.data.acknowledge_url = self.data.acknowledge_url;
+        first.warnings = self.warnings;
         (first, dropped)
     }
 
@@ -74,33 +94,13 @@ impl<'a> Call<'a> {
         self.data.status == AlertStatus::Firing
     }
 
-    /// Renders a template as plain text.
-    /// # Errors
-    /// On a template error, which no retry would mend.
-    pub(crate) fn text(&self, template: &str) -> Result<String, SendError> {
-        if !template.contains("{{") {
-            return Ok(template.to_owned());
-        }
-        self.rendering().text(template).map_err(|error| SendError::invalid(error.to_string()))
-    }
-
-    /// Renders a template with HTML escaping.
-    /// # Errors
-    /// On a template error, which no retry would mend.
-    pub(crate) fn html(&self, template: &str) -> Result<String, SendError> {
-        self.rendering().html(template).map_err(|error| SendError::invalid(error.to_string()))
-    }
-
-    fn rendering(&self) -> &Rendering {
+    pub(super) fn rendering(&self) -> &Rendering {
         self.rendering.get_or_init(|| self.parts.templates.over(&self.data, self.now))
     }
 
-    /// Renders a text that the service requires; the headline stands in for a blank one.
-    /// # Errors
-    /// On a template error.
-    pub(crate) fn required(&self, field: &str, template: &str) -> Result<String, SendError> {
-        let text = self.text(template)?;
-        Ok(if is_blank(&text) { self.replaced(field, self.headline()) } else { text })
+    /// A text that the service requires; the headline stands in for a blank one.
+    pub(crate) fn required(&self, field: &str, text: String) -> String {
+        if is_blank(&text) { self.replaced(field, self.headline()) } else { text }
     }
 
     /// Logs that `value` stands in for what a field has rendered to.
@@ -109,17 +109,9 @@ impl<'a> Call<'a> {
         value
     }
 
-    /// Status and names of the alerts in one line, without tags: `[FIRING:3] DiskFull, HostDown [RESOLVED:1] Slow`.
+    /// See [`headline`].
     pub(crate) fn headline(&self) -> String {
-        let part = |status: AlertStatus| {
-            let alerts = || self.data.with_status(status);
-            let names = Vec::from_iter(names(alerts())).join(", ").replace(['<', '>'], " ");
-            match alerts().count() {
-                0 => String::new(),
-                count => format!("[{}:{count}] {names}\n", status.as_str().to_uppercase()),
-            }
-        };
-        one_line(&[AlertStatus::Firing, AlertStatus::Resolved].map(part).concat())
+        headline(&self.data)
     }
 
     /// Cuts the main text of a message; it then ends with [`Call::note_of_cut`].
@@ -188,21 +180,35 @@ impl<'a> Call<'a> {
         left.map_or(Ok(()), |left| Err(SendError::Waiting(left)))
     }
 
+    /// Sends a request of this attempt, and notes a redirect that drops its body.
+    /// # Errors
+    /// As [`Client::send`].
+    pub(crate) async fn send(
+        &self,
+        client: &Client,
+        request: Request,
+    ) -> Result<Answer, SendError> {
+        let answer = client.send(request).await?;
+
+        if let Some(redirect) = answer.body_dropped {
+            let status = redirect.status;
+            let text = format!("redirect {status} dropped the body, so the message may be lost");
+            self.warnings.add(WarningKind::Redirect, text);
+        }
+        Ok(answer)
+    }
+
     /// Renders a value whose texts are templates; see `tree.rs`.
     /// # Errors
     /// On a template error.
     pub(crate) fn tree(&self, tree: &crate::block::tree::Tree) -> Result<Value, SendError> {
-        super::tree::expand(tree, &|template| self.text(template))
+        super::tree::expand(tree, &|template| self.exact(template))
     }
 
     /// The group's identity for receivers: SHA-256 of its key in hex.
     pub(crate) fn hash(&self) -> String {
         hash(&self.context.group_key)
     }
-}
-
-fn names<'a>(alerts: impl Iterator<Item = &'a Alert>) -> BTreeSet<&'a str> {
-    alerts.map(|alert| alert.labels.get("alertname")).filter(|name| !name.is_empty()).collect()
 }
 
 /// The address of the page on which somebody takes the firing alerts; empty if there are none, or nobody knows the address of pages.

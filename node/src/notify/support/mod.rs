@@ -1,10 +1,13 @@
 //! Code that receivers share. Nothing here imports a receiver.
 
 pub(super) mod bots;
+pub(super) mod built_in;
 pub(super) mod call;
 pub(super) mod cut;
 pub(super) mod json;
 pub(super) mod markup;
+pub(super) mod render;
 pub(super) mod teams;
 pub(super) mod tree;
 pub(super) mod waits;
+pub(super) mod warning;

@@ -34,7 +34,7 @@ pub(crate) async fn post(
     let url = parse_url(&secret(url)?)?;
     call.check_wait(client, &url)?;
     let is_connector = is_connector(&url);
-    let answer = client.send(Request::json(Method::POST, url, json::body(&card)?)).await?;
+    let answer = call.send(client, Request::json(Method::POST, url, json::body(&card)?)).await?;
     answer.check()?;
     let text = answer.text();
     let inner = text

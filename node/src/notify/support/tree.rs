@@ -17,6 +17,29 @@ pub(crate) fn expand(tree: &Tree, render: &Render<'_>) -> Result<Value, SendErro
     json(tree, &|text| reread(render(text)?), render)
 }
 
+/// As [`expand`], for values that people read: a rendered text is not read as YAML.
+/// # Errors
+/// On a configured number that JSON does not have.
+pub(crate) fn expand_readable(
+    tree: &Tree,
+    render: &dyn Fn(&str) -> String,
+) -> Result<Value, SendError> {
+    json(tree, &|text| Ok(json_or_text(render(text))), &|key| Ok(render(key)))
+}
+
+/// The JSON value of a text. A number, boolean or null must print back as the same text.
+fn json_or_text(text: String) -> Value {
+    let prints_back = |value: &Value| {
+        super::json::body(value).is_ok_and(|json| json.trim_ascii_end() == text.as_bytes())
+    };
+
+    match serde_json::from_str(&text) {
+        Ok(value @ (Value::Object(_) | Value::Array(_) | Value::String(_))) => value,
+        Ok(value) if prints_back(&value) => value,
+        _ => Value::String(text),
+    }
+}
+
 /// The YAML value of a rendered text; a text that is no YAML stays a text.
 fn reread(text: String) -> Result<Value, SendError> {
     let Ok(document) = yaml::parse_untrusted(&text) else { return Ok(Value::String(text)) };

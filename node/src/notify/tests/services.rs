@@ -1,5 +1,5 @@
 //! A conversation with every service of `documented.rs`, compared with `golden/services.txt`: good, busy, too large and gone. Also
-//! messages that are blank. Mail has a real server, in `email.rs`.
+//! messages that are blank. Mail has a real server, in `email/mod.rs`.
 
 use std::fmt::Write as _;
 
@@ -114,10 +114,7 @@ async fn request(name: &str, keys: &str, template: &str, batch: &Batch) -> Value
     let seen = service.server.seen().pop().unwrap();
     assert!(seen.line.len() < 8 << 10, "{name}");
     assert!(seen.body.len() <= documented(name).body_max, "{name}: {}", seen.body.len());
-    serde_json::from_str(&seen.body).unwrap_or_else(|_| {
-        let form = if seen.body.is_empty() { &seen.line } else { &seen.body };
-        url::form_urlencoded::parse(form.as_bytes()).collect()
-    })
+    content(&seen)
 }
 
 #[tokio::test]
@@ -145,4 +142,49 @@ async fn required_fields_are_never_blank() {
         let json = request(name, keys, "{{ .CommonLabels.instance }} ", &firing()).await;
         assert_eq!(json.pointer(pointer), expected.map(Value::from).as_ref(), "{name} {keys}");
     }
+}
+
+#[tokio::test]
+async fn a_failure_inside_a_200_is_a_failure() {
+    for (name, body) in [
+        ("pushover", r#"{"status":0}"#),
+        ("rocketchat", r#"{"success":false}"#),
+        ("slack", r#"{"ok":false}"#),
+        ("telegram", r#"{"ok":false}"#),
+        ("victorops", r#"{"result":"failure"}"#),
+        ("wechat", r#"{"errcode":81013}"#),
+    ] {
+        let sample = samples().find(|sample| sample.name == name).unwrap();
+        assert_ne!(outcome(sample, Reply::json(200, body)).await, "sent", "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_redirect_that_drops_the_body_is_a_warning() {
+    for sample in samples() {
+        for (status, warnings) in [(301, 1), (302, 1), (303, 1), (307, 0)] {
+            let mut answers = sample.but_last(|_| Reply::redirect(status, "/SECRET/moved"));
+            answers.push(Reply::redirect(308, "/SECRET/again"));
+            answers.extend(sample.good().pop());
+            let service = sample.service(answers, false).await;
+
+            let sent = send(&service.notifier, &firing()).await.unwrap();
+
+            assert_eq!(sent.warnings.len(), warnings, "{} {status}", sample.name);
+            for warning in sent.warnings {
+                assert_eq!(warning.kind.label(), "redirect");
+                assert!(warning.text.starts_with(&format!("redirect {status} ")), "{warning:?}");
+                assert!(!warning.text.contains("SECRET"), "{warning:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_failure_after_a_redirect_names_the_redirect() {
+    let server = Server::start([Reply::redirect(301, "/new"), Reply::text(405, "")]);
+    let notifier = server.notifier("webhook_configs: [{url: URL}]");
+
+    let error = report(&send(&notifier, &firing()).await.unwrap_err());
+    assert!(error.starts_with("redirect 301 ") && error.ends_with("code 405"), "{error}");
 }

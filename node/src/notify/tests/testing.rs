@@ -74,6 +74,7 @@ pub(crate) fn parts() -> Parts {
         deny: Deny::parse([]).unwrap(),
         waits: Arc::default(),
         smtp_accounts: Arc::default(),
+        smtp_limits: Arc::default(),
     }
 }
 
@@ -186,6 +187,14 @@ pub(crate) async fn send(notifier: &Notifier, batch: &Batch) -> Result<Sent, Sen
 pub(crate) async fn request_of(notifier: &Notifier, batch: &Batch, server: &Server) -> Seen {
     send(notifier, batch).await.unwrap();
     server.only()
+}
+
+/// A request's JSON, or its form or query as JSON.
+pub(crate) fn content(seen: &Seen) -> serde_json::Value {
+    serde_json::from_str(&seen.body).unwrap_or_else(|_| {
+        let form = if seen.body.is_empty() { &seen.line } else { &seen.body };
+        url::form_urlencoded::parse(form.as_bytes()).collect()
+    })
 }
 
 /// How an attempt against `reply` fails: `retry reason: text` or `final reason: text`.

@@ -35,16 +35,6 @@ pub(crate) enum DialogueError {
     EarlyWords,
 }
 
-impl DialogueError {
-    /// First digit of the reply's code: 4 is a temporary refusal, 5 a permanent one.
-    pub(super) fn class(&self) -> Option<u16> {
-        match self {
-            Self::Refused(reply) => Some(reply.code / 100),
-            _ => None,
-        }
-    }
-}
-
 /// A reply: a code of three digits and at least one line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SmtpReply {
@@ -55,6 +45,23 @@ pub(crate) struct SmtpReply {
 }
 
 impl SmtpReply {
+    /// Whether the server may be refusing because this client has too many connections.
+    /// Exchange Online answers 432, most others 421.
+    pub(super) fn is_connection_limit(&self) -> bool {
+        matches!(self.code, 421 | 432)
+            || self.mentions(&["too many connections", "concurrent connections"])
+    }
+
+    /// Whether the server takes no more recipients for this mail. Source: RFC 3463, X.5.3.
+    pub(super) fn is_recipient_limit(&self) -> bool {
+        self.mentions(&[" 4.5.3 ", " 5.5.3 ", "too many recipients"])
+    }
+
+    fn mentions(&self, phrases: &[&str]) -> bool {
+        let text = self.to_string().to_lowercase();
+        phrases.iter().any(|phrase| text.contains(phrase))
+    }
+
     /// Whether the code is `expected` or begins with its digits.
     fn is(&self, expected: u16) -> bool {
         [1, 10, 100].iter().any(|power| self.code / power == expected)
@@ -92,7 +99,7 @@ impl Dialogue {
         self.offers.clear();
         match self.ask(&format!("EHLO {hello}"), 250).await {
             Ok(reply) => self.offers = reply.lines.into_iter().skip(1).collect(),
-            Err(DialogueError::Refused(_)) => {
+            Err(DialogueError::Refused(reply)) if !reply.is_connection_limit() => {
                 self.ask(&format!("HELO {hello}"), 250).await?;
             }
             Err(error) => return Err(error),
@@ -277,7 +284,8 @@ mod tests {
         assert_eq!(received.await.unwrap(), ["EHLO me", "HELO me"]);
         let (wire, _lines) = server(&["220 x\r\n", "502 what?\r\n", "503 no\r\n"]);
         let error = Dialogue::open(wire, "me").await.err().unwrap();
-        assert_eq!((error.class(), error.to_string()), (Some(5), "503 no".to_owned()));
+        assert!(matches!(error, DialogueError::Refused(_)));
+        assert_eq!(error.to_string(), "503 no");
     }
 
     #[tokio::test]

@@ -8,8 +8,11 @@ use jiff::civil::Weekday;
 use jiff::{Timestamp, ZonedDateTime};
 use lettre::message::header::{ContentTransferEncoding, ContentType};
 use lettre::message::{MultiPart, SinglePart};
+use tocsin_service::host;
+use url::Host;
 
 use crate::notify::SendError;
+use crate::notify::support::call::hex;
 use crate::notify::support::cut::one_line;
 
 /// Encoded bytes of a word of RFC 2047, which has at most 75 with its delimiters.
@@ -19,12 +22,29 @@ const LINE_MAX_BYTES: usize = 998;
 /// Where a header is folded, if it has to be.
 const FOLD_AT_BYTES: usize = 76;
 /// Headers whose values are lists of addresses.
-const ADDRESS_HEADERS: [&str; 6] = ["From", "To", "Cc", "Bcc", "Reply-To", "Sender"];
+pub(super) const ADDRESS_HEADERS: [&str; 6] = ["From", "To", "Cc", "Bcc", "Reply-To", "Sender"];
 
 /// An address for SMTP commands: `user@domain`, checked, so that it cannot end a command. The mail library's own type drops the
 /// quotes of a user, which makes it another one (RUSTSEC-2026-0563).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Address(String);
+
+impl Address {
+    /// The address with its domain in Punycode; `None` if it has no ASCII form.
+    pub(super) fn to_ascii(&self) -> Option<Self> {
+        if self.0.is_ascii() {
+            return Some(self.clone());
+        }
+
+        let (user, domain) = self.0.rsplit_once('@')?;
+        match Host::parse(domain) {
+            Ok(Host::Domain(domain)) if user.is_ascii() && atom_bytes(&domain) == domain.len() => {
+                Some(Self(format!("{user}@{domain}")))
+            }
+            _ => None,
+        }
+    }
+}
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -202,7 +222,7 @@ pub(super) fn message_id(now: Timestamp) -> String {
         Ok(host) if host.is_ascii() && !host.is_empty() => host.to_owned(),
         _ => "localhost.localdomain".to_owned(),
     };
-    let random = getrandom::u64().unwrap_or_default();
+    let random = host::random();
     format!("<{}.{random}@{host}>", now.as_nanosecond())
 }
 
@@ -248,9 +268,7 @@ fn parts(text: Option<&str>, html: Option<&str>) -> MultiPart {
 }
 
 fn boundary() -> String {
-    let mut random = [0_u8; 30];
-    let _ = getrandom::fill(&mut random);
-    crate::notify::support::call::hex(&random)
+    hex(&[host::random_id(), host::random_id()].as_flattened()[..30])
 }
 
 /// A date as in RFC 1123, with a numeric zone.
@@ -268,17 +286,20 @@ fn date(now: &ZonedDateTime) -> String {
 }
 
 /// A header with its line end. Its value is made one line, so that it cannot add a header; what is not short printable ASCII is
-/// encoded and folded. Addresses are never encoded.
+/// encoded and folded. Addresses are never encoded, but their domains become Punycode.
 fn header(name: &str, value: &str) -> String {
     let value = one_line(value);
     let is_plain = |text: &str| text.is_ascii() && name.len() + text.len() + 2 < LINE_MAX_BYTES;
     if is_plain(&value) {
         return format!("{name}: {value}\r\n");
     }
-    let mailbox = |(display, address): Mailbox<'_>| match display {
-        "" => address.0,
-        _ if is_plain(display) => format!("{display} <{address}>"),
-        _ => format!("{} <{address}>", encoded(&unquoted(display))),
+    let mailbox = |(display, address): Mailbox<'_>| {
+        let address = address.to_ascii().unwrap_or(address);
+        match display {
+            "" => address.0,
+            _ if is_plain(display) => format!("{display} <{address}>"),
+            _ => format!("{} <{address}>", encoded(&unquoted(display))),
+        }
     };
     let list = ADDRESS_HEADERS.contains(&name).then(|| AddressReader(&value).list(false));
     let value = match list {

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod dialogue;
+mod limits;
 mod mail;
 mod postponed;
 mod smtp;
@@ -13,6 +14,7 @@ use jiff::tz::TimeZone;
 use tracing::warn;
 
 pub use self::accounts::SmtpAccounts;
+pub use self::limits::SmtpLimits;
 pub use self::postponed::PostponedMail;
 pub(crate) use self::smtp::converse_with;
 use self::smtp::{Letter, Login, MailDelivery, MailServer, Security};
@@ -22,6 +24,7 @@ use crate::block::http::{Source, TlsConfig, canonical_header, tls_keys};
 use crate::client::{Tokens, read_secret};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
+use crate::notify::support::render::TextFormat;
 use crate::notify::{BuildError, Deny, FailureReason, Notify, Parts, SendError, Sent, report};
 
 pub use crate::block::http::HostPort;
@@ -225,6 +228,7 @@ const SHORT_TEXT_MAX: TextLimit = TextLimit::bytes(16 << 10);
 pub(crate) struct Sender {
     config: Arc<Config>,
     deny: Arc<Deny>,
+    limits: Arc<SmtpLimits>,
     tokens: Option<Arc<Tokens>>,
 }
 
@@ -249,7 +253,8 @@ impl Notify for Sender {
         }
         let tokens = account.map(|client| Tokens::build(client, &parts.deny, &parts.clock));
         let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
-        Ok(Self { config, deny, tokens: tokens.transpose()?.map(Arc::new) })
+        let limits = Arc::clone(&parts.smtp_limits);
+        Ok(Self { config, deny, limits, tokens: tokens.transpose()?.map(Arc::new) })
     }
 
     /// Sends one mail to all recipients that the server accepts, and fails if there is none. No recipient waits, or gets it twice,
@@ -291,7 +296,7 @@ impl Sender {
             tls: &config.tls,
             login: self.login()?,
         };
-        server.deliver(&self.deny, letter).await
+        server.deliver(&self.deny, &self.limits, letter).await
     }
 
     fn login(&self) -> Result<Option<Login>, SendError> {
@@ -317,8 +322,8 @@ impl Sender {
     /// Renders the mail.
     fn letter(&self, call: &Call<'_>) -> Result<Letter, SendError> {
         let config = &self.config;
-        let from_text = call.text(&config.from)?;
-        let to_text = call.text(&config.to)?;
+        let from_text = call.exact(&config.from)?;
+        let to_text = call.exact(&config.to)?;
         let mut from = mail::addresses(&from_text)?;
         let (Some(from), true) = (from.pop(), from.is_empty()) else {
             return Err(SendError::invalid(format!(
@@ -328,12 +333,17 @@ impl Sender {
         let to = mail::addresses(&to_text)?;
         let mut headers: BTreeMap<String, String> = BTreeMap::new();
         for (name, value) in &config.headers {
-            headers.insert(name.clone(), call.text(value)?);
+            let value = match name.as_str() {
+                "Subject" => Some(call.title("subject", value)),
+                name if mail::ADDRESS_HEADERS.contains(&name) => Some(call.exact(value)?),
+                _ => call.try_optional("headers", value),
+            };
+            headers.extend(value.map(|value| (name.clone(), value)));
         }
         headers.entry("From".to_owned()).or_insert(from_text);
         headers.entry("To".to_owned()).or_insert(to_text);
         if !headers.contains_key("Subject") {
-            headers.insert("Subject".to_owned(), call.text(DEFAULT_SUBJECT)?);
+            headers.insert("Subject".to_owned(), call.title("subject", DEFAULT_SUBJECT));
         }
         if let Some(subject) = headers.get_mut("Subject") {
             *subject = call.cut_title("subject", subject, SUBJECT_MAX);
@@ -349,14 +359,14 @@ impl Sender {
         let text = match (config.text.as_str(), config.html.as_str()) {
             // The default text goes only with the default HTML: it would not say the same as a user's own.
             ("", HTML) if call.parts.templates.is_built_in("email.default.html") => {
-                Some(call.text(DEFAULT_TEXT)?)
+                Some(call.body("text", DEFAULT_TEXT))
             }
             ("", html) if !html.is_empty() => None,
-            (text, _) => Some(call.text(text)?),
+            (text, _) => Some(call.body("text", text)),
         };
         let html = match config.html.as_str() {
             "" => None,
-            html => Some(call.html(html)?),
+            html => Some(call.body_as("html", html, TextFormat::HtmlPage)),
         };
         let bytes = mail::write(&headers, &now, text.as_deref(), html.as_deref());
         let short = (SHORT_TEXT_MAX.max < bytes.len()).then(|| {
@@ -375,10 +385,9 @@ impl Sender {
 #[cfg(test)]
 pub(super) mod tests {
     use std::sync::Arc;
-    use std::time::Duration;
 
     use serde_json::Value;
-    use tocsin_testkit::{Smtp, throughout};
+    use tocsin_testkit::Smtp;
 
     use crate::message::Templates;
     use crate::notify::testing::*;
@@ -772,6 +781,7 @@ pub(super) mod tests {
         let server = Smtp::start(&["--refuse-data", "554 looks like spam"]);
         let error = send(&server.notifier(PLAIN), &firing()).await.unwrap_err();
         assert!(error.retry() && crate::client::report(&error).contains("spam"), "{error:?}");
+        assert!(!error.is_uncertain());
     }
 
     #[tokio::test]
@@ -787,13 +797,61 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_broken_template_sends_nothing() {
-        let server = Smtp::start(&[]);
-        let error =
-            send(&server.notifier(&format!("{PLAIN}  html: '{{{{ .Nope }}}}'\n")), &firing())
-                .await
-                .unwrap_err();
-        assert!(!error.retry(), "{error:?}");
-        throughout("no mail", Duration::from_millis(200), || server.mails().is_empty());
+    async fn mails_queue_for_a_server_that_limits_connections() {
+        for step in ["greeting", "rcpt", "data"] {
+            let mut server = Smtp::start(&["--busy-at", step]);
+            let parts = parts();
+            let notifiers = [(); 8].map(|()| notifier_with_parts(&server, &parts, PLAIN));
+            let batch = firing();
+
+            let attempts = notifiers.iter().map(|notifier| send(notifier, &batch));
+            futures_util::future::try_join_all(attempts).await.unwrap();
+
+            let refusals = notifiers.map(|_| server.mail())[7]["refusals"].as_u64().unwrap();
+            assert!((1..8).contains(&refusals), "{step}: {refusals}");
+            assert_eq!(server.mails().len(), 8);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_permanent_code_for_too_many_recipients_loses_nobody() {
+        for reply in ["552 5.5.3 enough", "550 5.5.3 enough", "552 enough"] {
+            let mut server = Smtp::start(&["--recipients-max", "2", "--recipients-reply", reply]);
+            let config = "  to: a@x.org, b@x.org, c@x.org, d@x.org\n  require_tls: false\n";
+
+            let sent = send(&server.notifier(config), &firing()).await.unwrap();
+
+            assert!(!sent.missed && sent.postponed.is_none(), "{reply}");
+            for expected in [["a@x.org", "b@x.org"], ["c@x.org", "d@x.org"]] {
+                assert_eq!(server.mail()["to"], serde_json::json!(expected));
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_mailbox_over_its_quota_is_refused_for_good() {
+        let server = Smtp::start(&["--refuse", "b@x.org=552 5.2.2 over quota"]);
+        let config = "  to: a@x.org, b@x.org\n  require_tls: false\n";
+
+        let sent = send(&server.notifier(config), &firing()).await.unwrap();
+        assert!(sent.missed && sent.postponed.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_server_without_smtputf8_gets_only_ascii_addresses() {
+        for (arguments, expected) in [
+            (&["--no-smtputf8"][..], &["a@xn--bcher-kva.example"][..]),
+            (&[], &["a@bücher.example", "jörg@x.org"]),
+        ] {
+            let mut server = Smtp::start(arguments);
+            let config = "  to: a@bücher.example, jörg@x.org\n  require_tls: false\n";
+
+            let sent = send(&server.notifier(config), &firing()).await.unwrap();
+
+            let mail = server.mail();
+            assert_eq!(mail["to"], serde_json::json!(expected));
+            assert_eq!(sent.missed, expected.len() == 1);
+            assert!(text(&mail).contains("\nTo: a@xn--bcher-kva.example,"));
+        }
     }
 }

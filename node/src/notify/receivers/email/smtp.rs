@@ -1,16 +1,19 @@
 //! Delivers a mail to a server: connection, TLS, authentication, envelope, data. Every step has its
 //! own timeout besides the deadline of the flush. It knows neither headers nor alerts.
 
+use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::ServerName;
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tracing::{debug, error, warn};
 
 use super::dialogue::{Dialogue, DialogueError, SmtpReply};
+use super::limits::SmtpLimits;
 use super::mail::{self, Address};
 use crate::block::http::TlsConfig;
 use crate::client::tls::{self, Material};
@@ -26,6 +29,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(100);
 /// For the reply to the mail's text, which servers scan first.
 const DATA_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const QUIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+const NEEDS_SMTPUTF8: &str = "the address is not ASCII, and the server does not offer SMTPUTF8";
 
 /// Encryption of the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,8 +108,32 @@ impl MailServer<'_> {
     pub(super) async fn deliver(
         &self,
         deny: &Deny,
+        limits: &SmtpLimits,
         letter: &Letter,
     ) -> Result<MailDelivery, SendError> {
+        let user = self.login.as_ref().map_or("", |login| &login.username);
+        let limit = limits.of(format!("{user}@{}:{}", self.host, self.port));
+        let queued_at = Instant::now();
+
+        loop {
+            let permit = limit.acquire(queued_at).await?;
+            let error = match self.deliver_once(deny, letter).await {
+                Ok(delivery) => {
+                    limit.note_accepted();
+                    return Ok(delivery);
+                }
+                Err(error) => error,
+            };
+
+            if !refusal(&error).is_some_and(SmtpReply::is_connection_limit) || !limit.lower(permit)
+            {
+                return Err(error);
+            }
+            debug!(smarthost = self.host, "mail server takes no more connections, mail queued");
+        }
+    }
+
+    async fn deliver_once(&self, deny: &Deny, letter: &Letter) -> Result<MailDelivery, SendError> {
         let mut dialogue = self.connect(deny).await?;
         // RFC 1870; 0 is no limit.
         let size_max = dialogue.offer("SIZE").and_then(|size| size.trim().parse().ok());
@@ -196,6 +225,8 @@ impl MailServer<'_> {
         to: &[Address],
         mail: &[u8],
     ) -> Result<MailDelivery, SendError> {
+        let from = envelope_address(dialogue, from)
+            .ok_or_else(|| failure(&format!("send MAIL command: {from}: {NEEDS_SMTPUTF8}")))?;
         let mut command = format!("MAIL FROM:<{from}>");
         for (offer, option) in [("8BITMIME", " BODY=8BITMIME"), ("SMTPUTF8", " SMTPUTF8")] {
             if dialogue.offer(offer).is_some() {
@@ -203,25 +234,14 @@ impl MailServer<'_> {
             }
         }
         ask(dialogue, "send MAIL command", &command, 250).await?;
-        let (mut delivery, mut anyone) = (MailDelivery::default(), false);
-        for address in to {
-            let command = format!("RCPT TO:<{address}>");
-            match tokio::time::timeout(STEP_TIMEOUT, dialogue.ask(&command, 25)).await {
-                Ok(Ok(_)) => anyone = true,
-                Ok(Err(error)) => match error.class() {
-                    Some(5) => delivery.refused.push((address.clone(), error.to_string())),
-                    Some(4) => delivery.postponed.push((address.clone(), error.to_string())),
-                    _ => return Err(SendError::network("send RCPT command", error)),
-                },
-                Err(elapsed) => return Err(SendError::network("send RCPT command", elapsed)),
-            }
-        }
-        if !anyone {
+
+        let mut delivery = add_recipients(dialogue, to).await?;
+        if delivery.refused.len() + delivery.postponed.len() == to.len() {
             return Ok(delivery);
         }
         ask(dialogue, "send DATA command", "DATA", 354).await?;
         let sent = step("delivery failure", DATA_TIMEOUT, dialogue.message(mail)).await;
-        sent.map_err(SendError::uncertain)?;
+        sent.map_err(|error| if refusal(&error).is_some() { error } else { error.uncertain() })?;
         delivery.delivered = true;
         Ok(delivery)
     }
@@ -255,6 +275,55 @@ impl MailServer<'_> {
             return Err(failure(&format!("{mechanism} auth: unencrypted connection")));
         }
         Ok(())
+    }
+}
+
+/// Names the recipients of a mail, and returns those that the server has not accepted.
+async fn add_recipients(
+    dialogue: &mut Dialogue,
+    to: &[Address],
+) -> Result<MailDelivery, SendError> {
+    let what = "send RCPT command";
+    let mut delivery = MailDelivery::default();
+    let mut has_accepted = false;
+
+    for (index, address) in to.iter().enumerate() {
+        let Some(recipient) = envelope_address(dialogue, address) else {
+            delivery.refused.push((address.clone(), NEEDS_SMTPUTF8.to_owned()));
+            continue;
+        };
+
+        let reply =
+            step(what, STEP_TIMEOUT, dialogue.say(&format!("RCPT TO:<{recipient}>"))).await?;
+        let with_reply = |address: &Address| (address.clone(), reply.to_string());
+        match reply.code {
+            250..=259 => has_accepted = true,
+            code if code < 400 || (!has_accepted && reply.is_connection_limit()) => {
+                return Err(SendError::network(what, DialogueError::Refused(reply)));
+            }
+            _ if has_accepted && reply.is_recipient_limit() => {
+                delivery.postponed.extend(to[index..].iter().map(with_reply));
+                break;
+            }
+            // May mean "too many recipients" (RFC 5321, section 4.5.3.1.10); the next mail tells.
+            552 if has_accepted => delivery.postponed.push(with_reply(address)),
+            400..=499 => delivery.postponed.push(with_reply(address)),
+            _ => delivery.refused.push(with_reply(address)),
+        }
+    }
+    Ok(delivery)
+}
+
+/// The address in a form that the server takes, if there is one. Source: RFC 6531, section 3.2.
+fn envelope_address(dialogue: &Dialogue, address: &Address) -> Option<Address> {
+    if dialogue.offer("SMTPUTF8").is_some() { Some(address.clone()) } else { address.to_ascii() }
+}
+
+/// The reply that has caused an error.
+fn refusal(error: &SendError) -> Option<&SmtpReply> {
+    match error.source()?.downcast_ref()? {
+        DialogueError::Refused(reply) => Some(reply),
+        _ => None,
     }
 }
 
@@ -323,7 +392,7 @@ async fn xoauth2(dialogue: &mut Dialogue, user: &str, tokens: &Tokens) -> Result
     if reply.code == 235 {
         return Ok(());
     }
-    tokens.forget();
+    tokens.forget(&bearer);
     // Some servers give their refusal only after one more line.
     if reply.code == 334 {
         reply = step(what, STEP_TIMEOUT, dialogue.say("")).await?;

@@ -129,7 +129,7 @@ impl Notify for Sender {
 
     /// Credentials are searched for each notification.
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
-        let http = http_config(config);
+        let http = http_config(config, &aws::environment());
         let sigv4 = &config.sigv4;
         let identity = Identity {
             region: sigv4.region.clone(),
@@ -149,7 +149,7 @@ impl Notify for Sender {
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let form = self.form(&call)?;
-        let configured = call.text(&self.config.api_url)?;
+        let configured = call.exact(&self.config.api_url)?;
         let region = self.signer.region()?;
         let url = match configured.as_str() {
             "" => self.signer.endpoint("SNS", "sns", &region),
@@ -163,7 +163,7 @@ impl Notify for Sender {
             |(name, _): &&(String, String)| name.ends_with("Arn") || name == "PhoneNumber";
         call.check_wait(&self.client, (&url, form.iter().find(is_target)))?;
         let request = self.signer.post("sns", &region, url, &form).await?;
-        let answer = self.client.send(request).await?;
+        let answer = call.send(&self.client, request).await?;
         if answer.success() {
             return Ok(Sent::default());
         }
@@ -181,17 +181,17 @@ impl Sender {
         let mut form = vec![pair("Action", "Publish"), pair("Version", "2010-03-31")];
         let mut fifo = false;
         if !config.topic_arn.is_empty() {
-            let topic = call.text(&config.topic_arn)?;
+            let topic = call.exact(&config.topic_arn)?;
             fifo = topic.ends_with(".fifo");
             form.push(pair("TopicArn", &topic));
         }
         if !config.phone_number.is_empty() {
-            form.push(pair("PhoneNumber", &call.text(&config.phone_number)?));
+            form.push(pair("PhoneNumber", &call.exact(&config.phone_number)?));
         }
         if !config.target_arn.is_empty() {
-            form.push(pair("TargetArn", &call.text(&config.target_arn)?));
+            form.push(pair("TargetArn", &call.exact(&config.target_arn)?));
         }
-        let subject = one_line(&call.text(&config.subject)?);
+        let subject = one_line(&call.title("subject", &config.subject));
         if !subject.is_empty() {
             form.push(pair("Subject", &call.cut_title("subject", &subject, SUBJECT_MAX)));
         }
@@ -215,7 +215,7 @@ impl Sender {
     fn content(&self, call: &Call<'_>) -> Result<(String, BTreeMap<String, String>), SendError> {
         let mut attributes = BTreeMap::new();
         for (name, value) in &self.config.attributes {
-            attributes.insert(call.text(name)?, call.text(value)?);
+            attributes.insert(call.exact(name)?, call.exact(value)?);
         }
         // The service refuses empty ones.
         attributes.retain(|name, value| !is_blank(name) && !value.is_empty());
@@ -225,7 +225,7 @@ impl Sender {
                 attributes.iter().flat_map(|(name, value)| [name.as_str(), ATTRIBUTE_TYPE, value]);
             if is_sms { PHONE_MAX } else { texts.fold(TOTAL_MAX, TextLimit::after) }
         };
-        let message = call.required("message", &self.config.message)?;
+        let message = call.required("message", call.body("message", &self.config.message));
         if room(&attributes).fits(&message) {
             return Ok((message, attributes));
         }
@@ -256,11 +256,13 @@ fn deduplication_id(call: &Call<'_>, message: &str) -> String {
 }
 
 /// HTTP settings; with `use_aws_http_client` only those of TLS and proxy, and the roots of AWS's variable.
-fn http_config(config: &Config) -> HttpConfig {
-    let bundle = std::env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty());
+fn http_config(config: &Config, env: &aws::Env) -> HttpConfig {
+    let bundle = env("AWS_CA_BUNDLE").filter(|path| !path.is_empty());
     let mut http = config.http.clone();
     if config.use_aws_http_client || bundle.is_some() {
         http = HttpConfig { tls: http.tls, proxy: http.proxy, ..HttpConfig::default() };
+        // Amazon's client uses the proxy of the environment unless another one is configured.
+        http.proxy.from_environment |= http.proxy.url.is_none();
     }
     if let Some(path) = bundle
         && http.tls.ca.is_none()
@@ -275,8 +277,8 @@ pub(super) mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use crate::notify::Parts;
     use crate::notify::testing::*;
+    use crate::notify::{Parts, Settings};
 
     const CONFIG: &str = r#"sns_configs:
 - api_url: SHOWN_URL
@@ -378,5 +380,26 @@ pub(super) mod tests {
         );
         let first_uses = ids.iter().filter_map(|id| ids.iter().position(|other| other == id));
         assert_eq!(Vec::from_iter(first_uses), [0, 0, 2, 3, 4]);
+    }
+
+    #[test]
+    fn amazons_client_takes_the_proxy_from_the_environment() {
+        let own_proxy = "use_aws_http_client: true\n  http_config: {proxy_url: 'http://a.test'}";
+        for (keys, bundle, expected) in [
+            ("", None, false),
+            ("", Some("ca.pem"), true),
+            ("use_aws_http_client: true", None, true),
+            (own_proxy, None, false),
+        ] {
+            let config = at(&format!("{CONFIG}\n  {keys}"), "https://sns.test");
+            let Settings::Sns(config) = settings(&config) else { panic!("not sns") };
+            let env: super::aws::Env = Arc::new(move |_| bundle.map(str::to_owned));
+
+            assert_eq!(
+                super::http_config(&config, &env).proxy.from_environment,
+                expected,
+                "{keys}"
+            );
+        }
     }
 }

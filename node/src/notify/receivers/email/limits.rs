@@ -1,0 +1,119 @@
+//! Learns how many connections a mail server takes at once, and queues the other mails.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+
+use crate::notify::SendError;
+
+/// The limit until a server refuses a connection.
+const CONNECTIONS_MAX: usize = 1024;
+/// A lowered limit grows by one after this many mails without a refusal.
+const GROW_AFTER_MAILS: usize = 20;
+/// Well below the timeout of an attempt, which must not end in the middle of a mail.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Connection limits by server and user, shared by all receivers of a node. A limit is forgotten
+/// when no mail uses it.
+#[derive(Debug, Default)]
+pub struct SmtpLimits(Mutex<HashMap<String, Weak<ConnectionLimit>>>);
+
+impl SmtpLimits {
+    pub(super) fn of(&self, account: String) -> Arc<ConnectionLimit> {
+        let mut limits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(limit) = limits.get(&account).and_then(Weak::upgrade) {
+            return limit;
+        }
+
+        let limit = Arc::new(ConnectionLimit {
+            free: Semaphore::new(CONNECTIONS_MAX),
+            state: Mutex::new(LimitState { permits: CONNECTIONS_MAX, accepted: 0 }),
+        });
+        limits.retain(|_, limit| limit.strong_count() > 0);
+        limits.insert(account, Arc::downgrade(&limit));
+        limit
+    }
+}
+
+/// The connections to one server as one user.
+#[derive(Debug)]
+pub(super) struct ConnectionLimit {
+    free: Semaphore,
+    state: Mutex<LimitState>,
+}
+
+#[derive(Debug)]
+struct LimitState {
+    /// Free or in use; at least one.
+    permits: usize,
+    /// Mails since the limit last changed.
+    accepted: usize,
+}
+
+impl ConnectionLimit {
+    /// Waits for the permit to open a connection.
+    /// # Errors
+    /// [`SendError::Waiting`] if the mail, which was queued at `queued_at`, has waited too long.
+    pub(super) async fn acquire(
+        &self,
+        queued_at: Instant,
+    ) -> Result<SemaphorePermit<'_>, SendError> {
+        match tokio::time::timeout_at(queued_at + QUEUE_TIMEOUT, self.free.acquire()).await {
+            Ok(Ok(permit)) => Ok(permit),
+            _ => Err(SendError::Waiting(Duration::from_secs(1))),
+        }
+    }
+
+    /// Lowers the limit to the connections that are open besides the refused one. Returns whether
+    /// there are any; if not, queueing cannot help.
+    pub(super) fn lower(&self, refused: SemaphorePermit<'_>) -> bool {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.accepted = 0;
+        state.permits -= self.free.forget_permits(CONNECTIONS_MAX);
+        if state.permits == 1 {
+            return false;
+        }
+
+        state.permits -= 1;
+        refused.forget();
+        true
+    }
+
+    pub(super) fn note_accepted(&self) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.accepted += 1;
+        if state.accepted >= GROW_AFTER_MAILS && state.permits < CONNECTIONS_MAX {
+            *state = LimitState { permits: state.permits + 1, accepted: 0 };
+            self.free.add_permits(1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_limit_falls_to_the_open_connections_grows_and_is_forgotten() {
+        let limits = SmtpLimits::default();
+        let free = |account: &str| limits.of(account.to_owned()).free.available_permits();
+        let limit = limits.of("a".to_owned());
+
+        let open = limit.acquire(Instant::now()).await.unwrap();
+        assert!(limit.lower(limit.acquire(Instant::now()).await.unwrap()));
+        assert_eq!([free("a"), free("b")], [0, CONNECTIONS_MAX]);
+        assert!(matches!(limit.acquire(Instant::now()).await, Err(SendError::Waiting(_))));
+
+        assert!(!limit.lower(open));
+        assert_eq!(free("a"), 1);
+
+        (0..GROW_AFTER_MAILS).for_each(|_| limit.note_accepted());
+        assert_eq!(free("a"), 2);
+
+        drop(limit);
+        assert_eq!(free("a"), CONNECTIONS_MAX);
+    }
+}
