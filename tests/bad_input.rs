@@ -83,7 +83,15 @@ fn a_check_refuses_what_a_start_refuses() {
     let output = run_node(text, &["--config.check"]);
     let told = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{told}");
-    assert!(told.contains("notifications will fail") && told.ends_with(": good\n"), "{told}");
+    assert!(told.contains("this template will fail") && told.ends_with(": good\n"), "{told}");
+}
+
+#[test]
+fn the_check_names_fallbacks_that_have_no_effect() {
+    let config = "route: {receiver: r}\nreceivers: [{name: r}]\n";
+    let flags = ["--config.check", "--notify.fallback=r=typo", "--notify.fallback=gone=r"];
+    let expected = ["named \"typo\"", "named \"gone\"", "has no integrations"];
+    check_refused(&run_node(config, &flags), &expected);
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod bad_input;
 mod clients;
 mod demo;
 mod escalation;
+mod fallback;
 mod flags_and_reload;
 mod fuzz_seeds;
 mod guide;

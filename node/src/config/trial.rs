@@ -43,7 +43,7 @@ impl Templates {
                 None => _ = good.insert(text),
                 Some(error) => {
                     let mut warning = place.clone();
-                    warning.message = format!("notifications will fail: {error}");
+                    warning.message = format!("this template will fail: {error}");
                     warnings.push(Warning::from(warning));
                 }
             }

@@ -23,7 +23,7 @@ pub struct Trial {
     pub integration: String,
     /// See [`integration_name`].
     pub name: String,
-    /// Why it did not arrive.
+    /// Why it did not arrive as configured.
     pub error: Option<String>,
 }
 
@@ -49,7 +49,9 @@ async fn send(integration: &ActiveIntegration, alert: Alert) -> Trial {
         Ok(Ok(sent)) if sent.missed || sent.postponed.is_some() => {
             Some("some recipients have not got it; the log says why".to_owned())
         }
-        Ok(Ok(_)) => None,
+        Ok(Ok(sent)) => {
+            sent.warnings.first().map(|one| format!("sent, but not as configured: {}", one.text))
+        }
         Ok(Err(error)) => Some(report(&error)),
         Err(_) => Some("no answer in time".to_owned()),
     };

@@ -67,7 +67,7 @@ impl Alert {
     /// The alert for a fallback receiver, with the failure that has brought it there.
     #[must_use]
     pub fn into_fallback(self, cause: &str) -> Self {
-        self.annotated("tocsin_fallback", cause)
+        self.annotated(FALLBACK_ANNOTATION, cause)
     }
 
     fn annotated(self, name: &str, value: &str) -> Self {

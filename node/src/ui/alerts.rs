@@ -14,7 +14,7 @@ use tocsin_service::web::Body;
 use super::cover;
 use super::frame::{Frame, page as answer};
 use super::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state};
-use super::labels::{self, AlertRow, Chip, severity_class, severity_rank};
+use super::labels::{self, AlertRow, Chip, severity_class};
 use super::life::{LastEvent, last_events};
 use super::link;
 use super::params::{Age, AlertsParams, Sort};
@@ -22,6 +22,7 @@ use super::survey::{self, LabelCounts, Severity, Survey, SurveyGroup};
 use super::when::When;
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertView;
+use crate::message::severity_rank;
 
 /// Bounds of one page.
 struct Room {

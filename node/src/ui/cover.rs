@@ -10,12 +10,13 @@ use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
 use tocsin_core::route::RouteRef;
 use tocsin_go::regex::quote_meta;
 
-use super::labels::{severity_class, severity_rank};
+use super::labels::severity_class;
 use super::link;
 use super::params::{Age, AlertsParams};
 use super::survey::{Survey, SurveyGroup};
 use crate::app::{App, Query};
 use crate::engine::{AlertQuery, AlertView};
+use crate::message::severity_rank;
 
 /// Values in a matcher that keeps other alerts out.
 const VALUES_MAX: usize = 50;

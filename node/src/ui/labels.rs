@@ -10,6 +10,7 @@ use tocsin_core::silence::Silence;
 use super::link;
 use super::when::{When, span};
 use crate::engine::{AlertQuery, AlertView, Handle};
+use crate::message::severity_rank;
 
 /// A label that a click turns into a filter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,17 +29,6 @@ impl Chip {
 /// Labels as chips, in order.
 pub(super) fn chips<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Chip> {
     labels.map(|(name, value)| Chip { name: name.to_owned(), value: value.to_owned() }).collect()
-}
-
-/// Rank of a value of the label `severity`: 0 is the most severe. Source: common collections of alerting rules.
-pub(super) fn severity_rank(word: &str) -> u8 {
-    match word.to_ascii_lowercase().as_str() {
-        "critical" | "crit" | "page" | "emergency" | "disaster" | "fatal" | "p1" | "sev1" => 0,
-        "error" | "high" | "major" | "p2" | "sev2" => 1,
-        "warning" | "warn" | "medium" | "minor" | "p3" | "sev3" => 2,
-        "info" | "information" | "informational" | "notice" | "low" | "p4" | "sev4" => 3,
-        _ => 4,
-    }
 }
 
 /// The CSS class of a rank.

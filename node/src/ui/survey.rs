@@ -16,10 +16,10 @@ use tocsin_core::route::RouteRef;
 use tocsin_core::time;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::labels::severity_rank;
 use super::params::{Age, AlertsParams, Sort};
 use crate::app::App;
 use crate::engine::{AlertQuery, AlertView, GroupQuery, GroupView};
+use crate::message::severity_rank;
 
 /// Alerts that have fired for longer are old.
 const OLD_AFTER: Duration = Duration::from_secs(24 * 3600);

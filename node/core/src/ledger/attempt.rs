@@ -83,14 +83,14 @@ impl Ledger {
             for hash in &entry.firing {
                 self.update(*hash, moment, |row| {
                     if row.episode < moment {
-                        row.owe()
+                        row.owe();
                     }
                 });
             }
             for hash in &entry.resolved {
                 self.update(*hash, moment, |row| {
                     if row.owed < moment {
-                        row.waive(moment)
+                        row.waive(moment);
                     }
                 });
             }

@@ -115,7 +115,7 @@ impl AttemptTask {
         let result = match Box::pin(self.send(&mut attempt)).await {
             Ok(mut sent) => {
                 flush.shared.recorder.record(|| self.event(listed, attempt.content.reason));
-                self.record_success(attempt, sent.receiver_data.take()).await;
+                self.record_success(attempt, &mut sent).await;
                 self.finish_partly_sent(sent);
                 Ok(())
             }

@@ -13,7 +13,7 @@ use tracing::warn;
 use super::attempt::{AttemptTask, due};
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::flush::{Flush, GroupContent};
-use crate::notify::ReceiverData;
+use crate::notify::{ReceiverData, Sent};
 use crate::trace::Kind;
 
 /// An attempt that the ledger has recorded.
@@ -61,16 +61,17 @@ impl AttemptTask {
         Some(RecordedAttempt { content, group, data, fallback_cause, notifies_firing, at, moment })
     }
 
-    pub(super) async fn record_success(
-        &self,
-        attempt: RecordedAttempt,
-        new_data: Option<ReceiverData>,
-    ) {
+    pub(super) async fn record_success(&self, attempt: RecordedAttempt, sent: &mut Sent) {
         let Flush { shared, route, batch, span, .. } = &*self.flush;
-        let note = self.report_fallback(&attempt).unwrap_or_default();
-        let history = self.history_entry(&attempt, Outcome::Sent, note);
+        let mut notes = Vec::from_iter(self.report_fallback(&attempt));
+        for warning in &sent.warnings {
+            shared.metrics.warning(warning.kind);
+            notes.push(format!("warning: {}", warning.text));
+        }
+
+        let history = self.history_entry(&attempt, Outcome::Sent, notes.join("; "));
         let RecordedAttempt { content, group, data, at, moment, .. } = attempt;
-        let data = new_data.unwrap_or(data);
+        let data = sent.receiver_data.take().unwrap_or(data);
         let _span = span
             .inner("notify.SetNotifiesStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)

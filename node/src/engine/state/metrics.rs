@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::client::FailureReason;
 use crate::engine::tables::silences::SilenceTable;
-use crate::notify::KINDS;
+use crate::notify::{KINDS, WarningKind};
 use crate::options::Features;
 
 /// The API through which alerts were posted.
@@ -48,6 +48,7 @@ pub(crate) struct EngineCounters {
     processing: Arc<Summary>,
     takeovers: Arc<Family<Counter>>,
     dropped: Arc<Family<Counter>>,
+    warnings: Arc<Family<Counter>>,
     fallbacks: Arc<Family<Counter>>,
 }
 
@@ -60,6 +61,15 @@ impl EngineCounters {
         );
         for cause in DropCause::ALL {
             dropped.with(&[cause.label()]).add(0);
+        }
+
+        let warnings = registry.counters(
+            "tocsin_notification_warnings_total",
+            "Notifications that were sent, but not as configured, by reason.",
+            &["reason"],
+        );
+        for kind in WarningKind::ALL {
+            warnings.with(&[kind.label()]).add(0);
         }
 
         let received = registry.counters(
@@ -145,6 +155,7 @@ impl EngineCounters {
                 )
                 .with(&[]),
             dropped,
+            warnings,
             fallbacks: registry.counters(
                 "tocsin_notify_fallbacks_total",
                 "Firing notifications that a fallback accepted in place of a failing receiver.",
@@ -226,6 +237,10 @@ impl EngineCounters {
 
     pub(in crate::engine) fn fallbacks(&self, receiver: &str, fallback: &str) -> Arc<Counter> {
         self.fallbacks.with(&[receiver, fallback])
+    }
+
+    pub(in crate::engine) fn warning(&self, kind: WarningKind) {
+        self.warnings.with(&[kind.label()]).inc();
     }
 
     pub(in crate::engine) fn takeover(&self, why: &'static str) {
