@@ -323,7 +323,7 @@ pub(crate) fn oauth2(block: &mut Block<'_>, directory: Option<&PathBuf>) -> OAut
     } else if let Err(message) = Link::parse(&token_url)
         && let Some(field) = block.given("token_url")
     {
-        field.warn(format!("this template will fail: {message}"));
+        field.warn(format!("notifications will fail: {message}"));
     }
     if grant_type == JWT_GRANT && !matches!(&*signature_algorithm, "" | "RS256" | "RS384" | "RS512")
     {
