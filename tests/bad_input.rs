@@ -87,10 +87,15 @@ fn a_check_refuses_what_a_start_refuses() {
 }
 
 #[test]
-fn the_check_names_fallbacks_that_have_no_effect() {
+fn the_check_names_flags_that_have_no_effect() {
     let config = "route: {receiver: r}\nreceivers: [{name: r}]\n";
-    let flags = ["--config.check", "--notify.fallback=r=typo", "--notify.fallback=gone=r"];
-    let expected = ["named \"typo\"", "named \"gone\"", "has no integrations"];
+    let flags = [
+        "--config.check",
+        "--notify.fallback=r=typo",
+        "--notify.fallback=gone=r",
+        "--notify.escalation-receiver=lead",
+    ];
+    let expected = ["named \"typo\"", "named \"gone\"", "has no integrations", "named \"lead\""];
     check_refused(&run_node(config, &flags), &expected);
 }
 

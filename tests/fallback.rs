@@ -95,5 +95,5 @@ fn a_redirect_that_drops_the_body_is_shown_and_counted() {
         page(port, "/metrics")
             .contains("tocsin_notification_warnings_total{reason=\"redirect\"} 1")
     );
-    assert!(page(port, "/routes").contains("A fallback receiver has no effect."));
+    assert!(page(port, "/routes").contains("A flag has no effect."));
 }

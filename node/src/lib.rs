@@ -81,9 +81,9 @@ pub enum NodeError {
         "--web.external-url={0} is no address: it begins with http:// or https://, such as http://am.example:9093"
     )]
     ExternalUrl(String),
-    /// `--notify.fallback`; only [`check`] fails with it.
+    /// Flags that name receivers; only [`check`] fails for them.
     #[error("{}", .0.join("\n"))]
-    Fallback(Vec<String>),
+    Flags(Vec<String>),
     /// `--receivers.deny-cidr`.
     #[error("--receivers.deny-cidr")]
     Deny(#[from] BadNetwork),
@@ -176,15 +176,15 @@ pub async fn run(
 
 /// Loads the configuration as a start does, without joining a cluster or sending anything.
 /// # Errors
-/// [`NodeError`] when a node could not start with it, or a fallback would have no effect.
+/// [`NodeError`] when a node could not start with it, or a flag would have no effect.
 pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeError> {
     let external_url = external_url(options, &[])?.into();
     let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
     let parts = |templates| Parts::new(templates, clock, external_url, deny);
     let active = engine::load(options, parts, CancellationToken::new()).await;
-    let mistakes = active.map_err(NodeError::Config)?.fallback_mistakes;
+    let mistakes = active.map_err(NodeError::Config)?.flag_mistakes;
     if !mistakes.is_empty() {
-        return Err(NodeError::Fallback(mistakes));
+        return Err(NodeError::Flags(mistakes));
     }
 
     web::gate(options).map(drop).map_err(NodeError::Web)

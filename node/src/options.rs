@@ -103,6 +103,9 @@ pub struct Options {
     /// How long a firing notification may fail before the fallback receiver is notified
     #[arg(help_heading = OWN_FLAGS, long = "notify.fallback-after", value_name = "TIME", default_value = "2m", value_parser = duration)]
     pub notify_fallback_after: Duration,
+    /// On routes to this receiver, group_wait counts for each alert (repeatable)
+    #[arg(help_heading = OWN_FLAGS, long = "notify.escalation-receiver", value_name = "NAME", action = ArgAction::Append)]
+    pub notify_escalation_receivers: Vec<String>,
     /// Address of API and pages (repeatable)
     #[arg(long = "web.listen-address", value_name = "ADDRESS", default_value = ":9093", action = ArgAction::Append)]
     pub web_listen_addresses: Vec<String>,

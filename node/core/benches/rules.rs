@@ -134,6 +134,7 @@ fn inhibit(alerts: &[(Fingerprint, Labels)]) {
         ends_at: now + Duration::from_secs(300),
         updated_at: now,
         received_at: now,
+        continuity: tocsin_core::outage::Continuity::default(),
         timeout: false,
         explicit_end: false,
         settled: false,

@@ -11,6 +11,7 @@ pub use limit::NameLimit;
 
 use crate::label::Labels;
 use crate::matcher::NameRule;
+use crate::outage::Continuity;
 use crate::time::{self, Offset, OffsetTime, Offsets};
 
 /// An end that is at most this long after the post says that the alert is resolved; a later one is an expiry.
@@ -50,6 +51,8 @@ pub struct Alert {
     pub updated_at: Timestamp,
     /// When it was first posted since it began to fire.
     pub received_at: Timestamp,
+    /// What it keeps of earlier posts.
+    pub continuity: Continuity,
     /// `ends_at` was computed from the resolve timeout.
     pub timeout: bool,
     /// The sender said that it is resolved: `ends_at` is no expiry.
@@ -67,6 +70,7 @@ impl Alert {
             ends_at: self.ends_at,
             updated_at: self.updated_at,
             received_at: self.received_at,
+            continuity: self.continuity,
             timeout: self.timeout,
             explicit_end: self.explicit_end,
             settled: false,
@@ -86,7 +90,7 @@ impl Alert {
             timeout,
             explicit_end,
             offsets,
-            settled: _,
+            ..
         } = self.times().merged_with(stored, now);
         Self { starts_at, ends_at, updated_at, received_at, timeout, explicit_end, offsets, ..self }
     }
@@ -127,6 +131,7 @@ impl AlertInput {
             ends_at: times.ends_at,
             updated_at: times.updated_at,
             received_at: times.received_at,
+            continuity: times.continuity,
             timeout: times.timeout,
             explicit_end: times.explicit_end,
             offsets: Offsets { start, end },
@@ -142,6 +147,7 @@ pub struct Times {
     pub ends_at: Timestamp,
     pub updated_at: Timestamp,
     pub received_at: Timestamp,
+    pub continuity: Continuity,
     pub timeout: bool,
     pub explicit_end: bool,
     /// The end stands, whatever posts this node may have missed: a node has found the alert
@@ -173,6 +179,7 @@ impl Times {
             ends_at,
             updated_at: now,
             received_at: now,
+            continuity: Continuity::default(),
             timeout,
             explicit_end,
             settled: false,

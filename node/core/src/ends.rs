@@ -19,9 +19,6 @@ const POSTS_MISSING_AFTER: Duration = Duration::from_secs(2 * 60);
 /// The least time that sources then get to repeat their alerts.
 const GRACE_WITHOUT_POSTS: Duration = Duration::from_secs(3600);
 
-/// An acknowledged alert that fires again sooner than this after its end is the same outage.
-const ACKNOWLEDGED_AFTER_END: Duration = Duration::from_secs(15 * 60);
-
 /// What a node knows of posts that it may have missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Evidence {
@@ -107,20 +104,6 @@ pub fn may_be_held(alert: &Times) -> bool {
     !alert.explicit_end && !alert.settled
 }
 
-/// Whether the acknowledgement of an alert, made at `since`, has ended with it: it has been over for a while, or was when it was acknowledged. An end that
-/// is only guessed, since posts may have been missed, ends nothing.
-#[must_use]
-pub fn ends_acknowledgement(
-    alert: &Times,
-    since: Timestamp,
-    evidence: &Evidence,
-    now: Timestamp,
-) -> bool {
-    let end = end(alert, evidence);
-    let is_known = alert.explicit_end || evidence.is_complete();
-    is_known && end <= now && (end <= since || time::add(end, ACKNOWLEDGED_AFTER_END) <= now)
-}
-
 /// What an integration has heard of the ends of a group's alerts.
 #[derive(Debug)]
 pub struct NotifiedEnds {
@@ -180,6 +163,7 @@ mod tests {
             ends_at: at(ends_at),
             updated_at: at(updated_at),
             received_at: at(-10_000),
+            continuity: crate::outage::Continuity::default(),
             timeout: false,
             explicit_end: false,
             settled: false,
@@ -261,15 +245,14 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_ends_a_quarter_of_an_hour_after_its_alert() {
-        let ends = |alert, evidence: Evidence, now| {
-            ends_acknowledgement(&alert, at(0), &evidence, at(now))
-        };
+    fn an_outage_ends_a_quarter_of_an_hour_after_its_alert() {
+        let ends =
+            |alert, evidence: Evidence, now| crate::outage::is_over(&alert, &evidence, at(now));
         let quarter = 900;
         assert!(!ends(expiring(0, 100), Evidence::COMPLETE, 99));
         assert!(!ends(expiring(0, 100), Evidence::COMPLETE, 100 + quarter - 1));
         assert!(ends(expiring(0, 100), Evidence::COMPLETE, 100 + quarter));
-        assert!(ends(expiring(-90, -1), Evidence::COMPLETE, 1));
+        assert!(!ends(expiring(-90, -1), Evidence::COMPLETE, 1));
         assert!(!ends(expiring(0, 100), split(false, 0), 10_000));
         assert!(ends(resolved(expiring(0, 100)), split(false, 0), 100 + quarter));
     }

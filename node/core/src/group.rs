@@ -398,7 +398,7 @@ impl Groups {
 
     /// Nothing mutes an alert of a quiet group any more, or not from `at` on: the group is due `group_wait` later, but not before `earliest`.
     pub fn wake(&mut self, id: GroupId, at: Timestamp, earliest: Timestamp) {
-        let due = |route: &Route| Nanos::after(at, route.group_wait).max(earliest.into());
+        let due = |route: &Route| Nanos::after(at, route.timer_wait()).max(earliest.into());
         self.retime(id, |timer, route| timer.wake(due(route), route));
     }
 

@@ -8,6 +8,7 @@ use crate::alert::{Alert, Times};
 use crate::ends::{self, Evidence};
 use crate::label::{Labels, Lookup};
 use crate::matcher::Matchers;
+use crate::outage::Continuity;
 use crate::time::{self, Offsets};
 
 /// The name of the alert about a lost heartbeat. Usual routes send the heartbeat's own name to nobody.
@@ -109,6 +110,7 @@ impl HeartbeatSource {
             ends_at: if fires { time::add(now, LOST_LASTS) } else { now },
             updated_at: now,
             received_at: now,
+            continuity: Continuity::default(),
             timeout: false,
             explicit_end: !fires,
             offsets: Offsets::default(),

@@ -196,6 +196,7 @@ mod tests {
             ends_at,
             updated_at: now,
             received_at: now,
+            continuity: crate::outage::Continuity::default(),
             timeout: false,
             explicit_end,
             settled: false,

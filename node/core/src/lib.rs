@@ -21,6 +21,7 @@ pub mod mute;
 pub mod nflog;
 pub mod notification;
 pub mod notified;
+pub mod outage;
 pub mod report;
 pub mod route;
 pub mod silence;

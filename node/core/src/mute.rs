@@ -134,6 +134,26 @@ pub fn opens_at(
     moments.find(|moment| out_of_hours(route, intervals, *moment).is_none())
 }
 
+/// The last moment after `from` and until `until` at which a minute ended that muted the route.
+/// Looks back for eight days at most.
+#[must_use]
+pub fn last_opened(
+    route: &Route,
+    intervals: &Intervals,
+    from: Timestamp,
+    until: Timestamp,
+) -> Option<Timestamp> {
+    if route.active.is_empty() && route.mute.is_empty() {
+        return None;
+    }
+
+    let from = from.max(time::sub(until, OPENS_WITHIN));
+    let minutes = from.as_second().div_euclid(60)..until.as_second().div_euclid(60);
+    let mut starts = minutes.filter_map(|minute| Timestamp::from_second(minute * 60).ok());
+    let muted = starts.rfind(|start| out_of_hours(route, intervals, *start).is_some())?;
+    Some(time::add(muted, Duration::from_secs(60)))
+}
+
 /// As [`opens_at`], for people who ask: within the next eight days.
 #[must_use]
 pub fn opens_soon(route: &Route, intervals: &Intervals, now: Timestamp) -> Option<Timestamp> {

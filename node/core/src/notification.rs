@@ -62,6 +62,8 @@ pub enum MuteCause {
     Acknowledged,
     /// A reload has moved the firing alert to other groups, which notify about it.
     Moved,
+    /// On an escalation route: the firing alert has not waited for `group_wait` yet.
+    Waiting,
 }
 
 /// What distinguishes integrations.
@@ -109,7 +111,7 @@ impl Policy {
     /// Whether the alert has ended, and no mute holds back its resolution.
     pub(crate) fn resolves(&self, member: &MemberState) -> bool {
         let passes_mute = match member.mute {
-            None => true,
+            None | Some(MuteCause::Waiting) => true,
             Some(MuteCause::Silenced) => self.keeps_incidents,
             Some(MuteCause::Inhibited | MuteCause::Acknowledged | MuteCause::Moved) => false,
         };

@@ -81,7 +81,9 @@ pub struct Route {
     pub receiver: Box<str>,
     /// How alerts are put into groups; names are sorted.
     pub group_by: GroupBy,
-    /// How long a new group waits for more alerts.
+    /// See [`Routes::set_escalation_receivers`].
+    pub has_escalation_receiver: bool,
+    /// How long a new group waits for more alerts; on an escalation route, how long each alert waits.
     pub group_wait: Duration,
     /// Time between two flushes of a group; never zero.
     pub group_interval: Duration,
@@ -106,6 +108,19 @@ pub struct Route {
 }
 
 impl Route {
+    /// Whether `group_wait` counts for each alert rather than for the group.
+    #[must_use]
+    pub fn is_escalation(&self) -> bool {
+        self.has_escalation_receiver
+            || (self.group_by == GroupBy::All && self.group_wait > self.group_interval)
+    }
+
+    /// How long the timer of a new or quiet group waits.
+    #[must_use]
+    pub fn timer_wait(&self) -> Duration {
+        if self.is_escalation() { Duration::ZERO } else { self.group_wait }
+    }
+
     /// The labels of the alert's group in this route; those the alert lacks are absent.
     #[must_use]
     pub fn group_labels(&self, labels: &dyn Lookup) -> Labels {
@@ -189,6 +204,7 @@ impl Routes {
         let above = Route {
             receiver: "".into(),
             group_by: GroupBy::Names(Vec::new()),
+            has_escalation_receiver: false,
             group_wait: Duration::from_secs(30),
             group_interval: Duration::from_secs(5 * 60),
             repeat_interval: Duration::from_secs(4 * 3600),
@@ -205,6 +221,15 @@ impl Routes {
         add(&mut routes, root, &above, None)?;
         let routes = routes.into_iter().map(Arc::new).collect();
         Ok(Self { routes, unreached: Vec::new(), matchers: OnceLock::new() })
+    }
+
+    /// Makes all routes to these receivers escalation routes.
+    pub fn set_escalation_receivers(&mut self, names: &[String]) {
+        for route in &mut self.routes {
+            if names.iter().any(|name| **name == *route.receiver) {
+                Arc::make_mut(route).has_escalation_receiver = true;
+            }
+        }
     }
 
     /// Adds a route for each of these receivers to which none leads. No alert takes it, but a receiver that was notified under another configuration
@@ -375,6 +400,7 @@ fn inherit(spec: RouteSpec, parent: &Route, position: Option<usize>) -> Result<R
     Ok(Route {
         receiver: spec.receiver.map_or_else(|| parent.receiver.clone(), Into::into),
         group_by: spec.group_by.map_or_else(|| parent.group_by.clone(), sorted),
+        has_escalation_receiver: false,
         group_wait: spec.group_wait.unwrap_or(parent.group_wait),
         group_interval,
         repeat_interval,

@@ -15,7 +15,7 @@ use tocsin_go::regex::BadRegex;
 
 pub use silencer::Silencer;
 
-use crate::label::{Labels, Lookup};
+use crate::label::{Fingerprint, Labels, Lookup};
 use crate::matcher::{MatchOp, Matcher, Matchers, NameRule, write_matcher};
 use crate::time;
 
@@ -75,10 +75,19 @@ pub const ACKNOWLEDGEMENT_COMMENT: &str = "I'm on it";
 pub const ACKNOWLEDGEMENT_LENGTH: Duration = Duration::from_secs(8 * 3600);
 
 impl Silence {
-    /// Whether it says that somebody has taken an alert.
+    /// Whether it acknowledges an alert: it has the annotation, and its matchers are plain labels.
     #[must_use]
     pub fn is_acknowledgement(&self) -> bool {
         self.annotations.get(ACKNOWLEDGEMENT) == "true"
+            && matches!(&self.matcher_sets[..], [set] if set.iter().all(|one| one.op() == MatchOp::Equal))
+    }
+
+    /// The one alert that an acknowledgement covers.
+    #[must_use]
+    pub fn acknowledged_alert(&self) -> Option<Fingerprint> {
+        let matchers = self.matcher_sets.first().filter(|_| self.is_acknowledgement())?;
+        let labels: Labels = matchers.iter().map(|one| (one.name(), one.value())).collect();
+        Some(labels.without_empty().fingerprint())
     }
 
     /// Its comment; of an acknowledgement, what its author says beyond that, which may be nothing.
@@ -96,10 +105,24 @@ impl Silence {
         state(self.starts_at, self.ends_at, now)
     }
 
-    /// Whether any of its matcher sets holds, whatever its state.
+    /// Whether any of its matcher sets holds, whatever its state. An acknowledgement does not
+    /// match an alert with additional labels.
     #[must_use]
     pub fn matches(&self, labels: &(impl Lookup + ?Sized)) -> bool {
-        self.matcher_sets.iter().any(|set| set.matches(labels))
+        let names_all = |set: &Matchers| {
+            let mut is_named = true;
+            labels.each(&mut |name, _| is_named &= set.iter().any(|one| one.name() == name));
+            is_named
+        };
+        self.matcher_sets
+            .iter()
+            .any(|set| set.matches(labels) && (!self.is_acknowledgement() || names_all(set)))
+    }
+
+    /// When it ended, if it was active at some time before `now`.
+    #[must_use]
+    pub fn ended_at(&self, now: Timestamp) -> Option<Timestamp> {
+        (self.starts_at < self.ends_at && self.ends_at <= now).then_some(self.ends_at)
     }
 
     /// When it may be deleted.

@@ -341,10 +341,10 @@ impl Handle {
         Some((integrations().next()?.receiver.clone(), latest.collect()))
     }
 
-    /// Why values of `--notify.fallback` have no effect with the loaded configuration.
+    /// Why flags that name receivers have no effect with the loaded configuration.
     #[must_use]
-    pub fn fallback_mistakes(&self) -> Vec<String> {
-        self.shared.active.load().fallback_mistakes.clone()
+    pub fn flag_mistakes(&self) -> Vec<String> {
+        self.shared.active.load().flag_mistakes.clone()
     }
 
     /// Whether new alerts are refused, because the limit of stored ones is reached.

@@ -18,6 +18,7 @@ pub(super) struct Config {
     pub(super) inhibits: bool,
     /// `--notify.fallback-after`, if all receivers fall back to [`FALLBACK`].
     pub(super) fallback_after: Option<Ms>,
+    pub(super) escalation_receiver: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -42,6 +43,11 @@ pub(super) struct Endpoint {
 }
 
 impl Config {
+    pub(super) fn escalates(&self, route: &Route) -> bool {
+        self.escalation_receiver == Some(route.receiver)
+            || (!route.groups_by_name && route.group_wait > route.group_interval)
+    }
+
     pub(super) fn add_fallback(&mut self, after: Ms) {
         self.fallback_after = Some(after);
         self.endpoints.push(Endpoint { receiver: FALLBACK, send_resolved: true, timeout: None });

@@ -29,11 +29,12 @@ pub(super) fn scenario(seed: u64) -> Scenario {
     generator.config();
     generator.alerts();
 
-    let features: [(u64, Feature); 7] = [
+    let features: [(u64, Feature); 8] = [
         (3, Generator::acknowledgements),
         (8, Generator::storm),
         (3, Generator::silences),
         (3, Generator::reloads),
+        (4, Generator::escalation),
         (3, Generator::clock_skew),
         (2, Generator::receiver_faults),
         (2, Generator::cluster_faults),
@@ -96,7 +97,7 @@ impl Generator {
         let routes = teams.into_iter().map(|team| self.route(team, receivers)).collect();
 
         self.scenario.config =
-            Config { routes, endpoints, inhibits: self.random.one_in(3), fallback_after: None };
+            Config { routes, endpoints, inhibits: self.random.one_in(3), ..Config::default() };
     }
 
     fn route(&mut self, team: Option<&'static str>, receivers: usize) -> Route {
@@ -163,7 +164,15 @@ impl Generator {
         }
     }
 
+    fn escalation(&mut self) {
+        let receiver = self.random.choose(&self.scenario.config.routes).receiver;
+        self.scenario.config.escalation_receiver = Some(receiver);
+    }
+
     fn acknowledgements(&mut self) {
+        self.scenario.alerts[1] = self.scenario.alerts[0];
+        self.scenario.has_wider_alert = true;
+
         for _ in 0..=self.random.below(3) {
             let outage = self.random.choose(&self.outages);
             let start = outage.during.start + self.time(15 * SECOND..MINUTE);

@@ -132,6 +132,7 @@ struct WebhookAlert {
 #[derive(Deserialize)]
 struct WebhookLabels {
     instance: String,
+    wider: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -145,7 +146,7 @@ fn parse(body: &[u8]) -> Request {
     let mut request = Request { route, ..Request::default() };
 
     for alert in webhook.alerts {
-        let index = alert.labels.instance.parse().unwrap();
+        let index = alert.labels.wider.unwrap_or(alert.labels.instance).parse().unwrap();
         let list =
             if alert.status == "firing" { &mut request.firing } else { &mut request.resolved };
         list.push(index);

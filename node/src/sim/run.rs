@@ -144,6 +144,10 @@ impl Stage {
         let last_reload = self.scenario.reloads.iter().rfind(|reload| reload.at <= self.now());
         let config_file = self.write_config(node, last_reload.copied().unwrap_or_default());
         let mut options = Options { config_file, storage_path, ..Options::default() };
+        if let Some(receiver) = self.scenario.config.escalation_receiver {
+            options.notify_escalation_receivers =
+                vec![format!("receiver{receiver}"), format!("renamed{receiver}")];
+        }
         if let Some(after) = self.scenario.config.fallback_after {
             options.notify_fallbacks.push("*=fallback".parse().unwrap());
             options.notify_fallback_after = Duration::from_millis(after.unsigned_abs());
@@ -285,6 +289,10 @@ impl Stage {
 
     fn labels(&self, index: usize) -> Labels {
         let alert = self.scenario.alerts[index];
+        if index == 1 && self.scenario.has_wider_alert {
+            return self.labels(0).iter().chain([("wider", "1")]).collect();
+        }
+
         Labels::new([
             ("alertname", alert.name),
             ("instance", &index.to_string()),

@@ -20,6 +20,8 @@ pub(super) struct Scenario {
     /// The greatest latency of a connection between nodes.
     pub(super) latency: Ms,
     pub(super) alerts: Vec<Alert>,
+    /// Alert 1 has all labels of alert 0, and one more.
+    pub(super) has_wider_alert: bool,
     pub(super) posts: Vec<Post>,
     pub(super) silences: Vec<Silence>,
     pub(super) reloads: Vec<Reload>,

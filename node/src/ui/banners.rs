@@ -84,9 +84,9 @@ fn of_nodes(app: &App, view: &View) -> Vec<Banner> {
             to: "status".to_owned(),
         });
     };
-    let mistakes = app.engine.fallback_mistakes();
+    let mistakes = app.engine.flag_mistakes();
     if !mistakes.is_empty() {
-        add("bad", "A fallback receiver has no effect.".to_owned(), &mistakes.join(". "));
+        add("bad", "A flag has no effect.".to_owned(), &mistakes.join(". "));
     }
     if app.engine.is_full() {
         let max = app.engine.options().alerts_max;

@@ -91,7 +91,7 @@ impl Timer {
             (Some(last), _) if last.flush_now => time::sub(next, route.group_interval),
             (Some(_), _) => next,
             (None, Some(former)) => former.due.get(),
-            (None, None) => first_due(first, route.group_wait).max(now),
+            (None, None) => first_due(first, route.timer_wait()).max(now),
         };
 
         self.since = since.into();
@@ -124,7 +124,7 @@ impl Timer {
     /// Makes the group due now if it would wait for longer than its route allows.
     pub(super) fn bring_forward(&mut self, route: &Route, now: Timestamp) {
         let interval = if self.has_ticked { route.group_interval } else { Duration::ZERO };
-        if Some(Nanos::after(now, route.group_wait.max(interval))) < self.due() {
+        if Some(Nanos::after(now, route.timer_wait().max(interval))) < self.due() {
             self.due = now.into();
             self.woken = Nanos::LAST;
         }
@@ -166,7 +166,7 @@ impl Timer {
             return;
         }
 
-        if route.group_wait > route.group_interval {
+        if route.timer_wait() > route.group_interval {
             self.woken = self.woken.min(due);
         } else {
             self.due = self.due.min(due);

@@ -12,6 +12,9 @@ use crate::time;
 /// How long a finished row overrides older copies of itself.
 const FINISHED_KEEP: Duration = Duration::from_secs(2 * 3600);
 
+/// The bits of a [`Moment`] below its milliseconds.
+const COUNTER_BITS: u32 = 16;
+
 /// A notification about one alert that will not be delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dropped {
@@ -80,6 +83,17 @@ impl Ledger {
                 }
             });
         }
+    }
+
+    /// An acknowledgement has ended `at`: what the receiver was told before that is stale.
+    pub fn end_acknowledged(&mut self, hash: u64, at: Timestamp, moment: Moment) {
+        // Every node computes the same episode, so the alert is owed only once.
+        let ended = at.as_millisecond().max(0).cast_unsigned() << COUNTER_BITS;
+        self.update(hash, moment, |row| {
+            if row.is_known() && row.opened.max(row.episode) < ended {
+                row.end_episode(ended);
+            }
+        });
     }
 
     /// Records what a flush finds.
@@ -183,7 +197,7 @@ impl Ledger {
 }
 
 fn millis(moment: Moment) -> u64 {
-    moment >> 16
+    moment >> COUNTER_BITS
 }
 
 /// `withheld_at` moves in such steps, so that a long mute causes few writes.

@@ -1,6 +1,6 @@
 //! Finds the silences that match an alert, with an index over their matchers and a cache of the matches of each alert.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -27,6 +27,8 @@ pub struct Silencer {
     /// Rises with each new identity.
     version: u64,
     cache: HashMap<Fingerprint, Matches>,
+    /// The acknowledgements by their alerts.
+    acknowledged: BTreeSet<(Fingerprint, Slot)>,
 }
 
 type Slot = u32;
@@ -54,11 +56,13 @@ impl Silencer {
             .get(&silence.id)
             .and_then(|slot| self.slots.get_mut(*slot as usize)?.as_mut());
         if let Some(indexed) = known {
-            if indexed.silence.matcher_sets == silence.matcher_sets {
+            if indexed.silence.matcher_sets == silence.matcher_sets
+                && indexed.silence.is_acknowledgement() == silence.is_acknowledgement()
+            {
                 indexed.silence = silence;
                 return;
             }
-            self.remove(&silence.id); // Only a record that Tocsin did not write can do this.
+            self.remove(&silence.id);
         }
         self.version += 1;
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -75,6 +79,7 @@ impl Silencer {
         });
         let keys = keys.collect();
         self.by_id.insert(silence.id.clone(), slot);
+        self.acknowledged.extend(silence.acknowledged_alert().map(|alert| (alert, slot)));
         self.arrivals.insert(self.version, slot);
         self.slots[slot as usize] = Some(Indexed { silence, version: self.version, keys });
     }
@@ -86,6 +91,9 @@ impl Silencer {
         for (list, key) in &indexed.keys {
             self.index.remove(*list, key);
             self.free_lists.push(*list);
+        }
+        if let Some(alert) = indexed.silence.acknowledged_alert() {
+            self.acknowledged.remove(&(alert, slot));
         }
         self.arrivals.remove(&indexed.version);
         self.free.push(slot);
@@ -140,6 +148,26 @@ impl Silencer {
         self.cache
             .insert(fingerprint, Matches { version: self.version, matching: matching.into() });
         ids
+    }
+
+    /// The last time until `now` at which a silence of the alert ended.
+    pub fn last_end(
+        &mut self,
+        fingerprint: Fingerprint,
+        labels: &dyn Lookup,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        // Brings the cache up to date.
+        self.silenced_by(fingerprint, labels, now);
+
+        let matching = self.cache.get(&fingerprint)?.matching.iter();
+        matching.filter_map(|at| self.indexed(*at)?.silence.ended_at(now)).max()
+    }
+
+    /// The acknowledgements of an alert, whatever their state.
+    pub fn acknowledgements(&self, alert: Fingerprint) -> impl Iterator<Item = &Arc<Silence>> {
+        let slots = self.acknowledged.range((alert, 0)..=(alert, Slot::MAX));
+        slots.filter_map(|(_, slot)| Some(&self.slots.get(*slot as usize)?.as_ref()?.silence))
     }
 
     /// As [`Silencer::silenced_by`], for label sets that are not worth caching.

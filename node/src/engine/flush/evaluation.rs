@@ -74,6 +74,8 @@ pub(super) struct Findings {
     pub(super) ended: Vec<EndedMember>,
     /// The hashes of the members that were active at the tick, and have resolved since.
     pub(super) missed: Vec<u64>,
+    /// The hashes of members that were acknowledged, each with the end of that.
+    pub(super) unacknowledged: Vec<(u64, Timestamp)>,
     /// Silences that end with their alerts.
     pub(super) acknowledgements_over: Vec<Box<str>>,
     /// For the lives of the alerts.
@@ -142,7 +144,8 @@ impl Flush {
             };
             if batch.moved.contains(&member.alert) && !state.has_ended() {
                 // Other groups notify of it.
-                state.mute = state.mute.or(Some(MuteCause::Moved));
+                let mute = state.mute.filter(|mute| *mute != MuteCause::Waiting);
+                state.mute = mute.or(Some(MuteCause::Moved));
                 evaluation.content.members.push(state);
             } else {
                 evaluation.add(member, state, suppression);
@@ -150,6 +153,8 @@ impl Flush {
                 if state.has_ended() && mutes.was_due(&alert) {
                     evaluation.found.missed.push(hash);
                 }
+                let unacknowledged = mutes.unacknowledged_at(&alert).map(|at| (hash, at));
+                evaluation.found.unacknowledged.extend(unacknowledged);
 
                 let has_ended = state.has_ended();
                 let alert = member.alert;

@@ -82,7 +82,7 @@ impl Flush {
             self.shared.dispatch.rest(self.batch.id, is_quiet);
 
             // After a message, the next regular flush is the earliest that the group allows.
-            let may_wait_longer = self.route.group_wait > self.route.group_interval;
+            let may_wait_longer = self.route.timer_wait() > self.route.group_interval;
             if may_wait_longer || !is_due.contains(&true) {
                 self.shared.wake(&[self.batch.id]);
             }

@@ -7,11 +7,13 @@ use tocsin_core::ends::{self, Evidence};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression, out_of_hours};
 use tocsin_core::notification::{MemberState, MuteCause};
+use tocsin_core::outage;
 use tocsin_core::silence::Silence;
 
 use super::Flush;
 use super::life::MuteSource;
 use crate::engine::state::Shared;
+use crate::engine::state::escalation::Escalation;
 use crate::engine::state::event_data;
 use crate::engine::tables::alerts::AlertRef;
 use crate::events::EventData;
@@ -21,6 +23,7 @@ pub(super) struct Mutes<'a> {
     flush: &'a Flush,
     now: Timestamp,
     evidence: Evidence,
+    escalation: Option<Escalation<'a>>,
     /// The time intervals that mute the group.
     pub(super) closed: Option<OutOfHours>,
     /// For the event recorder; empty unless it is on.
@@ -43,7 +46,8 @@ impl<'a> Mutes<'a> {
         let now = shared.clock.now();
         let closed = out_of_hours(route, &active.config.intervals, batch.tick.max(now));
         let evidence = shared.evidence();
-        Self { flush, now, evidence, closed, events: Vec::new(), over: Vec::new() }
+        let escalation = Escalation::of(shared, active, route, now);
+        Self { flush, now, evidence, escalation, closed, events: Vec::new(), over: Vec::new() }
     }
 
     pub(super) fn of(&mut self, alert: &AlertRef<'_>) -> MutedMember {
@@ -64,6 +68,7 @@ impl<'a> Mutes<'a> {
             _ if is_acknowledged => Some(MuteCause::Acknowledged),
             Some(Suppression::Inhibition) => Some(MuteCause::Inhibited),
             Some(_) => Some(MuteCause::Silenced),
+            None if !has_ended && self.is_waiting(alert, self.now) => Some(MuteCause::Waiting),
             None => None,
         };
         let resolved_at = has_ended.then(|| alert.times().ends_at);
@@ -79,10 +84,21 @@ impl<'a> Mutes<'a> {
 
         (times.starts_at..times.ends_at).contains(&tick)
             && !batch.is_waiting
+            && !self.is_waiting(alert, tick)
             && !batch.moved.contains(&alert.fingerprint())
             && alert.inhibited_by(tick, &self.evidence).is_none()
             && out_of_hours(route, &active.config.intervals, tick).is_none()
             && shared.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
+    }
+
+    /// When the alert's last acknowledgement was withdrawn or expired.
+    pub(super) fn unacknowledged_at(&self, alert: &AlertRef<'_>) -> Option<Timestamp> {
+        let all = self.flush.shared.tables.silences.acknowledgements(alert.fingerprint());
+        all.iter().filter_map(|silence| silence.ended_at(self.now)).max()
+    }
+
+    fn is_waiting(&self, alert: &AlertRef<'_>, at: Timestamp) -> bool {
+        self.escalation.as_ref().is_some_and(|escalation| at < escalation.due_at(alert, at))
     }
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.
@@ -97,8 +113,7 @@ impl<'a> Mutes<'a> {
             if !silence.is_acknowledgement() {
                 return true;
             }
-            let has_ended =
-                ends::ends_acknowledgement(&times, silence.starts_at, &self.evidence, self.now);
+            let has_ended = outage::is_over(&times, &self.evidence, self.now);
             if has_ended {
                 self.over.push(silence.id.clone());
             }

@@ -36,6 +36,9 @@ impl Flush {
         if !policy.is_fallback {
             view.ledger.owe_missed(&self.found.missed, batch.tick, moment);
         }
+        for (hash, at) in &self.found.unacknowledged {
+            view.ledger.end_acknowledged(*hash, *at, moment);
+        }
         view.ledger.flush(group, &policy, moment);
         // Only one node drops, so that each drop is reported once.
         if self.is_owner() {

@@ -10,9 +10,11 @@ use tocsin_core::group::{Group, GroupId};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
+use tocsin_core::time;
 
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
+use crate::engine::state::escalation::Escalation;
 use crate::engine::state::ledgers;
 use crate::engine::tables::alerts::AlertRef;
 
@@ -30,6 +32,8 @@ pub struct UpcomingNotification {
     pub group_key: Arc<str>,
     /// When, unless the alert ends or is muted before.
     pub at: Timestamp,
+    /// The group is on an escalation route.
+    pub is_escalation: bool,
 }
 
 impl Shared {
@@ -55,7 +59,13 @@ impl Shared {
                         let at = self.notifies_at(group, route, &alert, &active, &mut notified)?;
                         let receiver = route.receiver.clone();
                         let (alert, group_key) = (alert.fingerprint(), Arc::clone(&group.key));
-                        Some(UpcomingNotification { alert, receiver, group_key, at: at.max(now) })
+                        Some(UpcomingNotification {
+                            alert,
+                            receiver,
+                            group_key,
+                            at: at.max(now),
+                            is_escalation: route.is_escalation(),
+                        })
                     }));
                 });
             });
@@ -72,8 +82,24 @@ impl Shared {
         active: &ActiveConfig,
         notified: &mut HashMap<GroupId, HashSet<u64>>,
     ) -> Option<Timestamp> {
-        let due = group.due().filter(|_| !group.is_flushing())?;
+        let mut due = group.due().filter(|_| !group.is_flushing())?;
         active.integrations(&route.receiver).first()?;
+
+        if let Some(escalation) = Escalation::of(self, active, route, due) {
+            let is_silenced =
+                !self.tables.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
+            let at = Some(escalation.due_at(alert, due)).filter(|_| !is_silenced)?;
+            if at > due {
+                // A group that has already been notified keeps to its regular flushes.
+                let just_before = time::sub(at, std::time::Duration::from_nanos(1));
+                due = if group.is_quiet() {
+                    at
+                } else {
+                    time::next_step(due, route.group_interval, just_before)
+                };
+            }
+        }
+
         let is_muted = out_of_hours(route, &active.config.intervals, due).is_some()
             || !self.tables.silences.silenced_by(alert.fingerprint(), alert, due).is_empty();
         let known = notified.entry(group.id).or_insert_with(|| {

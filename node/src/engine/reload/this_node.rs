@@ -84,6 +84,8 @@ pub(crate) async fn load(
         let mut config =
             config::load(&flags.config_file, flags.features).map_err(ReloadError::Config)?;
         config::add_silences(&mut config, &flags).map_err(ReloadError::Config)?;
+        Arc::make_mut(&mut config.routes)
+            .set_escalation_receivers(&flags.notify_escalation_receivers);
         let templates = templates(&config);
         if let Ok(templates) = &templates {
             config.warnings.extend(config.try_out(templates));
@@ -99,13 +101,8 @@ pub(crate) async fn load(
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let smtp_accounts =
         Arc::new(accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default());
-    ActiveConfig::build(
-        config,
-        &options.notify_fallbacks,
-        Parts { smtp_accounts, ..parts(templates) },
-        stop,
-    )
-    .map_err(ReloadError::Build)
+    ActiveConfig::build(config, options, Parts { smtp_accounts, ..parts(templates) }, stop)
+        .map_err(ReloadError::Build)
 }
 
 fn templates(config: &Config) -> Result<Templates, ReloadError> {

@@ -4,20 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use tocsin_core::fallback::{FallbackRule, is_fallback};
+use tocsin_core::fallback::is_fallback;
 use tocsin_core::label::Labels;
 use tocsin_core::route::{Route, Routes};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::fallback;
 use super::integration::{ActiveIntegration, ambiguous_destinations};
+use super::{fallback, flag_mistakes};
 use crate::client::{BuildError, report};
 use crate::config::Config;
 use crate::engine::tables::ledger::Addressee;
 use crate::exporter;
 use crate::message::{self, Kv};
 use crate::notify::Parts;
+use crate::options::Options;
 use crate::trace::Sink;
 
 /// The configuration in effect. A reload replaces it and cancels its `stop`.
@@ -26,8 +27,8 @@ pub(crate) struct ActiveConfig {
     pub(in crate::engine) largest_group_interval: Duration,
     /// No further request may begin; requests under way finish.
     pub(in crate::engine) stop: CancellationToken,
-    /// Values of `--notify.fallback` that have no effect. The node runs without them.
-    pub(crate) fallback_mistakes: Vec<String>,
+    /// Flags whose receivers cannot be used. The node runs without them.
+    pub(crate) flag_mistakes: Vec<String>,
     receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
     parts: Parts,
     /// The exporter of spans, if tracing is configured.
@@ -40,11 +41,12 @@ impl ActiveConfig {
     /// Every integration that cannot be built, and tracing if it cannot.
     pub(in crate::engine) fn build(
         config: Arc<Config>,
-        fallbacks: &[FallbackRule],
+        options: &Options,
         parts: Parts,
         stop: CancellationToken,
     ) -> Result<Self, Vec<BuildError>> {
         let (mut receivers, mut failures) = (HashMap::new(), Vec::new());
+        let fallbacks = &options.notify_fallbacks;
         let ambiguous = ambiguous_destinations(&config);
         for receiver in &config.receivers {
             let build =
@@ -63,7 +65,7 @@ impl ActiveConfig {
         drop(ambiguous);
 
         fallback::attach(&mut receivers, fallbacks);
-        let fallback_mistakes = fallback::mistakes(&config, fallbacks);
+        let flag_mistakes = flag_mistakes::find(&config, options);
 
         let intervals = config.routes.iter().map(|(_, route)| route.group_interval);
         let largest_group_interval = intervals.max().unwrap_or_default();
@@ -76,15 +78,7 @@ impl ActiveConfig {
         if !failures.is_empty() {
             return Err(failures);
         }
-        Ok(Self {
-            largest_group_interval,
-            stop,
-            fallback_mistakes,
-            receivers,
-            parts,
-            spans,
-            config,
-        })
+        Ok(Self { largest_group_interval, stop, flag_mistakes, receivers, parts, spans, config })
     }
 
     pub(in crate::engine) fn routes(&self) -> &Arc<Routes> {

@@ -10,7 +10,6 @@ use tocsin_core::fallback::{FallbackRule, fallback_of};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::integration::ActiveIntegration;
-use crate::config::Config;
 use crate::engine::tables::ledger::Addressee;
 
 /// Appends to each receiver's integrations those of its fallback, but not the fallback's fallback.
@@ -27,28 +26,6 @@ pub(super) fn attach(
     for integration in added {
         receivers.entry(integration.addressee.receiver.clone()).or_default().push(integration);
     }
-}
-
-/// One line for each name in the rules that cannot work with this configuration.
-pub(super) fn mistakes(config: &Config, rules: &[FallbackRule]) -> Vec<String> {
-    let find = |name: &str| config.receivers.iter().find(|receiver| *receiver.name == *name);
-    let mut lines = Vec::new();
-
-    for rule in rules {
-        for name in rule.receiver.iter().chain(&rule.fallback).filter(|name| find(name).is_none()) {
-            lines.push(format!(
-                "--notify.fallback={rule}: no receiver is named {name:?}; \
-                 add it under `receivers`, or correct the flag"
-            ));
-        }
-        if rule.fallback.as_deref().and_then(find).is_some_and(|one| one.integrations.is_empty()) {
-            lines.push(format!(
-                "--notify.fallback={rule}: the fallback has no integrations; \
-                 to turn it off, write nothing after the ="
-            ));
-        }
-    }
-    lines
 }
 
 fn as_fallback(integration: &ActiveIntegration, receiver: &str) -> ActiveIntegration {

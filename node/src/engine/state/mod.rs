@@ -2,10 +2,12 @@
 
 pub(super) mod config;
 pub(super) mod dispatch;
+pub(super) mod escalation;
 pub(super) mod event_data;
 mod evidence;
 pub(super) mod fair_queue;
 mod fallback;
+mod flag_mistakes;
 pub(super) mod integration;
 pub(super) mod ledgers;
 pub(super) mod metrics;

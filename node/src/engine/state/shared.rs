@@ -131,8 +131,8 @@ impl Shared {
         for fallback in active.fallbacks() {
             self.metrics.fallbacks(&fallback.addressee.receiver, &fallback.receiver).add(0);
         }
-        for error in &active.fallback_mistakes {
-            error!(error, "fallback has no effect");
+        for error in &active.flag_mistakes {
+            error!(error, "flag has no effect");
         }
     }
 

@@ -1,9 +1,9 @@
 //! When groups are due in which the last flush found nothing that fires and is not muted.
 //!
-//! Once that changes, such a group waits as a new one: a silence that ends, or hours that open, are notified after `group_wait`
-//! (at the next regular flush if that is sooner and `group_wait` is at most `group_interval`).
-//! An inhibition that
-//! ends waits for the next flush: alerts that it had held back may end just then.
+//! Once that changes, such a group waits as a new one: the end of a silence or of a time interval
+//! is notified after `group_wait`, or at the next regular flush if that is sooner and `group_wait`
+//! is at most `group_interval`. On an escalation route the group is due with its first alert.
+//! The end of an inhibition waits for the next flush: the inhibited alerts may resolve just then.
 
 use jiff::Timestamp;
 use tocsin_core::ends;
@@ -15,6 +15,7 @@ use tocsin_core::time;
 use super::Shared;
 use super::config::ActiveConfig;
 use super::dispatch;
+use super::escalation::Escalation;
 use crate::engine::tables::alerts::AlertRef;
 
 impl Shared {
@@ -58,7 +59,7 @@ impl Shared {
         let quiet: Vec<_> = self.dispatch.read(|groups| {
             let was_quiet = |group: &Group| {
                 let route = active.routes().get(group.route)?;
-                let from = time::sub(now, route.group_wait);
+                let from = time::sub(now, route.timer_wait());
                 let from = group.last_tick().map_or(from, |tick| from.max(tick));
                 let members = Vec::from_iter(group.own_members());
                 let at = self.unmuted_at(group, &members, &active, (from, now));
@@ -106,12 +107,18 @@ impl Shared {
         let route = active.routes().get(group.route)?;
         let opens_at = opens_at(route, &active.config.intervals, from, until)?;
         let (now, evidence) = (self.clock.now(), self.evidence());
+        let escalation = Escalation::of(self, active, route, opens_at);
         let mut earliest = None;
         self.tables.alerts.each(members, |alert| {
             let fires = !ends::has_ended(&alert.times(), &evidence, now);
             let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
             if fires && !was_inhibited && alert.inhibited_by(now, &evidence).is_none() {
-                let at = self.unsilenced_at(&alert, opens_at, until);
+                let due_at =
+                    |at| escalation.as_ref().map_or(at, |one| one.due_at(&alert, at).max(at));
+                let at = self
+                    .unsilenced_at(&alert, opens_at, until)
+                    .map(due_at)
+                    .filter(|at| *at <= until);
                 earliest = earliest.into_iter().chain(at).min();
             }
         });

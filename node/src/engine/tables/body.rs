@@ -11,6 +11,7 @@ use prost::encoding::{self, DecodeContext, WireType, encode_varint, message};
 use tocsin_cluster::{Malformed, Renewal};
 use tocsin_core::alert::{Alert, Times};
 use tocsin_core::label;
+use tocsin_core::outage::Continuity;
 use tocsin_core::time::{Offset, Offsets};
 
 /// A name with its value.
@@ -66,6 +67,11 @@ struct TimesBody {
     /// A node has found the alert expired.
     #[prost(bool, tag = "12")]
     settled: bool,
+    /// See [`Continuity`].
+    #[prost(message, optional, tag = "13")]
+    outage_since: Option<Time>,
+    #[prost(message, optional, tag = "14")]
+    fired_at: Option<Time>,
 }
 
 /// An alert with borrowed texts: as it is encoded, decoded and stored, which happens at every post.
@@ -114,6 +120,10 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
         ends_at: moment(times.ends_at, "endsAt")?,
         updated_at: moment(times.updated_at, "updatedAt")?,
         received_at: moment(times.received_at, "receivedAt")?,
+        continuity: Continuity {
+            since: optional_moment(times.outage_since, "outageSince")?,
+            fired_at: optional_moment(times.fired_at, "firedAt")?,
+        },
         timeout: times.timeout,
         explicit_end: times.explicit_end,
         settled: times.settled,
@@ -150,6 +160,7 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             ends_at,
             updated_at,
             received_at,
+            continuity,
             timeout,
             explicit_end,
             offsets,
@@ -170,6 +181,11 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
         }
         if settled {
             encoding::bool::encode(12, &settled, out);
+        }
+        for (tag, at) in [(13, continuity.since), (14, continuity.fired_at)] {
+            if let Some(at) = at {
+                message::encode(tag, &Time::from(at), out);
+            }
         }
         // Last, since a repeat moves them: see [`alert_renewal`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
@@ -669,6 +685,7 @@ pub(in crate::engine) mod tests {
             ends_at: at(-62_135_596_800, 0),
             updated_at: at(1_700_000_000, 123_456_789),
             received_at: at(1_700_000_000, 0),
+            continuity: Continuity { since: Some(at(1, 2)), fired_at: Some(at(3, 4)) },
             timeout: true,
             explicit_end: false,
             settled: true,
@@ -687,6 +704,8 @@ pub(in crate::engine) mod tests {
             received_at: time(times.received_at),
             timeout: true,
             starts_offset: -150,
+            outage_since: time(at(1, 2)),
+            fired_at: time(at(3, 4)),
             settled: true,
             ..TimesBody::default()
         };

@@ -117,6 +117,21 @@ impl SilenceTable {
         self.lock().silencer.silenced_by(alert, labels, now)
     }
 
+    /// The last time until `now` at which a silence of the alert ended.
+    pub(in crate::engine) fn last_end(
+        &self,
+        alert: Fingerprint,
+        labels: &dyn Lookup,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        self.lock().silencer.last_end(alert, labels, now)
+    }
+
+    /// The acknowledgements of an alert, whatever their state.
+    pub(in crate::engine) fn acknowledgements(&self, alert: Fingerprint) -> Vec<Arc<Silence>> {
+        self.lock().silencer.acknowledgements(alert).cloned().collect()
+    }
+
     /// How many silences did not compile, of records and of upstream's file.
     pub(in crate::engine) fn uncompiled(&self) -> &[Arc<Counter>; 2] {
         &self.uncompiled

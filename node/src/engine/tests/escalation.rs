@@ -1,20 +1,22 @@
-//! The example of docs/escalate.md over its first hours.
+//! Both kinds of escalation route over their first hours.
 
 use tocsin_core::time;
 
 use super::receiver::Heard;
-use super::world::{TestNode, World, epoch, hms};
-use crate::engine::AlertQuery;
+use super::world::{TestNode, World, epoch, hms, input};
+use crate::engine::{AlertQuery, ApiVersion};
 
-/// The routes of the example; each receiver is a webhook.
-fn example() -> String {
-    let text = include_str!("../../../../docs/escalate.md");
-    let block = text.split("```yaml\n").nth(1).unwrap();
-    let (routes, _) = block.split_once("receivers:\n").unwrap();
-    let receiver =
-        |name: &str| format!("- name: {name}\n  webhook_configs: [{{url: URL/{name}}}]\n");
-    format!("{routes}receivers:\n{}{}", receiver("on-call"), receiver("team-lead"))
-}
+/// An escalation without the flag: each alert is a group.
+const PER_ALERT: &str = "
+route:
+  receiver: on-call
+  routes:
+  - {receiver: on-call, continue: true}
+  - {receiver: team-lead, group_by: ['...'], group_wait: 30m}
+receivers:
+- {name: on-call, webhook_configs: [url: URL/on-call]}
+- {name: team-lead, webhook_configs: [url: URL/team-lead]}
+";
 
 /// What the team lead was notified of: the minute, then the alerts.
 fn escalated(world: &World) -> Vec<String> {
@@ -28,7 +30,7 @@ fn escalated(world: &World) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn the_second_team_is_notified_of_what_nobody_has_taken() {
     let world = World::new().await;
-    world.configure(&example());
+    world.configure(PER_ALERT);
     let node = world.node().await;
     let critical = |name: &str| format!("{name}/a critical");
     let alerts = ["Taken", "Over", "Flaps", "Silenced", "Forgotten"].map(critical);
@@ -71,7 +73,7 @@ fn upcoming(node: &TestNode) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn all_nodes_say_when_the_second_team_will_be_notified() {
     let world = World::new().await;
-    world.configure(&example());
+    world.configure(PER_ALERT);
     let one = world.member_on_disk("one", &[]).await;
     let two = world.member_on_disk("two", &[&one]).await;
     world.until_members(&[&one, &two], |node| node.view().live == 2).await;
@@ -108,4 +110,56 @@ async fn all_nodes_say_when_the_second_team_will_be_notified() {
     says(&[&one, &two], &["95: firing Silenced/a"]);
     world.run(&[&one, &two], hms(0, 30, 0)).await;
     assert_eq!(escalated(&world), ["65: firing Taken/a", "95: firing Silenced/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_clock_restarts_when_the_hours_of_the_route_begin() {
+    let world = World::new().await;
+    let routes = PER_ALERT.replace("30m}", "30m, mute_time_intervals: [early]}");
+    let times = "times: [{start_time: '00:00', end_time: '10:47'}]";
+    world.configure(&format!(
+        "{routes}time_intervals: [{{name: early, time_intervals: [{times}]}}]"
+    ));
+    let node = world.node().await;
+
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(2, 0, 0)).await;
+    assert_eq!(escalated(&world), ["77: firing Down/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_example_of_the_manual_escalates_to_the_lead_of_each_team() {
+    let manual = include_str!("../../../../docs/escalate.md");
+    let (routes, _) = manual.split("```yaml\n").nth(1).unwrap().split_once("receivers:").unwrap();
+    let receivers = ["ops", "db", "db-lead", "web", "web-lead"]
+        .map(|name| format!("{{name: {name}, webhook_configs: [url: URL/{name}]}}"));
+    let world = World::new().await;
+    world.configure(&format!("{routes}receivers: [{}]", receivers.join(", ")));
+
+    let mut options = world.options();
+    options.notify_escalation_receivers = vec!["db-lead".into(), "web-lead".into()];
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+    for (name, team) in [
+        ("Down/a critical", "db"),
+        ("Down/b critical", "db"),
+        ("Slow/c critical", "web"),
+        ("Full/d warning", "web"),
+    ] {
+        let mut alert = input(name, node.handle.now());
+        alert.labels = alert.labels.iter().chain([("team", team)]).collect();
+        node.handle.post_alerts(ApiVersion::V2, vec![alert]).await;
+        world.run(&[&node], hms(0, 1, 0)).await;
+    }
+
+    world.run(&[&node], hms(1, 0, 0)).await;
+    let expected = [
+        "30 /db: firing Down/a",
+        "150 /web: firing Slow/c",
+        "210 /web: firing Full/d",
+        "330 /db: firing Down/a Down/b",
+        "1020 /web-lead: firing Slow/c",
+        "1800 /db-lead: firing Down/a",
+        "2100 /db-lead: firing Down/a Down/b",
+    ];
+    assert_eq!(world.heard(), expected);
 }

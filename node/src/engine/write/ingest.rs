@@ -8,10 +8,11 @@ use jiff::tz::TimeZone;
 use tocsin_cluster::{Need, Table as _, Writer};
 use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
 use tocsin_core::label::Fingerprint;
+use tocsin_core::outage::{self, Continuity};
 use tocsin_core::time;
 use tracing::{error, warn};
 
-use super::heartbeats;
+use super::{heartbeats, silence_edits};
 use crate::engine::state::Shared;
 use crate::engine::state::event_data;
 use crate::engine::state::metrics::ApiVersion;
@@ -114,9 +115,24 @@ pub(in crate::engine) fn store(
 ) {
     let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
     let alert = match &stored {
-        Some(stored) => posted.merged_with(stored, now),
-        None => posted,
+        Some(stored) => {
+            let is_new_outage = outage::is_new(stored, &posted.times(), || shared.evidence(), now);
+            if is_new_outage {
+                silence_edits::end_acknowledgements(shared, writer, fingerprint, now, now);
+            }
+
+            let merged = posted.merged_with(stored, now);
+            let continuity = Continuity::after_post(stored, &merged.times(), is_new_outage, now);
+            Alert { continuity, ..merged }
+        }
+        None => {
+            // The record of an earlier outage may have expired before its acknowledgement.
+            let made_before = time::sub(posted.starts_at.min(now), outage::GAP);
+            silence_edits::end_acknowledgements(shared, writer, fingerprint, made_before, now);
+            posted
+        }
     };
+
     // For readers of events, an alert that ended this long ago is a new one.
     let forgotten = time::sub(now, shared.options.alerts_gc_interval);
     if stored.is_none_or(|stored| stored.ends_at < forgotten) {

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tocsin_cluster::{Need, Outcome};
+use tocsin_core::label::Fingerprint;
 use tocsin_core::silence::rules::original;
 use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput};
 use tocsin_service::host;
@@ -124,6 +126,23 @@ pub(in crate::engine) async fn expire(
         written.degraded |= !ended.is_empty() && degraded(outcome)?;
     }
     is_any_known.then_some(written).ok_or(SilenceError::NotFound)
+}
+
+/// Ends the acknowledgements of an alert's earlier outage, in the write that begins the next one.
+pub(super) fn end_acknowledgements(
+    shared: &Shared,
+    writer: &mut tocsin_cluster::Writer<'_>,
+    alert: Fingerprint,
+    made_before: Timestamp,
+    now: Timestamp,
+) {
+    let all = shared.tables.silences.acknowledgements(alert);
+    let outdated = all.iter().filter(|silence| silence.starts_at <= made_before);
+
+    for ended in outdated.filter_map(|silence| silence.expired(now)) {
+        writer.put(silences::draft(&ended, ended.expires_at(shared.options.data_retention), true));
+        report_end(shared, &ended);
+    }
 }
 
 /// `migrate` posts each state of an original once. People who extend or recreate a copy post a known one.

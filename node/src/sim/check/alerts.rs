@@ -3,6 +3,8 @@
 //! Around each change, and while nodes cannot agree, an alert is in neither state for certain. The
 //! rules then accept both.
 
+use std::ops::Range;
+
 use super::faults::ClusterFaults;
 use super::spans::{NEVER, Spans};
 use crate::sim::config::INHIBITOR;
@@ -11,6 +13,8 @@ use crate::sim::trace::{Call, Exchange, Trace};
 
 /// `--cluster.expiry-hold`.
 const EXPIRY_HOLD: Ms = 5 * MINUTE;
+/// An alert that has been resolved for this long fires as a new outage.
+const OUTAGE_GAP: Ms = 15 * MINUTE;
 
 /// The times at which each state is certain.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +28,38 @@ pub(super) struct AlertFacts {
     pub(super) unmuted: Spans,
     /// The earliest `startsAt`.
     pub(super) starts_at: Ms,
+    /// When acknowledgements began. After each, the alert has to be notified again.
+    pub(super) acknowledged_at: Vec<Ms>,
+    /// Like `muted` and the opposite of `unmuted`, but only by silences, and before any blurring.
+    silenced: Spans,
+    may_be_silenced: Spans,
+}
+
+impl AlertFacts {
+    /// The facts on an escalation route, where a firing alert counts as muted until it has waited.
+    pub(super) fn escalated(&self, wait: Ms, faults: &ClusterFaults) -> Self {
+        let extend =
+            |spans: Spans| Spans::from_iter(spans.iter().map(|span| span.start..span.end + wait));
+        // The time before the first post is one of the gaps.
+        let certain = extend(self.silenced.or(&Spans::from_iter(Some(-NEVER..self.starts_at))));
+        let possible = extend(self.may_be_silenced.or(&gaps(&self.firing.not()).collect()));
+
+        Self {
+            muted: self.muted.or(&self.firing.without(&faults.blur(&certain.not()))),
+            unmuted: self.unmuted.without(&faults.blur(&possible).without(&self.resolved)),
+            ..self.clone()
+        }
+    }
+}
+
+/// The spans that are long enough to end an outage.
+fn gaps(resolved: &Spans) -> impl Iterator<Item = Range<Ms>> {
+    resolved.iter().filter(|span| span.start + OUTAGE_GAP <= span.end)
+}
+
+/// When the outage ends that is under way `at` that time.
+fn outage_end(resolved: &Spans, at: Ms) -> Ms {
+    gaps(resolved).find(|gap| at < gap.end).map_or(NEVER, |gap| gap.start.max(0) + OUTAGE_GAP)
 }
 
 pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) -> Vec<AlertFacts> {
@@ -86,9 +122,9 @@ fn by_posts(reports: &[Report], faults: &ClusterFaults, flush: Ms) -> AlertFacts
         firing: faults.blur(&may_be_resolved.into_iter().collect()).not(),
         resolved: faults.blur(&held.into_iter().collect()).not(),
         unreported: faults.blur(&reported.into_iter().collect()).not(),
-        muted: Spans::default(),
         unmuted: Spans::default().not(),
         starts_at: reports.iter().map(|report| report.starts_at).min().unwrap_or(NEVER),
+        ..AlertFacts::default()
     }
 }
 
@@ -115,18 +151,24 @@ fn add_silences(
         let Some(created) = created.filter(|_| targets.contains(&silence.target)) else { continue };
         let expired = trace.calls.get(&Call::Expire(index));
 
-        let latest_end = expired.and_then(|call| call.confirmed_at).unwrap_or(NEVER);
-        let possible = Spans::from_iter(Some(created.at..latest_end.min(silence.during.end)));
-        facts.unmuted = facts.unmuted.without(&faults.blur(&possible));
-
+        let mut latest_end =
+            expired.and_then(|call| call.confirmed_at).unwrap_or(NEVER).min(silence.during.end);
         let mut earliest_end = expired.map_or(NEVER, |call| call.at).min(silence.during.end);
+        // To a clock that is behind, a very short silence ends before it has begun.
+        let began_at = created.confirmed_at.filter(|at| at + faults.margin < earliest_end);
         if silence.target == Target::Acknowledge(alert) {
-            // An acknowledgement may end with its alert.
-            earliest_end =
-                earliest_end.min(facts.firing.around(created.at).map_or(0, |span| span.end));
+            latest_end = latest_end.min(outage_end(&facts.resolved, created.at));
+            earliest_end = earliest_end.min(outage_end(&facts.firing.not(), created.at));
+            facts.acknowledged_at.extend(began_at.map(|_| created.at));
         }
-        let certain = Spans::from_iter(created.confirmed_at.map(|at| at..earliest_end));
+
+        let possible = Spans::from_iter(Some(created.at..latest_end));
+        facts.unmuted = facts.unmuted.without(&faults.blur(&possible));
+        facts.may_be_silenced = facts.may_be_silenced.or(&possible);
+
+        let certain = Spans::from_iter(began_at.map(|at| at..earliest_end));
         facts.muted = facts.muted.or(&faults.blur(&certain.not()).not());
+        facts.silenced = facts.silenced.or(&certain);
     }
 }
 

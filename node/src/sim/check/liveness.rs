@@ -45,7 +45,9 @@ impl Stream<'_> {
             return None;
         }
 
-        let outage_start = self.last_certain_resolution(alert, span.start);
+        let acknowledged = facts.acknowledged_at.iter().copied().filter(|at| *at < span.start);
+        let outage_start =
+            acknowledged.fold(self.last_certain_resolution(alert, span.start), Ms::max);
         let last = self.last_mention(alert, span.start);
         if last.is_some_and(|(at, fires)| fires && at >= outage_start) {
             return None;
@@ -62,6 +64,10 @@ impl Stream<'_> {
 
     /// `group_wait` for the alert that creates the group, otherwise the time to the next flush.
     fn longest_wait(&self, alert: usize, from: Ms) -> Ms {
+        if self.escalates {
+            return self.route.group_interval;
+        }
+
         let first_post = |member: usize| self.alerts[member].resolved.iter().next().unwrap().end;
         let mut others = self.members.iter().filter(|member| **member != alert);
         let creates_group = from <= first_post(alert) + 3 * self.cluster.margin

@@ -72,6 +72,7 @@ struct Stream<'a> {
     route: &'a Route,
     send_resolved: bool,
     is_fallback: bool,
+    escalates: bool,
     members: &'a [usize],
     requests: Vec<&'a Request>,
     alerts: &'a [AlertFacts],
@@ -113,6 +114,10 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (index, route) in scenario.config.routes.iter().enumerate() {
         let groups = groups(scenario, index);
+        let escalates = scenario.config.escalates(route);
+        let escalated = escalates.then(|| {
+            Vec::from_iter(alerts.iter().map(|facts| facts.escalated(route.group_wait, &cluster)))
+        });
         let originals = fallback::originals(scenario, &cluster, route, groups.len());
         let endpoints = scenario.config.endpoints.iter().enumerate();
         for (endpoint, config) in
@@ -124,9 +129,10 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
                     route,
                     send_resolved: config.send_resolved,
                     is_fallback: config.receiver == FALLBACK,
+                    escalates,
                     members,
                     requests: requests.remove(&(index, endpoint, *group)).unwrap_or_default(),
-                    alerts: &alerts,
+                    alerts: escalated.as_ref().unwrap_or(&alerts),
                     cluster: &cluster,
                     delivery: &delivery,
                     end: scenario.length,

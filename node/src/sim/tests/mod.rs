@@ -3,6 +3,7 @@
 mod checker;
 mod failover;
 mod fallback;
+mod on_call;
 mod rules;
 mod scripts;
 mod seeds;

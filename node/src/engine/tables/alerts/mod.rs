@@ -404,6 +404,7 @@ mod tests {
             ends_at: at(ends),
             updated_at: at(1),
             received_at: at(1),
+            continuity: tocsin_core::outage::Continuity::default(),
             timeout: false,
             explicit_end: false,
             offsets: Offsets { start: Offset::of_minutes(120), end: Offset::of_minutes(-210) },

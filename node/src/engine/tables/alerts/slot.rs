@@ -6,6 +6,7 @@ use tocsin_core::alert::Times;
 use tocsin_core::ends::Evidence;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
+use tocsin_core::outage::Continuity;
 use tocsin_core::time::{Offsets, PackedTime};
 
 use super::slots::AlertSlots;
@@ -24,6 +25,8 @@ pub(super) struct Slot {
     ends_at: PackedTime,
     updated_at: PackedTime,
     received_at: PackedTime,
+    /// Only alerts that flap have one.
+    continuity: Option<Box<Continuity>>,
     offsets: Offsets,
     /// How many groups hold the alert.
     pub(super) holders: u16,
@@ -44,6 +47,7 @@ impl Slot {
             ends_at: PackedTime::default(),
             updated_at: PackedTime::default(),
             received_at: PackedTime::default(),
+            continuity: None,
             offsets: Offsets::default(),
             holders: 0,
             flags: 0,
@@ -76,6 +80,7 @@ impl Slot {
             ends_at: self.ends_at.get(),
             updated_at: self.updated_at.get(),
             received_at: self.received_at.get(),
+            continuity: self.continuity.as_deref().copied().unwrap_or_default(),
             timeout: self.flags & TIMEOUT != 0,
             explicit_end: self.flags & EXPLICIT_END != 0,
             settled: self.flags & SETTLED != 0,
@@ -89,6 +94,8 @@ impl Slot {
         self.ends_at = alert.ends_at.into();
         self.updated_at = alert.updated_at.into();
         self.received_at = alert.received_at.into();
+        self.continuity =
+            (alert.continuity != Continuity::default()).then(|| Box::new(alert.continuity));
         self.offsets = alert.offsets;
         self.flags = self.flags & (CHANGED | GROUPED) | LIVE;
         if alert.timeout {
@@ -278,6 +285,6 @@ mod tests {
 
     #[test]
     fn a_slot_is_small() {
-        assert!(size_of::<Slot>() <= 96, "{} bytes", size_of::<Slot>());
+        assert!(size_of::<Slot>() <= 104, "{} bytes", size_of::<Slot>());
     }
 }

@@ -1,0 +1,90 @@
+//! When an alert that resolves and fires again is still the same outage.
+//!
+//! An acknowledgement ends with the outage, and the clock of an escalation starts with it.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::alert::Times;
+use crate::ends::{self, Evidence};
+use crate::time;
+
+/// An alert that has been resolved for this long fires as a new outage.
+pub const GAP: Duration = Duration::from_secs(15 * 60);
+
+/// What an alert's record keeps of earlier posts. Both fields are usually `None`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Continuity {
+    /// When the outage was first posted, if that differs from `received_at`.
+    pub since: Option<Timestamp>,
+    /// When the alert was last known to fire, if that is after its end: a second Prometheus replica
+    /// may resend an old resolution.
+    pub fired_at: Option<Timestamp>,
+}
+
+impl Continuity {
+    /// The continuity of `merged`, which replaces `stored`.
+    #[must_use]
+    pub fn after_post(stored: &Times, merged: &Times, is_new_outage: bool, now: Timestamp) -> Self {
+        let since = if is_new_outage { now } else { began_at(stored) };
+        let fired_at = if stored.is_past_end(now) || stored.explicit_end {
+            quiet_since(stored)
+        } else {
+            stored.updated_at.min(now)
+        };
+
+        Self {
+            since: (since != merged.received_at).then_some(since),
+            fired_at: (fired_at > merged.ends_at).then_some(fired_at),
+        }
+    }
+}
+
+/// When the alert's outage was first posted.
+#[must_use]
+pub fn began_at(alert: &Times) -> Timestamp {
+    alert.continuity.since.unwrap_or(alert.received_at)
+}
+
+/// Whether the alert has been resolved for [`GAP`]. An expiry does not count while this node may
+/// have missed posts.
+#[must_use]
+pub fn is_over(alert: &Times, evidence: &Evidence, now: Timestamp) -> bool {
+    (alert.explicit_end || evidence.is_complete()) && time::add(quiet_since(alert), GAP) <= now
+}
+
+/// Whether a post begins a new outage of the stored alert.
+pub fn is_new(
+    stored: &Times,
+    post: &Times,
+    evidence: impl FnOnce() -> Evidence,
+    now: Timestamp,
+) -> bool {
+    if !stored.is_past_end(now) {
+        return false;
+    }
+    let over_at = time::add(quiet_since(stored), GAP);
+    if now.min(post.ends_at) < over_at {
+        return false;
+    }
+
+    // Where posts may have been missed, the sender's own start decides.
+    let evidence = evidence();
+    is_over(stored, &evidence, now)
+        || (over_at <= post.starts_at && ends::has_ended(stored, &evidence, now))
+}
+
+/// When an alert is due on an escalation route. `unmuted_at` is the end of its last mute.
+#[must_use]
+pub fn escalates_at(alert: &Times, wait: Duration, unmuted_at: Option<Timestamp>) -> Timestamp {
+    let began_at = began_at(alert);
+    // As on every route, an alert that has fired for longer than the wait is due when it arrives.
+    let has_waited = time::add(alert.starts_at, wait) < began_at;
+    let due = if has_waited { began_at } else { time::add(began_at, wait) };
+    unmuted_at.map_or(due, |at| due.max(time::add(at, wait)))
+}
+
+fn quiet_since(alert: &Times) -> Timestamp {
+    alert.continuity.fired_at.unwrap_or(alert.ends_at)
+}
