@@ -99,8 +99,8 @@ pub struct Confirmed {
     pub at: Timestamp,
     /// The flush that it served.
     pub tick: Timestamp,
-    /// The current state still has to follow.
-    pub is_catch_up: bool,
+    /// More may follow soon: the message was a catch-up, or a `group_wait` held alerts back.
+    pub is_partial: bool,
     /// What the integration keeps for its next message.
     pub data: BTreeMap<String, DataValue>,
 }
@@ -191,7 +191,7 @@ impl Ledger {
 
     /// Keeps the later message, and forgets an attempt that is not later still.
     fn merge_sent(&mut self, sent: Option<Confirmed>) {
-        let order = |sent: &Confirmed| (sent.moment, sent.is_catch_up, sent.at, sent.tick);
+        let order = |sent: &Confirmed| (sent.moment, sent.is_partial, sent.at, sent.tick);
         self.sent = sent.into_iter().chain(self.sent.take()).max_by_key(order);
 
         let confirmed = self.sent.as_ref().map_or(0, |sent| sent.moment);

@@ -97,7 +97,7 @@ impl Ledger {
         }
 
         let Entry { timestamp: at, flush_at: tick, firing, resolved, data } = entry;
-        self.confirm(&firing, &resolved, Confirmed { moment, at, tick, is_catch_up: false, data });
+        self.confirm(&firing, &resolved, Confirmed { moment, at, tick, is_partial: false, data });
     }
 
     /// Adds what a release without ledgers stored beside the log entry of `moment`.

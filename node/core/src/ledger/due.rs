@@ -75,7 +75,7 @@ impl Ledger {
     fn is_served(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
         self.sent
             .as_ref()
-            .is_some_and(|sent| !sent.is_catch_up && policy.is_same_flush(sent.tick, group.tick))
+            .is_some_and(|sent| !sent.is_partial && policy.is_same_flush(sent.tick, group.tick))
     }
 
     pub(super) fn is_repeat_due(&self, group: &GroupState<'_>, policy: &Policy) -> bool {

@@ -113,12 +113,12 @@ fn flush(
             );
             break;
         }
-        let is_catch_up = !content.catch_up.is_empty();
+        let is_partial = !content.catch_up.is_empty();
         let sent = Confirmed {
             moment,
             at: group.now,
             tick: group.tick,
-            is_catch_up,
+            is_partial,
             data: BTreeMap::new(),
         };
         ledger.confirm(&content.firing, &content.resolved, sent);

@@ -78,8 +78,8 @@ impl AttemptTask {
             .with("alerting.alerts.count", content.firing.len() + content.resolved.len());
 
         let mut view = self.flush.ledger(self.integration());
-        let is_catch_up = !content.catch_up.is_empty();
-        let message = Confirmed { moment, at, tick: batch.tick, is_catch_up, data: data.clone() };
+        let is_partial = !content.catch_up.is_empty() || batch.is_waiting;
+        let message = Confirmed { moment, at, tick: batch.tick, is_partial, data: data.clone() };
         view.ledger.confirm(&content.firing, &content.resolved, message);
 
         // Alertmanager would send every resolution that the log does not list.

@@ -100,7 +100,7 @@ struct ConfirmedBody {
     #[prost(message, optional, tag = "3")]
     tick: Option<Time>,
     #[prost(bool, tag = "4")]
-    is_catch_up: bool,
+    is_partial: bool,
     #[prost(btree_map = "string, message", tag = "5")]
     data: BTreeMap<String, DataBody>,
 }
@@ -135,7 +135,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
             moment: sent.moment,
             at: Some(sent.at.into()),
             tick: Some(sent.tick.into()),
-            is_catch_up: sent.is_catch_up,
+            is_partial: sent.is_partial,
             data: encode_data(&sent.data),
         }),
         streak: ledger.streak.as_ref().map(|streak| StreakBody {
@@ -204,7 +204,7 @@ fn decode_sent(sent: ConfirmedBody) -> Result<Confirmed, Malformed> {
         moment: sent.moment,
         at: body::moment(sent.at, "at")?,
         tick: body::moment(sent.tick, "tick")?,
-        is_catch_up: sent.is_catch_up,
+        is_partial: sent.is_partial,
         data: decode_data(sent.data),
     })
 }

@@ -143,6 +143,21 @@ fn a_restarted_group_wait_delays_no_resolution() {
 }
 
 #[test]
+fn a_repeat_just_before_the_end_of_a_restarted_group_wait_delays_no_new_alert() {
+    let mut scenario = firing(1, 2, 10 * SECOND);
+    let route = &mut scenario.config.routes[0];
+    route.groups_by_name = true;
+    route.group_wait = 40 * SECOND;
+    route.repeat_interval = route.group_interval;
+    scenario.posts = vec![post(1, 0..1, seconds(0, 3_600)), post(46, 1..2, seconds(46, 3_600))];
+    let during = seconds(45, 63);
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+
+    let first = delivered(scenario).into_iter().find(|request| request.firing.contains(&1));
+    assert_eq!(first.unwrap().at / SECOND, 103);
+}
+
+#[test]
 fn the_end_of_a_mute_never_postpones_a_regular_flush() {
     let mut scenario = firing(1, 1, 30 * SECOND);
     scenario.config.routes[0].group_wait = 30 * SECOND;
