@@ -355,7 +355,7 @@ fn the_folder_of_receivers_holds_only_receivers() {
 }
 
 /// Files that name single receivers: tests, the SMTP of e-mail, the demo's configuration.
-const NAME_RECEIVERS: [&str; 4] = ["tests.rs", "testing.rs", "smtp.rs", "demo.rs"];
+const NAME_RECEIVERS: [&str; 4] = ["tests.rs", "testing.rs", "smtp.rs", "demo/mod.rs"];
 
 /// All else comes from these: the YAML key and its order, metrics, checks, migration, and the tests that all receivers share.
 #[test]
