@@ -179,13 +179,25 @@ const ENGINE_FLOORS: Floors = &[
 
 #[test]
 fn engine_modules_use_only_those_below() {
+    check_floors("engine", ENGINE_FLOORS);
+}
+
+#[test]
+fn shared_parts_of_the_ui_import_no_page() {
+    check_floors("ui", &[&["parts"], &["pages"]]);
+}
+
+/// Checks the direction of imports inside one folder of the node.
+#[track_caller]
+fn check_floors(folder: &str, floors: Floors) {
     let mut found = BTreeSet::new();
     each_module(NODE, |module, text| {
-        let ["engine", own, ..] = module else { return };
+        let [top, own, ..] = module else { return };
         for import in imports::imports(text, module) {
-            if let [engine, target, ..] = &import.path[..]
-                && engine == "engine"
-                && !may_import(ENGINE_FLOORS, own, target)
+            if let [imported_top, target, ..] = &import.path[..]
+                && *top == folder
+                && imported_top == folder
+                && !may_import(floors, own, target)
             {
                 found.insert(format!("{} imports {target}", module[1..].join("/")));
             }

@@ -1,42 +1,19 @@
 //! The pages: complete HTML from the server. A script adds comfort, but everything works without it.
 //!
-//! A page is a file of this folder and a template of the same name. All links are relative, so that any prefix and any proxy
+//! A page is a file in `pages/` and a template of the same name. All links are relative, so that any prefix and any proxy
 //! work. Forms are checked as posts to the API are, with the same rights.
 
-mod acknowledge;
-mod alert;
-mod alerts;
-mod assets;
-mod banners;
-mod config;
-mod cover;
-mod explanation;
-mod form;
-mod frame;
-mod group_state;
-mod groups;
-mod heartbeats;
-mod history;
-mod import;
-mod inhibitions;
-mod labels;
-mod life;
-mod link;
-mod message;
-mod params;
-mod report;
-mod routes;
-mod settings;
-mod silences;
-mod sse;
-mod status;
-mod survey;
-mod timeline;
-mod when;
+mod pages;
+mod parts;
 
-pub(crate) use frame::not_found;
+pub(crate) use parts::frame::not_found;
 
 use crate::api::ApiError;
+use pages::{
+    acknowledge, alert, alerts, config, form, groups, heartbeats, history, import, inhibitions,
+    message, report, routes, settings, silences, status,
+};
+use parts::{assets, sse};
 
 crate::api::routes! { |app, request, body|
     "/": [] => { GET => Ok(alerts::page(app, request)), }

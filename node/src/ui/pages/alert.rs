@@ -1,0 +1,270 @@
+//! `/alerts/FINGERPRINT`: one alert with its groups, notifications, silences and inhibitions.
+
+use std::sync::Arc;
+
+use askama::Template;
+use http::Response;
+use jiff::Timestamp;
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::matcher::Matcher;
+use tocsin_core::silence::Silence;
+use tocsin_service::web::Body;
+
+use super::history::{self, ShownAttempt};
+use crate::app::{App, HttpRequest};
+use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
+use crate::ui::parts::explanation::AlertFacts;
+use crate::ui::parts::frame::{Frame, not_found, page as answer};
+use crate::ui::parts::group_state::{GroupState, group_state, upcoming};
+use crate::ui::parts::labels::{self, AlertRow, Chip};
+use crate::ui::parts::life::{self, ShownLife};
+use crate::ui::parts::link;
+use crate::ui::parts::timeline::{Draft, Timeline};
+use crate::ui::parts::when::{When, exact};
+
+/// Silences on the timeline.
+const SILENCES_MAX: usize = 20;
+
+#[derive(Template)]
+#[template(path = "alert.html", whitespace = "minimize")]
+struct AlertPage {
+    f: Frame,
+    row: AlertRow,
+    labels: Vec<Chip>,
+    starts: When,
+    updated: When,
+    ends: When,
+    /// Receivers that have not been notified yet, and when they will be.
+    upcoming: Vec<(Box<str>, When)>,
+    groups: Vec<GroupState>,
+    timeline: Timeline,
+    lives: Vec<ShownLife>,
+    attempts: Vec<ShownAttempt>,
+    rules: Vec<String>,
+    silence: String,
+    json: String,
+    amtool: String,
+    curl: String,
+}
+
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Response<Body> {
+    let f = Frame::new(app, request, "alerts", "alerts silences log");
+    let Ok(fingerprint) = text.parse::<Fingerprint>() else { return not_found(app, request) };
+    let engine = &app.engine;
+    let mut found = None;
+    engine.each_alert(&[fingerprint], |view| {
+        let row = labels::row(engine, view, "", request.now);
+        let set = Labels::new(view.alert.labels());
+        found = Some((row, set, view.alert.times(), view.silenced_by.to_vec(), view.inhibited_by));
+    });
+    let Some((mut row, set, times, silenced_by, inhibitor)) = found else {
+        if let Some(page) = life::ended(app, request, fingerprint) {
+            return page;
+        }
+        let text = "Nothing is known of it: it never fired, or it ended more than a week ago.";
+        let status = http::StatusCode::NOT_FOUND;
+        return crate::ui::parts::frame::error(
+            app,
+            request,
+            status,
+            "This alert is not firing",
+            text,
+        );
+    };
+    labels::name_inhibitors(engine, std::iter::once(&mut row));
+    let matchers: Vec<Matcher> =
+        set.iter().map(|(name, value)| Matcher::equal(name, value)).collect();
+    let alerts = AlertQuery { matchers: matchers.clone(), ..AlertQuery::default() };
+    let groups = engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
+    let groups: Vec<_> =
+        groups.iter().filter(|group| group.alerts.contains(&fingerprint)).collect();
+    let attempts = history::attempts(app, request.now, |target| {
+        groups.iter().any(|group| {
+            *group.key == *target.group_key && *group.route.receiver == *target.receiver
+        })
+    });
+    let (lives, coming) = (engine.lives().of(fingerprint), engine.upcoming(&[fingerprint]));
+    let state = (&set, &silenced_by[..], inhibitor.is_some());
+    let groups = explained(app, &groups, state, (&lives, &coming), request.now);
+    let mutes: Option<Vec<&str>> =
+        groups.iter().map(|group| Some(&*group.facts.muted.as_ref()?.0)).collect();
+    row.held.extend(mutes.and_then(|all| all.first().copied()).map(labels::Held::muted));
+    let filters: Vec<String> = matchers.iter().map(ToString::to_string).collect();
+    let amtool: Vec<String> = matchers.iter().map(word).collect();
+    let query = link::query(filters.iter().map(|text| ("filter", text.as_str())));
+    let json = format!("api/v2/alerts{query}");
+    let mut lanes = vec![firing(times.starts_at, times.updated_at, request.now)];
+    lanes.extend(silences(app, &set, request.now));
+    lanes.extend(history::lanes(&attempts));
+    answer(
+        request,
+        &AlertPage {
+            f,
+            labels: labels::chips(set.iter()),
+            starts: When::moment(times.starts_at),
+            updated: When::distance(times.updated_at, request.now),
+            ends: When::distance(times.ends_at, request.now),
+            upcoming: upcoming(coming, request.now),
+            groups,
+            timeline: Timeline::draw("What happened", lanes, request.now),
+            lives: life::shown(lives),
+            attempts,
+            rules: inhibitor.map(|source| rules(app, source, &set)).unwrap_or_default(),
+            silence: format!("silences/new?alert={fingerprint}"),
+            // The default finds active alerts alone.
+            amtool: format!(
+                "amtool alert query --active --silenced --inhibited {}",
+                amtool.join(" ")
+            ),
+            curl: format!("curl {}", shell(&format!("{}/{json}", engine.external_url()))),
+            json,
+            row,
+        },
+    )
+}
+
+/// The groups of an alert, each with the sentences about this alert: of its labels, its silences, and whether it is inhibited.
+fn explained(
+    app: &App,
+    groups: &[&GroupView],
+    (labels, silenced_by, is_inhibited): (&Labels, &[Box<str>], bool),
+    (lives, upcoming): (&[AlertLife], &[UpcomingNotification]),
+    now: Timestamp,
+) -> Vec<GroupState> {
+    let engine = &app.engine;
+    let silences = silenced_by.iter().filter_map(|id| engine.silence(id));
+    let (taken, silenced): (Vec<_>, Vec<_>) = silences.partition(|one| one.is_acknowledgement());
+    let explain = |group: &&GroupView| {
+        let mut state = group_state(app, group, now);
+        let is_here =
+            |key: &str, receiver: &str| *group.key == *key && *group.route.receiver == *receiver;
+        let life = lives.iter().find(|life| is_here(&life.group_key, &life.receiver));
+        let noted =
+            life.filter(|life| !life.life.has_ended()).and_then(|life| life.life.notified_at());
+        // A life is written after the notification, and not every alert has one.
+        let listed = || {
+            state.integrations.iter().find(|one| one.hashes.contains(&labels.hash_xx()))?.notified
+        };
+        let upcoming = upcoming.iter().find(|one| is_here(&one.group_key, &one.receiver));
+        let facts = AlertFacts {
+            notified: noted.map(|at| When::distance(at, now)).or_else(listed),
+            upcoming: upcoming.map(|one| When::distance(one.at, now)),
+            is_taken: !taken.is_empty(),
+            silenced_until: silenced.iter().map(|one| one.ends_at).max().map(When::moment),
+            is_inhibited,
+        };
+        (state.kind, state.verdict) = state.facts.of_alert(&facts);
+        state
+    };
+    groups.iter().map(explain).collect()
+}
+
+fn firing(starts: Timestamp, updated: Timestamp, now: Timestamp) -> Draft {
+    let mut lane = Draft::new("firing".to_owned());
+    lane.spans.push(("fires", starts, now, format!("firing since {}", exact(starts))));
+    lane.spans.push(("heard", updated, updated, format!("last received {}", exact(updated))));
+    lane
+}
+
+/// Who has taken an alert with these labels, and what has silenced it, now or within the last day.
+fn silences(app: &App, set: &Labels, now: Timestamp) -> Vec<Draft> {
+    let mut found = app.engine.find_silences(|one| one.matches(set) && one.starts_at < now);
+    found.sort_by_key(|one| std::cmp::Reverse(one.ends_at));
+    let day = jiff::SignedDuration::from_hours(24);
+    let (taken, silenced): (Vec<_>, Vec<_>) = found
+        .into_iter()
+        .take(SILENCES_MAX)
+        .filter(|one| now.duration_since(one.ends_at) < day)
+        .partition(|one| one.is_acknowledgement());
+    let lane = |name: &str, silences: Vec<Arc<Silence>>| {
+        let mut lane = Draft::new(name.to_owned());
+        for one in silences {
+            let words = match one.reason() {
+                "" => format!("by {}", one.created_by),
+                why => format!("{why}, by {}", one.created_by),
+            };
+            lane.spans.push(("silenced", one.starts_at, one.ends_at.min(now), words));
+        }
+        Some(lane).filter(|lane| !lane.spans.is_empty())
+    };
+    [lane("taken", taken), lane("silenced", silenced)].into_iter().flatten().collect()
+}
+
+/// The rules by which one alert inhibits another, as text.
+fn rules(app: &App, source: Fingerprint, target: &Labels) -> Vec<String> {
+    let mut found = Vec::new();
+    let config = app.engine.config();
+    app.engine.each_alert(&[source], |view| {
+        for rule in &config.inhibit {
+            let same = |name: &str| view.alert.label(name) == target.get(name);
+            if rule.source.matches(&view.alert)
+                && rule.target.matches(target)
+                && rule.equal.iter().all(|name| same(name))
+            {
+                found.push(sentence(rule));
+            }
+        }
+    });
+    found
+}
+
+/// A rule of inhibition in words.
+pub(super) fn sentence(rule: &tocsin_core::inhibit::Rule) -> String {
+    let equal = match rule.equal.len() {
+        0 => String::new(),
+        _ => format!(" with the same {}", rule.equal.join(" and ")),
+    };
+    format!("While {} fires, {}{equal} is inhibited.", rule.source, rule.target)
+}
+
+/// A matcher quoted for a shell, and so that older versions of amtool read it correctly.
+pub(super) fn word(matcher: &Matcher) -> String {
+    let (name, value) = (matcher.name(), matcher.value());
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@%+".contains(&byte);
+    if !name.is_empty() && !value.is_empty() && name.bytes().chain(value.bytes()).all(plain) {
+        return shell(&format!("{name}{}{value}", matcher.op().as_str()));
+    }
+    shell(&matcher.to_string())
+}
+
+/// A text quoted for a shell.
+pub(super) fn shell(text: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@%+,=".contains(&byte);
+    if !text.is_empty() && text.bytes().all(plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', "'\\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_core::matcher::MatchOp;
+
+    use super::*;
+
+    #[test]
+    fn matchers_are_quoted_where_they_must_be() {
+        for (name, op, value, expected) in [
+            ("job", MatchOp::Equal, "api", "job=api"),
+            ("job", MatchOp::Regex, "a-b", "'job=~a-b'"),
+            ("job", MatchOp::Regex, "a|b\\.c", r#"'job=~"a|b\\.c"'"#),
+            ("job", MatchOp::NotEqual, "", r#"'job!=""'"#),
+            ("odd name", MatchOp::Equal, "x", r#"'"odd name"="x"'"#),
+        ] {
+            assert_eq!(word(&Matcher::new(name, op, value).unwrap()), expected);
+        }
+    }
+
+    #[test]
+    fn shell_words_are_one_word() {
+        for (text, expected) in [
+            ("a-b", "a-b"),
+            ("", "''"),
+            ("a b", "'a b'"),
+            ("it's", "'it'\\''s'"),
+            ("$(x)", "'$(x)'"),
+        ] {
+            assert_eq!(shell(text), expected);
+        }
+    }
+}

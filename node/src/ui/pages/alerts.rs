@@ -1,0 +1,489 @@
+//! `/alerts`, which is also the start page: firing alerts in groups, the most severe first. Many groups are collapsed to a line each.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use askama::Template;
+use http::Response;
+use jiff::Timestamp;
+use tocsin_core::matcher::Matcher;
+use tocsin_core::route::RouteRef;
+use tocsin_go::regex::quote_meta;
+use tocsin_service::web::Body;
+
+use crate::app::{App, HttpRequest};
+use crate::engine::AlertView;
+use crate::message::severity_rank;
+use crate::ui::parts::cover;
+use crate::ui::parts::frame::{Frame, page as answer};
+use crate::ui::parts::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state};
+use crate::ui::parts::labels::{self, AlertRow, Chip, severity_class};
+use crate::ui::parts::life::{LastEvent, last_events};
+use crate::ui::parts::link;
+use crate::ui::parts::params::{Age, AlertsParams, Sort};
+use crate::ui::parts::survey::{self, LabelCounts, Severity, Survey, SurveyGroup};
+use crate::ui::parts::when::When;
+
+/// Bounds of one page.
+struct Room {
+    groups: usize,
+    /// Alerts, which the groups share evenly.
+    rows: usize,
+    /// Alerts of one group when there are others.
+    rows_of_many: usize,
+}
+
+const ROOM: Room = Room { groups: 40, rows: 120, rows_of_many: 10 };
+/// Bounds of the short list that the script loads while somebody types; the full page follows after a pause.
+const BRIEF: Room = Room { groups: 16, rows: 16, rows_of_many: 6 };
+
+/// With more groups or alerts than these, groups are collapsed.
+const OPEN_GROUPS_MAX: usize = 12;
+const OPEN_ALERTS_MAX: usize = 40;
+
+/// Labels of the overview, and the least share of each in percent.
+const OVERVIEW_MAX: usize = 8;
+const SHARE_MIN: usize = 20;
+
+/// Labels offered for completion.
+const OFFERED_MAX: usize = 120;
+const SEVERITIES_MAX: usize = 6;
+/// Names of alerts in one line.
+const NAMES_MAX: usize = 5;
+/// Alerts that have ended, where none fires.
+const ENDED_MAX: usize = 10;
+
+#[derive(Template)]
+#[template(path = "alerts.html", whitespace = "minimize")]
+struct AlertsPage {
+    f: Frame,
+    params: AlertsParams,
+    total: usize,
+    states: Vec<Toggle>,
+    severities: Vec<SeverityCount>,
+    filters: Vec<Chosen>,
+    hidden: Vec<(&'static str, String)>,
+    receivers: Vec<Choice>,
+    /// The value of the group field.
+    group_by: String,
+    /// Label names for its completion.
+    names: Vec<String>,
+    items: Vec<ListItem>,
+    is_collapsed: bool,
+    overview: Vec<(Chip, usize)>,
+    /// Alerts of the last week that pass the filter, if none fires.
+    last_events: Vec<LastEvent>,
+    /// Link to all of these.
+    history: String,
+    group_count: usize,
+    offered: Vec<String>,
+    previous: String,
+    next: String,
+    silence: String,
+    all_states: String,
+    /// Alerts that pass the filter and are silenced, inhibited or muted.
+    suppressed: usize,
+    json: String,
+    /// When this page was made: buttons for groups are about alerts that it shows.
+    seen: Timestamp,
+}
+
+enum ListItem {
+    Group(Box<ShownGroup>),
+    /// The old alerts of a severity, and their names.
+    Folded(SeverityCount, String),
+}
+
+/// A state that can be shown or hidden.
+struct Toggle {
+    name: &'static str,
+    count: usize,
+    on: bool,
+    to: String,
+}
+
+struct SeverityCount {
+    word: String,
+    class: &'static str,
+    count: usize,
+    to: String,
+}
+
+/// A filter that is in effect.
+struct Chosen {
+    text: String,
+    without: String,
+}
+
+struct Choice {
+    name: String,
+    value: String,
+    on: bool,
+}
+
+struct ShownGroup {
+    /// The name of its alerts; else its labels, or why it has none.
+    title: String,
+    /// What else a collapsed group says: its other labels, its receivers and the first summary; or the names of the alerts.
+    lead: String,
+    chips: Vec<Chip>,
+    shared: Vec<Chip>,
+    /// The worst severity and its rank.
+    severity: String,
+    rank: u8,
+    /// Whether all alerts have that severity.
+    is_even: bool,
+    /// Whether rows leave out the name, which all share.
+    is_named: bool,
+    /// Since when its oldest alert fires.
+    since: When,
+    receivers: Vec<ReceiverState>,
+    count: usize,
+    rows: Vec<AlertRow>,
+    more: usize,
+    /// Link to this group alone.
+    to: String,
+    silence: String,
+    /// Whether somebody is on each of its alerts.
+    is_taken: bool,
+    key: String,
+}
+
+impl ShownGroup {
+    fn class(&self) -> &'static str {
+        severity_class(self.rank)
+    }
+
+    fn is_failing(&self) -> bool {
+        self.receivers.iter().any(|one| one.kind == "failed")
+    }
+}
+
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "alerts", "alerts silences log");
+    let params = AlertsParams::read(request.query, app.engine.matcher_mode());
+    let mut survey = Survey::take(app, &params);
+    survey::sort(&mut survey.groups, params.sort);
+    let groups = std::mem::take(&mut survey.groups);
+    let group_count = groups.len();
+    let (groups, has_next) = shown(app, request, &params, &groups);
+    let turned = |page| AlertsParams { page, ..params.clone() }.link();
+    let mut hidden = params.pairs();
+    hidden.retain(|(name, _)| *name != "page");
+    let counts = LabelCounts::of(app, if params.brief { &[] } else { &survey.listed });
+    let (severities, labels) = (survey.severities(), counts.shares());
+    let is_many = OPEN_ALERTS_MAX < survey.listed.len() || OPEN_GROUPS_MAX < group_count;
+    let names: BTreeSet<&str> = labels.iter().map(|(name, ..)| *name).collect();
+    let is_searched = !params.brief && (!params.matchers.is_empty() || !params.words.is_empty());
+    let is_unfound = is_searched && survey.active + survey.suppressed == 0;
+    let ended = || last_events(app, request.now, ENDED_MAX, |labels, _| params.passes(labels));
+    let filters = hidden
+        .iter()
+        .filter(|(name, _)| *name == "filter")
+        .map(|(name, text)| (*name, text.as_str()));
+    let history = format!("history{}#h-alerts", link::query(filters));
+    answer(
+        request,
+        &AlertsPage {
+            total: survey.total,
+            suppressed: survey.suppressed,
+            states: toggles(&params, &survey),
+            severities: severities
+                .iter()
+                .take(SEVERITIES_MAX)
+                .map(|one| severity_count(&params, one))
+                .collect(),
+            filters: chosen(&params),
+            hidden,
+            receivers: receivers(app, &params),
+            group_by: params.grouped_by(),
+            names: names.into_iter().take(OFFERED_MAX).map(str::to_owned).collect(),
+            offered: labels
+                .iter()
+                .take(OFFERED_MAX)
+                .map(|(name, value, _)| Matcher::equal(*name, *value).to_string())
+                .collect(),
+            items: with_folded(&params, groups, if params.page == 0 { &severities } else { &[] }),
+            is_collapsed: is_many && group_count > 1,
+            overview: if is_many { overview(&params, &labels) } else { Vec::new() },
+            last_events: if is_unfound { ended() } else { Vec::new() },
+            history,
+            group_count,
+            previous: if params.page > 0 { turned(params.page - 1) } else { String::new() },
+            next: if has_next { turned(params.page + 1) } else { String::new() },
+            silence: if f.may_write() && group_count > 0 {
+                silence_all(&params)
+            } else {
+                String::new()
+            },
+            all_states: params.link_with(AlertsParams::show_all_states),
+            json: json(&params),
+            seen: request.now,
+            f,
+            params,
+        },
+    )
+}
+
+/// Link to the same alerts in the API.
+fn json(params: &AlertsParams) -> String {
+    let word = |yes: bool| if yes { "true" } else { "false" };
+    let filters: Vec<String> = params.matchers.iter().map(ToString::to_string).collect();
+    let mut pairs = vec![
+        ("active", word(params.active)),
+        ("silenced", word(params.silenced)),
+        ("inhibited", word(params.inhibited)),
+    ];
+    pairs.extend(filters.iter().map(|filter| ("filter", filter.as_str())));
+    if !params.receiver.is_empty() {
+        pairs.push(("receiver", &params.receiver));
+    }
+    format!("api/v2/alerts{}", link::query(pairs))
+}
+
+/// The groups and rows of the page, and whether there are more.
+fn shown(
+    app: &App,
+    request: &HttpRequest<'_>,
+    params: &AlertsParams,
+    groups: &[SurveyGroup],
+) -> (Vec<ShownGroup>, bool) {
+    let room = if params.brief { BRIEF } else { ROOM };
+    let is_alone = groups.len() == 1;
+    let (first, rows_from) =
+        if is_alone { (0, params.page * room.rows) } else { (params.page * room.groups, 0) };
+    let share = room.rows / groups.len().saturating_sub(first).clamp(1, room.groups);
+    let most = if is_alone { room.rows } else { room.rows_of_many.min(share) };
+    let mut out = Vec::new();
+    let mut has_next = false;
+    for group in groups.iter().skip(first).take(room.groups) {
+        let until = rows_from + most;
+        let ordered = survey::first(app, group, params.sort, until);
+        let wanted = ordered.get(rows_from..).unwrap_or_default();
+        let after = group.facts.len().saturating_sub(until);
+        let mut rows = Vec::with_capacity(wanted.len());
+        app.engine.each_alert(wanted, |view: &AlertView<'_>| {
+            let muted_by = group.muted_by(view.alert.fingerprint());
+            rows.push(labels::row(&app.engine, view, muted_by, request.now));
+        });
+        has_next |= is_alone && after != 0;
+        let more = if is_alone { 0 } else { after };
+        out.push(shown_group(app, request, params, group, rows, more));
+    }
+    has_next |= !is_alone && groups.len().saturating_sub(first) > room.groups;
+    labels::name_inhibitors(&app.engine, out.iter_mut().flat_map(|group| &mut group.rows));
+    (out, has_next)
+}
+
+fn shown_group(
+    app: &App,
+    request: &HttpRequest<'_>,
+    params: &AlertsParams,
+    group: &SurveyGroup,
+    mut rows: Vec<AlertRow>,
+    more: usize,
+) -> ShownGroup {
+    let chips = labels::chips(group.labels.iter().filter(|(name, _)| *name != "alertname"));
+    // A single alert has all its labels in its row.
+    let chips = if group.facts.len() > 1 { chips } else { Vec::new() };
+    let all = Vec::from_iter(group.facts.iter().map(|fact| fact.alert));
+    let shared = labels::take_shared(&app.engine, &mut rows, &all, &chips);
+    let to = params.link_with(|params| {
+        let is_own =
+            |one: &Matcher| *one == Matcher::equal(one.name(), group.labels.get(one.name()));
+        let own: Vec<_> = cover::of_group(params, group).into_iter().filter(is_own).collect();
+        params.matchers.extend(own);
+        params.matchers.sort();
+        params.matchers.dedup();
+        // Two routes may lead to one receiver.
+        params.of = group.id();
+        if let [(_, route)] = &*group.routes {
+            params.receiver = quote_meta(&route.receiver);
+        }
+    });
+    let is_taken = group.facts.iter().all(|fact| fact.is_taken);
+    let state = |(key, route): &(Arc<str>, RouteRef)| {
+        let mut state = receiver_state(app, (key, &route.receiver), &group.labels, request.now);
+        if state.text == NOT_NOTIFIED && is_taken && group.is_whole {
+            state.text = "will not be notified";
+        }
+        state
+    };
+    let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(4);
+    let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
+    let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
+    let (title, lead) = heading(params, group, &rows);
+    let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
+    ShownGroup {
+        title,
+        lead,
+        chips,
+        shared,
+        is_even: group.facts.iter().all(|fact| fact.rank == rank)
+            && rows.iter().all(|row| row.severity == severity),
+        severity,
+        rank,
+        is_named: !group.labels.get("alertname").is_empty(),
+        since: When::distance(since, request.now),
+        receivers: group.routes.iter().map(state).collect(),
+        count: group.facts.len(),
+        rows,
+        more,
+        to,
+        silence: cover::link(params, &group.id()),
+        is_taken,
+        key: group.id(),
+    }
+}
+
+/// See [`ShownGroup::title`] and [`ShownGroup::lead`].
+fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (String, String) {
+    let labels = group.labels.iter().filter(|(name, _)| *name != "alertname");
+    let mut labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+    let name = group.labels.get("alertname");
+    if !name.is_empty() {
+        labels.extend(group.routes.iter().map(|(_, route)| format!("for {}", route.receiver)));
+        labels.extend(rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty()));
+        return (name.to_owned(), labels.join(" · "));
+    }
+    let title = match (labels.is_empty(), params.custom, &*params.group) {
+        (false, ..) => labels.join(" "),
+        (true, false, _) => "Not grouped".to_owned(),
+        (true, true, []) => "All alerts".to_owned(),
+        (true, true, names) => format!("Without {}", names.join(", ")),
+    };
+    let mut seen = BTreeSet::new();
+    let names = rows.iter().map(|row| row.name.as_str()).filter(|name| seen.insert(*name));
+    (title, names.take(NAMES_MAX).collect::<Vec<_>>().join(", "))
+}
+
+/// Link to the form that silences all that passes the filter; empty without a filter.
+fn silence_all(params: &AlertsParams) -> String {
+    if !params.words.is_empty()
+        || !params.receiver.is_empty()
+        || !params.of.is_empty()
+        || params.age == Age::Old
+    {
+        return cover::link(params, &params.of);
+    }
+    if params.matchers.iter().all(|one| one.matches("")) {
+        return String::new();
+    }
+    format!("silences/new{}", link::query([("filter", params.filter().as_str())]))
+}
+
+/// The lines for old alerts, each after the groups of its severity.
+fn with_folded(
+    params: &AlertsParams,
+    groups: Vec<ShownGroup>,
+    severities: &[&Severity],
+) -> Vec<ListItem> {
+    let line = |one: &&Severity| {
+        let names =
+            one.folded.sorted().into_iter().filter(|(name, _)| !name.is_empty()).take(NAMES_MAX);
+        let mut severity = severity_count(&AlertsParams { age: Age::Old, ..params.clone() }, one);
+        severity.count = one.folded.all;
+        let names: Vec<_> = names.map(|(name, count)| format!("{count} × {name}")).collect();
+        (one.rank, ListItem::Folded(severity, names.join(", ")))
+    };
+    let groups = groups.into_iter().map(|group| (group.rank, ListItem::Group(Box::new(group))));
+    let lines = severities.iter().filter(|one| one.folded.all > 0).map(line);
+    let mut items: Vec<_> = groups.chain(lines).collect();
+    if params.sort == Sort::Severity {
+        items.sort_by_key(|(rank, _)| *rank);
+    }
+    items.into_iter().map(|(_, item)| item).collect()
+}
+
+/// The labels that most of many alerts have, with their share in percent. Those of the filter and the severities are shown anyway.
+fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<(Chip, usize)> {
+    let is_new = |name: &str, value: &str| {
+        name != "severity" && !params.matchers.contains(&Matcher::equal(name, value))
+    };
+    let shares = labels
+        .iter()
+        .copied()
+        .take_while(|(.., share)| SHARE_MIN <= *share)
+        .filter(|(name, value, _)| is_new(name, value));
+    let chip = |(name, value, share): (&str, &str, usize)| {
+        (Chip { name: name.to_owned(), value: value.to_owned() }, share)
+    };
+    shares.take(OVERVIEW_MAX).map(chip).collect()
+}
+
+fn toggles(params: &AlertsParams, survey: &Survey) -> Vec<Toggle> {
+    let toggle = |name, count, on, change: fn(&mut AlertsParams)| Toggle {
+        name,
+        count,
+        on,
+        to: params.link_with(change),
+    };
+    let mut toggles = vec![
+        toggle("active", survey.active, params.active, |params| params.active = !params.active),
+        toggle("taken", survey.taken, params.taken, |params| params.taken = !params.taken),
+        toggle("silenced", survey.silenced, params.silenced, |params| {
+            params.silenced = !params.silenced;
+        }),
+        toggle("inhibited", survey.inhibited, params.inhibited, |params| {
+            params.inhibited = !params.inhibited;
+        }),
+        toggle("muted", survey.muted, params.muted, |params| params.muted = !params.muted),
+    ];
+    // Who never takes alerts is not bothered with it.
+    if survey.taken == 0 && params.taken {
+        toggles.retain(|one| one.name != "taken");
+    }
+    toggles
+}
+
+fn severity_count(params: &AlertsParams, severity: &Severity) -> SeverityCount {
+    let word = severity.word.as_str();
+    SeverityCount {
+        word: if word.is_empty() { "no severity" } else { word }.to_owned(),
+        class: severity_class(severity.rank),
+        count: severity.count,
+        to: params.link_with(|params| {
+            params.matchers.retain(|matcher| matcher.name() != "severity");
+            params.matchers.push(Matcher::equal("severity", word));
+        }),
+    }
+}
+
+/// The filters in effect, each with a link to the page without it.
+fn chosen(params: &AlertsParams) -> Vec<Chosen> {
+    let matchers = params.matchers.iter().map(|matcher| Chosen {
+        text: matcher.to_string(),
+        without: params.link_with(|params| params.matchers.retain(|other| other != matcher)),
+    });
+    let words = params.words.iter().map(|word| Chosen {
+        text: word.clone(),
+        without: params.link_with(|params| params.words.retain(|other| other != word)),
+    });
+    let old = (params.age == Age::Old).then(|| Chosen {
+        text: "over a day".to_owned(),
+        without: params.link_with(|params| params.age = Age::Recent),
+    });
+    matchers.chain(words).chain(old).collect()
+}
+
+/// The receivers of all routes, and the selected pattern if it is none of them.
+fn receivers(app: &App, params: &AlertsParams) -> Vec<Choice> {
+    let config = app.engine.config();
+    let mut names: Vec<&str> = config.routes.iter().map(|(_, route)| &*route.receiver).collect();
+    names.sort_unstable();
+    names.dedup();
+    let choice = |name: &&str| {
+        let value = quote_meta(name);
+        Choice {
+            name: (*name).to_owned(),
+            on: value == params.receiver || **name == params.receiver,
+            value,
+        }
+    };
+    let mut choices: Vec<Choice> = names.iter().map(choice).collect();
+    if !params.receiver.is_empty() && !choices.iter().any(|choice| choice.on) {
+        let (name, value) = (format!("~ {}", params.receiver), params.receiver.clone());
+        choices.push(Choice { name, value, on: true });
+    }
+    choices
+}

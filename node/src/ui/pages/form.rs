@@ -1,0 +1,764 @@
+//! `/silences/new` and `/silences/ID/edit`: the form for a silence. The server computes the end from the length or the length from
+//! the end, whichever was changed, and lists the alerts that the silence would match.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use askama::Template;
+use http::{Response, StatusCode};
+use hyper::body::Incoming;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::silence::rules::SilenceRule;
+use tocsin_core::silence::{self, Edit, InvalidSilence, RawMatcher, Silence, SilenceInput, State};
+use tocsin_core::time::{self, natural, natural::Here};
+use tocsin_service::clock::time_zone;
+use tocsin_service::duration::format_duration;
+use tocsin_service::web::Body;
+
+use super::alert::{shell, word};
+use super::silences::form as read_form;
+use crate::app::{App, HttpRequest, Query};
+use crate::engine::SilenceError;
+use crate::ui::parts::cover::{ChosenAlerts, Coverage};
+use crate::ui::parts::frame::{Frame, page_with, see_other};
+use crate::ui::parts::params::AlertsParams;
+
+const LENGTH: Duration = Duration::from_secs(2 * 3600);
+/// Matchers of one form.
+const ROWS_MAX: usize = 64;
+/// Label values offered for one name.
+const OFFERED_MAX: usize = 60;
+/// The fields that can be wrong, as they follow each other on the page.
+const FIELDS: [&str; 7] =
+    ["length", "ends", "starts", "creator", "comment", "matchers", "annotations"];
+/// Buttons for lengths: text and value.
+const QUICK: [(&str, &str); 6] = [
+    ("15 min", "15m"),
+    ("1 h", "1h"),
+    ("4 h", "4h"),
+    ("1 d", "1d"),
+    ("tomorrow 9:00", "tomorrow 9:00"),
+    ("1 week", "1w"),
+];
+
+#[derive(Template)]
+#[template(path = "silence_form.html", whitespace = "minimize")]
+struct FormPage {
+    f: Frame,
+    id: String,
+    form: SilenceForm,
+    quick: Vec<(&'static str, &'static str)>,
+    /// What the node asks of silences, by field.
+    rules: Vec<(&'static str, String)>,
+    names: Vec<String>,
+    preview: Option<Preview>,
+    forced: bool,
+    /// The field that has the focus; may be empty.
+    focus: &'static str,
+    amtool: String,
+    curl: String,
+    copy: String,
+}
+
+impl FormPage {
+    fn rule(&self, field: &str) -> Option<&str> {
+        self.rules.iter().find(|(name, _)| *name == field).map(|(_, text)| text.as_str())
+    }
+}
+
+/// The field that a rule is about.
+fn field_of(rule: &SilenceRule) -> &'static str {
+    match rule {
+        SilenceRule::Duration(_) => "length",
+        SilenceRule::Comment(_) => "comment",
+        SilenceRule::Matchers(_) => "matchers",
+    }
+}
+
+/// The values of all fields.
+#[derive(Default, Clone)]
+struct SilenceForm {
+    rows: Vec<MatcherRow>,
+    /// Times as the fields have them; an empty start is now.
+    starts: String,
+    length: String,
+    ends: String,
+    /// Which of `length` and `ends` was changed last; the other is computed.
+    by: &'static str,
+    start_at: Option<Timestamp>,
+    end_at: Option<Timestamp>,
+    zone: String,
+    creator: String,
+    comment: String,
+    mistakes: Vec<(&'static str, String)>,
+    /// Names and values.
+    annotations: Vec<(String, String)>,
+    /// See [`ChosenAlerts::query`].
+    chosen: String,
+}
+
+#[derive(Default, Clone)]
+struct MatcherRow {
+    name: String,
+    op: String,
+    value: String,
+    values: Vec<String>,
+}
+
+struct Preview {
+    covers: Coverage,
+    /// What storing would do to the edited silence.
+    change: &'static str,
+}
+
+impl SilenceForm {
+    fn mistake(&self, field: &str) -> &str {
+        self.mistakes.iter().find(|(name, _)| *name == field).map_or("", |(_, text)| text)
+    }
+
+    /// The matchers that have a name.
+    fn filled(&self) -> impl Iterator<Item = &MatcherRow> {
+        self.rows.iter().filter(|row| !row.name.is_empty())
+    }
+
+    /// Tells whether the matchers have changed since they were shown.
+    fn matchers_hash(&self) -> String {
+        let texts: String = self.filled().map(|row| raw(row).to_string()).collect();
+        format!("{:x}", xxhash_rust::xxh3::xxh3_64(texts.as_bytes()))
+    }
+
+    /// The first field that is wrong; on a fresh form else the first that must be filled in.
+    fn focus(&self, is_fresh: bool) -> &'static str {
+        match FIELDS.into_iter().find(|field| !self.mistake(field).is_empty()) {
+            Some(field) => field,
+            None if !is_fresh => "",
+            None if self.filled().next().is_none() => "matchers",
+            None if self.creator.is_empty() => "creator",
+            None => "comment",
+        }
+    }
+
+    /// The annotations and an empty one to fill in.
+    fn notes(&self) -> impl Iterator<Item = (&str, &str)> {
+        let notes = self.annotations.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        notes.chain([("", "")])
+    }
+
+    fn zone_shown(&self) -> &str {
+        if time_zone(&self.zone).is_some() { &self.zone } else { "UTC" }
+    }
+}
+
+/// A time as a date field has it.
+fn field(at: Timestamp, zone: &TimeZone) -> String {
+    zone.to_datetime(at).strftime("%Y-%m-%dT%H:%M").to_string()
+}
+
+fn moment(text: &str, zone: &TimeZone) -> Option<Timestamp> {
+    if let Ok(at) = text.parse::<Timestamp>() {
+        return Some(at);
+    }
+    let at: jiff::civil::DateTime = text.trim().parse().ok()?;
+    zone.to_timestamp(at).ok()
+}
+
+fn zone(name: &str) -> TimeZone {
+    time_zone(name).unwrap_or(TimeZone::UTC)
+}
+
+/// The form with the values in its address.
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: Option<&str>) -> Response<Body> {
+    let query = request.query;
+    let here = zone(query.last("zone"));
+    if let Some(reader) = request.visitor().filter(|visitor| visitor.read_only) {
+        return reading_only(app, request, &reader.name);
+    }
+    let mut form = SilenceForm { zone: query.last("zone").to_owned(), ..SilenceForm::default() };
+    let from = id.or_else(|| Some(query.last("recreate")).filter(|id| !id.is_empty()));
+    let known = from.and_then(|id| app.engine.silence(id));
+    if id.is_some() && known.is_none() {
+        return crate::ui::parts::frame::not_found(app, request);
+    }
+    if let Some(answer) = refuse_sets(app, request, known.as_deref()) {
+        return answer;
+    }
+    let length = app.engine.options().silence_rules().allowed(LENGTH);
+    (form.length, form.by) = (format_duration(length), "length");
+    if let Some(known) = &known {
+        form.rows = known.matcher_sets.iter().flat_map(|set| set.iter()).map(row_of).collect();
+        form.creator = known.created_by.to_string();
+        form.comment = known.comment.to_string();
+        form.annotations =
+            known.annotations.iter().map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
+        if id.is_some() && known.state(request.now) != State::Expired {
+            form.starts = field(known.starts_at, &here);
+            form.ends = field(known.ends_at, &here);
+            form.by = "ends";
+        }
+    } else {
+        prefill(app, query, &mut form);
+    }
+    if let Some(visitor) = request.visitor().filter(|_| form.creator.is_empty()) {
+        form.creator.clone_from(&visitor.name);
+    }
+    if !query.last("duration").is_empty() {
+        (form.length, form.by) = (query.last("duration").to_owned(), "length");
+    }
+    follow(&mut form, known.as_deref().filter(|_| id.is_some()), request.now);
+    show(app, request, id, form, true, StatusCode::OK)
+}
+
+pub(super) fn reading_only(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    name: &str,
+) -> Response<Body> {
+    let text = format!(
+        "{name} is one of read_only_users in the web configuration, so you can look but not change anything."
+    );
+    crate::ui::parts::frame::error(app, request, StatusCode::OK, "Read-only access", &text)
+}
+
+/// Computes `length` from `ends` or the reverse. Fields have no seconds: a time that a field shows as in `current` is that of
+/// `current`.
+fn follow(form: &mut SilenceForm, current: Option<&Silence>, now: Timestamp) {
+    let here = zone(&form.zone);
+    let written = Here { now, zone: here.clone() };
+    if let Some((starts, ends)) = written.period(&form.length).filter(|_| form.by == "length") {
+        // One that has begun is silenced from now on.
+        form.starts = if now < starts { field(starts, &here) } else { String::new() };
+        (form.ends, form.by) = (field(ends, &here), "ends");
+    }
+    let read = |text: &str, known: Option<Timestamp>| match known {
+        Some(known) if field(known, &here) == text => Some(known),
+        _ => moment(text, &here),
+    };
+    form.start_at = read(&form.starts, current.map(|silence| silence.starts_at));
+    if form.start_at.is_none() && !form.starts.is_empty() {
+        form.mistakes.push(("starts", "Not a date and time".to_owned()));
+    }
+    let from = form.start_at.unwrap_or(now);
+    if form.by == "ends" {
+        form.end_at = read(&form.ends, current.map(|silence| silence.ends_at));
+        match form.end_at {
+            Some(ends) => form.length = format_duration(minutes(time::since(ends, from))),
+            None => form.mistakes.push(("ends", "Not a date and time".to_owned())),
+        }
+        return;
+    }
+    form.end_at = written.end(&form.length, from);
+    match form.end_at {
+        Some(ends) => form.ends = field(ends, &here),
+        None => {
+            let say = "Try 90m, 2 hours, until 6pm, or tomorrow 9:00 to 11:00";
+            form.mistakes.push(("length", say.to_owned()));
+        }
+    }
+}
+
+/// To the full minute.
+fn minutes(length: Duration) -> Duration {
+    Duration::from_secs((length.as_secs() + 30) / 60 * 60)
+}
+
+fn row_of(matcher: &Matcher) -> MatcherRow {
+    MatcherRow {
+        name: matcher.name().to_owned(),
+        op: matcher.op().as_str().to_owned(),
+        value: matcher.value().to_owned(),
+        values: Vec::new(),
+    }
+}
+
+/// From the parameters of old and new links: `filter`, those of [`ChosenAlerts`], `without`, `comment`, `creator`.
+fn prefill(app: &App, query: &Query<'_>, form: &mut SilenceForm) {
+    let params = AlertsParams::read(query, app.engine.matcher_mode());
+    form.rows = params.matchers.iter().map(row_of).collect();
+    if !params.mistakes.is_empty() {
+        form.mistakes.push(("matchers", params.mistake()));
+    }
+    form.chosen = ChosenAlerts::query(query);
+    let chosen = ChosenAlerts::read(app, &form.chosen);
+    let (matchers, sets) = chosen.as_ref().map(|chosen| chosen.matchers(app)).unwrap_or_default();
+    if chosen.is_some() && sets.is_empty() {
+        form.mistakes.push(("matchers", "What you chose is no longer firing".to_owned()));
+    }
+    let without: Vec<&str> =
+        query.all("without").flat_map(|text| text.split(',')).map(str::trim).collect();
+    form.rows.extend(matchers.iter().filter(|one| !without.contains(&one.name())).map(row_of));
+    form.creator = query.last("creator").to_owned();
+    form.comment = query.last("comment").to_owned();
+    if form.comment.is_empty()
+        && let Some(first) = sets.first()
+    {
+        form.comment = match first.get("alertname") {
+            name if sets.iter().all(|set| set.get("alertname") == name) => {
+                format!("Known: {name}")
+            }
+            _ => format!("Known: {} alerts", sets.len()),
+        };
+    }
+}
+
+/// Handles the posted form: computes times and preview; stores the silence if the button says so.
+pub(crate) async fn post(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    id: Option<&str>,
+    body: Incoming,
+) -> Response<Body> {
+    let text = match read_form(app, request, body).await {
+        Ok(text) => text,
+        Err(answer) => return answer,
+    };
+    let sent = Query::parse(&text);
+    let current = id.and_then(|id| app.engine.silence(id));
+    if let Some(answer) = refuse_sets(app, request, current.as_deref()) {
+        return answer;
+    }
+    let mut form = read(&sent, current.as_deref(), request.now);
+    if let Some(name) = request.vouched_creator(app) {
+        name.clone_into(&mut form.creator);
+    }
+    // Enter stores only matchers that have been previewed.
+    let is_entered =
+        sent.last("do") == "enter" && sent.last("was_matchers") == form.matchers_hash();
+    if sent.last("do") != "save" && !is_entered {
+        return show(app, request, id, form, false, StatusCode::OK);
+    }
+    let Some(input) = input(&mut form, id, request.now) else {
+        return show(app, request, id, form, false, StatusCode::BAD_REQUEST);
+    };
+    match app.engine.set_silence(input).await {
+        Ok(set) => {
+            let up = if id.is_some() { "../../" } else { "../" };
+            let done = if id.is_some() { "updated" } else { "created" };
+            see_other(&format!("{up}silences/{}?done={done}", set.id))
+        }
+        Err(error) => {
+            form.mistakes.push(match error {
+                SilenceError::Invalid(InvalidSilence::Rule(rule)) => {
+                    (field_of(&rule), format!("Not saved: {rule}"))
+                }
+                error => ("matchers", error.to_string()),
+            });
+            show(app, request, id, form, false, StatusCode::BAD_REQUEST)
+        }
+    }
+}
+
+/// The page for a silence with several sets of matchers, which the form cannot show.
+fn refuse_sets(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    silence: Option<&Silence>,
+) -> Option<Response<Body>> {
+    silence.filter(|silence| silence.matcher_sets.len() > 1)?;
+    let text = "It has several sets of matchers, of which any may match. Extend or expire it here, edit it with the API.";
+    Some(crate::ui::parts::frame::error(
+        app,
+        request,
+        StatusCode::CONFLICT,
+        "This silence has no form",
+        text,
+    ))
+}
+
+/// Reads the fields. A time that differs from the one shown before was changed by the user.
+fn read(sent: &Query<'_>, current: Option<&Silence>, now: Timestamp) -> SilenceForm {
+    let text = |name: &str| sent.last(name).trim().to_owned();
+    let names = sent.all("name").zip(sent.all("op")).zip(sent.all("value"));
+    let remove: Option<usize> = sent.last("remove").parse().ok();
+    let rows =
+        names.enumerate().filter(|(at, _)| remove != Some(*at)).map(|(_, ((name, op), value))| {
+            MatcherRow {
+                name: name.trim().to_owned(),
+                op: op.to_owned(),
+                value: value.to_owned(),
+                values: Vec::new(),
+            }
+        });
+    let mut form = SilenceForm {
+        rows: rows
+            .filter(|row| !row.name.is_empty() || !row.value.is_empty())
+            .take(ROWS_MAX + 1)
+            .collect(),
+        starts: text("starts"),
+        length: text("length"),
+        ends: text("ends"),
+        zone: text("zone"),
+        creator: text("creator"),
+        comment: text("comment"),
+        chosen: text("chosen"),
+        annotations: sent
+            .all("annotation")
+            .zip(sent.all("note"))
+            .map(|(name, value)| (name.trim().to_owned(), value.to_owned()))
+            .filter(|(name, value)| !name.is_empty() || !value.is_empty())
+            .collect(),
+        ..SilenceForm::default()
+    };
+    let quick = text("quick");
+    form.by = if form.ends != text("was_ends") { "ends" } else { "length" };
+    if form.by == "length" && form.length == text("was_length") && sent.last("by") == "ends" {
+        form.by = "ends";
+    }
+    if !quick.is_empty() {
+        (form.length, form.by) = (quick, "length");
+    }
+    follow(&mut form, current, now);
+    form
+}
+
+/// The silence to store; `None` with the mistakes noted in the form.
+fn input(form: &mut SilenceForm, id: Option<&str>, now: Timestamp) -> Option<SilenceInput> {
+    let (starts, ends) = (form.start_at, form.end_at);
+    let mut wrong = |field, text: &str| form.mistakes.push((field, text.to_owned()));
+    match ends {
+        Some(ends) if ends <= starts.unwrap_or(now) => {
+            wrong("ends", "The end must be after the start");
+        }
+        Some(ends) if ends < now => wrong("ends", "The end is in the past"),
+        _ => {}
+    }
+    if form.creator.is_empty() {
+        wrong("creator", "Enter your name");
+    }
+    if form.comment.is_empty() {
+        wrong("comment", "Say why, for whoever is on call");
+    }
+    if form.rows.iter().any(|row| row.name.is_empty()) {
+        wrong("matchers", "Every matcher needs a label name");
+    }
+    if form.rows.is_empty() {
+        wrong("matchers", "Add at least one matcher");
+    }
+    if form.rows.len() > ROWS_MAX {
+        wrong("matchers", "These are too many matchers for the form");
+    }
+    let names: BTreeSet<&str> = form.annotations.iter().map(|(name, _)| name.as_str()).collect();
+    if names.contains("") {
+        wrong("annotations", "Every annotation needs a name");
+    }
+    if names.len() < form.annotations.len() {
+        wrong("annotations", "Two annotations have the same name");
+    }
+    if !form.mistakes.is_empty() {
+        return None;
+    }
+    Some(SilenceInput {
+        id: id.unwrap_or("").into(),
+        matcher_sets: vec![form.rows.iter().map(raw).collect()],
+        starts_at: starts,
+        ends_at: ends,
+        created_by: form.creator.as_str().into(),
+        comment: form.comment.as_str().into(),
+        annotations: Labels::new(form.annotations.iter().map(|(n, v)| (n.as_str(), v.as_str()))),
+    })
+}
+
+fn raw(row: &MatcherRow) -> RawMatcher {
+    let op = match row.op.as_str() {
+        "!=" => MatchOp::NotEqual,
+        "=~" => MatchOp::Regex,
+        "!~" => MatchOp::NotRegex,
+        _ => MatchOp::Equal,
+    };
+    RawMatcher { name: row.name.as_str().into(), op, value: row.value.as_str().into() }
+}
+
+fn show(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    id: Option<&str>,
+    mut form: SilenceForm,
+    is_fresh: bool,
+    status: StatusCode,
+) -> Response<Body> {
+    let forced = request.vouched_creator(app);
+    if let Some(name) = forced {
+        name.clone_into(&mut form.creator);
+    }
+    let preview = preview(app, request, id, &mut form, is_fresh);
+    let names = offer(app, &mut form);
+    if form.rows.is_empty() || form.rows.last().is_some_and(|row| !row.name.is_empty()) {
+        form.rows.push(MatcherRow { op: "=".to_owned(), ..MatcherRow::default() });
+    }
+    let matchers: Vec<String> =
+        form.filled().filter_map(compile).map(|matcher| matcher.to_string()).collect();
+    let filter = format!("{{{}}}", matchers.join(","));
+    let duration = match form.start_at.filter(|start| request.now < *start) {
+        Some(_) => format!("{} to {}", form.starts, form.ends).replace('T', " "),
+        None => form.length.clone(),
+    };
+    let pairs = [
+        ("filter", &filter),
+        ("duration", &duration),
+        ("zone", &form.zone),
+        ("comment", &form.comment),
+    ];
+    let pairs = pairs
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| (name, value.as_str()));
+    let copy = format!("silences/new{}", crate::ui::parts::link::query(pairs));
+    let rules = app.engine.options().silence_rules();
+    let is_allowed =
+        |length: &str| natural::span(length).is_none_or(|span| rules.allowed(span) == span);
+    let page = FormPage {
+        f: Frame::new(app, request, "form", "cluster"),
+        id: id.unwrap_or("").to_owned(),
+        quick: QUICK.into_iter().filter(|(_, length)| is_allowed(length)).collect(),
+        rules: rules.all().map(|rule| (field_of(&rule), rule.to_string())).collect(),
+        names,
+        preview,
+        forced: forced.is_some(),
+        focus: form.focus(is_fresh),
+        amtool: amtool(&form, id.filter(|id| is_running(app, id, request.now))),
+        curl: curl(app, &form, id),
+        copy,
+        form,
+    };
+    page_with(request, status, &page)
+}
+
+/// The command of amtool that creates the same silence. A length stays a length, since the command may be run later. Invalid
+/// values stay as they are, for amtool to refuse. The silence `replaced` is expired first.
+fn amtool(form: &SilenceForm, replaced: Option<&str>) -> String {
+    let mut line = "amtool silence add".to_owned();
+    let mut flag = |name: &str, value: &str| line += &format!(" --{name}={}", shell(value));
+    if !form.creator.is_empty() {
+        flag("author", &form.creator);
+    }
+    flag("comment", &form.comment);
+    if !form.starts.is_empty() {
+        flag("start", &form.start_at.map_or_else(|| form.starts.clone(), time::rfc3339_seconds));
+    }
+    let is_length = form.by == "length" && form.starts.is_empty();
+    match (natural::span(&form.length).filter(|_| is_length), form.end_at) {
+        (Some(span), _) => flag("duration", &format_duration(span)),
+        (None, Some(end)) => flag("end", &time::rfc3339_seconds(end)),
+        (None, None) => flag("duration", &form.length),
+    }
+    for (name, value) in &form.annotations {
+        line += &format!(" --annotation={}", word(&Matcher::equal(name.as_str(), value.as_str())));
+    }
+    for row in form.filled() {
+        let text = || shell(&format!("{}{}{}", row.name, row.op, row.value));
+        line += &format!(" {}", compile(row).as_ref().map_or_else(text, word));
+    }
+    if let Some(id) = replaced {
+        line += &format!(" && amtool silence expire {}", shell(id));
+    }
+    line
+}
+
+fn is_running(app: &App, id: &str, now: Timestamp) -> bool {
+    app.engine.silence(id).is_some_and(|silence| silence.state(now) != State::Expired)
+}
+
+fn curl(app: &App, form: &SilenceForm, id: Option<&str>) -> String {
+    let at = |at: Option<Timestamp>| at.map(time::rfc3339_seconds).unwrap_or_default();
+    let matchers: Vec<_> = form.filled().map(raw).map(|raw| {
+        serde_json::json!({"name": &*raw.name, "value": &*raw.value, "isRegex": raw.op.is_regex(), "isEqual": raw.op.is_equal()})
+    }).collect();
+    let mut body = serde_json::json!({
+        "matchers": matchers, "startsAt": at(Some(form.start_at.unwrap_or_else(|| app.engine.now()))), "endsAt": at(form.end_at),
+        "createdBy": form.creator, "comment": form.comment,
+    });
+    if let Some(id) = id {
+        body["id"] = id.into();
+    }
+    if !form.annotations.is_empty() {
+        body["annotations"] = form.annotations.iter().cloned().collect();
+    }
+    let url = format!("{}/api/v2/silences", app.engine.external_url());
+    format!(
+        "curl -H 'Content-Type: application/json' -d {} {}",
+        shell(&body.to_string()),
+        shell(&url)
+    )
+}
+
+fn compile(row: &MatcherRow) -> Option<Matcher> {
+    let raw = raw(row);
+    Matcher::new(raw.name, raw.op, raw.value).ok()
+}
+
+/// Alerts that the matchers select now; none while a matcher is invalid.
+fn preview(
+    app: &App,
+    request: &HttpRequest<'_>,
+    id: Option<&str>,
+    form: &mut SilenceForm,
+    is_fresh: bool,
+) -> Option<Preview> {
+    let rows: Vec<RawMatcher> = form.filled().map(raw).collect();
+    if rows.is_empty() {
+        return None;
+    }
+    let sets = [rows];
+    let compiled = match silence::check_sets(&sets, app.engine.matcher_mode().names()) {
+        Ok(sets) => sets,
+        Err(error) => {
+            if !form.mistakes.iter().any(|(field, _)| *field == "matchers") {
+                form.mistakes.push(("matchers", error.to_string()));
+            }
+            return None;
+        }
+    };
+    let matchers = compiled.into_iter().next().unwrap_or_default();
+    let covers = Coverage::of(app, &matchers, ChosenAlerts::read(app, &form.chosen).as_ref());
+    let change = if is_fresh { "" } else { change(app, id, form, &matchers, request.now) };
+    Some(Preview { covers, change })
+}
+
+/// What storing would do to the edited silence, decided by the function that stores it.
+fn change(
+    app: &App,
+    id: Option<&str>,
+    form: &SilenceForm,
+    matchers: &Matchers,
+    now: Timestamp,
+) -> &'static str {
+    let Some(current) = id.and_then(|id| app.engine.silence(id)) else { return "" };
+    let input = SilenceInput {
+        id: current.id.clone(),
+        matcher_sets: vec![matchers.iter().map(|m| raw(&row_of(m))).collect()],
+        starts_at: form.start_at,
+        ends_at: form.end_at,
+        ..super::silences::again(&current)
+    };
+    match silence::edit(input, Some(&current), now, app.engine.matcher_mode().names(), || "".into())
+    {
+        Ok(Edit::Update(_)) => "The silence is updated in place and keeps its ID.",
+        Ok(Edit::Create { ended: Some(_), .. }) => {
+            "The old silence expires now and a new one with its own ID replaces it."
+        }
+        Ok(Edit::Create { ended: None, .. }) => {
+            "The old silence has expired. This creates a new one."
+        }
+        Err(_) => "",
+    }
+}
+
+/// Label names for completion, and for each row the values of its name.
+fn offer(app: &App, form: &mut SilenceForm) -> Vec<String> {
+    let found = app.engine.find_alerts(&crate::engine::AlertQuery::default());
+    let mut names = BTreeSet::new();
+    let mut values: Vec<BTreeSet<String>> = vec![BTreeSet::new(); form.rows.len()];
+    app.engine.each_alert(found.get(..2000).unwrap_or(&found), |view| {
+        for (name, value) in view.alert.labels() {
+            if !names.contains(name) && names.len() < OFFERED_MAX {
+                names.insert(name.to_owned());
+            }
+            for (row, values) in form.rows.iter().zip(&mut values) {
+                if row.name == name && values.len() < OFFERED_MAX && value.len() < 200 {
+                    values.insert(value.to_owned());
+                }
+            }
+        }
+    });
+    for (row, values) in form.rows.iter_mut().zip(values) {
+        row.values = values.into_iter().collect();
+    }
+    names.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: &str = "2026-11-24T14:00:00Z";
+
+    fn sent(text: &str) -> SilenceForm {
+        read(&Query::parse(text), None, NOW.parse().unwrap())
+    }
+
+    #[test]
+    fn what_was_touched_moves_the_other() {
+        let shown = "starts=&was_ends=2026-11-24T16:00&was_length=2h&by=length";
+        let end = |text: &str| sent(&format!("{shown}&{text}")).end_at.unwrap().to_string();
+        assert_eq!(end("ends=2026-11-24T16:00&length=2h"), "2026-11-24T16:00:00Z");
+        assert_eq!(end("ends=2026-11-24T16:00&length=4+hours"), "2026-11-24T18:00:00Z");
+        assert_eq!(end("ends=2026-11-24T16:00&length=2h&quick=1d"), "2026-11-25T14:00:00Z");
+        let ends = sent(&format!("{shown}&ends=2026-11-24T20:30&length=2h"));
+        assert_eq!((ends.length.as_str(), ends.by), ("6h30m", "ends"));
+        let later = sent(
+            "starts=2026-11-25T14:00&was_ends=2026-11-24T16:00&was_length=2h&ends=2026-11-24T16:00&length=2h",
+        );
+        assert_eq!(later.ends, "2026-11-25T16:00", "the length stays");
+        let fixed = sent(
+            "starts=&was_ends=2026-11-24T20:30&was_length=6h30m&ends=2026-11-24T20:30&length=6h30m&by=ends",
+        );
+        assert_eq!(fixed.by, "ends", "a chosen end stays");
+    }
+
+    #[test]
+    fn times_are_those_of_the_zone_that_is_shown() {
+        for (zone, shown, end) in [
+            ("", "UTC", "2026-11-24T20:30:00Z"),
+            ("Asia/Calcutta", "Asia/Calcutta", "2026-11-24T15:00:00Z"),
+            ("Mars/Olympus", "UTC", "2026-11-24T20:30:00Z"),
+        ] {
+            let form = sent(&format!("zone={zone}&ends=2026-11-24T20:30&length=2h"));
+            assert_eq!((form.zone_shown(), form.end_at), (shown, end.parse().ok()));
+        }
+    }
+
+    #[test]
+    fn amtool_gets_times_that_it_can_read() {
+        for (fields, expected) in [
+            ("length=2h", "--duration=2h"),
+            ("length=1d+12h", "--duration=1d12h"),
+            ("length=1+day", "--duration=1d"),
+            ("length=tomorrow+9:00", "--end=2026-11-25T09:00:00Z"),
+            ("ends=2026-11-24T20:30&length=2h", "--end=2026-11-24T20:30:00Z"),
+            (
+                "starts=2026-11-25T14:00&length=2h",
+                "--start=2026-11-25T14:00:00Z --end=2026-11-25T16:00:00Z",
+            ),
+            ("length=soon", "--duration=soon"),
+        ] {
+            let form = sent(&format!("{fields}&comment=why&name=a&op=%3D&value=b"));
+            let line = format!("amtool silence add --comment=why {expected} a=b");
+            assert_eq!(amtool(&form, None), line);
+            let both = format!("{line} && amtool silence expire old");
+            assert_eq!(amtool(&form, Some("old")), both);
+        }
+    }
+
+    #[test]
+    fn annotations_are_named_once() {
+        for (fields, expected) in [
+            ("annotation=a&note=1&annotation=b&note=&annotation=&note=", None),
+            ("annotation=&note=1", Some("Every annotation needs a name")),
+            (
+                "annotation=a&note=1&annotation=+a&note=2",
+                Some("Two annotations have the same name"),
+            ),
+        ] {
+            let mut form =
+                sent(&format!("length=1h&creator=x&comment=y&name=a&op=%3D&value=b&{fields}"));
+            let input = input(&mut form, None, NOW.parse().unwrap());
+            assert_eq!(form.mistake("annotations"), expected.unwrap_or(""));
+            assert_eq!(input.map(|input| input.annotations.len()), expected.is_none().then_some(2));
+        }
+    }
+
+    #[test]
+    fn a_period_sets_start_and_end_in_the_zone() {
+        let form = sent("zone=Europe/Berlin&length=tomorrow+9:00+to+11:00");
+        assert_eq!(
+            (&*form.starts, &*form.ends, &*form.length),
+            ("2026-11-25T09:00", "2026-11-25T11:00", "2h")
+        );
+        assert_eq!(form.start_at, "2026-11-25T08:00:00Z".parse().ok());
+        let begun = sent("length=13:00+to+15:00");
+        assert_eq!((begun.start_at, &*begun.length), (None, "1h"));
+    }
+}

@@ -1,0 +1,91 @@
+//! `/groups`: each group with its route, receiver, last notification, next check and owner.
+
+use std::sync::Arc;
+
+use askama::Template;
+use http::Response;
+use tocsin_service::web::Body;
+
+use crate::app::{App, HttpRequest};
+use crate::engine::{AlertQuery, GroupQuery};
+use crate::ui::parts::frame::{Frame, page as answer};
+use crate::ui::parts::group_state::{GroupState, group_state};
+use crate::ui::parts::link;
+use crate::ui::parts::params::AlertsParams;
+
+/// Groups on one page.
+const GROUPS_MAX: usize = 50;
+
+#[derive(Template)]
+#[template(path = "groups.html", whitespace = "minimize")]
+struct GroupsPage {
+    f: Frame,
+    filter: String,
+    /// Words that a label must contain, typed into the same field.
+    text: String,
+    receiver: String,
+    mistake: String,
+    count: usize,
+    groups: Vec<GroupState>,
+    previous: String,
+    next: String,
+}
+
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let f = Frame::new(app, request, "groups", "alerts silences log");
+    let params = AlertsParams::read(request.query, app.engine.matcher_mode());
+    let alerts = AlertQuery {
+        matchers: params.matchers.clone(),
+        receiver: params.receiver_regex.clone(),
+        ..AlertQuery::default()
+    };
+    let mut found = app.engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
+    found.retain(|group| {
+        let mut holds = params.holds_group(group.labels());
+        if !holds {
+            app.engine.each_alert(&group.alerts, |view| {
+                holds |= params.holds_words(view.alert.labels(), view.alert.annotations());
+            });
+        }
+        holds
+    });
+    let first = params.page * GROUPS_MAX;
+    let shown = found.iter().skip(first).take(GROUPS_MAX);
+    let (filter, text) = (params.filter(), params.words.join(" "));
+    let turned = |page: usize| {
+        let page = page.to_string();
+        let pairs = [
+            ("filter", filter.as_str()),
+            ("filter", &text),
+            ("receiver", &params.receiver),
+            ("page", &page),
+        ];
+        format!("groups{}", link::query(pairs.into_iter().filter(|(_, value)| !value.is_empty())))
+    };
+    answer(
+        request,
+        &GroupsPage {
+            f,
+            mistake: params.mistake(),
+            count: found.len(),
+            groups: worst_first(shown.map(|group| group_state(app, group, request.now)).collect()),
+            previous: if params.page > 0 { turned(params.page - 1) } else { String::new() },
+            next: if found.len() > first + GROUPS_MAX {
+                turned(params.page + 1)
+            } else {
+                String::new()
+            },
+            filter,
+            text,
+            receiver: params.receiver,
+        },
+    )
+}
+
+/// Sorts the groups of a page: failing ones first.
+fn worst_first(mut groups: Vec<GroupState>) -> Vec<GroupState> {
+    groups.sort_by_key(|state| {
+        ["trouble", "waiting", "notified"].iter().position(|kind| *kind == state.kind).unwrap_or(3)
+    });
+    groups
+}

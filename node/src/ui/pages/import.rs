@@ -1,0 +1,189 @@
+//! `/silences/import`: silences from JSON, as the API and amtool write them, with a preview.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use askama::Template;
+use http::{Response, StatusCode};
+use hyper::body::Incoming;
+use jiff::Timestamp;
+use serde_json::Value;
+use tocsin_core::matcher::Matchers;
+use tocsin_core::silence::{self, SilenceInput, State};
+use tocsin_service::web::{Body, read_body};
+
+use crate::api::silence_input;
+use crate::app::{App, HttpRequest, Query};
+use crate::ui::parts::frame::{Frame, error, page_with, see_other};
+use crate::ui::parts::when::When;
+
+/// Largest form, in bytes: encoding makes a text larger by half.
+const BODY_MAX_BYTES: usize = 8 << 20;
+/// Silences in one text.
+const SILENCES_MAX: usize = 5_000;
+
+#[derive(Template)]
+#[template(path = "silence_import.html", whitespace = "minimize")]
+struct ImportPage {
+    f: Frame,
+    text: String,
+    mistake: String,
+    looked: bool,
+    ready: Vec<Ready>,
+    ended: usize,
+    known: usize,
+    wrong: Vec<(usize, String)>,
+}
+
+/// A valid silence.
+struct Ready {
+    /// Its position in the text, from 1.
+    number: usize,
+    comment: String,
+    creator: String,
+    ends: When,
+    matchers: Vec<String>,
+    input: SilenceInput,
+}
+
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    if let Some(reader) = request.visitor().filter(|visitor| visitor.read_only) {
+        return super::form::reading_only(app, request, &reader.name);
+    }
+    show(app, request, String::new(), None, StatusCode::OK)
+}
+
+/// The silences of a text.
+#[derive(Default)]
+struct ImportedText {
+    mistake: String,
+    ready: Vec<Ready>,
+    ended: usize,
+    known: usize,
+    wrong: Vec<(usize, String)>,
+}
+
+/// Shows the silences of the text, and stores them if the button says so.
+pub(crate) async fn post(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    body: Incoming,
+) -> Response<Body> {
+    let body = match read_body(body, BODY_MAX_BYTES).await {
+        Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        Err(mistake) => {
+            let status = StatusCode::PAYLOAD_TOO_LARGE;
+            return error(app, request, status, "The form could not be read", &mistake.to_string());
+        }
+    };
+    let sent = Query::parse(&body);
+    let text = sent.last("json").trim().to_owned();
+    let mut found = look(app, request, &text);
+    if sent.last("do") != "save" || found.ready.is_empty() {
+        let status =
+            if found.mistake.is_empty() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
+        return show(app, request, text, Some(found), status);
+    }
+    let mut count = 0;
+    for one in std::mem::take(&mut found.ready) {
+        match app.engine.set_silence(one.input).await {
+            Ok(_) => count += 1,
+            Err(mistake) => found.wrong.push((one.number, mistake.to_string())),
+        }
+    }
+    if found.wrong.is_empty() {
+        return see_other(&format!("../silences?done=imported&count={count}"));
+    }
+    found.wrong.sort_unstable();
+    found.mistake = format!("{count} were imported, the ones below were refused.");
+    show(app, request, text, Some(found), StatusCode::BAD_REQUEST)
+}
+
+fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
+    let list = match serde_json::from_str(text) {
+        Ok(Value::Array(list)) => list,
+        Ok(one @ Value::Object(_)) => vec![one],
+        Ok(_) => {
+            return ImportedText {
+                mistake: "This is not a list of silences".to_owned(),
+                ..ImportedText::default()
+            };
+        }
+        Err(error) => {
+            return ImportedText { mistake: error.to_string(), ..ImportedText::default() };
+        }
+    };
+    if list.len() > SILENCES_MAX {
+        let mistake = format!("{} silences are more than {SILENCES_MAX} at once", list.len());
+        return ImportedText { mistake, ..ImportedText::default() };
+    }
+    let here = app.engine.find_silences(|one| one.state(request.now) != State::Expired);
+    let here: HashSet<_> = here
+        .iter()
+        .map(|one| said(Some(one.ends_at), &one.comment, words(&one.matcher_sets)))
+        .collect();
+    let mut found = ImportedText::default();
+    for (number, one) in (1..).zip(&list) {
+        match read(app, request, number, one) {
+            Err(why) => found.wrong.push((number, why)),
+            Ok(one) if one.input.ends_at.is_none_or(|ends| ends <= request.now) => found.ended += 1,
+            Ok(one) if here.contains(&one.said()) => found.known += 1,
+            Ok(one) => found.ready.push(one),
+        }
+    }
+    found
+}
+
+fn read(
+    app: &App,
+    request: &HttpRequest<'_>,
+    number: usize,
+    value: &Value,
+) -> Result<Ready, String> {
+    let mut input = silence_input(&value.to_string())?;
+    input.id = "".into();
+    if let Some(name) = request.vouched_creator(app) {
+        input.created_by = name.into();
+    }
+    let sets = silence::check_sets(&input.matcher_sets, app.engine.matcher_mode().names());
+    let sets = sets.map_err(|error| error.to_string())?;
+    Ok(Ready {
+        number,
+        comment: input.comment.to_string(),
+        creator: input.created_by.to_string(),
+        ends: When::distance(input.ends_at.unwrap_or(request.now), request.now),
+        matchers: words(&sets),
+        input,
+    })
+}
+
+/// The fields in which equal silences agree: end, comment, matchers in any order.
+type Said = (Option<Timestamp>, String, Vec<String>);
+
+fn said(ends_at: Option<Timestamp>, comment: &str, mut matchers: Vec<String>) -> Said {
+    matchers.sort_unstable();
+    (ends_at, comment.to_owned(), matchers)
+}
+
+impl Ready {
+    fn said(&self) -> Said {
+        said(self.input.ends_at, &self.input.comment, self.matchers.clone())
+    }
+}
+
+fn words(sets: &[Matchers]) -> Vec<String> {
+    sets.iter().flat_map(|set| set.iter().map(ToString::to_string)).collect()
+}
+
+fn show(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    text: String,
+    found: Option<ImportedText>,
+    status: StatusCode,
+) -> Response<Body> {
+    let looked = found.as_ref().is_some_and(|one| one.mistake.is_empty() || !one.wrong.is_empty());
+    let ImportedText { mistake, ready, ended, known, wrong } = found.unwrap_or_default();
+    let f = Frame::new(app, request, "form", "cluster");
+    page_with(request, status, &ImportPage { f, text, mistake, looked, ready, ended, known, wrong })
+}

@@ -1,0 +1,63 @@
+//! `/report`: the noisiest alerts of the last week.
+
+use std::sync::Arc;
+
+use askama::Template;
+use http::Response;
+use tocsin_core::matcher::Matcher;
+use tocsin_core::report::ReportRow;
+use tocsin_service::web::Body;
+
+use crate::app::{App, HttpRequest};
+use crate::ui::parts::frame::{Frame, page as answer};
+use crate::ui::parts::link;
+use crate::ui::parts::params::AlertsParams;
+use crate::ui::parts::when::span;
+
+const ROWS_MAX: usize = 100;
+
+#[derive(Template)]
+#[template(path = "report.html", whitespace = "minimize")]
+struct ReportPage<'a> {
+    f: Frame,
+    filter: String,
+    mistake: String,
+    by: String,
+    /// Each with how long it fired, and the link to its history.
+    rows: Vec<(&'a ReportRow, String, String)>,
+    more: usize,
+    csv: String,
+}
+
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let mut params = AlertsParams::read(request.query, app.engine.matcher_mode());
+    // As for amtool, a word is the name of an alert: the API, which makes the CSV, knows matchers alone.
+    params.matchers.extend(params.words.drain(..).map(|word| Matcher::equal("alertname", word)));
+    let report = app.engine.report(request.query.last("by"), |labels| params.passes(labels));
+    let (by, all) = (report.by().join(", "), report.rows());
+    let filters: Vec<String> = params.matchers.iter().map(ToString::to_string).collect();
+    let csv = [("format", "csv"), ("by", &by)]
+        .into_iter()
+        .chain(filters.iter().map(|text| ("filter", &**text)));
+    let history = |row: &ReportRow| {
+        let own = row.labels.iter().map(|(name, value)| Matcher::equal(name, value).to_string());
+        let filters: Vec<String> = own.chain(filters.iter().cloned()).collect();
+        format!("history{}", link::query([("filter", &*filters.join(","))]))
+    };
+    answer(
+        request,
+        &ReportPage {
+            f: Frame::new(app, request, "history", "cluster"),
+            filter: params.filter(),
+            mistake: params.mistake(),
+            csv: format!("api/v2/history/report{}", link::query(csv)),
+            rows: all
+                .iter()
+                .take(ROWS_MAX)
+                .map(|row| (*row, span(row.tally.firing), history(row)))
+                .collect(),
+            more: all.len().saturating_sub(ROWS_MAX),
+            by: by.clone(),
+        },
+    )
+}

@@ -1,0 +1,285 @@
+//! `/routes`: the routing tree with its groups and alerts, and a form that shows where an alert with given labels would go.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use askama::Template;
+use http::{Response, StatusCode};
+use hyper::body::Incoming;
+use jiff::Timestamp;
+use tocsin_core::fallback::is_fallback;
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::{MatchOp, Matcher, parse_matchers};
+use tocsin_core::mute::{Intervals, out_of_hours};
+use tocsin_core::route::{GroupBy, Route, RouteIndex, Routes};
+use tocsin_go::regex::quote_meta;
+use tocsin_service::duration::format_duration;
+use tocsin_service::web::Body;
+
+use crate::app::{App, HttpRequest, Query};
+use crate::engine::{AlertQuery, GroupQuery, Latest};
+use crate::ui::parts::banners::cause;
+use crate::ui::parts::frame::{Frame, error, page as answer};
+use crate::ui::parts::link;
+use crate::ui::parts::when::When;
+
+#[derive(Template)]
+#[template(path = "routes.html", whitespace = "minimize")]
+struct RoutesPage {
+    f: Frame,
+    labels: String,
+    mistake: String,
+    tested: bool,
+    found: Vec<(String, u32)>,
+    nodes: Vec<TreeItem>,
+    receivers: Vec<ShownReceiver>,
+    /// Whether test notifications are allowed.
+    testable: bool,
+    /// The receiver that was tested; `trials` has the result of each integration.
+    tested_receiver: String,
+    trials: Vec<(String, String)>,
+}
+
+/// The tree as a list: a route, its children, then `Close`.
+enum TreeItem {
+    Open(Box<ShownRoute>),
+    Close,
+}
+
+struct ShownRoute {
+    number: u32,
+    matchers: Vec<String>,
+    receiver: String,
+    group_by: String,
+    timings: String,
+    mute: Vec<String>,
+    active: Vec<String>,
+    muted_now: bool,
+    continues: bool,
+    groups: usize,
+    alerts: usize,
+    to: String,
+    /// `hit` for a route that takes the tested labels, `way` for its parents, else empty.
+    mark: &'static str,
+    is_leaf: bool,
+}
+
+struct ShownReceiver {
+    name: String,
+    integrations: String,
+    used: bool,
+    sent: u64,
+    failed: u64,
+    results: LastResults,
+    /// The fallback's name, and its results for this receiver.
+    fallback: Option<(Box<str>, LastResults)>,
+    to: String,
+}
+
+struct LastResults {
+    sent: Option<When>,
+    /// Since when notifications fail, and why.
+    trouble: Option<(When, String)>,
+}
+
+impl LastResults {
+    fn new(integrations: &[Latest], now: Timestamp) -> Self {
+        let sent = integrations.iter().filter_map(|latest| latest.sent).max();
+        let failing = integrations.iter().find_map(|latest| latest.failing.as_ref());
+        Self {
+            sent: sent.map(|at| When::distance(at, now)),
+            trouble: failing.map(|failing| (When::moment(failing.since), cause(&failing.why))),
+        }
+    }
+}
+
+pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    show(app, request, String::new(), Vec::new())
+}
+
+/// Sends a test notification, if that is allowed, and shows the result.
+pub(crate) async fn test(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    body: Incoming,
+) -> Response<Body> {
+    if !request.may_test_receivers(app) {
+        let text = "They need a login (--web.config.file) or --web.enable-receiver-test.";
+        return error(app, request, StatusCode::NOT_FOUND, "Test notifications are off", text);
+    }
+    let text = match super::silences::form(app, request, body).await {
+        Ok(text) => text,
+        Err(answer) => return answer,
+    };
+    let sent = Query::parse(&text);
+    let receiver = sent.last("receiver");
+    let trials = app.engine.test_receiver(receiver).await.unwrap_or_default();
+    let trials = trials.into_iter().map(|one| (one.name, one.error.unwrap_or_default()));
+    show(app, request, receiver.to_owned(), trials.collect())
+}
+
+fn show(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    tested_receiver: String,
+    trials: Vec<(String, String)>,
+) -> Response<Body> {
+    let f = Frame::new(app, request, "routes", "alerts log");
+    let config = app.engine.config();
+    let routes = &config.routes;
+    let text = request.query.last("labels").trim().to_owned();
+    let (labels, mistake) = match read_labels(app, &text) {
+        Ok(labels) => (labels, String::new()),
+        Err(mistake) => (None, mistake),
+    };
+    let hits: Vec<RouteIndex> =
+        labels.as_ref().map(|labels| routes.matching(labels)).unwrap_or_default();
+    let mut drawing = Drawing {
+        routes,
+        intervals: &config.intervals,
+        now: request.now,
+        counts: counts(app, routes),
+        hits: hits.iter().copied().collect(),
+        nodes: Vec::new(),
+    };
+    drawing.draw(routes.root());
+    let nodes = drawing.nodes;
+    let found = hits.iter().filter_map(|hit| Some((routes.get(*hit)?.receiver.to_string(), hit.0)));
+    answer(
+        request,
+        &RoutesPage {
+            testable: request.may_test_receivers(app) && f.may_write(),
+            tested_receiver,
+            trials,
+            f,
+            tested: labels.is_some(),
+            found: found.collect(),
+            labels: text,
+            mistake,
+            nodes,
+            receivers: receivers(app, request.now),
+        },
+    )
+}
+
+/// Reads labels as `amtool config routes test` does, or as matchers with quotes, commas, braces.
+fn read_labels(app: &App, text: &str) -> Result<Option<Labels>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let mode = app.engine.matcher_mode();
+    let words: Result<Vec<_>, _> =
+        text.split_whitespace().map(|word| parse_matchers(word, mode)).collect();
+    let parsed: Vec<Matcher> = match words {
+        Ok(words) if !text.contains(',') => words.into_iter().flat_map(|one| one.value.0).collect(),
+        _ => parse_matchers(text, mode).map_err(|error| error.to_string())?.value.0,
+    };
+    if let Some(other) = parsed.iter().find(|matcher| matcher.op() != MatchOp::Equal) {
+        return Err(format!("{other}: an alert has labels, such as severity=\"critical\""));
+    }
+    Ok(Some(Labels::new(parsed.iter().map(|matcher| (matcher.name(), matcher.value())))))
+}
+
+/// Number of groups and alerts of each route; none while a reload replaces the routes.
+fn counts(app: &App, routes: &Arc<Routes>) -> HashMap<RouteIndex, (usize, usize)> {
+    let query = GroupQuery { alerts: AlertQuery::default(), muted: true };
+    let mut counts: HashMap<RouteIndex, (usize, usize)> = HashMap::new();
+    for group in app.engine.groups_unread(&query) {
+        let mut firing = 0;
+        app.engine.each_wanted(&query.alerts, &group.alerts, |_| firing += 1);
+        if firing > 0 && Arc::ptr_eq(&group.route.routes, routes) {
+            let count = counts.entry(group.route.index).or_default();
+            *count = (count.0 + 1, count.1 + firing);
+        }
+    }
+    counts
+}
+
+struct Drawing<'a> {
+    routes: &'a Routes,
+    intervals: &'a Intervals,
+    now: Timestamp,
+    counts: HashMap<RouteIndex, (usize, usize)>,
+    hits: HashSet<RouteIndex>,
+    nodes: Vec<TreeItem>,
+}
+
+impl Drawing<'_> {
+    /// Appends a route and its children; returns whether one of them takes the tested labels.
+    fn draw(&mut self, index: RouteIndex) -> bool {
+        let Some(route) = self.routes.get(index) else { return false };
+        let at = self.nodes.len();
+        let shown = self.shown(index, route);
+        self.nodes.push(TreeItem::Open(Box::new(shown)));
+        let mut passes = self.hits.contains(&index);
+        for child in &route.children {
+            passes |= self.draw(*child);
+        }
+        self.nodes.push(TreeItem::Close);
+        if let Some(TreeItem::Open(shown)) = self.nodes.get_mut(at) {
+            shown.mark = match (self.hits.contains(&index), passes) {
+                (true, _) => "hit",
+                (false, true) => "way",
+                (false, false) => "",
+            };
+        }
+        passes
+    }
+
+    fn shown(&self, index: RouteIndex, route: &Route) -> ShownRoute {
+        let (groups, alerts) = self.counts.get(&index).copied().unwrap_or_default();
+        ShownRoute {
+            number: index.0,
+            matchers: route.matchers.iter().map(ToString::to_string).collect(),
+            receiver: route.receiver.to_string(),
+            group_by: match &route.group_by {
+                GroupBy::All => "every label".to_owned(),
+                GroupBy::Names(names) if names.is_empty() => "nothing: one group".to_owned(),
+                GroupBy::Names(names) => names.join(", "),
+            },
+            timings: format!(
+                "wait {}, then every {}, repeat {}",
+                format_duration(route.group_wait),
+                format_duration(route.group_interval),
+                format_duration(route.repeat_interval)
+            ),
+            mute: route.mute.clone(),
+            active: route.active.clone(),
+            muted_now: out_of_hours(route, self.intervals, self.now).is_some(),
+            continues: route.continues,
+            groups,
+            alerts,
+            to: to_receiver(&route.receiver),
+            mark: "",
+            is_leaf: route.children.is_empty(),
+        }
+    }
+}
+
+fn to_receiver(name: &str) -> String {
+    let receiver = quote_meta(name);
+    format!("groups{}", link::query([("receiver", receiver.as_str())]))
+}
+
+fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
+    let config = app.engine.config();
+    let shown = config.receivers.iter().map(|receiver| {
+        let [sent, failed] = app.engine.notifications(&receiver.name);
+        let kinds: Vec<&str> = receiver.integrations.iter().map(|one| one.kind).collect();
+        let latest = |one| app.engine.history().latest(&receiver.name, one);
+        let last: Vec<Latest> = receiver.integrations.iter().filter_map(latest).collect();
+        let fallback = app.engine.fallback(&receiver.name);
+        let is_fallback = is_fallback(&app.engine.options().notify_fallbacks, &receiver.name);
+        ShownReceiver {
+            name: receiver.name.to_string(),
+            integrations: kinds.join(", "),
+            used: is_fallback || config.routes.leads_to(&receiver.name),
+            sent,
+            failed,
+            results: LastResults::new(&last, now),
+            fallback: fallback.map(|(name, latest)| (name, LastResults::new(&latest, now))),
+            to: format!("history{}", link::query([("receiver", &*receiver.name)])),
+        }
+    });
+    shown.collect()
+}

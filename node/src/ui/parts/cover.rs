@@ -1,0 +1,325 @@
+//! What a silence covers: matchers for the alerts that somebody has chosen, and which alerts some matchers select.
+//!
+//! A link chooses alerts by `alert` (any number), or by `view`, the query of the alerts page. What that page hides is not chosen.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::route::RouteRef;
+use tocsin_go::regex::quote_meta;
+
+use super::labels::severity_class;
+use super::link;
+use super::params::{Age, AlertsParams};
+use super::survey::{Survey, SurveyGroup};
+use crate::app::{App, Query};
+use crate::engine::{AlertQuery, AlertView};
+use crate::message::severity_rank;
+
+/// Values in a matcher that keeps other alerts out.
+const VALUES_MAX: usize = 50;
+/// Lines of each list of a preview.
+const LINES_MAX: usize = 20;
+
+/// Link to the form for a group of the alerts page, or without a group for all that the page shows.
+pub(crate) fn link(params: &AlertsParams, group: &str) -> String {
+    let page = params.link_with(|params| params.of = group.to_owned());
+    let view = page.split_once('?').map_or("", |(_, query)| query);
+    format!("silences/new{}", link::query([("view", view)]))
+}
+
+/// Matchers that select the alerts of a group, also those to come, as far as its labels and routes say.
+pub(crate) fn of_group(params: &AlertsParams, group: &SurveyGroup) -> Vec<Matcher> {
+    if params.custom {
+        let equal = |name: &String| Matcher::equal(name.as_str(), group.labels.get(name));
+        return params.group.iter().map(equal).collect();
+    }
+    let selection = |route: &RouteRef| route.routes.selection(route.index, &group.labels).0;
+    group.routes.iter().flat_map(|(_, route)| selection(route)).collect()
+}
+
+/// The alerts that a link has chosen.
+pub(crate) struct ChosenAlerts {
+    alerts: HashSet<Fingerprint>,
+    /// What filter and routes say of them; `None` if they were chosen one by one.
+    known: Option<Vec<Matcher>>,
+}
+
+impl ChosenAlerts {
+    /// The parameters of a link that choose alerts, as a query.
+    pub(crate) fn query(link: &Query<'_>) -> String {
+        let pairs = ["alert", "view"]
+            .into_iter()
+            .flat_map(|name| link.all(name).map(move |value| (name, value)));
+        link::query(pairs).trim_start_matches('?').to_owned()
+    }
+
+    /// `None` if the query chooses nothing.
+    pub(crate) fn read(app: &App, query: &str) -> Option<Self> {
+        let query = Query::parse(Some(query).filter(|query| !query.is_empty())?);
+        let Some(view) = query.all("view").next() else {
+            let alerts = query.all("alert").filter_map(|text| text.parse().ok()).collect();
+            return Some(Self { alerts, known: None });
+        };
+        let params = AlertsParams::read(&Query::parse(view), app.engine.matcher_mode());
+        let (groups, mut known) = (Survey::take(app, &params).groups, params.matchers.clone());
+        if !params.of.is_empty() {
+            known.extend(groups.iter().flat_map(|group| of_group(&params, group)));
+        }
+        let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert).collect();
+        Some(Self { alerts, known: Some(known) })
+    }
+
+    /// Matchers for those that still fire, `alertname` first, and the labels of these; both empty if none does.
+    pub(crate) fn matchers(&self, app: &App) -> (Vec<Matcher>, Vec<Labels>) {
+        let mut own = Vec::new();
+        app.engine.each_alert(&Vec::from_iter(self.alerts.iter().copied()), |view| {
+            own.push(Labels::new(view.alert.labels()));
+        });
+        let mut matchers = match &self.known {
+            _ if own.is_empty() => Vec::new(),
+            None => common(&own),
+            Some(known) => {
+                let matchers = shared(&own, known);
+                let mut others = Vec::new();
+                each_covered(app, &matchers, |view| {
+                    if !self.alerts.contains(&view.alert.fingerprint()) {
+                        others.push(Labels::new(view.alert.labels()));
+                    }
+                });
+                narrowed(matchers, &own, others)
+            }
+        };
+        matchers.sort_by(|a, b| (a.name() != "alertname", a).cmp(&(b.name() != "alertname", b)));
+        (matchers, own)
+    }
+}
+
+/// The labels that all alerts have, each with its value or all of its values.
+fn common(alerts: &[Labels]) -> Vec<Matcher> {
+    let names = alerts.first().into_iter().flatten().map(|(name, _)| name);
+    let names = names.filter(|name| alerts.iter().all(|alert| alert.has(name)));
+    names.filter_map(|name| any_of(name, &values(alerts, name))).collect()
+}
+
+/// The labels that all alerts share, and what is known about other labels.
+fn shared(alerts: &[Labels], known: &[Matcher]) -> Matchers {
+    let pairs = alerts.first().into_iter().flatten();
+    let shared: Labels = pairs
+        .filter(|(name, value)| alerts.iter().all(|alert| alert.get(name) == *value))
+        .collect();
+    let known = known.iter().filter(|one| !shared.has(one.name())).cloned();
+    let mut matchers: Matchers =
+        shared.iter().map(|(name, value)| Matcher::equal(name, value)).chain(known).collect();
+    matchers.sort();
+    matchers.0.dedup();
+    folded(matchers)
+}
+
+/// Joins all `!=` of a name into one matcher: the default route has one for each other route, and the form takes a limited number.
+fn folded(sorted: Matchers) -> Matchers {
+    let (unequal, others): (Vec<_>, Vec<_>) =
+        sorted.0.into_iter().partition(|one| one.op() == MatchOp::NotEqual);
+    let mut matchers = Matchers(others);
+    for same in unequal.chunk_by(|one, next| one.name() == next.name()) {
+        let values: Vec<_> = same.iter().map(|one| quote_meta(one.value())).collect();
+        match Matcher::new(same[0].name(), MatchOp::NotRegex, values.join("|")) {
+            Ok(one) if same.len() > 1 => matchers.0.push(one),
+            _ => matchers.0.extend_from_slice(same),
+        }
+    }
+    matchers
+}
+
+/// Adds matchers that keep the `others` out, for as long as one label can: first that which keeps out most, with the fewest values.
+fn narrowed(
+    Matchers(mut matchers): Matchers,
+    own: &[Labels],
+    mut others: Vec<Labels>,
+) -> Vec<Matcher> {
+    let names: BTreeSet<String> =
+        own.iter().chain(&others).flatten().map(|(name, _)| name.to_owned()).collect();
+    let candidates = names.iter().map(|name| (name, values(own, name)));
+    let candidates: Vec<_> = candidates.filter(|(_, values)| values.len() <= VALUES_MAX).collect();
+    loop {
+        let scored = candidates.iter().map(|(name, values)| {
+            let kept_out = others.iter().filter(|other| !values.contains(other.get(name))).count();
+            ((Reverse(kept_out), values.len()), name, values)
+        });
+        let Some(((Reverse(1..), _), name, values)) = scored.min_by_key(|(score, ..)| *score)
+        else {
+            return matchers;
+        };
+        others.retain(|other| values.contains(other.get(name)));
+        matchers.extend(any_of(name, values));
+    }
+}
+
+/// The values of a label; empty for alerts without it.
+fn values<'a>(alerts: &'a [Labels], name: &str) -> BTreeSet<&'a str> {
+    alerts.iter().map(|alert| alert.get(name)).collect()
+}
+
+fn any_of(name: &str, values: &BTreeSet<&str>) -> Option<Matcher> {
+    match Vec::from_iter(values.iter().copied())[..] {
+        [value] => Some(Matcher::equal(name, value)),
+        ref all => Matcher::new(
+            name,
+            MatchOp::Regex,
+            all.iter().map(|value| quote_meta(value)).collect::<Vec<_>>().join("|"),
+        )
+        .ok(),
+    }
+}
+
+/// The firing alerts that matchers select.
+#[derive(Default)]
+pub(crate) struct Coverage {
+    pub(crate) count: usize,
+    /// Whether these are all that fire.
+    pub(crate) is_all: bool,
+    /// The most severe first.
+    pub(crate) kinds: Vec<CoveredKind>,
+    /// How many were not chosen.
+    pub(crate) unchosen: usize,
+    /// These by group and receiver, each with its number.
+    pub(crate) others: Vec<((String, String), usize)>,
+}
+
+/// Alerts of one name and severity.
+pub(crate) struct CoveredKind {
+    pub(crate) name: String,
+    pub(crate) severity: String,
+    pub(crate) class: &'static str,
+    pub(crate) count: usize,
+    pub(crate) receivers: String,
+    /// Link to them.
+    pub(crate) to: String,
+}
+
+impl Coverage {
+    pub(crate) fn of(app: &App, matchers: &Matchers, chosen: Option<&ChosenAlerts>) -> Self {
+        let routes = &app.engine.config().routes;
+        let mut kinds: BTreeMap<(u8, String, String), (usize, BTreeSet<String>)> = BTreeMap::new();
+        let mut others: BTreeMap<(String, String), usize> = BTreeMap::new();
+        let mut found = Self::default();
+        let firing = each_covered(app, matchers, |view| {
+            let (name, severity) = (view.alert.label("alertname"), view.alert.label("severity"));
+            let kind = kinds
+                .entry((severity_rank(severity), name.to_owned(), severity.to_owned()))
+                .or_default();
+            (found.count, kind.0) = (found.count + 1, kind.0 + 1);
+            kind.1.extend(view.receivers.iter().map(|name| (*name).to_owned()));
+            if chosen.is_some_and(|chosen| !chosen.alerts.contains(&view.alert.fingerprint())) {
+                found.unchosen += 1;
+                for route in
+                    routes.matching(&view.alert).into_iter().filter_map(|index| routes.get(index))
+                {
+                    let group = route.group_labels(&view.alert).to_string();
+                    *others.entry((group, route.receiver.to_string())).or_default() += 1;
+                }
+            }
+        });
+        let kind = |((rank, name, severity), (count, receivers)): (
+            (u8, String, String),
+            (usize, BTreeSet<String>),
+        )| {
+            let mut params = AlertsParams {
+                age: Age::Any,
+                matchers: matchers.0.clone(),
+                ..AlertsParams::default()
+            };
+            params.matchers.extend([
+                Matcher::equal("alertname", &*name),
+                Matcher::equal("severity", &*severity),
+            ]);
+            let (to, receivers) = (
+                params.link_with(AlertsParams::show_all_states),
+                Vec::from_iter(receivers).join(", "),
+            );
+            CoveredKind { name, severity, class: severity_class(rank), count, receivers, to }
+        };
+        found.kinds = kinds.into_iter().take(LINES_MAX).map(kind).collect();
+        found.others = others.into_iter().take(LINES_MAX).collect();
+        found.is_all = found.count == firing;
+        found
+    }
+
+    /// Alerts of kinds without a line.
+    pub(crate) fn more(&self) -> usize {
+        self.count - self.kinds.iter().map(|kind| kind.count).sum::<usize>()
+    }
+}
+
+/// Visits the firing alerts that a silence with these matchers would cover; returns the number of all that fire.
+fn each_covered(app: &App, matchers: &Matchers, mut visit: impl FnMut(&AlertView<'_>)) -> usize {
+    let firing = app.engine.find_alerts(&AlertQuery::default());
+    app.engine.each_alert(&firing, |view| {
+        if matchers.matches(&view.alert) {
+            visit(view);
+        }
+    });
+    firing.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_core::matcher::{Mode, parse_matchers};
+
+    use super::*;
+
+    fn parsed(text: &str) -> Matchers {
+        parse_matchers(text, Mode::default()).unwrap().value
+    }
+
+    fn alerts(texts: &[&str]) -> Vec<Labels> {
+        let labels =
+            |text: &&str| parsed(text).iter().map(|one| (one.name(), one.value())).collect();
+        texts.iter().map(labels).collect()
+    }
+
+    #[track_caller]
+    fn check(own: &[&str], known: &str, others: &[&str], expected: &str) {
+        let (own, mut others) = (alerts(own), alerts(others));
+        let matchers = shared(&own, &parsed(known).0);
+        others.retain(|other| matchers.matches(other));
+        let matchers = Matchers(narrowed(matchers, &own, others));
+        assert_eq!(matchers.to_string(), expected);
+        assert!(own.iter().all(|alert| matchers.matches(alert)));
+    }
+
+    #[test]
+    fn a_group_is_silenced_by_what_its_alerts_share_and_others_lack() {
+        let production = ["a=1,env=prod,host=1", "a=1,env=prod,host=3"];
+        check(
+            &["a=1,env=test,host=1", "a=1,env=test,host=2"],
+            "a=1,env!=x",
+            &production,
+            r#"{a="1",env="test"}"#,
+        );
+        check(
+            &["a=1,env=test,host=1", "a=1,env=dev,host=2"],
+            "a=1",
+            &production,
+            r#"{a="1",env=~"dev|test"}"#,
+        );
+        check(&["a=1,host=1", "a=1,host=3"], "a=1", &production, r#"{a="1",env=""}"#);
+        // No matcher tells these apart: the preview warns.
+        check(&["a=1,b=1,c=1", "a=1,b=2,c=2"], "a=1", &["a=1,b=1,c=2"], r#"{a="1"}"#);
+    }
+
+    #[test]
+    fn unequal_values_of_a_name_are_one_matcher() {
+        check(&["a=1"], "b!=1,c!=x.y,c!=z", &[], r#"{a="1",b!="1",c!~"x\\.y|z"}"#);
+        check(&["b=1,a=c", "b=1,a=d"], r#"a!="",a!=b"#, &[], r#"{b="1",a!~"|b"}"#);
+    }
+
+    #[test]
+    fn several_alerts_share_one_silence() {
+        let matchers =
+            common(&alerts(&["alertname=Down,instance=a:1,job=x", "alertname=Down,instance=b:1"]));
+        assert_eq!(Matchers(matchers).to_string(), r#"{alertname="Down",instance=~"a:1|b:1"}"#);
+    }
+}

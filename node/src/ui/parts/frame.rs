@@ -1,0 +1,183 @@
+//! The frame of every page: navigation, banners, headers of the answer.
+
+use std::io::Write as _;
+use std::sync::Arc;
+
+use askama::Template;
+use bytes::Bytes;
+use flate2::{Compression, write::GzEncoder};
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
+use tocsin_cluster::ClusterStatus;
+use tocsin_service::web::Body;
+
+use super::assets::{SCRIPT, STYLE};
+use super::banners::{Banner, banners, called};
+use super::sse::PageVersions;
+use super::when::When;
+use crate::app::{App, HttpRequest};
+
+/// The values that the layout of every page needs.
+pub(crate) struct Frame {
+    /// Relative link from the page to the start page, such as `../`.
+    pub(crate) root: String,
+    /// The current entry of the navigation.
+    pub(crate) section: &'static str,
+    /// The topics of [`super::sse`] upon whose change the page loads again.
+    pub(crate) topics: &'static str,
+    /// Those of the moment when the frame was made: make it before the page's data is read.
+    pub(crate) versions: String,
+    pub(crate) css: &'static str,
+    pub(crate) js: &'static str,
+    /// `well`, `ill` or `alone`.
+    pub(crate) health: &'static str,
+    pub(crate) peers: String,
+    pub(crate) banners: Vec<Banner>,
+    pub(crate) now: When,
+    pub(crate) node: String,
+    /// The user, if he may only read; else empty.
+    pub(crate) reader: String,
+    /// Whether only the main part is requested.
+    pub(crate) brief: bool,
+}
+
+impl Frame {
+    pub(crate) fn new(
+        app: &App,
+        request: &HttpRequest<'_>,
+        section: &'static str,
+        topics: &'static str,
+    ) -> Self {
+        let view = app.engine.cluster().view();
+        let all = view.live >= view.known && view.status == ClusterStatus::Ready;
+        let (health, peers) = match view.status {
+            ClusterStatus::Disabled => ("alone", "single node".to_owned()),
+            _ if all => ("well", format!("{} of {} peers", view.live, view.known)),
+            _ => ("ill", format!("{} of {} peers", view.live, view.known)),
+        };
+        let is_slashed = request.head.uri.path().ends_with('/') && !request.path.is_empty();
+        let up = request.path.len().saturating_sub(1) + usize::from(is_slashed);
+        let root = if up == 0 { "./".to_owned() } else { "../".repeat(up) };
+        let brief = request.query.last("part") == "list";
+        Self {
+            root,
+            section,
+            topics,
+            versions: if brief { String::new() } else { PageVersions::now(app).text() },
+            css: &STYLE.name,
+            js: &SCRIPT.name,
+            health,
+            peers,
+            banners: if brief { Vec::new() } else { banners(app, &view) },
+            now: When::moment(request.now),
+            node: called(&view, &view.name),
+            reader: match request.visitor() {
+                Some(visitor) if visitor.read_only => visitor.name.clone(),
+                _ => String::new(),
+            },
+            brief,
+        }
+    }
+
+    /// Whether to show buttons that change something. Without the right, their requests are refused anyway.
+    pub(crate) fn may_write(&self) -> bool {
+        self.reader.is_empty()
+    }
+}
+
+/// Content-Security-Policy: nothing from other origins, no inline script or style.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
+    connect-src 'self'; form-action 'self'; frame-ancestors 'self'; base-uri 'none'";
+
+/// Renders a page.
+pub(crate) fn page(request: &HttpRequest<'_>, template: &impl Template) -> Response<Body> {
+    page_with(request, StatusCode::OK, template)
+}
+
+/// Renders a page with an error status.
+pub(crate) fn page_with(
+    request: &HttpRequest<'_>,
+    status: StatusCode,
+    template: &impl Template,
+) -> Response<Body> {
+    let (status, html) = match template.render() {
+        Ok(html) => (status, html),
+        Err(_) => {
+            let text = "the page could not be rendered\n".to_owned();
+            (StatusCode::INTERNAL_SERVER_ERROR, text)
+        }
+    };
+    let packs = html.len() > 1024 && accepts_gzip(request.head);
+    let body: Bytes = if packs { gzip(html.as_bytes(), 1) } else { html.into() };
+    let mut answer = Response::new(Body::full(body));
+    *answer.status_mut() = status;
+    let headers = answer.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+    headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("same-origin"));
+    headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+    if packs {
+        headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    never_kept(headers);
+    answer
+}
+
+/// Redirects after an accepted form. The address is relative to the page.
+pub(crate) fn see_other(to: &str) -> Response<Body> {
+    let mut answer = Response::new(Body::empty());
+    *answer.status_mut() = StatusCode::SEE_OTHER;
+    if let Ok(location) = HeaderValue::from_str(to) {
+        answer.headers_mut().insert(header::LOCATION, location);
+    }
+    answer
+}
+
+#[derive(Template)]
+#[template(path = "error.html", whitespace = "minimize")]
+struct ErrorPage {
+    f: Frame,
+    title: String,
+    text: String,
+}
+
+/// An error page.
+pub(crate) fn error(
+    app: &App,
+    request: &HttpRequest<'_>,
+    status: StatusCode,
+    title: &str,
+    text: &str,
+) -> Response<Body> {
+    let f = Frame::new(app, request, "", "");
+    page_with(request, status, &ErrorPage { f, title: title.to_owned(), text: text.to_owned() })
+}
+
+/// The page for an unknown path.
+pub(crate) fn not_found(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let text = "The address may be wrong, or the page is gone.";
+    error(app, request, StatusCode::NOT_FOUND, "Page not found", text)
+}
+
+pub(crate) fn never_kept(headers: &mut HeaderMap) {
+    let value = HeaderValue::from_static("no-cache, no-store, must-revalidate");
+    headers.insert(header::CACHE_CONTROL, value);
+    headers.insert(header::PRAGMA, HeaderValue::from_static("no-cache"));
+    headers.insert(header::EXPIRES, HeaderValue::from_static("0"));
+}
+
+pub(crate) fn accepts_gzip(head: &http::request::Parts) -> bool {
+    let value = head.headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+    value.is_some_and(|value| {
+        value
+            .split(',')
+            .map(str::trim)
+            .any(|one| one == "gzip" || one.starts_with("gzip;q=0.") || one == "gzip;q=1")
+    })
+}
+
+pub(crate) fn gzip(bytes: &[u8], level: u32) -> Bytes {
+    let mut encoder = GzEncoder::new(Vec::with_capacity(bytes.len() / 4), Compression::new(level));
+    let packed = encoder.write_all(bytes).and_then(|()| encoder.finish());
+    packed.expect("memory takes everything").into()
+}

@@ -1,0 +1,270 @@
+//! Alerts as rows of a page: labels, severity, annotations, and what suppresses them.
+
+use std::collections::HashMap;
+
+use jiff::Timestamp;
+use tocsin_core::label::Fingerprint;
+use tocsin_core::matcher::Matcher;
+use tocsin_core::silence::Silence;
+
+use super::link;
+use super::when::{When, span};
+use crate::engine::{AlertQuery, AlertView, Handle};
+use crate::message::severity_rank;
+
+/// A label that a click turns into a filter.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Chip {
+    pub(crate) name: String,
+    pub(crate) value: String,
+}
+
+impl Chip {
+    /// The matcher that the button sends.
+    pub(crate) fn matcher(&self) -> String {
+        Matcher::equal(self.name.as_str(), self.value.as_str()).to_string()
+    }
+}
+
+/// Labels as chips, in order.
+pub(crate) fn chips<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Chip> {
+    labels.map(|(name, value)| Chip { name: name.to_owned(), value: value.to_owned() }).collect()
+}
+
+/// The CSS class of a rank.
+pub(crate) fn severity_class(rank: u8) -> &'static str {
+    match rank {
+        0 | 1 => "critical",
+        2 => "warning",
+        3 => "info",
+        _ => "other",
+    }
+}
+
+/// What suppresses an alert.
+pub(crate) struct Held {
+    /// `silenced`, `inhibited` or `muted`.
+    pub(crate) kind: &'static str,
+    /// Link to the silence or alert, relative to the start page; may be empty.
+    pub(crate) to: String,
+    pub(crate) by: String,
+    /// Details.
+    pub(crate) more: String,
+}
+
+impl Held {
+    /// `why`: such as `during weekend`.
+    pub(crate) fn muted(why: &str) -> Self {
+        Self { kind: "muted", to: String::new(), by: why.to_owned(), more: String::new() }
+    }
+}
+
+/// Somebody who is on an alert.
+pub(crate) struct Taker {
+    pub(crate) name: String,
+    pub(crate) since: When,
+    /// What he says and how long it lasts.
+    pub(crate) more: String,
+    /// The silence.
+    pub(crate) id: String,
+}
+
+/// An annotation.
+pub(crate) struct Note {
+    pub(crate) name: String,
+    pub(crate) value: String,
+    pub(crate) is_link: bool,
+}
+
+/// A link of an alert: its runbook, another address among its annotations, its expression in Prometheus.
+pub(crate) struct AlertLink {
+    pub(crate) text: String,
+    pub(crate) to: String,
+}
+
+/// An alert as a row.
+pub(crate) struct AlertRow {
+    pub(crate) fingerprint: String,
+    pub(crate) name: String,
+    pub(crate) severity: String,
+    pub(crate) severity_class: &'static str,
+    pub(crate) summary: String,
+    pub(crate) chips: Vec<Chip>,
+    pub(crate) notes: Vec<Note>,
+    pub(crate) links: Vec<AlertLink>,
+    pub(crate) since: When,
+    pub(crate) takers: Vec<Taker>,
+    pub(crate) held: Vec<Held>,
+}
+
+impl AlertRow {
+    /// `active`, `taken`, or the state of the first suppression.
+    pub(crate) fn state(&self) -> &'static str {
+        let free = if self.takers.is_empty() { "active" } else { "taken" };
+        self.held.first().map_or(free, |held| held.kind)
+    }
+
+    /// Annotations other than the summary and links.
+    pub(crate) fn details(&self) -> Vec<&Note> {
+        let is_new = |note: &&Note| !note.is_link && note.value != self.summary;
+        self.notes.iter().filter(is_new).collect()
+    }
+}
+
+/// A row for an alert; `muted` is empty, or such as `during weekend`. [`name_inhibitors`] adds the names of inhibiting alerts later, since the table of alerts is locked here.
+pub(crate) fn row(engine: &Handle, view: &AlertView<'_>, muted: &str, now: Timestamp) -> AlertRow {
+    let name = match view.alert.label("alertname") {
+        "" => view.alert.fingerprint().to_string(),
+        name => name.to_owned(),
+    };
+    let severity = view.alert.label("severity").to_owned();
+    let notes: Vec<Note> = view
+        .alert
+        .annotations()
+        .map(|(name, value)| Note {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            is_link: link::is_web(value),
+        })
+        .collect();
+    let summary = ["summary", "message", "title", "description"]
+        .into_iter()
+        .find_map(|wanted| notes.iter().find(|note| note.name == wanted && !note.value.is_empty()));
+    let chips =
+        chips(view.alert.labels().filter(|(name, _)| !matches!(*name, "alertname" | "severity")));
+    let (takers, held) = held(engine, view, muted, now);
+    AlertRow {
+        fingerprint: view.alert.fingerprint().to_string(),
+        name,
+        severity_class: severity_class(severity_rank(&severity)),
+        severity,
+        summary: summary.map(|note| note.value.clone()).unwrap_or_default(),
+        chips,
+        links: links(&notes, view.alert.generator_url()),
+        since: When::distance(view.alert.times().starts_at, now),
+        takers,
+        held,
+        notes,
+    }
+}
+
+/// The runbook first, the source last: `dashboard_url` is shown as `Dashboard`.
+fn links(notes: &[Note], source: &str) -> Vec<AlertLink> {
+    let mut notes: Vec<&Note> = notes.iter().filter(|note| note.is_link).collect();
+    notes.sort_by_key(|note| !note.name.starts_with("runbook"));
+    let word = |name: &str| {
+        let name = name.strip_suffix("_url").or(name.strip_suffix("URL")).unwrap_or(name);
+        let name = name.replace('_', " ");
+        let mut letters = name.chars();
+        letters
+            .next()
+            .map(|first| first.to_uppercase().chain(letters).collect())
+            .unwrap_or_default()
+    };
+    let notes =
+        notes.iter().map(|note| AlertLink { text: word(&note.name), to: note.value.clone() });
+    let source = Some(source).filter(|source| link::is_web(source));
+    let source = source.map(|to| AlertLink { text: "Source".to_owned(), to: to.to_owned() });
+    notes.chain(source).collect()
+}
+
+/// Who is on an alert, and what else suppresses it.
+fn held(
+    engine: &Handle,
+    view: &AlertView<'_>,
+    muted: &str,
+    now: Timestamp,
+) -> (Vec<Taker>, Vec<Held>) {
+    let (mut takers, mut held) = (Vec::new(), Vec::new());
+    for id in view.silenced_by {
+        let silence = engine.silence(id);
+        if let Some(silence) = silence.as_deref().filter(|silence| silence.is_acknowledgement()) {
+            takers.push(taker(silence, now));
+            continue;
+        }
+        let (by, more) = silence.map_or_else(Default::default, |silence| {
+            let left = span(tocsin_core::time::since(silence.ends_at, now));
+            (silence.created_by.to_string(), format!("{} ({left} left)", silence.comment))
+        });
+        held.push(Held { kind: "silenced", to: format!("silences/{id}"), by, more });
+    }
+    if let Some(source) = view.inhibited_by {
+        let to = format!("alerts/{source}");
+        held.push(Held { kind: "inhibited", to, by: source.to_string(), more: String::new() });
+    }
+    if !muted.is_empty() {
+        held.push(Held::muted(muted));
+    }
+    (takers, held)
+}
+
+fn taker(silence: &Silence, now: Timestamp) -> Taker {
+    let why = match silence.reason() {
+        "" => String::new(),
+        why => format!(": {why}"),
+    };
+    let left = span(tocsin_core::time::since(silence.ends_at, now));
+    Taker {
+        name: match &*silence.created_by {
+            "" => "somebody".to_owned(),
+            name => name.to_owned(),
+        },
+        since: When::distance(silence.starts_at, now),
+        more: format!("{why} ({left} left)"),
+        id: silence.id.to_string(),
+    }
+}
+
+/// Replaces the fingerprints of inhibiting alerts by their names.
+pub(crate) fn name_inhibitors<'a>(engine: &Handle, rows: impl Iterator<Item = &'a mut AlertRow>) {
+    let mut held: Vec<&mut Held> =
+        rows.flat_map(|row| &mut row.held).filter(|held| held.kind == "inhibited").collect();
+    let wanted: Vec<Fingerprint> = held.iter().filter_map(|held| held.by.parse().ok()).collect();
+    let names = names(engine, &wanted);
+    for held in &mut held {
+        if let Some(name) = held.by.parse::<Fingerprint>().ok().and_then(|key| names.get(&key)) {
+            held.by.clone_from(name);
+        }
+    }
+}
+
+/// The names of alerts, with their instance.
+pub(crate) fn names(engine: &Handle, wanted: &[Fingerprint]) -> HashMap<Fingerprint, String> {
+    let mut names = HashMap::new();
+    engine.each_alert(wanted, |view| {
+        let words = [view.alert.label("alertname"), view.alert.label("instance")];
+        let name = words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+        names.insert(view.alert.fingerprint(), name);
+    });
+    names
+}
+
+/// Removes the labels that all rows share, and returns them without the `known` ones. `all` alerts of their group must have
+/// them, also those without a row.
+pub(crate) fn take_shared(
+    engine: &Handle,
+    rows: &mut [AlertRow],
+    all: &[Fingerprint],
+    known: &[Chip],
+) -> Vec<Chip> {
+    let mut shared = match &*rows {
+        [] | [_] => Vec::new(),
+        [first, rest @ ..] => {
+            let everywhere = |chip: &&Chip| rest.iter().all(|row| row.chips.contains(chip));
+            let unknown = first.chips.iter().filter(|chip| !known.contains(chip));
+            unknown.filter(everywhere).cloned().collect()
+        }
+    };
+    for part in all.chunks(256) {
+        if shared.is_empty() {
+            break;
+        }
+        engine.each_wanted(&AlertQuery::default(), part, |view| {
+            shared.retain(|chip| view.alert.label(&chip.name) == chip.value);
+        });
+    }
+    for row in rows {
+        row.chips.retain(|chip| !shared.contains(chip) && !known.contains(chip));
+    }
+    shared
+}

@@ -1,0 +1,96 @@
+//! What happened to alerts: on the page of one alert, and as rows of the history.
+
+use askama::Template;
+use http::Response;
+use jiff::Timestamp;
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_service::web::Body;
+
+use super::frame::{Frame, page as answer};
+use super::labels::{Chip, chips};
+use super::when::When;
+use crate::app::{App, HttpRequest};
+use crate::engine::AlertLife;
+
+/// What happened to an alert in one of its groups.
+pub(crate) struct ShownLife {
+    pub(crate) receiver: String,
+    pub(crate) lines: Vec<(When, String)>,
+}
+
+impl From<AlertLife> for ShownLife {
+    fn from(life: AlertLife) -> Self {
+        let lines = life.life.lines().map(|(at, text)| (When::moment(at), text));
+        Self { lines: lines.collect(), receiver: life.receiver.into() }
+    }
+}
+
+/// What happened to an alert, by receiver.
+pub(crate) fn shown(mut lives: Vec<AlertLife>) -> Vec<ShownLife> {
+    lives.sort_by(|a, b| (&a.receiver, &a.group_key).cmp(&(&b.receiver, &b.group_key)));
+    lives.into_iter().map(ShownLife::from).collect()
+}
+
+#[derive(Template)]
+#[template(path = "ended.html", whitespace = "minimize")]
+struct EndedPage {
+    f: Frame,
+    name: String,
+    labels: Vec<Chip>,
+    lives: Vec<ShownLife>,
+}
+
+/// The page of an alert that does not fire; `None` if nothing is known of it.
+pub(crate) fn ended(
+    app: &App,
+    request: &HttpRequest<'_>,
+    alert: Fingerprint,
+) -> Option<Response<Body>> {
+    let f = Frame::new(app, request, "history", "log");
+    let lives = app.engine.lives().of(alert);
+    let labels = &lives.last()?.labels;
+    let name = name(labels, alert);
+    let page = EndedPage { f, name, labels: chips(labels.iter()), lives: shown(lives) };
+    Some(answer(request, &page))
+}
+
+/// An alert of the history with the last that happened to it.
+pub(crate) struct LastEvent {
+    pub(crate) when: When,
+    pub(crate) name: String,
+    pub(crate) chips: Vec<Chip>,
+    pub(crate) to: String,
+    pub(crate) receiver: String,
+    pub(crate) text: String,
+}
+
+/// The alerts to which something happened last, among those whose labels and receiver `wanted` accepts.
+pub(crate) fn last_events(
+    app: &App,
+    now: Timestamp,
+    max: usize,
+    wanted: impl Fn(&Labels, &str) -> bool,
+) -> Vec<LastEvent> {
+    let found = app.engine.find_lives(max, wanted);
+    let found = found.iter().filter_map(|key| app.engine.lives().get(key));
+    let event = |AlertLife { labels, receiver, life, .. }: AlertLife| {
+        let (at, text) = life.lines().last()?;
+        let alert = labels.fingerprint();
+        Some(LastEvent {
+            when: When::distance(at, now),
+            name: name(&labels, alert),
+            chips: chips(labels.iter().filter(|(name, _)| *name != "alertname")),
+            to: format!("alerts/{alert}"),
+            receiver: receiver.into(),
+            text,
+        })
+    };
+    found.filter_map(event).collect()
+}
+
+fn name(labels: &Labels, alert: Fingerprint) -> String {
+    match labels.get("alertname") {
+        "" => alert.to_string(),
+        name => name.to_owned(),
+    }
+}

@@ -1,0 +1,16 @@
+//! What several pages share. No part imports a page; `tests/tidy.rs` checks that.
+
+pub(super) mod assets;
+pub(super) mod banners;
+pub(super) mod cover;
+pub(super) mod explanation;
+pub(super) mod frame;
+pub(super) mod group_state;
+pub(super) mod labels;
+pub(super) mod life;
+pub(super) mod link;
+pub(super) mod params;
+pub(super) mod sse;
+pub(super) mod survey;
+pub(super) mod timeline;
+pub(super) mod when;

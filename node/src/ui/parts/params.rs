@@ -1,0 +1,366 @@
+//! The query parameters of the alerts page.
+//!
+//! Those of upstream: `filter` (repeatable: a list of matchers with or without braces, or plain words), `receiver` (a regular
+//! expression), `silenced`, `inhibited`, `muted`, `active`, `group` with `customGrouping`. Tocsin's own: `by` (which the form
+//! sends for the last two), `sort`, `page`, `age`, `of`, and `taken`, which is about alerts that somebody is on.
+
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::{Matcher, Matchers, Mode, parse_matchers};
+use tocsin_go::regex::Regex;
+
+use super::link;
+use crate::app::Query;
+
+/// Beyond any list, and small enough to be multiplied by the rows of a page.
+const PAGE_MAX: usize = 1_000_000;
+
+/// The order of groups, and of alerts in a group.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Sort {
+    /// The most severe first, of these those that nobody has taken, of these the oldest.
+    #[default]
+    Severity,
+    /// The newest first.
+    Newest,
+    /// The oldest first.
+    Oldest,
+    /// By labels.
+    Name,
+}
+
+impl Sort {
+    pub(crate) const ALL: [Self; 4] = [Self::Severity, Self::Newest, Self::Oldest, Self::Name];
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Severity => "severity",
+            Self::Newest => "newest",
+            Self::Oldest => "oldest",
+            Self::Name => "name",
+        }
+    }
+}
+
+/// What becomes of alerts that have fired for over a day.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Age {
+    /// They are folded into one line for each severity, unless there are no others.
+    #[default]
+    Recent,
+    /// They alone are shown: `age=old`.
+    Old,
+    /// They are shown among the others: `age=any`.
+    Any,
+}
+
+/// The value of the group field for no grouping.
+const UNGROUPED: &str = "none";
+
+#[derive(Clone, Default)]
+pub(crate) struct AlertsParams {
+    pub(crate) matchers: Vec<Matcher>,
+    /// Texts that some label or annotation must contain, in any case.
+    pub(crate) words: Vec<String>,
+    /// Invalid filters, each with the reason.
+    pub(crate) mistakes: Vec<(String, String)>,
+    /// The regular expression as written; empty for all.
+    pub(crate) receiver: String,
+    pub(crate) receiver_regex: Option<Regex>,
+    pub(crate) active: bool,
+    pub(crate) taken: bool,
+    pub(crate) silenced: bool,
+    pub(crate) inhibited: bool,
+    pub(crate) muted: bool,
+    /// Labels to group by instead of what the routes say.
+    pub(crate) custom: bool,
+    pub(crate) group: Vec<String>,
+    pub(crate) sort: Sort,
+    pub(crate) age: Age,
+    /// The id of the only group to show; empty for all. As the page, it is forgotten when anything else changes.
+    pub(crate) of: String,
+    /// From 0.
+    pub(crate) page: usize,
+    /// The short list alone, which the script loads while somebody types: `part=list`. No link has it.
+    pub(crate) brief: bool,
+}
+
+/// Whether a text contains `word` in any case.
+fn holds(text: &str, word: &str) -> bool {
+    if !text.is_ascii() || !word.is_ascii() {
+        return text.to_lowercase().contains(&word.to_lowercase());
+    }
+    let (text, word) = (text.as_bytes(), word.as_bytes());
+    let Some((first, rest)) = word.split_first() else { return true };
+    let mut from = 0;
+    let both = [first.to_ascii_lowercase(), first.to_ascii_uppercase()];
+    while let Some(at) = memchr::memchr2(both[0], both[1], &text[from..]) {
+        from += at + 1;
+        let Some(found) = text.get(from..from + rest.len()) else { return false };
+        if found.eq_ignore_ascii_case(rest) {
+            return true;
+        }
+    }
+    false
+}
+
+impl AlertsParams {
+    pub(crate) fn read(query: &Query<'_>, mode: Mode) -> Self {
+        let shown = |name, absent: bool| match query.last(name) {
+            "" => absent,
+            text => text != "false",
+        };
+        let (by, group) = match query.last("by").trim() {
+            "" => (false, query.last("group")),
+            UNGROUPED => (true, ""),
+            names => (true, names),
+        };
+        let mut params = Self {
+            receiver: query.last("receiver").to_owned(),
+            active: shown("active", true),
+            taken: shown("taken", true),
+            silenced: shown("silenced", false),
+            inhibited: shown("inhibited", false),
+            muted: shown("muted", false),
+            custom: by || query.all("customGrouping").next().is_some(),
+            group: group
+                .split(',')
+                .map(str::trim)
+                .filter(|n| !n.is_empty())
+                .map(str::to_owned)
+                .collect(),
+            sort: Sort::ALL
+                .into_iter()
+                .find(|sort| sort.word() == query.last("sort"))
+                .unwrap_or_default(),
+            age: match query.last("age") {
+                "old" => Age::Old,
+                "any" => Age::Any,
+                _ => Age::Recent,
+            },
+            of: query.last("of").to_owned(),
+            page: query.last("page").parse().unwrap_or(0).min(PAGE_MAX),
+            brief: query.last("part") == "list",
+            ..Self::default()
+        };
+        for text in query.all("filter") {
+            params.add(text.trim(), mode);
+        }
+        if !params.receiver.is_empty() {
+            match Regex::anchored(&params.receiver) {
+                Ok(regex) => params.receiver_regex = Some(regex),
+                Err(error) => params.mistakes.push((params.receiver.clone(), error.to_string())),
+            }
+        }
+        params
+    }
+
+    fn add(&mut self, text: &str, mode: Mode) {
+        if text.is_empty() || text == "{}" {
+            return;
+        }
+        match parse_matchers(text, mode) {
+            Ok(parsed) => {
+                for matcher in parsed.value.0 {
+                    if !self.matchers.contains(&matcher) {
+                        self.matchers.push(matcher);
+                    }
+                }
+            }
+            Err(_) if !text.contains(['=', '~', '{', '}', '!']) => {
+                let word = text.to_owned();
+                if !self.words.contains(&word) {
+                    self.words.push(word);
+                }
+            }
+            Err(error) => self.mistakes.push((text.to_owned(), error.to_string())),
+        }
+    }
+
+    /// Whether no filter is in effect.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.active
+            && self.matchers.is_empty()
+            && self.words.is_empty()
+            && self.mistakes.is_empty()
+            && self.receiver.is_empty()
+            && self.age != Age::Old
+    }
+
+    /// The first invalid filter with its reason; empty without any.
+    pub(crate) fn mistake(&self) -> String {
+        self.mistakes.first().map(|(text, why)| format!("{text}: {why}")).unwrap_or_default()
+    }
+
+    /// Shows alerts whatever suppresses them.
+    pub(crate) fn show_all_states(&mut self) {
+        (self.active, self.taken) = (true, true);
+        (self.silenced, self.inhibited, self.muted) = (true, true, true);
+    }
+
+    /// Whether labels pass the matchers and contain every word.
+    pub(crate) fn passes(&self, labels: &Labels) -> bool {
+        self.matchers.iter().all(|matcher| matcher.filters(labels)) && self.holds_group(labels)
+    }
+
+    /// Whether labels or annotations of an alert contain every word. The engine checks the matchers.
+    pub(crate) fn holds_words<'a>(
+        &self,
+        labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+        annotations: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+    ) -> bool {
+        self.words.iter().all(|word| {
+            labels.clone().any(|(_, value)| holds(value, word))
+                || annotations.clone().any(|(_, value)| holds(value, word))
+        })
+    }
+
+    /// Whether the labels of a group contain every word.
+    pub(crate) fn holds_group(&self, labels: &Labels) -> bool {
+        self.holds_words(labels.iter(), std::iter::empty())
+    }
+
+    /// The value of the group field; empty for the grouping of the routes.
+    pub(crate) fn grouped_by(&self) -> String {
+        match &*self.group {
+            _ if !self.custom => String::new(),
+            [] => UNGROUPED.to_owned(),
+            names => names.join(", "),
+        }
+    }
+
+    /// The matchers in braces; empty without any.
+    pub(crate) fn filter(&self) -> String {
+        if self.matchers.is_empty() {
+            return String::new();
+        }
+        Matchers(self.matchers.clone()).to_string()
+    }
+
+    /// All parameters but filters.
+    pub(crate) fn pairs(&self) -> Vec<(&'static str, String)> {
+        let word = |yes: bool| if yes { "true" } else { "false" }.to_owned();
+        let mut pairs = vec![
+            ("silenced", word(self.silenced)),
+            ("inhibited", word(self.inhibited)),
+            ("muted", word(self.muted)),
+            ("active", word(self.active)),
+        ];
+        // Links of Alertmanager have no such parameter.
+        if !self.taken {
+            pairs.push(("taken", word(false)));
+        }
+        match self.age {
+            Age::Recent => {}
+            Age::Old => pairs.push(("age", "old".to_owned())),
+            Age::Any => pairs.push(("age", "any".to_owned())),
+        }
+        let filter = self.filter();
+        if !filter.is_empty() {
+            pairs.push(("filter", filter));
+        }
+        pairs.extend(self.words.iter().map(|word| ("filter", word.clone())));
+        pairs
+    }
+
+    /// Parameters that differ from their default.
+    fn choices(&self) -> Vec<(&'static str, String)> {
+        let mut pairs = Vec::new();
+        if !self.receiver.is_empty() {
+            pairs.push(("receiver", self.receiver.clone()));
+        }
+        if self.custom {
+            pairs.push(("group", self.group.join(",")));
+            pairs.push(("customGrouping", "true".to_owned()));
+        }
+        if self.sort != Sort::default() {
+            pairs.push(("sort", self.sort.word().to_owned()));
+        }
+        if !self.of.is_empty() {
+            pairs.push(("of", self.of.clone()));
+        }
+        if self.page > 0 {
+            pairs.push(("page", self.page.to_string()));
+        }
+        pairs
+    }
+
+    /// Link to the page with these parameters, relative to the start page.
+    pub(crate) fn link(&self) -> String {
+        let (pairs, choices) = (self.pairs(), self.choices());
+        let all = pairs.iter().chain(&choices).map(|(name, value)| (*name, value.as_str()));
+        format!("alerts{}", link::query(all))
+    }
+
+    /// Link to the first page with a change in the parameters.
+    pub(crate) fn link_with(&self, change: impl FnOnce(&mut Self)) -> String {
+        let mut other = Self { page: 0, of: String::new(), mistakes: Vec::new(), ..self.clone() };
+        change(&mut other);
+        other.link()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> AlertsParams {
+        AlertsParams::read(&Query::parse(text), Mode::Fallback)
+    }
+
+    #[test]
+    fn links_lead_back_to_the_same_view() {
+        for text in [
+            "filter=%7Ba%3D%22b%22%2C%20c%3D~%22d%22%7D&silenced=true",
+            "receiver=team-x&group=a,b&customGrouping=1&sort=oldest&page=3&age=old",
+            "filter=disk&filter=a!%3Db&active=false&inhibited=yes&muted=true",
+        ] {
+            let link = read(text).link();
+            let again = read(link.strip_prefix("alerts?").unwrap()).link();
+            assert_eq!(link, again);
+        }
+    }
+
+    #[test]
+    fn upstreams_switches_keep_their_meaning() {
+        let plain = read("");
+        assert!(plain.active && !plain.silenced && !plain.inhibited && !plain.muted);
+        let odd = read("active=false&silenced=1&inhibited=false");
+        assert!(!odd.active && odd.silenced && !odd.inhibited);
+    }
+
+    #[test]
+    fn the_form_groups_by_one_field() {
+        for (text, link) in [
+            ("by=team, job", "group=team,job&customGrouping=true"),
+            ("by=none&group=a", "group=&customGrouping=true"),
+            ("by=&group=a", ""),
+        ] {
+            let params = read(text);
+            assert!(params.link().ends_with(link), "{}", params.link());
+            assert_eq!(read(&format!("by={}", params.grouped_by())).link(), params.link());
+        }
+    }
+
+    #[test]
+    fn words_are_found_in_any_case() {
+        for (text, word, expected) in [
+            ("Disk of DB-1 is full", "db-1", true),
+            ("DDb-1", "db-1", true),
+            ("db-1", "DB-1", true),
+            ("ärger", "ÄRGER", true),
+            ("db-", "db-1", false),
+            ("anything", "", true),
+            ("ÄRGER", "ärger", true),
+            ("", "a", false),
+        ] {
+            assert_eq!(holds(text, word), expected, "{text} {word}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_matcher_is_a_word_or_a_mistake() {
+        let params = read("filter=Disk+full&filter=a%3D&filter=b%3D~%22(%22");
+        assert_eq!(params.words, ["Disk full"]);
+        assert_eq!(params.mistakes.len(), 1, "an empty value is a matcher, an open bracket is not");
+    }
+}

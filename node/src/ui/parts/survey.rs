@@ -1,0 +1,396 @@
+//! Groups, counts and completion for all alerts that pass the filter of the alerts page.
+//!
+//! Every alert is read once, and few fields of each are kept; the page reads those on the page again.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hashbrown::hash_map::Entry;
+use hashbrown::{HashMap, HashSet};
+use jiff::Timestamp;
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::mute::out_of_hours;
+use tocsin_core::route::RouteRef;
+use tocsin_core::time;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::params::{Age, AlertsParams, Sort};
+use crate::app::App;
+use crate::engine::{AlertQuery, AlertView, GroupQuery, GroupView};
+use crate::message::severity_rank;
+
+/// Alerts that have fired for longer are old.
+const OLD_AFTER: Duration = Duration::from_secs(24 * 3600);
+/// Names of labels that are counted, and values of each.
+const COUNTED_MAX: usize = 500;
+/// Of more alerts than these, labels are counted in an even sample.
+const SAMPLED_MAX: usize = 2_000;
+/// Severities whose old alerts are folded; those of further ones stay in their groups.
+const FOLDED_MAX: usize = 10;
+/// Longer values are not counted.
+const VALUE_MAX_BYTES: usize = 80;
+
+/// The fields of an alert by which alerts are sorted.
+pub(crate) struct Fact {
+    pub(crate) alert: Fingerprint,
+    pub(crate) rank: u8,
+    pub(crate) starts_at: Timestamp,
+    /// Whether somebody is on it.
+    pub(crate) is_taken: bool,
+}
+
+impl Fact {
+    /// The smallest comes first.
+    fn order(&self, sort: Sort) -> (u8, bool, i128) {
+        let start = self.starts_at.as_nanosecond();
+        match sort {
+            Sort::Severity => (self.rank, self.is_taken, start),
+            Sort::Newest => (0, false, -start),
+            Sort::Oldest => (0, false, start),
+            Sort::Name => (0, false, 0),
+        }
+    }
+}
+
+/// Alerts that are shown together.
+pub(crate) struct SurveyGroup {
+    pub(crate) labels: Arc<Labels>,
+    /// The routes of these same alerts, each after the key of its group in the notification log.
+    pub(crate) routes: Vec<(Arc<str>, RouteRef)>,
+    /// Such as `during weekend`; empty unless time intervals mute it.
+    muted_by: String,
+    /// Alerts that are muted although their group is not.
+    muted: Muted,
+    pub(crate) facts: Vec<Fact>,
+    /// Whether these are all its alerts.
+    pub(crate) is_whole: bool,
+    /// Of its first key and receiver, or else of its labels.
+    hash: u64,
+}
+
+/// Alerts with the time intervals that mute them.
+type Muted = HashMap<Fingerprint, String>;
+
+impl SurveyGroup {
+    /// The time intervals that mute an alert of the group.
+    pub(crate) fn muted_by(&self, alert: Fingerprint) -> &str {
+        self.muted.get(&alert).unwrap_or(&self.muted_by)
+    }
+
+    /// Names it in links.
+    pub(crate) fn id(&self) -> String {
+        format!("{:x}", self.hash)
+    }
+}
+
+/// A value of the label `severity`, with the number of alerts that have it.
+#[derive(Default)]
+pub(crate) struct Severity {
+    pub(crate) rank: u8,
+    pub(crate) word: String,
+    pub(crate) count: usize,
+    /// Those of them that are old and in no group here, by name.
+    pub(crate) folded: TextCounts,
+    may_fold: bool,
+}
+
+/// How often texts occur. It tells [`COUNTED_MAX`] of them apart.
+#[derive(Default)]
+pub(crate) struct TextCounts {
+    pub(crate) all: usize,
+    texts: HashMap<String, usize>,
+}
+
+impl TextCounts {
+    fn add(&mut self, text: &str) {
+        self.all += 1;
+        if let Some(count) = self.texts.get_mut(text) {
+            *count += 1;
+        } else if self.texts.len() < COUNTED_MAX && text.len() < VALUE_MAX_BYTES {
+            self.texts.insert(text.to_owned(), 1);
+        }
+    }
+
+    /// The most frequent first.
+    pub(crate) fn sorted(&self) -> Vec<(&str, usize)> {
+        let mut texts: Vec<_> =
+            self.texts.iter().map(|(text, count)| (text.as_str(), *count)).collect();
+        texts.sort_unstable_by_key(|(text, count)| (Reverse(*count), *text));
+        texts
+    }
+}
+
+/// What one pass over all alerts has found.
+#[derive(Default)]
+pub(crate) struct Survey {
+    pub(crate) groups: Vec<SurveyGroup>,
+    /// The alerts so far, and whether each is in `total`: it may be muted in one group and not in the next. `None` if no alert comes twice.
+    seen: Option<HashMap<Fingerprint, bool>>,
+    /// Alerts that pass the filter.
+    pub(crate) total: usize,
+    pub(crate) active: usize,
+    /// Somebody is on them.
+    pub(crate) taken: usize,
+    pub(crate) silenced: usize,
+    pub(crate) inhibited: usize,
+    pub(crate) muted: usize,
+    /// Taken, silenced, inhibited or muted.
+    pub(crate) suppressed: usize,
+    /// Alerts in the groups.
+    pub(crate) listed: Vec<Fingerprint>,
+    severities: HashMap<String, Severity>,
+    acknowledgements: HashSet<Box<str>>,
+    age: Age,
+    now: Timestamp,
+}
+
+impl Survey {
+    /// Reads all alerts.
+    pub(crate) fn take(app: &App, params: &AlertsParams) -> Self {
+        let survey = Self::of_age(app, params, params.age);
+        let is_all_folded = survey.groups.is_empty() && survey.listed.len() < survey.total;
+        if is_all_folded { Self::of_age(app, params, Age::Any) } else { survey }
+    }
+
+    fn of_age(app: &App, params: &AlertsParams, age: Age) -> Self {
+        let acknowledgements = app.engine.acknowledgements().into_keys().collect();
+        let mut survey = Self { acknowledgements, age, now: app.engine.now(), ..Self::default() };
+        let alerts = AlertQuery {
+            matchers: params.matchers.clone(),
+            receiver: params.receiver_regex.clone(),
+            ..AlertQuery::default()
+        };
+        if params.custom {
+            survey.by_labels(app, params, &alerts);
+        } else {
+            survey.by_routes(app, params, alerts);
+        }
+        survey.groups.retain(|group| params.of.is_empty() || group.id() == params.of);
+        survey
+    }
+
+    fn by_routes(&mut self, app: &App, params: &AlertsParams, alerts: AlertQuery) {
+        let query = GroupQuery { alerts, muted: true };
+        let mut groups = app.engine.groups_unread(&query);
+        GroupView::sort(&mut groups);
+        self.seen = GroupView::may_share_alerts(&groups).then(HashMap::new);
+        self.groups.reserve_exact(groups.len());
+        for group in groups {
+            let mut facts = Vec::with_capacity(group.alerts.len());
+            let is_muted = !group.muted_by.is_empty();
+            app.engine.each_wanted(&query.alerts, &group.alerts, |view| {
+                facts.extend(self.look(params, view, is_muted));
+            });
+            if !facts.is_empty() {
+                facts.sort_unstable_by_key(|fact| fact.alert);
+                let is_whole = facts.len() == group.alerts.len();
+                let hash = xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes());
+                let (muted_by, labels) = (why_muted(app, &group), Arc::clone(group.labels()));
+                let (routes, muted) = (vec![(group.key, group.route)], Muted::default());
+                self.add(SurveyGroup { labels, routes, muted_by, muted, facts, is_whole, hash });
+            }
+        }
+    }
+
+    /// Groups by the labels in the parameters; without any there is one group.
+    fn by_labels(&mut self, app: &App, params: &AlertsParams, alerts: &AlertQuery) {
+        let found = app.engine.find_alerts(alerts);
+        let mut muted = muted(app, alerts);
+        let mut groups: BTreeMap<Vec<String>, Vec<Fact>> = BTreeMap::new();
+        app.engine.each_wanted(&AlertQuery::default(), &found, |view| {
+            let is_muted = muted.contains_key(&view.alert.fingerprint());
+            if let Some(fact) = self.look(params, view, is_muted) {
+                let key =
+                    params.group.iter().map(|name| view.alert.label(name).to_owned()).collect();
+                groups.entry(key).or_default().push(fact);
+            }
+        });
+        for (values, facts) in groups {
+            let pairs = params.group.iter().zip(&values).filter(|(_, value)| !value.is_empty());
+            let labels = Labels::new(pairs);
+            let hash = xxh3_64(labels.to_string().as_bytes());
+            let muted = facts.iter().filter_map(|fact| muted.remove_entry(&fact.alert)).collect();
+            let (routes, muted_by) = (Vec::new(), String::new());
+            let labels = Arc::new(labels);
+            self.groups.push(SurveyGroup {
+                labels,
+                routes,
+                muted_by,
+                muted,
+                facts,
+                is_whole: false,
+                hash,
+            });
+        }
+    }
+
+    /// Counts an alert of a group; `None` if it does not pass the filter.
+    fn look(
+        &mut self,
+        params: &AlertsParams,
+        view: &AlertView<'_>,
+        is_muted: bool,
+    ) -> Option<Fact> {
+        if !params.holds_words(view.alert.labels(), view.alert.annotations()) {
+            return None;
+        }
+        let (alert, starts_at) = (view.alert.fingerprint(), view.alert.times().starts_at);
+        let is_old = OLD_AFTER < time::since(self.now, starts_at);
+        if self.age == Age::Old && !is_old {
+            return None;
+        }
+        let seen = self.seen.as_mut().map(|seen| seen.entry(alert));
+        let first = !matches!(seen, Some(Entry::Occupied(_)));
+        let is_counted = seen.map(Entry::or_default);
+        let inhibited = view.inhibited_by.is_some();
+        let known = &self.acknowledgements;
+        let acknowledgements = view.silenced_by.iter().filter(|id| known.contains(*id)).count();
+        let (taken, silenced) = (acknowledgements > 0, acknowledgements < view.silenced_by.len());
+        let active = !taken && !silenced && !inhibited && !is_muted;
+        if first {
+            self.taken += usize::from(taken);
+            self.silenced += usize::from(silenced);
+            self.inhibited += usize::from(inhibited);
+            self.muted += usize::from(is_muted);
+            self.active += usize::from(active);
+            self.suppressed += usize::from(!active);
+        }
+        let wanted = (params.active || !active)
+            && (params.taken || !taken)
+            && (params.silenced || !silenced)
+            && (params.inhibited || !inhibited)
+            && (params.muted || !is_muted);
+        if !wanted {
+            return None;
+        }
+        let word = view.alert.label("severity");
+        let may_fold = self.severities.len() < FOLDED_MAX;
+        let severity = self.severities.entry_ref(word).or_insert_with(|| Severity {
+            rank: severity_rank(word),
+            word: word.to_owned(),
+            may_fold,
+            ..Severity::default()
+        });
+        let (rank, is_folded) =
+            (severity.rank, is_old && severity.may_fold && self.age == Age::Recent);
+        if !is_counted.is_some_and(|is_counted| std::mem::replace(is_counted, true)) {
+            self.total += 1;
+            severity.count += 1;
+            if is_folded {
+                severity.folded.add(view.alert.label("alertname"));
+            } else {
+                self.listed.push(alert);
+            }
+        }
+        (!is_folded).then_some(Fact { alert, rank, starts_at, is_taken: taken })
+    }
+
+    /// Adds a group. If an earlier one with the same labels has the same alerts, only its route is added there. Groups come sorted
+    /// by labels.
+    fn add(&mut self, group: SurveyGroup) {
+        let same = |other: &SurveyGroup| {
+            other.muted_by == group.muted_by
+                && other.facts.len() == group.facts.len()
+                && other.facts.iter().zip(&group.facts).all(|(a, b)| a.alert == b.alert)
+        };
+        let before = self.groups.iter_mut().rev().take_while(|other| other.labels == group.labels);
+        match before.into_iter().find(|other| same(other)) {
+            Some(other) => other.routes.extend(group.routes),
+            None => self.groups.push(group),
+        }
+    }
+
+    /// The most severe first.
+    pub(crate) fn severities(&self) -> Vec<&Severity> {
+        let mut found: Vec<_> = self.severities.values().collect();
+        found.sort_by_key(|one| (one.rank, &one.word));
+        found
+    }
+}
+
+/// The labels of some alerts.
+#[derive(Default)]
+pub(crate) struct LabelCounts {
+    /// How many alerts were read.
+    alerts: usize,
+    values: HashMap<String, TextCounts>,
+}
+
+impl LabelCounts {
+    pub(crate) fn of(app: &App, alerts: &[Fingerprint]) -> Self {
+        let step = alerts.len().div_ceil(SAMPLED_MAX).max(1);
+        let sample = Vec::from_iter(alerts.iter().copied().step_by(step));
+        let mut counts = Self::default();
+        app.engine.each_wanted(&AlertQuery::default(), &sample, |view| {
+            counts.alerts += 1;
+            for (name, value) in view.alert.labels() {
+                if counts.values.len() < COUNTED_MAX || counts.values.contains_key(name) {
+                    counts.values.entry_ref(name).or_default().add(value);
+                }
+            }
+        });
+        counts
+    }
+
+    /// Names and values with their share of the alerts in percent, the most frequent first.
+    pub(crate) fn shares(&self) -> Vec<(&str, &str, usize)> {
+        let mut all = Vec::new();
+        for (name, values) in &self.values {
+            let texts = values.texts.iter();
+            all.extend(texts.map(|(value, count)| (name.as_str(), value.as_str(), *count)));
+        }
+        all.sort_unstable_by_key(|(name, value, count)| (Reverse(*count), *name, *value));
+        let share = |(name, value, count)| (name, value, count * 100 / self.alerts);
+        all.into_iter().map(share).collect()
+    }
+}
+
+fn why_muted(app: &App, group: &GroupView) -> String {
+    if group.muted_by.is_empty() {
+        return String::new();
+    }
+    let closed = out_of_hours(&group.route, &app.engine.config().intervals, app.engine.now());
+    closed.map(|closed| closed.to_string()).unwrap_or_default()
+}
+
+/// Alerts of which nobody is notified now, because time intervals mute every group that has them.
+fn muted(app: &App, alerts: &AlertQuery) -> Muted {
+    let query = GroupQuery { alerts: alerts.clone(), muted: true };
+    let groups = app.engine.groups_unread(&query).into_iter();
+    let (mut silent, heard): (Vec<_>, Vec<_>) =
+        groups.partition(|group| !group.muted_by.is_empty());
+    GroupView::sort(&mut silent);
+    let mut muted = Muted::new();
+    for group in &silent {
+        let why = why_muted(app, group);
+        muted.extend(group.alerts.iter().map(|alert| (*alert, why.clone())));
+    }
+    if !muted.is_empty() {
+        for alert in heard.iter().flat_map(|group| &group.alerts) {
+            muted.remove(alert);
+        }
+    }
+    muted
+}
+
+/// Sorts groups, which come by labels, as their first alerts are sorted.
+pub(crate) fn sort(groups: &mut [SurveyGroup], sort: Sort) {
+    groups.sort_by_cached_key(|group| group.facts.iter().map(|fact| fact.order(sort)).min());
+}
+
+/// The first `max` alerts of a group; equal ones come in the order of notifications.
+pub(crate) fn first(app: &App, group: &SurveyGroup, sort: Sort, max: usize) -> Vec<Fingerprint> {
+    let mut facts = Vec::from_iter(&group.facts);
+    facts.sort_unstable_by_key(|fact| fact.order(sort));
+    let mut first = Vec::new();
+    for equal in facts.chunk_by(|one, next| one.order(sort) == next.order(sort)) {
+        if first.len() == max {
+            break;
+        }
+        let alerts = Vec::from_iter(equal.iter().map(|fact| fact.alert));
+        first.extend(app.engine.in_order(&alerts, max - first.len()));
+    }
+    first
+}

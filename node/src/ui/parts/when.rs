@@ -1,0 +1,77 @@
+//! Times and durations as people read them. The printed HTML needs no escaping.
+
+use std::fmt;
+use std::time::Duration;
+
+use askama::filters::HtmlSafe;
+use jiff::{SignedDuration, Timestamp};
+use tocsin_core::time::rfc3339_seconds;
+pub(crate) use tocsin_core::time::span;
+
+/// A time, relative to now with the exact time as title, or the reverse.
+#[derive(Clone, Copy)]
+pub(crate) struct When {
+    at: Timestamp,
+    now: Option<Timestamp>,
+}
+
+impl When {
+    /// `3 min ago`, `in 2 h`.
+    pub(crate) fn distance(at: Timestamp, now: Timestamp) -> Self {
+        Self { at, now: Some(now) }
+    }
+
+    /// `2026-11-24 14:05:12 UTC`.
+    pub(crate) fn moment(at: Timestamp) -> Self {
+        Self { at, now: None }
+    }
+}
+
+impl HtmlSafe for When {}
+
+impl fmt::Display for When {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let iso = rfc3339_seconds(self.at);
+        let exact = exact(self.at);
+        match self.now {
+            None => write!(f, "<time datetime=\"{iso}\">{exact}</time>"),
+            Some(now) => {
+                let text = distance(self.at, now);
+                write!(f, "<time class=\"ago\" datetime=\"{iso}\" title=\"{exact}\">{text}</time>")
+            }
+        }
+    }
+}
+
+/// `2026-11-24 14:05:12 UTC`.
+pub(crate) fn exact(at: Timestamp) -> String {
+    rfc3339_seconds(at).replace('T', " ").replace('Z', " UTC")
+}
+
+fn distance(at: Timestamp, now: Timestamp) -> String {
+    let gap = now.duration_since(at);
+    if gap.abs() < SignedDuration::from_secs(1) {
+        return "now".to_owned();
+    }
+    let text = span(gap.unsigned_abs());
+    if gap.is_negative() { format!("in {text}") } else { format!("{text} ago") }
+}
+
+/// As [`span`], with milliseconds below a second.
+pub(crate) fn span_ms(ms: u64) -> String {
+    if ms < 1000 { format!("{ms} ms") } else { span(Duration::from_millis(ms)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn distance_looks_both_ways() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let text = |from, to| distance(at(from), at(to));
+        assert_eq!(text(0, 90), "1 min ago");
+        assert_eq!(text(7200, 0), "in 2 h");
+        assert_eq!(text(5, 5), "now");
+    }
+}
