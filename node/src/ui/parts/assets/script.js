@@ -72,6 +72,7 @@
       if (from.data !== to.data) from.data = to.data;
       return;
     }
+    const isEdited = from.value !== from.defaultValue;
     // A group follows when the list as a whole opens or collapses.
     if (from.dataset.open !== to.dataset.open) from.open = to.open;
     for (const { name, value } of [...to.attributes]) {
@@ -81,7 +82,15 @@
       if (name !== 'open' && name !== 'data-at' && !to.hasAttribute(name)) from.removeAttribute(name);
     }
     if (from.matches('input, select')) {
-      if (from === document.activeElement || from.touched > until) return;
+      if (from.touched > until) return;
+      if (from === document.activeElement) {
+        // A computed value also replaces that of a field which has only got the focus.
+        if (until && !isEdited && from.value !== from.defaultValue) {
+          from.value = from.defaultValue;
+          from.select();
+        }
+        return;
+      }
       if (from.type === 'checkbox') return;
       if (from.nodeName === 'INPUT') { from.value = to.getAttribute('value') ?? ''; return; }
     }
@@ -439,6 +448,7 @@
     };
     document.addEventListener('input', ({ target }) => {
       target.touched = performance.now();
+      if (target.matches('[data-form] [name=length]')) preferLength(target.form);
       if (target.matches('[data-type]')) {
         const whole = query(target.form);
         // A row or group that a short list leaves out would come back without its tick, or no longer open.
@@ -477,7 +487,16 @@
       for (const box of $$('.pick:checked')) box.checked = false;
       picked();
     }));
+    /** Lets the duration decide the end, even if the form is sent before the end is computed. */
+    const preferLength = (form) => {
+      form.was_ends.value = form.ends.value;
+      form.by.value = 'length';
+    };
     const compute = (form, button) => {
+      if (button?.name === 'quick') {
+        $('[name=length]', form).value = button.value;
+        preferLength(form);
+      }
       const data = new URLSearchParams(new FormData(form));
       data.append(button?.name || 'do', button?.value || 'preview');
       return load(form.action, { parts: ['#main'], options: { method: 'POST', body: data }, force: true });
