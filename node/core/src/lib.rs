@@ -22,6 +22,7 @@ pub mod nflog;
 pub mod notification;
 pub mod notified;
 pub mod outage;
+pub mod ownership;
 pub mod report;
 pub mod route;
 pub mod silence;

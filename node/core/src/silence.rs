@@ -85,9 +85,15 @@ impl Silence {
     /// The one alert that an acknowledgement covers.
     #[must_use]
     pub fn acknowledged_alert(&self) -> Option<Fingerprint> {
+        self.acknowledged_labels().map(|labels| labels.fingerprint())
+    }
+
+    /// The labels of that alert.
+    #[must_use]
+    pub fn acknowledged_labels(&self) -> Option<Labels> {
         let matchers = self.matcher_sets.first().filter(|_| self.is_acknowledgement())?;
         let labels: Labels = matchers.iter().map(|one| (one.name(), one.value())).collect();
-        Some(labels.without_empty().fingerprint())
+        Some(labels.without_empty())
     }
 
     /// Its comment; of an acknowledgement, what its author says beyond that, which may be nothing.
@@ -240,6 +246,31 @@ pub fn acknowledgement_reason(comment: &str) -> &str {
         Some("") => "",
         Some(rest) => rest.strip_prefix(": ").unwrap_or(comment),
         None => comment,
+    }
+}
+
+impl From<&Silence> for SilenceInput {
+    /// The input that leaves a silence as it is.
+    fn from(silence: &Silence) -> Self {
+        let raw = |one: &Matcher| RawMatcher {
+            name: one.name().into(),
+            op: one.op(),
+            value: one.value().into(),
+        };
+
+        Self {
+            id: silence.id.clone(),
+            matcher_sets: silence
+                .matcher_sets
+                .iter()
+                .map(|set| set.iter().map(raw).collect())
+                .collect(),
+            starts_at: Some(silence.starts_at),
+            ends_at: Some(silence.ends_at),
+            created_by: silence.created_by.clone(),
+            comment: silence.comment.clone(),
+            annotations: silence.annotations.clone(),
+        }
     }
 }
 

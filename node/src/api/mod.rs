@@ -1,5 +1,6 @@
 //! The HTTP API of the node: API v2, API v1 and operations, as one table of routes. All state is the engine's.
 
+mod acknowledgements;
 mod alerts;
 mod error;
 mod filter;
@@ -43,6 +44,11 @@ routes! { |app, request, body|
     }
     "/api/v2/alerts/upcoming": ["api", "v2", "alerts", "upcoming"] => {
         GET => alerts::upcoming(app, request.query),
+    }
+    "/api/v2/acknowledgements": ["api", "v2", "acknowledgements"] => {
+        DELETE => acknowledgements::withdraw(app, request.query).await,
+        GET => acknowledgements::list(app, request.query),
+        POST => acknowledgements::post(app, request, body).await,
     }
     "/api/v2/history": ["api", "v2", "history"] => { GET => history::list(app, request.query), }
     "/api/v2/history/alerts": ["api", "v2", "history", "alerts"] => {
@@ -106,7 +112,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 14);
+        assert_eq!(paths.len(), 15);
     }
 
     #[test]

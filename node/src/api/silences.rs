@@ -133,7 +133,7 @@ fn check_times(input: &SilenceInput, now: Timestamp) -> Result<(), &'static str>
     Ok(())
 }
 
-fn refusal(error: SilenceError) -> ApiError {
+pub(super) fn refusal(error: SilenceError) -> ApiError {
     let (status, text) = match error {
         SilenceError::NotFound => (StatusCode::NOT_FOUND, "silence not found".to_owned()),
         SilenceError::Invalid(error) => (StatusCode::BAD_REQUEST, invalid(&error)),

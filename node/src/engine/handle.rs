@@ -10,9 +10,11 @@ use tocsin_core::alert::{AlertInput, Times};
 use tocsin_core::heartbeat::HeartbeatSource;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
+use tocsin_core::ownership::AckRequest;
 use tocsin_core::report::Report;
 use tocsin_core::silence::{Silence, SilenceInput};
 
+use super::read::acknowledged::AcknowledgedAlert;
 use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 use super::read::totals::Totals;
 use super::read::upcoming::UpcomingNotification;
@@ -27,6 +29,7 @@ use super::tables::nflog::LogTable;
 use super::trial::{self, Trial};
 use super::write::heartbeats;
 use super::write::ingest::{self, Posted};
+use super::write::ownership::AckResults;
 use super::write::silence_edits::{self, SilenceError, SilenceSet, SilenceWritten};
 use crate::config::Config;
 use crate::options::Options;
@@ -149,11 +152,56 @@ impl Handle {
         silence_edits::set(&self.shared, input).await
     }
 
-    /// The silences that say who has taken an alert, by their identities; ended ones too.
+    /// The silences that are acknowledgements, by their identities; ended ones too.
     #[must_use]
     pub fn acknowledgements(&self) -> HashMap<Box<str>, Arc<Silence>> {
         let found = self.find_silences(Silence::is_acknowledgement).into_iter();
         found.map(|silence| (silence.id.clone(), silence)).collect()
+    }
+
+    /// The alerts with an active acknowledgement, resolved ones included, by fingerprint.
+    #[must_use]
+    pub fn acknowledged(&self) -> Vec<AcknowledgedAlert> {
+        self.shared.acknowledged()
+    }
+
+    /// Those of the alerts that had been received at `at`, and were then not silenced or inhibited
+    /// unless the query wants such alerts. An acknowledgement does not count as a silence.
+    #[must_use]
+    pub fn listed_at(
+        &self,
+        alerts: &[Fingerprint],
+        query: &AlertQuery,
+        at: Timestamp,
+    ) -> Vec<Fingerprint> {
+        self.shared.listed_at(alerts, query, at)
+    }
+
+    /// Acknowledges or takes over alerts. A resolved alert without an owner is skipped.
+    /// # Errors
+    /// [`SilenceError::Lost`]; some of the alerts may be acknowledged.
+    pub async fn acknowledge(
+        &self,
+        mut alerts: Vec<Fingerprint>,
+        request: &AckRequest,
+    ) -> Result<AckResults, SilenceError> {
+        alerts.sort_unstable();
+        alerts.dedup();
+        self.shared.acknowledge(&alerts, request).await
+    }
+
+    /// Ends acknowledgements; those that have ended meanwhile are no error.
+    /// # Errors
+    /// [`SilenceError::Lost`].
+    pub async fn withdraw(
+        &self,
+        alerts: &[AcknowledgedAlert],
+    ) -> Result<SilenceWritten, SilenceError> {
+        let ids = Vec::from_iter(alerts.iter().map(|one| &*one.silence.id));
+        match self.expire_silences(&ids).await {
+            Err(SilenceError::NotFound) => Ok(SilenceWritten { degraded: false }),
+            result => result,
+        }
     }
 
     /// Ends a silence; one that has ended stays as it is.

@@ -39,6 +39,7 @@ mod write;
 
 pub use event_loop::Engine;
 pub use handle::Handle;
+pub use read::acknowledged::AcknowledgedAlert;
 pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 pub use read::totals::{AlertStates, Totals};
 pub use read::upcoming::UpcomingNotification;
@@ -62,4 +63,5 @@ pub use trial::Trial;
 pub(crate) use write::file_silences::lists as silence_lists;
 pub(crate) use write::heartbeats::SOURCES_MAX;
 pub use write::ingest::Posted;
+pub use write::ownership::AckResults;
 pub use write::silence_edits::{SilenceError, SilenceSet, SilenceWritten};

@@ -1,5 +1,6 @@
 //! Queries of the API, the web UI and the metrics. They change nothing.
 
+pub(super) mod acknowledged;
 pub(super) mod query;
 pub(super) mod totals;
 pub(super) mod upcoming;

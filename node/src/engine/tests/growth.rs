@@ -8,6 +8,7 @@ use std::time::Duration;
 use tocsin_cluster::Table as _;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::label::Labels;
+use tocsin_core::ownership::{AckEffect, AckRequest};
 use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, SilenceInput};
 use tocsin_core::time;
 
@@ -104,6 +105,27 @@ fn asking_what_is_upcoming() {
         async |scene| scene,
         async |Scene { node: TestNode { handle, .. }, .. }| {
             assert_eq!(handle.upcoming(&handle.find_alerts(&AlertQuery::default())), []);
+        },
+    );
+}
+
+#[test]
+fn acknowledging_and_taking_over_all_alerts() {
+    check(
+        async |scene| scene,
+        async |Scene { node: TestNode { handle, .. }, .. }| {
+            let alerts = handle.find_alerts(&AlertQuery::default());
+            let ends_at = time::add(epoch(), ACKNOWLEDGEMENT_LENGTH);
+
+            for (by, expected) in [("ann", AckEffect::Acknowledged), ("bob", AckEffect::TakenOver)]
+            {
+                let request =
+                    AckRequest { by: by.into(), reason: String::new(), ends_at, take_over: true };
+                let results = handle.acknowledge(alerts.clone(), &request).await.unwrap();
+
+                assert!(results.accepted.iter().all(|(effect, _)| *effect == expected));
+                assert_eq!(handle.acknowledged().len(), alerts.len());
+            }
         },
     );
 }

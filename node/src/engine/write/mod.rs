@@ -3,4 +3,5 @@
 pub(super) mod file_silences;
 pub(super) mod heartbeats;
 pub(super) mod ingest;
+pub(super) mod ownership;
 pub(super) mod silence_edits;

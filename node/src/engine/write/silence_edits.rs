@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_cluster::{Need, Outcome};
+use tocsin_cluster::{Need, Outcome, Writer};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::silence::rules::original;
 use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput};
@@ -60,36 +60,7 @@ pub(in crate::engine) async fn set(
         wait_ready(shared).await;
     }
     let now = shared.clock.now();
-    let names = shared.matcher_mode().names();
-    let limits = Limits {
-        count: Some(shared.options.silences_max).filter(|most| *most > 0),
-        size_bytes: Some(match shared.options.silence_max_size_bytes {
-            0 => RECORD_MAX_BYTES,
-            most => most.min(RECORD_MAX_BYTES),
-        }),
-    };
-    let (retention, since) = (shared.options.data_retention, shared.silences_since());
-    let write = |writer: &mut tocsin_cluster::Writer<'_>| {
-        let current = shared.tables.silences.get(&input.id, since);
-        let new_id =
-            || uuid::Builder::from_random_bytes(host::random_id()).into_uuid().to_string().into();
-        let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
-        let rules = shared.options.silence_rules();
-        rules.shorten(&mut edit, now);
-        if let Some(rule) = rules.broken(&edit, current.as_deref(), now)
-            && !is_migrated(shared, edit.silence())
-        {
-            return Err(InvalidSilence::Rule(rule));
-        }
-        limits.check_count(&edit, || shared.tables.silences.len(since))?;
-        let expires_at = edit.silence().expires_at(retention);
-        limits.check_size(silences::size(edit.silence(), expires_at))?;
-        if let Edit::Create { ended: Some(ended), .. } = &edit {
-            writer.put(silences::draft(ended, ended.expires_at(retention), true));
-        }
-        writer.put(silences::draft(edit.silence(), expires_at, false));
-        Ok(edit)
-    };
+    let write = |writer: &mut Writer<'_>| store(shared, writer, input, now, &mut None);
     let (edit, outcome): (Result<Edit, InvalidSilence>, _) =
         shared.cluster.write(Need::Silences, write).await;
     let edit = edit.map_err(|error| match error {
@@ -99,6 +70,52 @@ pub(in crate::engine) async fn set(
     report_edit(shared, &edit);
     let degraded = degraded(outcome)?;
     Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
+}
+
+/// Checks and stores one edit. `count` caches the number of silences between edits of one write.
+pub(super) fn store(
+    shared: &Shared,
+    writer: &mut Writer<'_>,
+    input: SilenceInput,
+    now: Timestamp,
+    count: &mut Option<usize>,
+) -> Result<Edit, InvalidSilence> {
+    let names = shared.matcher_mode().names();
+    let limits = Limits {
+        count: Some(shared.options.silences_max).filter(|most| *most > 0),
+        size_bytes: Some(match shared.options.silence_max_size_bytes {
+            0 => RECORD_MAX_BYTES,
+            most => most.min(RECORD_MAX_BYTES),
+        }),
+    };
+    let retention = shared.options.data_retention;
+    let since = shared.silences_since();
+
+    let current = shared.tables.silences.get(&input.id, since);
+    let new_id =
+        || uuid::Builder::from_random_bytes(host::random_id()).into_uuid().to_string().into();
+    let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
+
+    let rules = shared.options.silence_rules();
+    rules.shorten(&mut edit, now);
+    if let Some(rule) = rules.broken(&edit, current.as_deref(), now)
+        && !is_migrated(shared, edit.silence())
+    {
+        return Err(InvalidSilence::Rule(rule));
+    }
+    limits
+        .check_count(&edit, || *count.get_or_insert_with(|| shared.tables.silences.len(since)))?;
+    let expires_at = edit.silence().expires_at(retention);
+    limits.check_size(silences::size(edit.silence(), expires_at))?;
+
+    if let Edit::Create { ended: Some(ended), .. } = &edit {
+        writer.put(silences::draft(ended, ended.expires_at(retention), true));
+    }
+    writer.put(silences::draft(edit.silence(), expires_at, false));
+    if let (Edit::Create { .. }, Some(count)) = (&edit, count) {
+        *count += 1;
+    }
+    Ok(edit)
 }
 
 /// Ends silences. [`SilenceError::NotFound`] only if none of them is known.
@@ -111,7 +128,7 @@ pub(in crate::engine) async fn expire(
     for ids in ids.chunks(ENDED_TOGETHER) {
         let now = shared.clock.now();
         let (retention, since) = (shared.options.data_retention, shared.silences_since());
-        let write = |writer: &mut tocsin_cluster::Writer<'_>| {
+        let write = |writer: &mut Writer<'_>| {
             let expire = |id: &str| {
                 let current = shared.tables.silences.get(id, since)?;
                 is_any_known = true;
@@ -131,7 +148,7 @@ pub(in crate::engine) async fn expire(
 /// Ends the acknowledgements of an alert's earlier outage, in the write that begins the next one.
 pub(super) fn end_acknowledgements(
     shared: &Shared,
-    writer: &mut tocsin_cluster::Writer<'_>,
+    writer: &mut Writer<'_>,
     alert: Fingerprint,
     made_before: Timestamp,
     now: Timestamp,
@@ -154,14 +171,14 @@ fn is_migrated(shared: &Shared, silence: &Silence) -> bool {
 }
 
 /// A node that is not ready may not know what its peers have stored.
-async fn wait_ready(shared: &Shared) {
+pub(super) async fn wait_ready(shared: &Shared) {
     let mut ready = shared.cluster.ready();
     let ready = ready.wait_for(tocsin_cluster::Ready::is_ready);
     // After the time limit, what is known decides.
     let _ = tokio::time::timeout(READY_WAIT, ready).await;
 }
 
-fn degraded(outcome: Outcome) -> Result<bool, SilenceError> {
+pub(super) fn degraded(outcome: Outcome) -> Result<bool, SilenceError> {
     if outcome.degraded.is_some() && !outcome.on_disk && outcome.peers == 0 {
         return Err(SilenceError::Lost);
     }

@@ -631,7 +631,7 @@ fn change(
         matcher_sets: vec![matchers.iter().map(|m| raw(&row_of(m))).collect()],
         starts_at: form.start_at,
         ends_at: form.end_at,
-        ..super::silences::again(&current)
+        ..SilenceInput::from(&*current)
     };
     match silence::edit(input, Some(&current), now, app.engine.matcher_mode().names(), || "".into())
     {

@@ -9,7 +9,7 @@ use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
 use tocsin_core::matcher::Matcher;
-use tocsin_core::silence::{RawMatcher, Silence, SilenceInput, Silencer, State};
+use tocsin_core::silence::{Silence, SilenceInput, Silencer, State};
 use tocsin_core::time;
 use tocsin_service::web::{Body, read_body};
 
@@ -379,29 +379,10 @@ async fn change(app: &App, id: &str, form: &Query<'_>) -> Result<&'static str, S
     }
     let silence = app.engine.silence(id).ok_or(SilenceError::NotFound)?;
     let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_secs(3600));
-    let input = SilenceInput { ends_at: Some(time::add(silence.ends_at, by)), ..again(&silence) };
+    let input = SilenceInput {
+        ends_at: Some(time::add(silence.ends_at, by)),
+        ..SilenceInput::from(&*silence)
+    };
     app.engine.set_silence(input).await?;
     Ok("extended")
-}
-
-/// The input that leaves a silence as it is.
-pub(super) fn again(silence: &Silence) -> SilenceInput {
-    let raw = |one: &Matcher| RawMatcher {
-        name: one.name().into(),
-        op: one.op(),
-        value: one.value().into(),
-    };
-    SilenceInput {
-        id: silence.id.clone(),
-        matcher_sets: silence
-            .matcher_sets
-            .iter()
-            .map(|set| set.iter().map(raw).collect())
-            .collect(),
-        starts_at: Some(silence.starts_at),
-        ends_at: Some(silence.ends_at),
-        created_by: silence.created_by.clone(),
-        comment: silence.comment.clone(),
-        annotations: silence.annotations.clone(),
-    }
 }

@@ -1,0 +1,116 @@
+//! Acknowledges and takes over alerts in bulk, for the web UI and the API.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use tocsin_cluster::{Need, Writer};
+use tocsin_core::ends;
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::ownership::{AckEffect, AckRequest};
+use tocsin_core::silence::{Edit, InvalidSilence, Silence, State};
+
+use super::silence_edits::{self, SilenceError};
+use crate::engine::state::Shared;
+
+/// Alerts in one write, for which posts wait.
+const WRITTEN_TOGETHER: usize = 512;
+
+/// The results of a request to acknowledge alerts.
+#[derive(Debug, Default)]
+pub struct AckResults {
+    /// The acknowledgements that are in effect now.
+    pub accepted: Vec<(AckEffect, Arc<Silence>)>,
+    /// Why the other alerts were refused, as by a limit.
+    refused: Vec<InvalidSilence>,
+    /// See [`crate::engine::SilenceWritten::degraded`].
+    pub degraded: bool,
+}
+
+impl AckResults {
+    /// How many alerts were refused and why, if any was.
+    #[must_use]
+    pub fn refusal(&self) -> Option<String> {
+        let first = self.refused.first()?;
+        let refused = self.refused.len();
+        let all = refused + self.accepted.len();
+        Some(format!("{refused} of {all} alerts could not be acknowledged: {first}"))
+    }
+}
+
+impl Shared {
+    /// See [`crate::engine::Handle::acknowledge`].
+    pub(in crate::engine) async fn acknowledge(
+        &self,
+        alerts: &[Fingerprint],
+        request: &AckRequest,
+    ) -> Result<AckResults, SilenceError> {
+        silence_edits::wait_ready(self).await;
+
+        let mut results = AckResults::default();
+        for chunk in alerts.chunks(WRITTEN_TOGETHER) {
+            let evidence = self.evidence();
+            let write = |writer: &mut Writer<'_>| {
+                self.store_acknowledgements(writer, chunk, request, &evidence, &mut results)
+            };
+            let (edits, outcome) = self.cluster.write(Need::Silences, write).await;
+
+            edits.iter().for_each(|edit| silence_edits::report_edit(self, edit));
+            results.degraded |= !edits.is_empty() && silence_edits::degraded(outcome)?;
+            tokio::task::yield_now().await;
+        }
+        Ok(results)
+    }
+
+    /// Reads the owners inside the write, so that concurrent requests to one node agree on them.
+    fn store_acknowledgements(
+        &self,
+        writer: &mut Writer<'_>,
+        alerts: &[Fingerprint],
+        request: &AckRequest,
+        evidence: &ends::Evidence,
+        results: &mut AckResults,
+    ) -> Vec<Edit> {
+        let now = self.clock.now();
+        let mut targets = Vec::new();
+        self.tables.alerts.each(alerts, |alert| {
+            let current = self.acknowledgements_of(alert.fingerprint(), now);
+            let labels = || Labels::new(alert.labels());
+            if current.is_empty() && !ends::has_ended(&alert.times(), evidence, now) {
+                targets.push((labels(), None));
+            }
+            targets.extend(current.into_iter().map(|silence| (labels(), Some(silence))));
+        });
+
+        let mut edits = Vec::new();
+        let mut count = None;
+        for (labels, current) in targets {
+            let effect =
+                request.effect(current.as_ref().map(|one| (&*one.created_by, one.ends_at)));
+            if effect == AckEffect::Unchanged {
+                results.accepted.extend(current.map(|silence| (effect, silence)));
+                continue;
+            }
+
+            let input = request.input(&labels, current.as_deref());
+            match silence_edits::store(self, writer, input, now, &mut count) {
+                Ok(edit) => {
+                    results.accepted.push((effect, Arc::new(edit.silence().clone())));
+                    edits.push(edit);
+                }
+                Err(error) => results.refused.push(error),
+            }
+        }
+        edits
+    }
+
+    /// The active acknowledgements of an alert: several if nodes have accepted them concurrently.
+    pub(in crate::engine) fn acknowledgements_of(
+        &self,
+        alert: Fingerprint,
+        now: Timestamp,
+    ) -> Vec<Arc<Silence>> {
+        let mut found = self.tables.silences.acknowledgements(alert);
+        found.retain(|silence| silence.state(now) == State::Active);
+        found
+    }
+}
