@@ -105,12 +105,12 @@ fn the_noisiest_alert_is_counted_beyond_the_events_that_are_kept() {
             let (_, csv) = amtool(port, &["alert", "report", "--csv"]);
             let without_time = |line: &str| {
                 let cells: Vec<&str> = line.split(',').collect();
-                [cells.get(..3).unwrap_or_default(), cells.get(4..).unwrap_or_default()]
+                [cells.get(..3).unwrap_or_default(), cells.get(4..8).unwrap_or_default()]
                     .concat()
                     .join(",")
             };
             let lines: Vec<String> = csv.lines().skip(1).map(without_time).collect();
-            (lines == ["Flapping,1,6,12,0,ops", "Steady,1,1,1,0,ops"]).then_some(())
+            (lines == ["Flapping,1,6,12,0,ops,12", "Steady,1,1,1,0,ops,1"]).then_some(())
         });
     };
     topology.nodes.iter().for_each(|node| has_all(node.port));
@@ -120,7 +120,7 @@ fn the_noisiest_alert_is_counted_beyond_the_events_that_are_kept() {
     let (_, table) =
         amtool(topology.port, &["alert", "report", "severity=warning", "--by=instance"]);
     assert!(table.contains("instance=\"test-server\"  2       7      "), "{table}");
-    assert!(page(topology.port, "/report").contains(">12</td><td data-label=\"Fired\">6×<"));
+    assert!(page(topology.port, "/report").contains(">12</td><td data-label=\"Fired, sum\">6×<"));
     // The group's first notification outlasts the later ones.
     let history = http::get(topology.port, "/api/v2/history?filter=alertname%3DFlapping");
     assert_eq!(history.expect("it answers").json()[0]["dropped"], 4);

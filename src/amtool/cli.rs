@@ -159,7 +159,8 @@ Example:
     Explain(AlertExplainFlags),
     /// Show the noisiest alerts of the last week: how often and how long they fired, and how many notifications they caused
     #[command(after_help = "\
-The week is today and the six days before, in UTC. Notifications count for each alert and integration; repeats do not count.
+The week is today and the six days before, in UTC. Sums are over all alerts of a row:
+one message about 50 alerts adds 1 to Messages and 50 to Notified. Repeats do not count.
 
 Examples:
   amtool alert report

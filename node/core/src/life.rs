@@ -9,6 +9,7 @@ use jiff::Timestamp;
 
 use crate::history::cut;
 use crate::report::{Days, Tally};
+use crate::silence::Silence;
 use crate::time;
 
 /// Events that are kept: the first one, and the last ones.
@@ -87,7 +88,7 @@ pub enum MutedBy {
         until: Timestamp,
         /// Its comment, cut short.
         comment: Box<str>,
-        /// It says that its author has taken the alert.
+        /// The silence is an acknowledgement.
         is_acknowledgement: bool,
     },
     /// A time interval mutes its route; the names of these intervals.
@@ -272,6 +273,15 @@ impl Life {
         }
     }
 
+    /// The time of a new event about this silence: its start, or its last edit if it is known.
+    #[must_use]
+    pub fn muted_at(&self, silence: &Silence) -> Timestamp {
+        match self.muted_by() {
+            Some(MutedBy::Silence { id, .. }) if *id == silence.id => silence.updated_at,
+            _ => silence.starts_at,
+        }
+    }
+
     /// Since when a receiver knows that the alert fires; `None` if it does not know, or has heard the end since.
     #[must_use]
     pub fn notified_at(&self) -> Option<Timestamp> {
@@ -317,27 +327,36 @@ impl Life {
         sum(self.has_ended(), self.muted_by().map(MutedBy::sign))
     }
 
-    /// Each event in words, with its time.
-    pub fn lines(&self) -> impl Iterator<Item = (Timestamp, String)> {
-        let (mut mute, mut fires): (Option<&MutedBy>, bool) = (None, true);
+    /// Each event in words. `receiver` is that of the alert's group.
+    pub fn lines(&self, receiver: &str) -> impl Iterator<Item = LifeLine> {
+        let mut mute: Option<&MutedBy> = None;
+        let mut fires = true;
+
         self.events.iter().enumerate().map(move |(place, Event { at, what })| {
-            let meanwhile = || mute.map(|mute| format!(" while {}", mute.words(*at)));
-            let mut text = match what {
-                What::Fired if place == 0 => "fired".to_owned(),
-                What::Fired => format!("fired again{}", meanwhile().unwrap_or_default()),
-                What::Ended => format!("ended{}", meanwhile().unwrap_or_default()),
-                What::Muted(mute) => mute.words_with_comment(*at),
-                What::Unmuted if fires && mute.is_some_and(|by| by.is_given_back(*at)) => {
-                    "given back".to_owned()
+            let plain = |text: &str| LifeLine::new(*at, text.to_owned());
+            let meanwhile = |text: &str| match mute {
+                Some(mute) => mute.line(*at, &format!("{text} while ")),
+                None => plain(text),
+            };
+            let mut line = match what {
+                What::Fired if place == 0 => plain("fired"),
+                What::Fired => meanwhile("fired again"),
+                What::Ended => meanwhile("ended"),
+                What::Muted(mute) => LifeLine { suffix: mute.comment(), ..mute.line(*at, "") },
+                What::Unmuted if fires && mute.is_some_and(|by| by.is_withdrawn(*at)) => {
+                    plain("acknowledgement withdrawn")
                 }
-                What::Unmuted => format!("no longer {}", mute.map_or("muted", MutedBy::participle)),
+                What::Unmuted => {
+                    plain(&format!("no longer {}", mute.map_or("muted", MutedBy::participle)))
+                }
                 What::Notified { integration, resolved: false } => {
-                    format!("notified by {integration}")
+                    plain(&format!("notified {receiver} by {integration}"))
                 }
                 What::Notified { integration, resolved: true } => {
-                    format!("notified as resolved by {integration}")
+                    plain(&format!("notified {receiver} by {integration}: resolved"))
                 }
             };
+
             match what {
                 What::Muted(by) => mute = Some(by),
                 What::Unmuted => mute = None,
@@ -345,10 +364,42 @@ impl Life {
                 What::Notified { .. } => {}
             }
             if place == 0 && self.dropped != 0 {
-                text += &format!("; {} later events are no longer known", self.dropped);
+                line.suffix += &format!("; {} later events are no longer known", self.dropped);
             }
-            (*at, text)
+            line
         })
+    }
+}
+
+/// An event in words. `until` is apart, so that a page can show both times in one zone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LifeLine {
+    /// When the event happened.
+    pub at: Timestamp,
+    /// Such as `silenced by ann`.
+    pub text: String,
+    /// The end of the silence that the text names.
+    pub until: Option<Timestamp>,
+    /// The rest of the line, such as `: new disks`.
+    pub suffix: String,
+}
+
+impl LifeLine {
+    fn new(at: Timestamp, text: String) -> Self {
+        Self { at, text, until: None, suffix: String::new() }
+    }
+}
+
+impl fmt::Display for LifeLine {
+    /// The line without `at`. An end has its day unless that is the day of `at`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)?;
+        if let Some(until) = self.until {
+            let day = |at: Timestamp| at.as_second().div_euclid(24 * 3600);
+            let layout = if day(until) == day(self.at) { "%H:%M UTC" } else { "%F %H:%M UTC" };
+            write!(f, " until {}", until.strftime(layout))?;
+        }
+        f.write_str(&self.suffix)
     }
 }
 
@@ -382,11 +433,19 @@ impl MutedBy {
         }
     }
 
-    /// A silence that got another end is still the same one.
+    /// Whether the mute is an acknowledgement.
+    #[must_use]
+    pub fn is_acknowledgement(&self) -> bool {
+        matches!(self, Self::Silence { is_acknowledgement: true, .. })
+    }
+
+    /// A silence that got another end is still the same mute; an alert with a new owner is not.
     fn goes_on_as(&self, other: &Self) -> bool {
-        match (self.sign(), other.sign()) {
-            (MuteSign::Silence(id, _), MuteSign::Silence(other, _)) => id == other,
-            (sign, other) => sign == other,
+        match (self, other) {
+            (Self::Silence { id, by, .. }, Self::Silence { id: new_id, by: new_by, .. }) => {
+                id == new_id && (!self.is_acknowledgement() || *by == shortened(new_by.clone()))
+            }
+            _ => self.sign() == other.sign(),
         }
     }
 
@@ -402,40 +461,47 @@ impl MutedBy {
         }
     }
 
-    /// Whether somebody who had taken the alert has withdrawn that before its time.
-    fn is_given_back(&self, at: Timestamp) -> bool {
+    /// Whether an acknowledgement that is over at `at` has ended early.
+    fn is_withdrawn(&self, at: Timestamp) -> bool {
         matches!(self, Self::Silence { until, is_acknowledgement: true, .. } if at < *until)
     }
 
     fn participle(&self) -> &'static str {
         match self {
-            Self::Silence { is_acknowledgement: true, .. } => "taken",
+            Self::Silence { is_acknowledgement: true, .. } => "acknowledged",
             Self::Silence { .. } => "silenced",
             Self::During(_) | Self::Outside(_) => "muted",
             Self::Inhibition(_) => "inhibited",
         }
     }
 
-    /// Such as `silenced by ann until 12:00 UTC`; `at`: the time beside which it is read.
-    fn words(&self, at: Timestamp) -> String {
-        let participle = self.participle();
-        match self {
-            Self::Silence { by, until, .. } => {
-                let by = if by.is_empty() { String::new() } else { format!(" by {by}") };
-                format!("{participle}{by} until {}", Until { until: *until, at })
-            }
-            Self::During(names) => format!("{participle} during {names}"),
-            Self::Outside(names) => format!("{participle} outside {names}"),
-            Self::Inhibition(by) => format!("{participle} by {by}"),
-        }
+    fn line(&self, at: Timestamp, prefix: &str) -> LifeLine {
+        let (cause, until) = match self {
+            Self::Silence { by, until, .. } if by.is_empty() => (String::new(), Some(*until)),
+            Self::Silence { by, until, .. } => (format!(" by {by}"), Some(*until)),
+            Self::During(names) => (format!(" during {names}"), None),
+            Self::Outside(names) => (format!(" outside {names}"), None),
+            Self::Inhibition(by) => (format!(" by {by}"), None),
+        };
+        LifeLine { until, ..LifeLine::new(at, format!("{prefix}{}{cause}", self.participle())) }
     }
 
-    fn words_with_comment(&self, at: Timestamp) -> String {
+    fn comment(&self) -> String {
         match self {
-            Self::Silence { comment, .. } if !comment.is_empty() => {
-                format!("{}: {comment}", self.words(at))
-            }
-            _ => self.words(at),
+            Self::Silence { comment, .. } if !comment.is_empty() => format!(": {comment}"),
+            _ => String::new(),
+        }
+    }
+}
+
+impl From<&Silence> for MutedBy {
+    fn from(silence: &Silence) -> Self {
+        Self::Silence {
+            id: silence.id.clone(),
+            by: silence.created_by.clone(),
+            until: silence.ends_at,
+            comment: silence.reason().into(),
+            is_acknowledgement: silence.is_acknowledgement(),
         }
     }
 }
@@ -445,20 +511,6 @@ fn shortened(text: Box<str>) -> Box<str> {
         return text;
     }
     format!("{}…", cut(&text, TEXT_MAX_BYTES - '…'.len_utf8())).into()
-}
-
-/// Prints an end in minutes, with its day unless that is the day of `at`.
-struct Until {
-    until: Timestamp,
-    at: Timestamp,
-}
-
-impl fmt::Display for Until {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let day = |at: Timestamp| at.as_second().div_euclid(24 * 3600);
-        let layout = if day(self.until) == day(self.at) { "%H:%M UTC" } else { "%F %H:%M UTC" };
-        write!(f, "{}", self.until.strftime(layout))
-    }
 }
 
 #[cfg(test)]
@@ -509,8 +561,8 @@ mod tests {
             life.note(look.clone(), notified.clone());
             assert!(!life.note(look, notified), "nothing is written twice: {life:?}");
         }
-        let line = |(at, text): (Timestamp, String)| format!("{} {text}", at.strftime("%H:%M"));
-        assert_eq!(life.lines().map(line).collect::<Vec<_>>(), expected);
+        let line = |line: LifeLine| format!("{} {line}", line.at.strftime("%H:%M"));
+        assert_eq!(life.lines("ops").map(line).collect::<Vec<_>>(), expected);
     }
 
     #[test]
@@ -525,10 +577,10 @@ mod tests {
             ],
             &[
                 "10:00 fired",
-                "10:01 notified by slack",
-                "10:02 notified by email",
+                "10:01 notified ops by slack",
+                "10:02 notified ops by email",
                 "10:12 ended",
-                "10:16 notified as resolved by slack",
+                "10:16 notified ops by slack: resolved",
                 "10:21 silenced by ann until 11:00 UTC: new disks",
             ],
         );
@@ -548,18 +600,18 @@ mod tests {
             ],
             &[
                 "10:00 fired",
-                "10:01 notified by slack",
+                "10:01 notified ops by slack",
                 "10:06 silenced by ann until 12:00 UTC: new disks",
                 "10:12 ended while silenced by ann until 12:00 UTC",
                 "10:20 fired again while silenced by ann until 12:00 UTC",
                 "12:00 no longer silenced",
-                "12:01 notified by slack",
+                "12:01 notified ops by slack",
             ],
         );
     }
 
     #[test]
-    fn an_alert_is_taken_and_given_back() {
+    fn an_alert_is_acknowledged_and_withdrawn() {
         check(
             vec![
                 (fires(1, 0, taken("1", 480)), vec![]),
@@ -572,13 +624,13 @@ mod tests {
             ],
             &[
                 "10:00 fired",
-                "10:01 taken by ann until 18:00 UTC",
-                "10:06 given back",
-                "10:11 taken by ann until 10:20 UTC",
-                "10:20 no longer taken",
-                "10:26 taken by ann until 18:00 UTC",
-                "10:31 ended while taken by ann until 18:00 UTC",
-                "10:46 no longer taken",
+                "10:01 acknowledged by ann until 18:00 UTC",
+                "10:06 acknowledgement withdrawn",
+                "10:11 acknowledged by ann until 10:20 UTC",
+                "10:20 no longer acknowledged",
+                "10:26 acknowledged by ann until 18:00 UTC",
+                "10:31 ended while acknowledged by ann until 18:00 UTC",
+                "10:46 no longer acknowledged",
             ],
         );
     }
@@ -624,7 +676,7 @@ mod tests {
             life.note(fires(minute, minute, None), []);
             life.note(over(minute + 1, minute + 1, None), []);
         }
-        let lines: Vec<_> = life.lines().map(|(_, text)| text).collect();
+        let lines: Vec<_> = life.lines("ops").map(|line| line.to_string()).collect();
         assert_eq!(lines.len(), KEPT);
         assert_eq!(lines[0], "fired; 4 later events are no longer known");
         assert_eq!(life.events()[1].at, at(5));
@@ -698,7 +750,7 @@ mod tests {
                 prop_assert!(!life.note(look, []));
                 prop_assert!(life.events().len() <= KEPT);
                 prop_assert!(life.events().is_sorted_by_key(|event| event.at));
-                prop_assert_eq!(life.lines().count(), life.events().len());
+                prop_assert_eq!(life.lines("ops").count(), life.events().len());
             }
         }
     }

@@ -1,5 +1,7 @@
 //! The report of the noisiest alerts: how often they fired in the last week, for how long, and who was bothered. Knows no store.
 
+mod samples;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -8,6 +10,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::label::Labels;
+use crate::life::Life;
+use samples::{MessageCount, ResponseTimes, median};
 
 /// Days of a report, today included; they begin at midnight in UTC.
 const DAYS: i64 = 7;
@@ -25,7 +29,7 @@ pub struct Tally {
     pub firing: Duration,
     /// Notifications with news of it, one for each integration: that it fires, or is resolved. Repeats do not count.
     pub notified: u32,
-    /// How often somebody has taken it.
+    /// How often somebody has acknowledged it.
     pub taken: u32,
 }
 
@@ -89,6 +93,7 @@ fn day(at: Timestamp) -> i64 {
 #[derive(Debug)]
 pub struct Report {
     by: Vec<String>,
+    now: Timestamp,
     rows: BTreeMap<Vec<String>, ReportRow>,
 }
 
@@ -103,12 +108,45 @@ pub struct ReportRow {
     pub tally: Tally,
     /// The receivers of their groups.
     pub receivers: BTreeSet<String>,
+    messages: MessageCount,
+    times: ResponseTimes,
+}
+
+impl ReportRow {
+    /// Messages with news of these alerts. A message counts once, however many alerts it lists.
+    #[must_use]
+    pub fn messages(&self) -> u64 {
+        self.messages.total()
+    }
+
+    /// The median time from the start of an outage to its first acknowledgement.
+    #[must_use]
+    pub fn time_to_acknowledge(&self) -> Option<Duration> {
+        median(&self.times.to_acknowledge)
+    }
+
+    /// The median length of the outages that have ended.
+    #[must_use]
+    pub fn time_to_resolve(&self) -> Option<Duration> {
+        median(&self.times.to_resolve)
+    }
+}
+
+/// What happened to an alert in one group.
+#[derive(Debug, Clone, Copy)]
+pub struct GroupLife<'a> {
+    /// The group's receiver.
+    pub receiver: &'a str,
+    /// The group's key.
+    pub group_key: &'a str,
+    /// The events.
+    pub life: &'a Life,
 }
 
 impl Report {
     /// By these names of labels, separated by commas, of which the first ten count; without any by `alertname`.
     #[must_use]
-    pub fn new(by: &str) -> Self {
+    pub fn new(by: &str, now: Timestamp) -> Self {
         let names: BTreeSet<&str> = by
             .split(',')
             .map(str::trim)
@@ -116,11 +154,17 @@ impl Report {
             .take(NAMES_MAX)
             .collect();
         let names = if names.is_empty() { ["alertname"].into() } else { names };
-        Self { by: names.into_iter().map(str::to_owned).collect(), rows: BTreeMap::new() }
+        Self { by: names.into_iter().map(str::to_owned).collect(), now, rows: BTreeMap::new() }
     }
 
-    /// Adds an alert with the receiver and the tally of each of its groups.
-    pub fn add<'a>(&mut self, alert: &Labels, groups: impl Iterator<Item = (&'a str, Tally)>) {
+    /// Adds an alert with its life in each group. For `fires`, see [`Life::week`].
+    pub fn add<'a>(
+        &mut self,
+        alert: &Labels,
+        fires: bool,
+        groups: impl Iterator<Item = GroupLife<'a>>,
+    ) {
+        let groups = groups.map(|group| (group, group.life.week(self.now, fires)));
         let groups: Vec<_> = groups.filter(|(_, tally)| *tally != Tally::default()).collect();
         let Some(tally) = groups.iter().map(|(_, tally)| *tally).reduce(Tally::with_group) else {
             return;
@@ -131,7 +175,13 @@ impl Report {
             ..ReportRow::default()
         });
         (row.alerts, row.tally) = (row.alerts + 1, row.tally.plus(tally));
-        row.receivers.extend(groups.iter().map(|(receiver, _)| (*receiver).to_owned()));
+
+        let is_in_week = |at| day(at) > day(self.now) - DAYS;
+        for (group, tally) in &groups {
+            row.receivers.insert(group.receiver.to_owned());
+            row.messages.add(group, tally.notified, is_in_week);
+        }
+        row.times.add(groups.iter().map(|(group, _)| group.life), is_in_week);
     }
 
     /// The names of the labels, sorted.
@@ -155,17 +205,21 @@ impl Report {
             texts.map(|text| cell(text) + ",").collect()
         };
         let mut text = cells(&mut self.by.iter().map(String::as_str));
-        text += "alerts,fired,firing_seconds,notifications,taken,receivers\r\n";
+        text += "alerts,fired,firing_seconds,notifications,taken,receivers,";
+        text += "messages,median_acknowledge_seconds,median_resolve_seconds\r\n";
         for row in self.rows().into_iter().take(rows_max) {
             let Tally { fired, firing, notified, taken } = row.tally;
             let labels = cells(&mut self.by.iter().map(|name| row.labels.get(name)));
             let receivers = cell(&Vec::from_iter(row.receivers.iter().cloned()).join(" "));
             let (alerts, seconds) = (row.alerts, firing.as_secs());
-            // A String takes everything.
-            let _ = write!(
-                text,
-                "{labels}{alerts},{fired},{seconds},{notified},{taken},{receivers}\r\n"
-            );
+            let messages = row.messages();
+            let medians = [row.time_to_acknowledge(), row.time_to_resolve()];
+            let [to_acknowledge, to_resolve] =
+                medians.map(|time| time.map(|time| time.as_secs().to_string()).unwrap_or_default());
+
+            // Writing to a String cannot fail.
+            let _ = write!(text, "{labels}{alerts},{fired},{seconds},{notified},{taken},");
+            let _ = write!(text, "{receivers},{messages},{to_acknowledge},{to_resolve}\r\n");
         }
         text
     }
@@ -183,28 +237,81 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::life::{Event, Look, MutedBy, What};
 
     fn tally(fired: u32, seconds: u64, notified: u32) -> Tally {
         Tally { fired, firing: Duration::from_secs(seconds), notified, taken: 0 }
     }
 
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(100 * DAY_SECONDS + second).unwrap()
+    }
+
+    /// Outages as start, acknowledgement and end. Each is notified at its start.
+    fn life(outages: impl IntoIterator<Item = (i64, Option<i64>, i64)>) -> Life {
+        let mut life = Life::default();
+        for (start, acknowledged, end) in outages {
+            let look = |second, ended_at, mute| Look {
+                at: at(second),
+                fired_at: at(start),
+                ended_at,
+                mute,
+                muted_at: at(second),
+            };
+            let what = What::Notified { integration: "slack".into(), resolved: false };
+            life.note(look(start, None, None), [Event { at: at(start), what }]);
+
+            for (second, by) in
+                acknowledged.iter().flat_map(|first| [(*first, "ann"), (end, "bob")])
+            {
+                let mute = MutedBy::Silence {
+                    id: "1".into(),
+                    by: by.into(),
+                    until: at(end),
+                    comment: "".into(),
+                    is_acknowledgement: true,
+                };
+                life.note(look(second, None, Some(mute)), []);
+            }
+            life.note(look(end, Some(at(end)), None), []);
+        }
+        life
+    }
+
+    fn add(report: &mut Report, name: &str, receivers: &[&str], life: &Life) {
+        let groups = receivers.iter().map(|receiver| GroupLife { receiver, group_key: name, life });
+        report.add(&Labels::from([("alertname", name)]), false, groups);
+    }
+
     #[test]
-    fn an_alert_in_two_groups_has_fired_once_and_notified_twice() {
-        let mut report = Report::new("");
-        let alert = |name, instance| Labels::from([("alertname", name), ("instance", instance)]);
-        report.add(
-            &alert("Down", "a"),
-            [("db", tally(2, 60, 4)), ("pager", tally(2, 50, 1))].into_iter(),
-        );
-        report.add(&alert("Down", "b"), [("db", tally(1, 5, 2))].into_iter());
-        report.add(&alert("=1+\"1\"", "a"), [("db", tally(9, 9, 9))].into_iter());
-        report.add(&alert("LongOver", "a"), [("db", Tally::default())].into_iter());
-        let expected = "alertname,alerts,fired,firing_seconds,notifications,taken,receivers\r\n\
-            \"'=1+\"\"1\"\"\",1,9,9,9,0,db\r\nDown,2,3,65,7,0,db pager\r\n";
+    fn outages_count_once_for_all_groups_and_messages_once_for_all_alerts() {
+        let mut report = Report::new("", at(9000));
+        add(&mut report, "Down", &["db", "pager"], &life([(0, Some(10), 60)]));
+        add(&mut report, "Down", &["db"], &life([(0, Some(30), 100), (200, None, 1200)]));
+        add(&mut report, "=1+\"1\"", &["db"], &life([(0, None, 9)]));
+        add(&mut report, "LongOver", &["db"], &life([(-900_000, None, -800_000)]));
+
+        let expected = "alertname,alerts,fired,firing_seconds,notifications,taken,receivers,\
+            messages,median_acknowledge_seconds,median_resolve_seconds\r\n\
+            Down,2,3,1160,4,4,db pager,3,20,100\r\n\"'=1+\"\"1\"\"\",1,1,9,1,0,db,1,,9\r\n";
         assert_eq!(report.csv(10), expected);
         assert_eq!(report.csv(1).lines().count(), 2);
+
         let many: Vec<String> = (0..3000).map(|at| format!("a{at}")).collect();
-        assert_eq!(Report::new(&many.join(",")).by().len(), NAMES_MAX);
+        assert_eq!(Report::new(&many.join(","), at(0)).by().len(), NAMES_MAX);
+    }
+
+    #[test]
+    fn messages_are_counted_beyond_the_events_that_are_kept() {
+        let mut report = Report::new("", at(9000));
+        for offset in [0, 0, 0, 50] {
+            let starts = (0..40).map(|round| round * 100 + offset);
+            add(&mut report, "Flaps", &["db"], &life(starts.map(|start| (start, None, start + 7))));
+        }
+
+        let row = report.rows()[0];
+        assert_eq!((row.tally.notified, row.messages()), (160, 80));
+        assert_eq!(row.time_to_resolve(), Some(Duration::from_secs(7)));
     }
 
     #[test]

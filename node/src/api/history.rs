@@ -35,7 +35,7 @@ pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
     let keys = app.engine.find_lives(limit(query)?, passes);
     let engine = app.engine.clone();
     Ok(array(keys.len(), move |out, at| {
-        if let Some(life) = engine.lives().get(&keys[at]) {
+        if let Some(life) = engine.life(&keys[at]) {
             push_life(out, &life);
         }
     }))
@@ -81,6 +81,17 @@ fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
         &format!("{{\"alerts\":{alerts},\"fired\":{fired},\"firingSeconds\":{seconds},\"labels\":"),
     );
     push_labels(out, row.labels.iter());
+
+    for (name, median) in [
+        ("medianAcknowledgeSeconds", row.time_to_acknowledge()),
+        ("medianResolveSeconds", row.time_to_resolve()),
+    ] {
+        if let Some(median) = median {
+            push(out, &format!(",\"{name}\":{}", median.as_secs()));
+        }
+    }
+
+    push(out, &format!(",\"messages\":{}", row.messages()));
     push(out, &format!(",\"notifications\":{notified},\"receivers\":"));
     push_array(out, &row.receivers, |out, name| push_string(out, name));
     push(out, &format!(",\"taken\":{taken}}}"));
@@ -88,11 +99,11 @@ fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
 
 fn push_life(out: &mut Vec<u8>, life: &AlertLife) {
     push(out, "{\"events\":");
-    push_array(out, life.life.lines(), |out, (at, text)| {
+    push_array(out, life.life.lines(&life.receiver), |out, line| {
         push(out, "{\"at\":");
-        push_millis(out, at);
+        push_millis(out, line.at);
         push(out, ",\"text\":");
-        push_string(out, &text);
+        push_string(out, &line.to_string());
         out.push(b'}');
     });
     push(out, ",\"fingerprint\":");

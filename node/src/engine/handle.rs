@@ -310,28 +310,28 @@ impl Handle {
         &self.shared.tables.lives
     }
 
-    /// See [`LifeTable::find`].
+    /// One life, with what has happened to an acknowledged alert since the last flush.
+    #[must_use]
+    pub fn life(&self, key: &LifeKey) -> Option<AlertLife> {
+        self.lives().get(key).map(|life| self.shared.current_life(life))
+    }
+
+    /// The lives of one alert, each as in [`Handle::life`].
+    #[must_use]
+    pub fn lives_of(&self, alert: Fingerprint) -> Vec<AlertLife> {
+        self.lives().of(alert).into_iter().map(|life| self.shared.current_life(life)).collect()
+    }
+
+    /// Up to `max` lives whose labels and receiver `wanted` accepts, the last changed first.
     #[must_use]
     pub fn find_lives(&self, max: usize, wanted: impl Fn(&Labels, &str) -> bool) -> Vec<LifeKey> {
-        self.shared.tables.lives.find(max, wanted)
+        self.shared.find_lives(max, wanted)
     }
 
     /// The last week of the alerts that `wanted` accepts, summed by the labels that `by` names.
     #[must_use]
     pub fn report(&self, by: &str, wanted: impl Fn(&Labels) -> bool) -> Report {
-        let (mut report, now) = (Report::new(by), self.now());
-        let add = |lives: &[AlertLife]| {
-            let Some(first) = lives.first().filter(|first| wanted(&first.labels)) else { return };
-            // The end of an alert is not noted in a group that a reload has removed.
-            let times = self.alert_times(first.labels.fingerprint());
-            let fires = times.is_some_and(|times| !times.is_past_end(now));
-            report.add(
-                &first.labels,
-                lives.iter().map(|one| (&*one.receiver, one.life.week(now, fires))),
-            );
-        };
-        self.shared.tables.lives.each_alert(add);
-        report
+        self.shared.report(by, wanted)
     }
 
     /// Loads the configuration file again and answers once it is in effect.

@@ -26,6 +26,10 @@ struct Row {
     notifications: u64,
     taken: u64,
     receivers: Vec<String>,
+    /// Older nodes send none of the following fields.
+    messages: Option<u64>,
+    median_acknowledge_seconds: Option<u64>,
+    median_resolve_seconds: Option<u64>,
 }
 
 /// Runs it.
@@ -44,8 +48,21 @@ pub(in crate::amtool) async fn run(
     if !is_table {
         return context.console.print(&String::from_utf8_lossy(&body));
     }
-    let mut table =
-        Table::new(&["Labels", "Alerts", "Fired", "Firing", "Notifications", "Taken", "Receivers"]);
+    let mut table = Table::new(&[
+        "Labels",
+        "Alerts",
+        "Fired (sum)",
+        "Firing (sum)",
+        "Notified (sum)",
+        "Acknowledged (sum)",
+        "Messages",
+        "To Acknowledge (median)",
+        "To Resolve (median)",
+        "Receivers",
+    ]);
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let time = |seconds: Option<u64>| or_dash(seconds.map(Duration::from_secs).map(span));
+
     for row in client.parse::<Vec<Row>>(PATH, &body)? {
         let cells = [
             shown(&row.labels),
@@ -54,6 +71,9 @@ pub(in crate::amtool) async fn run(
             span(Duration::from_secs(row.firing_seconds)),
             row.notifications.to_string(),
             row.taken.to_string(),
+            or_dash(row.messages.map(|count| count.to_string())),
+            time(row.median_acknowledge_seconds),
+            time(row.median_resolve_seconds),
             row.receivers.join(", "),
         ];
         table.row(cells.map(|cell| (cell, Style::Plain)));

@@ -156,7 +156,7 @@ impl Flush {
                 let unacknowledged = mutes.unacknowledged_at(&alert).map(|at| (hash, at));
                 evaluation.found.unacknowledged.extend(unacknowledged);
 
-                let has_ended = state.has_ended();
+                let has_ended = state.resolved_at.is_some();
                 let alert = member.alert;
                 evaluation.found.looked_at.push(LookedAt { alert, hash, has_ended, muted_by });
             }

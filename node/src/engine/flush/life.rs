@@ -42,6 +42,7 @@ pub(super) struct LookedAt {
     pub(super) alert: Fingerprint,
     /// By which messages list it.
     pub(super) hash: u64,
+    /// Also true while an acknowledgement holds the resolution back from receivers.
     pub(super) has_ended: bool,
     pub(super) muted_by: Option<MuteSource>,
 }
@@ -165,7 +166,7 @@ impl Shared {
                     fired_at: times.starts_at,
                     ended_at: member.has_ended.then_some(times.ends_at),
                     mute: muted_by.and_then(|by| by.mute(group, inhibitor, &alert)),
-                    muted_at: muted_by.and_then(MuteSource::since).unwrap_or(group.at),
+                    muted_at: muted_by.and_then(|by| by.since(&life)).unwrap_or(group.at),
                 };
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
                 if life.note(look, notified) || is_old {
@@ -199,9 +200,9 @@ impl MuteSource {
         }
     }
 
-    fn since(&self) -> Option<Timestamp> {
+    fn since(&self, life: &Life) -> Option<Timestamp> {
         match self {
-            Self::Silence(silence) => Some(silence.starts_at),
+            Self::Silence(silence) => Some(life.muted_at(silence)),
             Self::Hours | Self::Alert(_) => None,
         }
     }
@@ -213,16 +214,7 @@ impl MuteSource {
         alert: &AlertRef<'_>,
     ) -> Option<MutedBy> {
         Some(match self {
-            Self::Silence(silence) => {
-                let Silence { id, created_by, ends_at, .. } = &**silence;
-                MutedBy::Silence {
-                    id: id.clone(),
-                    by: created_by.clone(),
-                    until: *ends_at,
-                    comment: silence.reason().into(),
-                    is_acknowledgement: silence.is_acknowledgement(),
-                }
-            }
+            Self::Silence(silence) => MutedBy::from(&**silence),
             Self::Hours => {
                 let closed = group.closed?;
                 let names = closed.by.join(", ").into();

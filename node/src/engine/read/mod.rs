@@ -1,6 +1,7 @@
 //! Queries of the API, the web UI and the metrics. They change nothing.
 
 pub(super) mod acknowledged;
+mod lives;
 pub(super) mod query;
 pub(super) mod totals;
 pub(super) mod upcoming;

@@ -101,13 +101,20 @@ impl LifeTable {
         self.lock().get(key)
     }
 
-    /// Up to `max` of those whose labels and receiver `wanted` accepts, the last written first.
-    #[must_use]
-    pub fn find(&self, max: usize, wanted: impl Fn(&Labels, &str) -> bool) -> Vec<LifeKey> {
-        let rows = |rows: &LifeRows| -> Vec<_> {
-            rows.rows.iter().map(|(key, row)| (Reverse(row.stamp.hlc), *key)).collect()
+    /// Up to `max` of those whose labels and receiver `wanted` accepts, the last changed first.
+    /// `changes` has the times of changes to alerts that may not be written yet.
+    pub(in crate::engine) fn find(
+        &self,
+        max: usize,
+        changes: &HashMap<Fingerprint, Timestamp>,
+        wanted: impl Fn(&Labels, &str) -> bool,
+    ) -> Vec<LifeKey> {
+        let order = |(key, row): (&LifeKey, &LifeRow)| {
+            let changed = alert_of(key).and_then(|alert| changes.get(&alert));
+            let changed_ms = changed.map_or(0, |at| at.as_millisecond());
+            (Reverse((changed_ms.max(hlc_ms(row.stamp.hlc)), row.stamp.hlc)), *key)
         };
-        let mut keys = rows(&self.lock());
+        let mut keys = Vec::from_iter(self.lock().rows.iter().map(order));
         keys.sort_unstable();
         let mut found = Vec::new();
         for chunk in keys.chunks(CHUNK) {
@@ -128,11 +135,11 @@ impl LifeTable {
     }
 
     /// Visits the lives of each alert.
-    pub(in crate::engine) fn each_alert(&self, mut visit: impl FnMut(&[AlertLife])) {
+    pub(in crate::engine) fn each_alert(&self, mut visit: impl FnMut(Vec<AlertLife>)) {
         let mut keys: Vec<LifeKey> = self.lock().rows.keys().copied().collect();
         keys.sort_unstable();
         for same in keys.chunk_by(|one, next| one[..8] == next[..8]) {
-            visit(&Vec::from_iter(same.iter().filter_map(|key| self.get(key))));
+            visit(Vec::from_iter(same.iter().filter_map(|key| self.get(key))));
         }
     }
 
@@ -149,8 +156,7 @@ impl LifeTable {
     pub fn of_group(&self, sum: u64) -> HashMap<Fingerprint, Life> {
         let rows = self.lock();
         let rows = rows.rows.iter().filter(|(key, _)| key.ends_with(&sum.to_be_bytes()));
-        let alert = |key: &LifeKey| Some(Fingerprint(u64::from_be_bytes(*key.first_chunk()?)));
-        rows.filter_map(|(key, row)| Some((alert(key)?, row.life()))).collect()
+        rows.filter_map(|(key, row)| Some((alert_of(key)?, row.life()))).collect()
     }
 
     /// The lives to which a look may add something, or whose records must be renewed.
@@ -178,6 +184,10 @@ impl LifeTable {
     fn lock(&self) -> MutexGuard<'_, LifeRows> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn alert_of(key: &LifeKey) -> Option<Fingerprint> {
+    Some(Fingerprint(u64::from_be_bytes(*key.first_chunk()?)))
 }
 
 impl LifeRows {

@@ -31,7 +31,10 @@ fn lives(node: &TestNode, name: &str) -> Vec<String> {
     let keys = node.handle.find_lives(usize::MAX, wanted);
     let lives = keys.iter().filter_map(|key| node.handle.lives().get(key));
     let text = |life: AlertLife| {
-        let lines = life.life.lines().map(|(at, text)| format!("{} {text}", at.strftime("%T")));
+        let lines = life
+            .life
+            .lines(&life.receiver)
+            .map(|line| format!("{} {line}", line.at.strftime("%T")));
         let head = format!("{} of {} in {}", life.labels, life.receiver, life.group_key);
         std::iter::once(head).chain(lines).collect::<Vec<_>>()
     };
@@ -61,16 +64,16 @@ async fn a_life_tells_of_notifications_mutes_and_ends() {
         [
             r#"{alertname="Down", instance="a", severity="warning"} of hook in {}:{alertname="Down"}"#,
             "10:00:00 fired",
-            "10:00:30 notified by webhook",
-            "10:00:30 notified by webhook 2",
+            "10:00:30 notified hook by webhook",
+            "10:00:30 notified hook by webhook 2",
             "10:01:00 silenced until 11:01 UTC",
             r#"10:10:30 inhibited by Up severity="critical""#,
             "10:15:30 no longer inhibited",
             "10:17:00 ended",
-            "10:20:30 notified as resolved by webhook",
+            "10:20:30 notified hook by webhook: resolved",
             "10:22:00 fired again",
-            "10:22:30 notified by webhook",
-            "10:22:30 notified by webhook 2",
+            "10:22:30 notified hook by webhook",
+            "10:22:30 notified hook by webhook 2",
         ]
     );
 }

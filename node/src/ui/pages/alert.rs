@@ -83,7 +83,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             *group.key == *target.group_key && *group.route.receiver == *target.receiver
         })
     });
-    let (lives, coming) = (engine.lives().of(fingerprint), engine.upcoming(&[fingerprint]));
+    let (lives, coming) = (engine.lives_of(fingerprint), engine.upcoming(&[fingerprint]));
     let state = (&set, &silenced_by[..], inhibitor.is_some());
     let groups = explained(app, &groups, state, (&lives, &coming), request.now);
     let mutes: Option<Vec<&str>> =

@@ -163,7 +163,7 @@ pub(super) fn lanes(attempts: &[ShownAttempt]) -> Vec<Draft> {
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
-    let f = Frame::new(app, request, "history", "log");
+    let f = Frame::new(app, request, "history", "alerts silences log");
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
     let (receiver, result) = (request.query.last("receiver"), request.query.last("result"));
     let mut attempts = attempts(app, request.now, |parts| {

@@ -1,6 +1,7 @@
 //! `/report`: the noisiest alerts of the last week.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use askama::Template;
 use http::Response;
@@ -60,4 +61,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             by: by.clone(),
         },
     )
+}
+
+fn median(time: Option<Duration>) -> String {
+    time.map_or_else(|| "–".to_owned(), span)
 }

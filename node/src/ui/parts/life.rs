@@ -4,6 +4,7 @@ use askama::Template;
 use http::Response;
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::life::LifeLine;
 use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
@@ -15,13 +16,27 @@ use crate::engine::AlertLife;
 /// What happened to an alert in one of its groups.
 pub(crate) struct ShownLife {
     pub(crate) receiver: String,
-    pub(crate) lines: Vec<(When, String)>,
+    pub(crate) lines: Vec<ShownLine>,
+}
+
+/// A [`LifeLine`] whose times the script can show in the reader's zone.
+pub(crate) struct ShownLine {
+    pub(crate) at: When,
+    pub(crate) text: String,
+    pub(crate) until: Option<When>,
+    pub(crate) suffix: String,
+}
+
+impl From<LifeLine> for ShownLine {
+    fn from(LifeLine { at, text, until, suffix }: LifeLine) -> Self {
+        Self { at: When::moment(at), text, until: until.map(When::moment), suffix }
+    }
 }
 
 impl From<AlertLife> for ShownLife {
     fn from(life: AlertLife) -> Self {
-        let lines = life.life.lines().map(|(at, text)| (When::moment(at), text));
-        Self { lines: lines.collect(), receiver: life.receiver.into() }
+        let lines = life.life.lines(&life.receiver).map(ShownLine::from).collect();
+        Self { lines, receiver: life.receiver.into() }
     }
 }
 
@@ -46,8 +61,8 @@ pub(crate) fn ended(
     request: &HttpRequest<'_>,
     alert: Fingerprint,
 ) -> Option<Response<Body>> {
-    let f = Frame::new(app, request, "history", "log");
-    let lives = app.engine.lives().of(alert);
+    let f = Frame::new(app, request, "history", "alerts silences log");
+    let lives = app.engine.lives_of(alert);
     let labels = &lives.last()?.labels;
     let name = name(labels, alert);
     let page = EndedPage { f, name, labels: chips(labels.iter()), lives: shown(lives) };
@@ -61,7 +76,7 @@ pub(crate) struct LastEvent {
     pub(crate) chips: Vec<Chip>,
     pub(crate) to: String,
     pub(crate) receiver: String,
-    pub(crate) text: String,
+    pub(crate) line: ShownLine,
 }
 
 /// The alerts to which something happened last, among those whose labels and receiver `wanted` accepts.
@@ -72,17 +87,17 @@ pub(crate) fn last_events(
     wanted: impl Fn(&Labels, &str) -> bool,
 ) -> Vec<LastEvent> {
     let found = app.engine.find_lives(max, wanted);
-    let found = found.iter().filter_map(|key| app.engine.lives().get(key));
+    let found = found.iter().filter_map(|key| app.engine.life(key));
     let event = |AlertLife { labels, receiver, life, .. }: AlertLife| {
-        let (at, text) = life.lines().last()?;
+        let line = life.lines(&receiver).last()?;
         let alert = labels.fingerprint();
         Some(LastEvent {
-            when: When::distance(at, now),
+            when: When::distance(line.at, now),
             name: name(&labels, alert),
             chips: chips(labels.iter().filter(|(name, _)| *name != "alertname")),
             to: format!("alerts/{alert}"),
             receiver: receiver.into(),
-            text,
+            line: line.into(),
         })
     };
     found.filter_map(event).collect()

@@ -1,0 +1,119 @@
+//! The figures of a report that are no sums. They come from the events that lives keep.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::GroupLife;
+use crate::life::{Event, Life, What};
+use crate::message_id::group_sum;
+use crate::time;
+
+/// The hash of a message's group and integration, and its time in milliseconds.
+type MessageKey = (u64, i64);
+
+/// Counts distinct messages.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct MessageCount {
+    /// For each kept message: the alerts that it lists, and the notifications that these stand
+    /// for, in millionths. Notifications that a life has dropped are spread over its kept ones.
+    kept: BTreeMap<MessageKey, (u64, u64)>,
+    /// The most notifications of a single life, which is a lower bound.
+    least: u32,
+}
+
+const MILLION: u64 = 1_000_000;
+
+impl MessageCount {
+    /// Adds a life that had `notified` notifications in the week.
+    pub(super) fn add(
+        &mut self,
+        group: &GroupLife<'_>,
+        notified: u32,
+        is_in_week: impl Fn(Timestamp) -> bool,
+    ) {
+        let key = |Event { at, what }: &Event| {
+            let What::Notified { integration, .. } = what else { return None };
+            let target = format!("{}/{integration}", group.receiver);
+            is_in_week(*at).then(|| (group_sum(group.group_key, &target), at.as_millisecond()))
+        };
+        let keys = Vec::from_iter(group.life.events().iter().filter_map(key));
+
+        for key in &keys {
+            let (alerts, weight) = self.kept.entry(*key).or_default();
+            *alerts += 1;
+            *weight = weight.saturating_add(u64::from(notified) * MILLION / keys.len() as u64);
+        }
+        self.least = self.least.max(notified);
+    }
+
+    /// Exact unless lives have dropped events.
+    pub(super) fn total(&self) -> u64 {
+        let weights = self.kept.values().map(|(alerts, weight)| weight / alerts);
+        let rounded = weights.fold(MILLION / 2, u64::saturating_add) / MILLION;
+        rounded.max(self.least.into())
+    }
+}
+
+/// Times since the start of each outage.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct ResponseTimes {
+    pub(super) to_acknowledge: Vec<Duration>,
+    pub(super) to_resolve: Vec<Duration>,
+}
+
+impl ResponseTimes {
+    /// Adds the outages of one alert, from the life that knows most about them.
+    pub(super) fn add<'a>(
+        &mut self,
+        lives: impl Iterator<Item = &'a Life>,
+        is_in_week: impl Fn(Timestamp) -> bool,
+    ) {
+        let all = lives.map(|life| Self::of(life, &is_in_week));
+        if let Some(best) = all.max_by_key(|one| one.to_acknowledge.len() + one.to_resolve.len()) {
+            self.to_acknowledge.extend(best.to_acknowledge);
+            self.to_resolve.extend(best.to_resolve);
+        }
+    }
+
+    fn of(life: &Life, is_in_week: impl Fn(Timestamp) -> bool) -> Self {
+        let mut times = Self::default();
+        let mut firing_since = None;
+        let mut unacknowledged_since = None;
+        let mut has_owner = false;
+
+        // Events are dropped after the first one, so the end of its outage may be missing.
+        for Event { at, what } in life.events().iter().skip(usize::from(life.dropped() > 0)) {
+            let elapsed = |since: Option<Timestamp>| {
+                since.filter(|_| is_in_week(*at)).map(|since| time::since(*at, since))
+            };
+            match what {
+                What::Fired => {
+                    firing_since = Some(*at);
+                    unacknowledged_since = firing_since.filter(|_| !has_owner);
+                }
+                What::Ended => {
+                    times.to_resolve.extend(elapsed(firing_since.take()));
+                    unacknowledged_since = None;
+                }
+                What::Muted(mute) if mute.is_acknowledgement() => {
+                    times.to_acknowledge.extend(elapsed(unacknowledged_since.take()));
+                    has_owner = true;
+                }
+                What::Muted(_) | What::Unmuted => has_owner = false,
+                What::Notified { .. } => {}
+            }
+        }
+        times
+    }
+}
+
+pub(super) fn median(times: &[Duration]) -> Option<Duration> {
+    let mut sorted = times.to_vec();
+    sorted.sort_unstable();
+
+    let upper = sorted.get(sorted.len() / 2)?;
+    let lower = sorted[(sorted.len() - 1) / 2];
+    Some(lower.saturating_add(*upper) / 2)
+}
