@@ -101,7 +101,7 @@ tracing:
 "##;
 
 /// Pages, interfaces and files of a node, secrets or not.
-const PLACES: [&str; 28] = [
+const PLACES: [&str; 30] = [
     "/",
     "/status",
     "/config",
@@ -120,6 +120,8 @@ const PLACES: [&str; 28] = [
     "/api/v2/alerts",
     "/api/v2/alerts/groups",
     "/api/v2/alerts/upcoming",
+    "/api/v2/alerts/preview",
+    "/api/v2/acknowledgements",
     "/api/v2/silences",
     "/api/v2/history",
     "/api/v2/history/alerts",

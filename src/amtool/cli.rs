@@ -157,6 +157,14 @@ Example:
     Unack(AlertUnackFlags),
     /// Show where alerts go, which notifications were sent, and what holds them back
     Explain(AlertExplainFlags),
+    /// Show the texts that receivers would get for firing alerts; nothing is sent
+    #[command(after_help = "\
+Exit code 1 if no firing alert matches, or if a text cannot be rendered as configured.
+
+Examples:
+  amtool alert preview HighLatency
+  amtool alert preview team=db --config.file=alertmanager.yml")]
+    Preview(AlertPreviewFlags),
     /// Show the noisiest alerts of the last week: how often and how long they fired, and how many notifications they caused
     #[command(after_help = "\
 The week is today and the six days before, in UTC. Sums are over all alerts of a row:
@@ -257,6 +265,23 @@ pub(super) struct AlertUnackFlags {
 /// Which alerts.
 #[derive(Debug, Args)]
 pub(super) struct AlertExplainFlags {
+    /// As for `alert query`, but alerts in any state
+    #[arg(value_name = "MATCHER")]
+    pub(super) matchers: Vec<String>,
+}
+
+/// Which alerts, and by which configuration.
+#[derive(Debug, Args)]
+pub(super) struct AlertPreviewFlags {
+    /// Use the routes, receivers and templates of this file in place of the server's
+    #[arg(long = "config.file", value_name = "FILE", value_parser = existing_file)]
+    pub(super) file: Option<PathBuf>,
+    /// With --config.file: the address for links, as the node's flag of this name
+    #[arg(long = "web.external-url", value_name = "URL")]
+    pub(super) external_url: Option<String>,
+    /// Only receivers whose whole name matches
+    #[arg(long, short, value_name = "REGEX")]
+    pub(super) receiver: Option<String>,
     /// As for `alert query`, but alerts in any state
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,

@@ -11,6 +11,7 @@ mod list;
 mod ops;
 mod original;
 mod outside;
+mod preview;
 mod receivers;
 mod reload;
 mod routes;
@@ -41,6 +42,9 @@ routes! { |app, request, body|
     }
     "/api/v2/alerts/groups": ["api", "v2", "alerts", "groups"] => {
         GET => groups::list(app, request.query).await,
+    }
+    "/api/v2/alerts/preview": ["api", "v2", "alerts", "preview"] => {
+        GET => preview::get(app, request.query),
     }
     "/api/v2/alerts/upcoming": ["api", "v2", "alerts", "upcoming"] => {
         GET => alerts::upcoming(app, request.query),
@@ -112,7 +116,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 15);
+        assert_eq!(paths.len(), 16);
     }
 
     #[test]

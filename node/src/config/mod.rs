@@ -10,6 +10,7 @@ mod inhibit;
 mod interval;
 mod load;
 pub mod own;
+pub mod preview;
 mod route;
 mod silences;
 #[cfg(test)]

@@ -13,6 +13,7 @@ use tocsin_core::matcher::Mode;
 use tocsin_core::ownership::AckRequest;
 use tocsin_core::report::Report;
 use tocsin_core::silence::{Silence, SilenceInput};
+use tocsin_go::regex::Regex;
 
 use super::read::acknowledged::AcknowledgedAlert;
 use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
@@ -32,6 +33,7 @@ use super::write::ingest::{self, Posted};
 use super::write::ownership::AckResults;
 use super::write::silence_edits::{self, SilenceError, SilenceSet, SilenceWritten};
 use crate::config::Config;
+use crate::config::preview::NotificationPreview;
 use crate::options::Options;
 use crate::trace::Sink;
 
@@ -344,6 +346,13 @@ impl Handle {
     /// Reloads whenever files have changed. `at_start` is their hash from before they were first loaded.
     pub(crate) async fn watch_files(self, at_start: u64) {
         watcher::watch(&self.reloader, at_start).await;
+    }
+
+    /// Renders the notifications of the groups that hold these alerts, as if the alerts were not
+    /// muted. Sends nothing.
+    #[must_use]
+    pub fn preview(&self, alerts: &[Fingerprint], receiver: Option<Regex>) -> NotificationPreview {
+        self.shared.preview(alerts, receiver)
     }
 
     /// Sends a test notification to every integration of a receiver and answers the results; `None` if no route names

@@ -27,6 +27,7 @@ pub(crate) use receivers::email::converse_with;
 pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::hash as group_id;
+pub use support::preview::FieldPreview;
 pub(crate) use support::waits::WAIT_MAX;
 pub use support::waits::Waits;
 pub use support::warning::{SendWarning as Warning, WarningKind};
@@ -38,6 +39,7 @@ use crate::client::{BuildError, Client, Deny, FailureReason, SendError, read_sec
 use crate::message::{Alert, Kv, Templates};
 use receivers::Sender;
 use support::call::Call;
+use support::preview::Previewer;
 
 /// Implemented by the `Sender` in each receiver's file, which also has the `Config` and a function `check` that reads it.
 pub(crate) trait Notify: Sized {
@@ -52,6 +54,9 @@ pub(crate) trait Notify: Sized {
     /// # Errors
     /// On settings that cannot be used: the configuration is then not loaded.
     fn build(config: &Self::Config, parts: &Parts) -> Result<Self, BuildError>;
+
+    /// Names the texts that people read; never a destination or a credential.
+    fn preview(config: &Self::Config, texts: &mut Previewer<'_>);
 
     /// The configured timeout of an attempt.
     fn timeout(&self) -> Option<Duration> {

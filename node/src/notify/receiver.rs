@@ -5,7 +5,9 @@ use std::collections::HashSet;
 use tocsin_core::label::Labels;
 use tocsin_service::yaml::{Field, Section, Value};
 
-use super::{Settings, destination};
+use super::support::call::Call;
+use super::support::preview::Previewer;
+use super::{Batch, Context, FieldPreview, Parts, Settings, destination};
 use crate::block::global::Global;
 use crate::block::{Block, Rules};
 
@@ -33,6 +35,24 @@ pub struct Integration {
     pub destination: u64,
     /// Its settings.
     pub config: Settings,
+}
+
+impl Settings {
+    /// Renders the text fields of a notification, except templates that `is_secret` names.
+    pub(crate) fn preview(
+        &self,
+        receiver: &str,
+        context: &Context,
+        batch: &Batch,
+        parts: &Parts,
+        is_secret: &dyn Fn(&str) -> bool,
+    ) -> Vec<FieldPreview> {
+        let call = Call::new((receiver, self.kind()), context, batch, batch.alerts.clone(), parts);
+        let mut texts = Previewer { call, fields: Vec::new(), is_secret };
+
+        self.add_texts(&mut texts);
+        texts.fields
+    }
 }
 
 /// A kind of integration.

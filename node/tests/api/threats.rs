@@ -15,7 +15,7 @@ use crate::node::{CONFIG, Node};
 const HASH: &str = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.";
 
 /// Every path of the surface that a reader could want.
-const PATHS: [&str; 20] = [
+const PATHS: [&str; 22] = [
     "/",
     "/alerts",
     "/silences",
@@ -27,6 +27,8 @@ const PATHS: [&str; 20] = [
     "/api/v2/alerts",
     "/api/v2/alerts/groups",
     "/api/v2/alerts/upcoming",
+    "/api/v2/alerts/preview",
+    "/api/v2/acknowledgements",
     "/api/v2/silences",
     "/api/v2/status",
     "/api/v2/status/ha",

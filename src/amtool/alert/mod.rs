@@ -5,6 +5,7 @@ pub(super) mod add;
 pub(super) mod explain;
 mod history;
 mod life;
+pub(super) mod preview;
 pub(super) mod query;
 pub(super) mod report;
 mod taken;

@@ -2,6 +2,7 @@
 
 pub(super) mod acknowledged;
 mod lives;
+mod preview;
 pub(super) mod query;
 pub(super) mod totals;
 pub(super) mod upcoming;

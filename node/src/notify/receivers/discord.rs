@@ -15,6 +15,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Discord integration.
@@ -80,6 +81,12 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("content", &config.content);
+        texts.title("title", &config.title);
+        texts.body("message", &config.message);
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {

@@ -19,6 +19,7 @@ use crate::notify::support::built_in::left_out;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{
     BuildError, Notify, Parts, SendError, Sent, WarningKind, parse_url, secret, some_time, within,
 };
@@ -96,6 +97,12 @@ impl Notify for Sender {
             };
         }
         Ok(Self { config: config.clone(), client: parts.client(&http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        for (name, template) in &config.metadata {
+            texts.payload(&format!("metadata.{name}"), template);
+        }
     }
 
     fn timeout(&self) -> Option<Duration> {

@@ -22,6 +22,7 @@ use crate::client::{Answer, Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url,
@@ -177,6 +178,14 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("summary", &config.summary.template);
+        texts.body("description", &config.description.template);
+        for (name, value) in &config.fields {
+            texts.tree(&format!("fields.{name}"), value, Previewer::payload);
+        }
     }
 
     /// Finds the group's issue, then creates it, or updates it and its status.

@@ -11,6 +11,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, json_bytes};
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Mattermost integration.
@@ -217,6 +218,28 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        let attachment = |texts: &mut Previewer<'_>, path: &str, one: &MattermostAttachment| {
+            texts.title(&format!("{path}pretext"), &one.pretext);
+            texts.title(&format!("{path}title"), &one.title);
+            texts.body(&format!("{path}text"), &one.text);
+            texts.title(&format!("{path}footer"), &one.footer);
+            texts.title(&format!("{path}fallback"), &one.fallback);
+            let fields = one.fields.iter().map(|field| (&field.title, &field.value));
+            texts.pairs(&format!("{path}fields"), fields);
+        };
+
+        if config.attachments.is_empty() {
+            attachment(texts, "", &config.attachment);
+        } else {
+            texts.body("text", &config.attachment.text);
+        }
+        for (index, one) in config.attachments.iter().enumerate() {
+            attachment(texts, &format!("attachments.{index}."), one);
+        }
+        texts.body("props.card", &config.props_card);
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {

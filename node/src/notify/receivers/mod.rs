@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use super::receiver::{IntegrationKind, ReadIntegrations, read_kind};
 use super::support::call::Call;
+use super::support::preview::Previewer;
 use super::{BuildError, Notify, Parts, SendError, Sent};
 use crate::block::Block;
 use crate::block::global::Global;
@@ -48,6 +49,10 @@ macro_rules! receivers {
             #[must_use]
             pub fn kind(&self) -> &'static str {
                 match self { $(Self::$variant(_) => stringify!($module),)* }
+            }
+
+            pub(super) fn add_texts(&self, texts: &mut Previewer<'_>) {
+                match self { $(Self::$variant(config) => $module::Sender::preview(config, texts),)* }
             }
         }
 

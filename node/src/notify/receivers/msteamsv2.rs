@@ -8,6 +8,7 @@ use crate::block::{Block, Form};
 use crate::client::Client;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::is_blank;
+use crate::notify::support::preview::Previewer;
 use crate::notify::support::teams::{self, TEXTS_MAX, TITLE_MAX};
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
 
@@ -100,6 +101,11 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("title", &config.title);
+        texts.body("text", &config.text);
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {

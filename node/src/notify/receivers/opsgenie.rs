@@ -15,6 +15,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, secret};
 
 /// Settings of an Opsgenie integration.
@@ -163,6 +164,13 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("message", &config.message);
+        texts.body("description", &config.description);
+        texts.body("note", &config.note);
+        texts.titles("details", &config.details);
     }
 
     /// Creates, updates or closes the alert of the group; stops at the first failure.

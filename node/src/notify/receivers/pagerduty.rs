@@ -14,6 +14,7 @@ use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
+use crate::notify::support::preview::Previewer;
 use crate::notify::support::{json, tree};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, WarningKind, parse_url, report,
@@ -217,6 +218,13 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("description", &config.description);
+        for (name, value) in &config.details {
+            texts.tree(&format!("details.{name}"), value, Previewer::body);
+        }
     }
 
     fn timeout(&self) -> Option<Duration> {

@@ -15,6 +15,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
 
@@ -106,6 +107,12 @@ impl Notify for Sender {
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let url = Url::parse(URL).map_err(|error| BuildError::new("pushover URL", error))?;
         Ok(Self { config: config.clone(), client: parts.client(&config.http)?, url })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        let format = if config.html { TextFormat::InlineHtml } else { TextFormat::Plain };
+        texts.title("title", &config.title);
+        texts.body_as("message", &config.message, format);
     }
 
     /// Posts all parameters in the query, or as a form if they are too long for that.

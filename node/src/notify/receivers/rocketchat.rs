@@ -15,6 +15,7 @@ use crate::client::{Answer, Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Rocket.Chat integration.
@@ -208,6 +209,13 @@ impl Notify for Sender {
             token: read(&config.token, "token_file")?,
             user: read(&config.token_id, "token_id_file")?,
         })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.body("message_text", &config.message_text);
+        texts.title("title", &config.title);
+        texts.body("text", &config.text);
+        texts.pairs("fields", config.fields.iter().map(|field| (&field.title, &field.value)));
     }
 
     /// An answer without `"success": true` is a failure.

@@ -15,6 +15,7 @@ use crate::client::{Answer, Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, ReceiverData, SendError, Sent, data_of, kept_text,
     parse_url, secret, some_time, within,
@@ -352,6 +353,16 @@ impl Notify for Sender {
         let update_url =
             Url::parse(UPDATE_URL).map_err(|error| BuildError::new("slack URL", error))?;
         Ok(Self { config: config.clone(), client: parts.client(&config.http)?, update_url })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.body("message_text", &config.message_text);
+        texts.title("pretext", &config.pretext);
+        texts.title("title", &config.title);
+        texts.body("text", &config.text);
+        texts.pairs("fields", config.fields.iter().map(|field| (&field.title, &field.value)));
+        texts.title("footer", &config.footer);
+        texts.title("fallback", &config.fallback);
     }
 
     fn timeout(&self) -> Option<Duration> {

@@ -17,6 +17,7 @@ use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::markup::ParseMode;
+use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time, within,
@@ -127,6 +128,12 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        let is_html = config.parse_mode == "HTML";
+        let format = if is_html { TextFormat::InlineHtml } else { TextFormat::Plain };
+        texts.body_as("message", &config.message, format);
     }
 
     fn timeout(&self) -> Option<Duration> {

@@ -13,6 +13,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
 
 /// Settings of a VictorOps integration.
@@ -91,6 +92,12 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("entity_display_name", &config.entity_display_name);
+        texts.body("state_message", &config.state_message);
+        texts.titles("custom_fields", &config.custom_fields);
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {

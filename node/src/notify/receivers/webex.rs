@@ -11,6 +11,7 @@ use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
 
 /// Settings of a Webex integration.
@@ -59,6 +60,10 @@ impl Notify for Sender {
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.body("message", &config.message);
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {

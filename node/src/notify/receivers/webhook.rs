@@ -18,6 +18,7 @@ use crate::message::{Alert, Kv, NO_TIME};
 use crate::notify::support::bots::ChatBot;
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{
     BuildError, Notify, Parts, SendError, Sent, parse_url, secret, some_time, within,
 };
@@ -87,6 +88,12 @@ impl Notify for Sender {
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let client = parts.client(&config.http)?;
         Ok(Self { config: config.clone(), client, last: Mutex::default() })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        if let Some(payload) = &config.payload {
+            texts.tree("payload", payload, Previewer::payload);
+        }
     }
 
     fn timeout(&self) -> Option<Duration> {

@@ -18,6 +18,7 @@ use crate::notify::support::bots::WECOM_BUSY;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
 
 /// Settings of a WeChat integration.
@@ -133,6 +134,10 @@ impl Notify for Sender {
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let client = parts.client(&config.http)?;
         Ok(Self { config: config.clone(), client, token: Mutex::default() })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.body("message", &config.message);
     }
 
     /// Sends a message, with a new access token when there is none.

@@ -6,6 +6,7 @@ pub(super) mod call;
 pub(super) mod cut;
 pub(super) mod json;
 pub(super) mod markup;
+pub(super) mod preview;
 pub(super) mod render;
 pub(super) mod teams;
 pub(super) mod tree;

@@ -250,6 +250,29 @@ async fn a_failing_text_is_replaced_by_the_alerts_and_the_error() {
     }
 }
 
+#[test]
+fn the_preview_has_every_text_and_no_destination() {
+    let is_shown = |name: &str, key: &str| {
+        let sample = SAMPLES.iter().copied().flatten().find(|sample| sample.name == name);
+        let template = json!("http://{{ len .Alerts }}.marked");
+        let config = configured(sample.map_or(EMAIL, |sample| sample.config), &[(key, template)]);
+        let smarthost = if name == "email" { "\n  smarthost: 127.0.0.1:1" } else { "" };
+
+        let settings = settings(&at(&(config + smarthost), "http://127.0.0.1:1"));
+        let fields = settings.preview("all", &context(), &firing(), &parts(), &|_| false);
+        fields.iter().any(|field| field.text == "http://2.marked")
+    };
+
+    for (name, key) in each(|keys| keys.titles).chain(each(|keys| keys.bodies)) {
+        assert!(is_shown(name, key), "{name} {key}");
+    }
+    for (name, key) in each(|keys| keys.exact) {
+        let is_payload =
+            ["payload.", "fields.", "metadata."].iter().any(|path| key.starts_with(path));
+        assert_eq!(is_shown(name, key), is_payload, "{name} {key}");
+    }
+}
+
 #[tokio::test]
 async fn a_failing_optional_value_is_left_out() {
     for (name, key) in each(|keys| keys.optional) {

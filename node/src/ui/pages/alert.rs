@@ -12,6 +12,7 @@ use tocsin_service::web::Body;
 
 use super::history::{self, ShownAttempt};
 use crate::app::{App, HttpRequest};
+use crate::config::preview::NotificationPreview;
 use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
 use crate::ui::parts::explanation::AlertFacts;
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
@@ -41,6 +42,8 @@ struct AlertPage {
     lives: Vec<ShownLife>,
     attempts: Vec<ShownAttempt>,
     rules: Vec<String>,
+    /// Only on request: a large group takes long to render.
+    preview: Option<NotificationPreview>,
     silence: String,
     json: String,
     amtool: String,
@@ -48,7 +51,9 @@ struct AlertPage {
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Response<Body> {
-    let f = Frame::new(app, request, "alerts", "alerts silences log");
+    let has_preview = request.query.last("preview") == "true";
+    let topics = if has_preview { "cluster" } else { "alerts silences log" };
+    let f = Frame::new(app, request, "alerts", topics);
     let Ok(fingerprint) = text.parse::<Fingerprint>() else { return not_found(app, request) };
     let engine = &app.engine;
     let mut found = None;
@@ -109,6 +114,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             timeline: Timeline::draw("What happened", lanes, request.now),
             lives: life::shown(lives),
             attempts,
+            preview: has_preview.then(|| engine.preview(&[fingerprint], None)),
             rules: inhibitor.map(|source| rules(app, source, &set)).unwrap_or_default(),
             silence: format!("silences/new?alert={fingerprint}"),
             // The default finds active alerts alone.

@@ -24,6 +24,7 @@ use crate::block::http::{Source, TlsConfig, canonical_header, tls_keys};
 use crate::client::{Tokens, read_secret};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
+use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::{BuildError, Deny, FailureReason, Notify, Parts, SendError, Sent, report};
 
@@ -232,6 +233,16 @@ pub(crate) struct Sender {
     tokens: Option<Arc<Tokens>>,
 }
 
+/// The template of the plain text part, if the mail has one.
+fn text_template<'a>(config: &'a Config, parts: &Parts) -> Option<&'a str> {
+    match (config.text.as_str(), config.html.as_str()) {
+        // The default text would not say the same as a user's own HTML.
+        ("", HTML) if parts.templates.is_built_in("email.default.html") => Some(DEFAULT_TEXT),
+        ("", html) if !html.is_empty() => None,
+        (text, _) => Some(text),
+    }
+}
+
 impl Notify for Sender {
     type Config = Config;
     const SEND_RESOLVED: bool = false;
@@ -255,6 +266,13 @@ impl Notify for Sender {
         let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
         let limits = Arc::clone(&parts.smtp_limits);
         Ok(Self { config, deny, limits, tokens: tokens.transpose()?.map(Arc::new) })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        let subject = config.headers.iter().find(|(name, _)| name == "Subject");
+        texts.title("subject", subject.map_or(DEFAULT_SUBJECT, |(_, template)| template));
+        texts.body("text", text_template(config, texts.call.parts).unwrap_or_default());
+        texts.body_as("html", &config.html, TextFormat::HtmlPage);
     }
 
     /// Sends one mail to all recipients that the server accepts, and fails if there is none. No recipient waits, or gets it twice,
@@ -356,14 +374,7 @@ impl Sender {
             headers.insert("In-Reply-To".to_owned(), thread);
         }
         // The settings decide which parts there are, even if they render to nothing: a mail without any is invalid.
-        let text = match (config.text.as_str(), config.html.as_str()) {
-            // The default text goes only with the default HTML: it would not say the same as a user's own.
-            ("", HTML) if call.parts.templates.is_built_in("email.default.html") => {
-                Some(call.body("text", DEFAULT_TEXT))
-            }
-            ("", html) if !html.is_empty() => None,
-            (text, _) => Some(call.body("text", text)),
-        };
+        let text = text_template(config, call.parts).map(|template| call.body("text", template));
         let html = match config.html.as_str() {
             "" => None,
             html => Some(call.body_as("html", html, TextFormat::HtmlPage)),

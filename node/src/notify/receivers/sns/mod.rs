@@ -14,6 +14,7 @@ use crate::block::http::{Auth, HttpConfig, Source, of_receiver};
 use crate::client::Client;
 use crate::notify::support::call::{Call, hash};
 use crate::notify::support::cut::{TextLimit, is_blank, one_line};
+use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url};
 
 /// Settings of an SNS integration.
@@ -145,6 +146,11 @@ impl Notify for Sender {
         let clock = Arc::clone(&parts.clock);
         let signer = Signer::new(identity, own, clock, aws::environment());
         Ok(Self { config: config.clone(), client: parts.client(&http)?, signer })
+    }
+
+    fn preview(config: &Config, texts: &mut Previewer<'_>) {
+        texts.title("subject", &config.subject);
+        texts.body("message", &config.message);
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
