@@ -103,7 +103,7 @@ pub(super) enum Output {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show alerts, add one, take them, or explain where they went
+    /// Show alerts, add one, acknowledge them, or explain where they went
     Alert {
         #[command(subcommand)]
         command: AlertCommand,
@@ -141,20 +141,23 @@ pub(super) enum AlertCommand {
     Query(AlertQueryFlags),
     /// Add an alert
     Add(AlertAddFlags),
-    /// Say "I'm on it": take firing alerts, so that nobody is notified of them again
+    /// Acknowledge firing alerts, so that nobody is notified of them again
     #[command(after_help = "\
 Each alert gets a silence of its own, which ends when the alert has been over for a quarter of an hour.
 What fires later, or returns with other labels, is notified. Exit code 1 if no firing alert matches.
 
 Examples:
   amtool alert ack HighLatency instance=web-1
-  amtool alert ack team=db severity=critical --for 2h -c 'the disk is being replaced'")]
+  amtool alert ack team=db severity=critical --for 2h -c 'the disk is being replaced'
+  amtool alert ack --take-over --owner=night-shift")]
     Ack(AlertAckFlags),
-    /// Withdraw that: alerts that still fire are notified again
+    /// Show acknowledged alerts and their owners
+    Acks(AlertOwnerFlags),
+    /// Withdraw acknowledgements: alerts that still fire are notified again
     #[command(after_help = "\
 Example:
   amtool alert unack HighLatency instance=web-1")]
-    Unack(AlertUnackFlags),
+    Unack(AlertOwnerFlags),
     /// Show where alerts go, which notifications were sent, and what holds them back
     Explain(AlertExplainFlags),
     /// Show the texts that receivers would get for firing alerts; nothing is sent
@@ -240,7 +243,7 @@ pub(super) struct AlertAddFlags {
 /// Which alerts, and for how long.
 #[derive(Debug, Args)]
 pub(super) struct AlertAckFlags {
-    /// Who takes them; by default your login name
+    /// Who acknowledges them; by default your login name
     #[arg(long, short, value_name = "NAME")]
     pub(super) author: Option<String>,
     /// Comment, such as what is being done
@@ -249,6 +252,12 @@ pub(super) struct AlertAckFlags {
     /// Duration, such as 30m, 2h30m or 1d
     #[arg(long = "for", value_name = "TIME", default_value = "8h")]
     pub(super) duration: String,
+    /// Become the owner of alerts that others have acknowledged; nobody is notified
+    #[arg(long)]
+    pub(super) take_over: bool,
+    /// Only alerts that this person has acknowledged
+    #[arg(long, value_name = "NAME")]
+    pub(super) owner: Option<String>,
     /// name=value, name!=value, name=~regex or name!~regex; a first word without an operator is the alertname
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
@@ -256,7 +265,10 @@ pub(super) struct AlertAckFlags {
 
 /// Which alerts.
 #[derive(Debug, Args)]
-pub(super) struct AlertUnackFlags {
+pub(super) struct AlertOwnerFlags {
+    /// Only alerts that this person has acknowledged
+    #[arg(long, value_name = "NAME")]
+    pub(super) owner: Option<String>,
     /// As for `alert ack`; alerts that are over can be named too
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,

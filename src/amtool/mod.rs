@@ -110,6 +110,7 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure>
             AlertCommand::Query(flags) => alert::query::run(&flags, context).await,
             AlertCommand::Add(flags) => alert::add::run(flags, context).await,
             AlertCommand::Ack(flags) => alert::ack::run(&flags, context).await,
+            AlertCommand::Acks(flags) => alert::acks::run(&flags, context).await,
             AlertCommand::Unack(flags) => alert::unack::run(&flags, context).await,
             AlertCommand::Explain(flags) => alert::explain::run(&flags, context).await,
             AlertCommand::Preview(flags) => alert::preview::run(&flags, context).await,

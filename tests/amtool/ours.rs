@@ -130,9 +130,9 @@ fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
             shown.contains(part).then_some(shown)
         })
     };
-    let shown = explained(" UTC  notified by webhook\n");
+    let shown = explained(" UTC  notified on-call by webhook\n");
     assert!(
-        shown.contains("\n  notifies team-lead in 29 min unless somebody takes it\n"),
+        shown.contains("\n  notifies team-lead in 29 min unless somebody acknowledges it\n"),
         "{shown}"
     );
     assert!(!shown.contains("notifies on-call"), "{shown}");
@@ -140,18 +140,21 @@ fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
     let fingerprint = alerts[0]["fingerprint"].as_str().expect("it has one");
     let page = http::get(server.port, &format!("/alerts/{fingerprint}")).expect("answers").body;
     assert!(page.contains("<p>Notifies team-lead <time "), "{page}");
-    assert!(page.contains(">in 29 min</time> unless somebody takes it.</p>"), "{page}");
+    assert!(page.contains(">in 29 min</time> unless somebody acknowledges it.</p>"), "{page}");
 
     said(&server, &["alert", "ack", "Disk", "--author=ann", "--comment=new disk"]);
     let shown = said(&server, &["alert", "explain", "Disk"]);
-    assert!(shown.contains("\n  taken by ann until ") && shown.contains(": new disk ("), "{shown}");
+    assert!(
+        shown.contains("\n  acknowledged by ann until ") && shown.contains(": new disk ("),
+        "{shown}"
+    );
     assert!(!shown.contains("notifies team-lead"), "{shown}");
 
     let test = ["config", "routes", "test", "a=b"];
     assert_eq!(said(&server, &test), "on-call,team-lead\n", "scripts read it");
     assert_eq!(
         on_terminal(&server, &test),
-        "on-call,team-lead\nnotifies team-lead after 30 min unless somebody takes it\n"
+        "on-call,team-lead\nnotifies team-lead after 30 min unless somebody acknowledges it\n"
     );
 }
 
@@ -187,7 +190,7 @@ fn explanation_tells_what_happened_to_an_alert_that_has_ended() {
         })
     };
     said(&server, &["alert", "add", "Disk", "node=a"]);
-    explained(" UTC  notified by webhook\n");
+    explained(" UTC  notified web by webhook\n");
     said(&server, &["silence", "add", "Disk", "-a", "ann", "-c", "new disk comes", "-d", "1d"]);
     explained(": new disk comes\n");
     let past = ["--start=2026-01-01T00:00:00Z", "--end=2026-01-01T00:01:00Z"];
@@ -272,10 +275,13 @@ fn alerts_are_taken_on_upstreams_server_too() {
     said(&server, &["alert", "add", "Disk", "node=a"]);
     let shown = said(&server, &["alert", "ack", "Disk", "-a", "ann", "-c", "new disk"]);
     let row = shown.lines().nth(1).unwrap_or_default();
-    assert!(row.starts_with(r#"alertname="Disk" node="a"  taken   "#), "{shown}");
+    assert!(row.starts_with(r#"alertname="Disk" node="a"  acknowledged  "#), "{shown}");
     let silences = said(&server, &["silence", "query"]);
     assert!(silences.contains("I'm on it: new disk"), "{silences}");
     assert_eq!(results(&server, &["alert", "ack", "Disk", "-a", "ann"]), ["prolonged"]);
+    let take_over = ["alert", "ack", "--take-over", "--owner=ann", "-a", "bob"];
+    assert_eq!(results(&server, &take_over), ["taken over"]);
+    assert_eq!(results(&server, &["alert", "acks", "--owner=bob"]), ["firing"]);
     assert_eq!(results(&server, &["alert", "unack", "node=a"]), ["withdrawn"]);
     assert_eq!(said(&server, &["silence", "query", "-q"]), "");
 }
@@ -289,10 +295,14 @@ fn alerts_that_cannot_be_taken_hide_no_others() {
     let output = run(&server, &["alert", "ack", "Disk", "-a", "ann"]);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (shown, error) = (text(&output.stdout), text(&output.stderr));
-    assert_eq!((output.status.code(), shown.matches(" taken ").count()), (Some(1), 2), "{shown}");
+    assert_eq!(
+        (output.status.code(), shown.matches(" acknowledged ").count()),
+        (Some(1), 2),
+        "{shown}"
+    );
     assert!(error.contains(r#"alertname="Disk" node=""#), "{error}");
     assert!(error.contains("exceeded maximum number of silences"), "{error}");
-    assert!(error.ends_with("amtool: error: couldn't take 1 of 3 alerts\n"), "{error}");
+    assert!(error.ends_with("amtool: error: couldn't acknowledge 1 of 3 alerts\n"), "{error}");
 }
 
 #[test]
@@ -356,7 +366,7 @@ fn mistakes_are_one_clear_line() {
     check_refused(&server, &["alert", "ack", "Nosuch"], "no firing alert matches");
     check_refused(&server, &["alert", "ack"], "no matchers specified");
     check_refused(&server, &["alert", "ack", "a=b", "--for=soon"], "soon");
-    check_refused(&server, &["alert", "unack", "Nosuch"], "nobody has taken an alert");
+    check_refused(&server, &["alert", "unack", "Nosuch"], "nobody has acknowledged an alert");
     check_refused(&server, &["check-config", "nosuch.yml"], "path 'nosuch.yml' does not exist");
     check_refused(&server, &["check-config", "t"], "'t' is a directory");
     check_refused(&server, &["--enable-feature=nosuch", "alert"], "unknown option 'nosuch'");

@@ -1,12 +1,14 @@
-//! `amtool alert ack`: takes firing alerts. Each gets a silence of its own, with `=` for each of its labels.
+//! `amtool alert ack`: acknowledges or takes over alerts. It uses only the API of silences, which
+//! every server has.
 
 use std::collections::HashMap;
 
 use futures_util::{StreamExt as _, stream};
+use tocsin_core::ownership::{AckEffect, AckRequest};
 use tocsin_core::silence::{ACKNOWLEDGEMENT, acknowledgement_comment};
 
+use super::acknowledged::{Acknowledged, By, REQUESTS_MAX, Row, report};
 use super::query::States;
-use super::taken::{By, REQUESTS_MAX, Row, Taken, report};
 use crate::amtool::cli::AlertAckFlags;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
@@ -24,66 +26,109 @@ pub(in crate::amtool) async fn run(
 ) -> Result<(), Failure> {
     let client = context.client().await?;
     let words = with_alert_name(flags.matchers.clone(), context);
-    if matchers(&words, context)?.is_empty() {
+    let matchers = matchers(&words, context)?;
+    if matchers.is_empty() && flags.owner.is_none() {
         return Err("no matchers specified".into());
     }
-    let starts_at = Moment::from(context.now());
-    let terms = Terms {
-        annotations: Pairs::from([(ACKNOWLEDGEMENT.to_owned(), "true".to_owned())]),
-        comment: acknowledgement_comment(&flags.comment),
-        created_by: author(flags.author.as_deref()),
-        ends_at: end_after(&starts_at, &flags.duration)?,
-        matchers: Vec::new(),
-        starts_at,
+
+    let now = Moment::from(context.now());
+    let request = AckRequest {
+        by: author(flags.author.as_deref()),
+        reason: flags.comment.clone(),
+        ends_at: end_after(&now, &flags.duration)?.at(),
+        take_over: flags.take_over,
     };
-    let mut alerts: Vec<Alert> = client.read("/alerts", &States::ALL.query(&words)).await?;
+
+    let acknowledged = Acknowledged::find(&client, &matchers, flags.owner.as_deref()).await?;
+    let targets = match &flags.owner {
+        None => firing(&client, &words, acknowledged).await?,
+        Some(owner) if acknowledged.is_empty() => {
+            return Err(format!("{owner} has acknowledged no alert that matches").into());
+        }
+        Some(_) => acknowledged.into_iter().map(|one| (one.labels, Some(one.silence))).collect(),
+    };
+
+    let mut current = targets.iter().filter_map(|(_, current)| current.as_ref());
+    if !request.take_over && current.any(|silence| silence.terms.created_by != request.by) {
+        context.console.note("alerts of other owners stay unchanged without --take-over");
+    }
+
+    let writes = targets
+        .into_iter()
+        .map(|(labels, current)| acknowledge(labels, current, &request, &now, &client));
+    let rows = stream::iter(writes).buffered(REQUESTS_MAX).collect().await;
+    report(rows, "acknowledge", context)
+}
+
+/// The firing alerts that match, the oldest first, each with its acknowledgement.
+async fn firing(
+    client: &Client,
+    matchers: &[String],
+    acknowledged: Vec<Acknowledged>,
+) -> Result<Vec<(Pairs, Option<Silence>)>, Failure> {
+    let mut alerts: Vec<Alert> = client.read("/alerts", &States::ALL.query(matchers)).await?;
     if alerts.is_empty() {
         return Err("no firing alert matches".into());
     }
     alerts.sort_by_key(|alert| alert.starts_at.at());
-    let taken = Taken::all(&client).await?.into_iter();
-    let mut taken: HashMap<Pairs, Silence> = taken.map(|one| (one.labels, one.silence)).collect();
-    let takes = alerts.into_iter().map(|alert| {
-        let before = taken.remove(&alert.labels);
-        take(alert.labels, before, &terms, &client)
-    });
-    let rows = stream::iter(takes).buffered(REQUESTS_MAX).collect().await;
-    report(rows, "take", context)
+
+    let mut silences: HashMap<_, _> =
+        acknowledged.into_iter().map(|one| (one.labels, one.silence)).collect();
+    let with_silence = |alert: Alert| {
+        let current = silences.remove(&alert.labels);
+        (alert.labels, current)
+    };
+    Ok(alerts.into_iter().map(with_silence).collect())
 }
 
-/// Takes an alert that nobody has taken. Who has taken it already may prolong that; somebody else's name stays.
-async fn take(
+/// A current acknowledgement is edited in place, so the alert is muted without a gap.
+async fn acknowledge(
     labels: Pairs,
-    before: Option<Silence>,
-    terms: &Terms,
+    current: Option<Silence>,
+    request: &AckRequest,
+    now: &Moment,
     client: &Client,
 ) -> Result<Row, Failure> {
-    let (id, terms, result) = match before {
-        None => {
-            let equal = |(name, value): (&String, &String)| WireMatcher {
-                is_equal: true,
-                is_regex: false,
-                name: name.clone(),
-                value: value.clone(),
-            };
-            let matchers = labels.iter().map(equal).collect();
-            (String::new(), Terms { matchers, ..terms.clone() }, "taken")
-        }
-        Some(Silence { id, terms: before, .. })
-            if before.created_by == terms.created_by
-                && before.ends_at.at() < terms.ends_at.at() =>
-        {
-            (id, Terms { ends_at: terms.ends_at.clone(), ..before }, "prolonged")
+    let owner = current.as_ref().map(|one| (&*one.terms.created_by, one.terms.ends_at.at()));
+    let effect = request.effect(owner);
+    let result = effect.as_str();
+
+    let new = new_terms(&labels, request, now);
+    let (id, terms) = match current {
+        None => (String::new(), new),
+        Some(Silence { id, terms, .. }) if effect == AckEffect::Unchanged => {
+            return Ok(Row { labels, result, by: Some(By::new(id, terms)) });
         }
         Some(Silence { id, terms, .. }) => {
-            return Ok(Row { labels, result: "unchanged", by: Some(By::new(id, terms)) });
+            let comment = if request.reason.is_empty() { terms.comment } else { new.comment };
+            (id, Terms { comment, created_by: new.created_by, ends_at: new.ends_at, ..terms })
         }
     };
+
     let posted = client.post("/silences", &PostedSilence { id: &id, terms: &terms }).await;
     let stored = posted.and_then(|answer| client.parse::<Stored>("/silences", &answer));
     let id = stored.map_err(|failure| failure.of(&shown(&labels)))?.silence_id;
-    // The server's rules may have shortened it. It is taken, whether or not that can be read.
+
+    // The server's rules may have shortened the silence. It is stored even if this read fails.
     let read = client.read::<Silence>(&format!("/silence/{id}"), &[]).await;
     let terms = read.map_or(terms, |silence| silence.terms);
     Ok(Row { labels, result, by: Some(By::new(id, terms)) })
+}
+
+fn new_terms(labels: &Pairs, request: &AckRequest, now: &Moment) -> Terms {
+    let equal = |(name, value): (&String, &String)| WireMatcher {
+        is_equal: true,
+        is_regex: false,
+        name: name.clone(),
+        value: value.clone(),
+    };
+
+    Terms {
+        annotations: Pairs::from([(ACKNOWLEDGEMENT.to_owned(), "true".to_owned())]),
+        comment: acknowledgement_comment(&request.reason),
+        created_by: request.by.clone(),
+        ends_at: request.ends_at.into(),
+        matchers: labels.iter().map(equal).collect(),
+        starts_at: now.clone(),
+    }
 }

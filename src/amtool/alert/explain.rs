@@ -11,10 +11,10 @@ use tocsin_core::time::{since, span};
 use tocsin_node::config::Config;
 use tocsin_service::duration::format_duration;
 
+use super::acknowledged::is_acknowledgement;
 use super::history::Histories;
 use super::life::Lives;
 use super::query::States;
-use super::taken::is_acknowledgement;
 use crate::amtool::cli::AlertExplainFlags;
 use crate::amtool::client::Client;
 use crate::amtool::config::routes;
@@ -75,7 +75,8 @@ pub(in crate::amtool) async fn run(
             let wait = span(since(one.at.at(), context.now()));
             let receiver = &one.receiver;
             // A String takes everything.
-            let _ = writeln!(text, "  notifies {receiver} in {wait} unless somebody takes it");
+            let _ =
+                writeln!(text, "  notifies {receiver} in {wait} unless somebody acknowledges it");
         }
     }
     let ended = lives.count_others(&alerts);
@@ -218,7 +219,7 @@ async fn hindrances(
                     why => format!(": {why}"),
                 };
                 let (by, until) = (&terms.created_by, context.date(&terms.ends_at));
-                writeln!(text, "  taken by {by} until {until}{why} (silence {id})")
+                writeln!(text, "  acknowledged by {by} until {until}{why} (silence {id})")
             }
             Ok(silence) => writeln!(
                 text,

@@ -1,6 +1,8 @@
 //! `amtool alert`: what is wrong now.
 
 pub(super) mod ack;
+mod acknowledged;
+pub(super) mod acks;
 pub(super) mod add;
 pub(super) mod explain;
 mod history;
@@ -8,5 +10,4 @@ mod life;
 pub(super) mod preview;
 pub(super) mod query;
 pub(super) mod report;
-mod taken;
 pub(super) mod unack;

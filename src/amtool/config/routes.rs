@@ -57,7 +57,9 @@ pub(in crate::amtool) async fn test(
     if context.console.is_terminal() {
         for Route { receiver, group_wait, .. } in matching.iter().skip(1).map(|route| &***route) {
             let wait = span(*group_wait);
-            text.push_str(&format!("notifies {receiver} after {wait} unless somebody takes it\n"));
+            text.push_str(&format!(
+                "notifies {receiver} after {wait} unless somebody acknowledges it\n"
+            ));
         }
     }
     let right = flags.verify_receivers.is_empty() || flags.verify_receivers == receivers;

@@ -1,7 +1,8 @@
-//! Who has taken an alert: acknowledgements, which are silences of one alert each, and what a command has done to them.
+//! Acknowledgements, which any server keeps as silences, and what a command has done to them.
 
-use serde::Serialize;
-use tocsin_core::matcher::MatchOp;
+use serde::{Serialize, Serializer};
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::{MatchOp, Matchers};
 use tocsin_core::silence::{ACKNOWLEDGEMENT, ACKNOWLEDGEMENT_COMMENT};
 
 use crate::amtool::cli::Output;
@@ -17,19 +18,29 @@ use crate::amtool::wire::{Pairs, Silence, Terms, WireMatcher, go_json};
 pub(super) const REQUESTS_MAX: usize = 16;
 
 /// An acknowledgement that is in force.
-pub(super) struct Taken {
+pub(super) struct Acknowledged {
     /// Those of its alert.
     pub(super) labels: Pairs,
     pub(super) silence: Silence,
 }
 
-impl Taken {
-    /// All of a server.
+impl Acknowledged {
+    /// Those of a server whose alerts match, and that have this owner if one is given.
     /// # Errors
     /// When there is no answer.
-    pub(super) async fn all(client: &Client) -> Result<Vec<Self>, Failure> {
+    pub(super) async fn find(
+        client: &Client,
+        matchers: &Matchers,
+        owner: Option<&str>,
+    ) -> Result<Vec<Self>, Failure> {
         let silences: Vec<Silence> = client.read("/silences", &[]).await?;
-        Ok(silences.into_iter().filter_map(Self::new).collect())
+        let is_wanted = |one: &Self| {
+            let labels: Labels = one.labels.iter().collect();
+            matchers.iter().all(|matcher| matcher.filters(&labels))
+                && owner.is_none_or(|owner| owner == one.silence.terms.created_by)
+        };
+
+        Ok(silences.into_iter().filter_map(Self::new).filter(is_wanted).collect())
     }
 
     fn new(silence: Silence) -> Option<Self> {
@@ -58,14 +69,20 @@ pub(super) fn is_acknowledgement(terms: &Terms) -> bool {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Row {
     pub(super) labels: Pairs,
-    /// What has become of it, such as `taken`.
+    /// What has become of it, such as `acknowledged`.
+    #[serde(serialize_with = "json_result")]
     pub(super) result: &'static str,
-    /// `None` when nobody has taken the alert.
+    /// `None` when nobody has acknowledged the alert.
     #[serde(flatten)]
     pub(super) by: Option<By>,
 }
 
-/// Who has, or had, taken an alert.
+/// Scripts read the words `taken` and `not taken`.
+fn json_result<S: Serializer>(result: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&result.replace("acknowledged", "taken"))
+}
+
+/// Who has, or had, acknowledged an alert.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct By {
@@ -113,9 +130,9 @@ pub(super) fn report(
 
 fn table(rows: &[Row], extended: bool, context: &Context<'_>) -> String {
     let mut table = Table::new(if extended {
-        &["Labels", "Result", "Taken By", "Since", "Until", "Comment", "Silence ID"]
+        &["Labels", "Result", "Acknowledged By", "Since", "Until", "Comment", "Silence ID"]
     } else {
-        &["Labels", "Result", "Taken By", "Until"]
+        &["Labels", "Result", "Acknowledged By", "Until"]
     });
     for Row { labels, result, by } in rows {
         let mut cells = vec![shown(labels), (*result).to_owned()];
@@ -144,7 +161,7 @@ mod tests {
             r#"{{"id":"1","status":{{"state":"{state}"}},"updatedAt":"2026-11-22T10:00:00Z","createdBy":"ann",
                 "startsAt":"2026-11-22T10:00:00Z","endsAt":"2026-11-22T18:00:00Z",{more}}}"#
         );
-        let taken = Taken::new(serde_json::from_str(&text).unwrap());
+        let taken = Acknowledged::new(serde_json::from_str(&text).unwrap());
         let labels = Pairs::from([("a".to_owned(), "b".to_owned())]);
         assert_eq!(taken.map(|taken| taken.labels), expected.then_some(labels), "{text}");
     }
