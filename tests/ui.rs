@@ -60,17 +60,21 @@ fn night() -> (Topology, Sink) {
 }
 
 /// One node without peers.
-struct Solo {
-    port: u16,
+pub(crate) struct Solo {
+    pub(crate) port: u16,
     _process: Process,
-    directory: TempDir,
+    pub(crate) directory: TempDir,
 }
 
 impl Solo {
     fn start(flags: &[&str], ready: &str) -> Self {
+        Self::with_config(&CONFIG.replace("SINK", "http://127.0.0.1:9/"), flags, ready)
+    }
+
+    pub(crate) fn with_config(config: &str, flags: &[&str], ready: &str) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
         let file = directory.path().join("alertmanager.yml");
-        std::fs::write(&file, CONFIG.replace("SINK", "http://127.0.0.1:9/")).expect("writable");
+        std::fs::write(&file, config).expect("writable");
         let port = free_port();
         let mut command = tocsin();
         command
@@ -88,7 +92,7 @@ impl Solo {
     }
 
     /// A page as a browser shows its text, more or less.
-    fn page(&self, path: &str) -> String {
+    pub(crate) fn page(&self, path: &str) -> String {
         let body = http::get(self.port, path).expect("the node answers").body;
         let signs =
             [("&#34;", "\""), ("&#39;", "'"), ("&#60;", "<"), ("&#62;", ">"), ("&#38;", "&")];
@@ -184,7 +188,7 @@ fn post_two(node: &Solo) {
 }
 
 #[test]
-fn an_alert_in_two_groups_is_counted_once() {
+fn an_alert_in_two_groups_is_listed_once() {
     let node = Solo::start(&[], "/-/ready");
     let alert =
         |team| json!({"labels": {"alertname": "Down", "severity": "critical", "team": team}});
@@ -193,9 +197,10 @@ fn an_alert_in_two_groups_is_counted_once() {
     assert_eq!(answer.expect("the node answers").status, 200);
     let page = eventually("the pager has both, the team one", Duration::from_secs(30), || {
         let page = node.page("/alerts");
-        (page.contains("data-count=\"2\"") && page.contains("data-count=\"1\"")).then_some(page)
+        (page.contains("data-count=\"2\"") && page.contains("also for db-oncall")).then_some(page)
     });
     assert!(page.contains("<b>2</b> active"), "{page}");
+    assert_eq!(page.matches("<li class=\"alert ").count(), 2, "{page}");
 }
 
 #[test]
@@ -377,6 +382,16 @@ fn silence_form_has_every_field() {
 }
 
 #[test]
+fn every_form_works_by_keyboard_and_by_mouse() {
+    for device in ["keyboard", "mouse"] {
+        let flags = ["--web.enable-receiver-test", "--alerts.heartbeat=alertname=Watchdog"];
+        let sink = Sink::start();
+        let node = Solo::with_config(&CONFIG.replace("SINK", &sink.url()), &flags, "/-/ready");
+        browse("form", &json!({"base": address(node.port), "device": device}));
+    }
+}
+
+#[test]
 fn who_takes_alerts_is_asked_once_and_seen_by_all() {
     let node = Solo::start(&[], "/-/ready");
     // Nobody is notified during the test.
@@ -401,7 +416,7 @@ fn links_of_messages(post: impl Fn(&serde_json::Value), sink: &Sink) -> Vec<Stri
     let alert = |name: &str, instance: &str| {
         json!({
             "labels": {"alertname": name, "instance": instance, "team": "web", "severity": "critical"},
-            "annotations": {"summary": format!("{name} on {instance}")},
+            "annotations": {"summary": format!("{name} on {instance}"), "runbook_url": "https://runbooks.example/"},
             "endsAt": "2099-01-01T00:00:00Z",
         })
     };
@@ -546,6 +561,8 @@ fn html_mail_can_be_read_on_a_phone_and_in_the_dark() {
         json!([alert("firing", full), alert("firing", json!({})), alert("resolved", json!({}))]);
     let resolved = json!([alert("resolved", json!({"summary": "The disk is full"}))]);
     let mails = json!({"firing": mail(&firing), "resolved": mail(&resolved)});
+    let first_link = mails["firing"].as_str().and_then(|html| html.split("</a>").next());
+    assert!(first_link.is_some_and(|link| link.ends_with(">I'm on it")), "{first_link:?}");
     browse(
         "mail",
         &json!({"base": "http://127.0.0.1:9", "mails": mails, "into": std::env::var("MAIL_PICTURES").ok()}),

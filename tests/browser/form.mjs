@@ -1,10 +1,12 @@
 // The form of silences: annotations, the first day of the week, the command line; and the button that copies.
+// With `device`, every form of the pages is used by keyboard alone, or by mouse.
 import { assert, eventually, given, test, violations } from './driver.mjs';
+import { post } from './seed.mjs';
 
 const { base } = given;
 const fresh = `${base}/silences/new?filter=${encodeURIComponent('{team="form"}')}`;
 
-await test(async (t) => {
+async function everyField(t) {
   for (const script of [true, false]) {
     const page = await t.page({ script });
     const names = page.locator('[name=annotation]');
@@ -80,4 +82,196 @@ await test(async (t) => {
   await bare.goto(`${base}/config`);
   assert.equal(await bare.locator('button:visible').count(), 0, 'nothing is offered that needs a script');
   await t.close(bare);
-});
+}
+
+const api = async (path) => (await fetch(`${base}/api/v2/${path}`)).json();
+const minutes = (from, to) => Math.round((new Date(to) - new Date(from)) / 60_000);
+
+/** Reaches controls with Tab and Shift+Tab, or with the pointer. */
+function user(page) {
+  const hasMouse = given.device === 'mouse';
+  const find = (selector) => page.locator(`${selector} >> visible=true`).first();
+  const reach = async (selector) => {
+    const key = (node) => {
+      if (node === document.activeElement) return '';
+      return node.compareDocumentPosition(document.activeElement) & Node.DOCUMENT_POSITION_FOLLOWING ? 'Shift+Tab' : 'Tab';
+    };
+    for (let presses = 0; presses < 200; presses += 1) {
+      const next = await find(selector).evaluate(key);
+      if (!next) return;
+      await page.keyboard.press(next);
+    }
+    assert.fail(`Tab does not reach ${selector}`);
+  };
+
+  return {
+    open: (path) => page.goto(`${base}/${path}`),
+    async see(selector) {
+      await find(selector).waitFor();
+      await page.waitForLoadState();
+    },
+    async press(selector, key = 'Enter') {
+      if (hasMouse) return find(selector).click();
+      await reach(selector);
+      return page.keyboard.press(key);
+    },
+    async type(selector, text) {
+      await (hasMouse ? find(selector).click() : reach(selector));
+      await page.keyboard.press('Control+A');
+      await page.keyboard.insertText(text);
+    },
+    async choose(selector, label) {
+      if (hasMouse) return find(selector).selectOption({ label });
+      await reach(selector);
+      const steps = await find(selector).evaluate((node, text) => [...node.options].findIndex((one) => one.text === text) - node.selectedIndex, label);
+      for (let step = 0; step < Math.abs(steps); step += 1) await page.keyboard.press(steps > 0 ? 'ArrowDown' : 'ArrowUp');
+    },
+  };
+}
+
+async function silenceForms(page, me) {
+  const saved = async (done) => {
+    await me.see(`.done:has-text("${done}")`);
+    const { startsAt, endsAt } = await api(`silence/${page.url().match(/[0-9a-f-]{36}/)[0]}`);
+    return minutes(startsAt, endsAt);
+  };
+  const open = async () => {
+    await me.open('silences/new?filter=team=form&creator=nina&comment=work');
+    await me.see('legend:has-text("Asia/Tokyo")');
+  };
+
+  for (const [text, computed, expected] of [['tomorrow 9:00 to 12:00', '3h', 180], ['15m', '15m', 15]]) {
+    await open();
+    await me.type('[name=length]', text);
+    await (given.device === 'mouse' ? me.press('[name=ends]') : page.keyboard.press('Tab'));
+    await page.locator(`[name=was_length][value="${computed}"]`).waitFor({ state: 'attached' });
+    await me.press('[value=save]');
+    assert.equal(await saved('created'), expected, text);
+  }
+
+  // The form is sent before the node has computed the end.
+  await open();
+  await page.route('**/silences/new', (route) => route.request().isNavigationRequest() && route.fallback());
+  await me.press('[name=quick][value="4h"]');
+  await me.press('[value=save]');
+  assert.equal(await saved('created'), 240);
+
+  await me.press('a:text-is("Edit")');
+  await me.see('legend:has-text("Asia/Tokyo")');
+  await me.type('[name=length]', '1h');
+  await me.press('[value=save]');
+  assert.equal(await saved('updated'), 60);
+  await me.press('[value=extend]');
+  assert.equal(await saved('extended'), 120);
+  await me.press('.ask summary');
+  await me.press('[value=expire]');
+  await saved('expired');
+
+  await me.open('silences');
+  await me.press('.silence [value=extend]');
+  assert.equal(await saved('extended'), 75);
+  const exported = JSON.stringify(await api('silences'));
+  await me.open('silences');
+  await me.press('.pick', 'Space');
+  await me.press('#bulk summary');
+  await me.press('#bulk [value=expire]');
+  await me.see('text=1 silence expired');
+
+  await me.open('silences/import');
+  await me.type('#json', exported);
+  await me.press('[value=look]');
+  await me.see('#h-found');
+  await me.press('[value=save]');
+  await me.see('text=1 silence imported');
+}
+
+async function acknowledgementForms(page, me) {
+  const owns = (name, length) => eventually(`${name} has one alert for ${length} min`, async () => {
+    const all = await api('acknowledgements');
+    const silence = all.length === 1 && await api(`silence/${all[0].silenceID}`);
+    return silence.createdBy === name && minutes(silence.updatedAt, silence.endsAt) === length;
+  });
+  const confirm = async (name, length) => {
+    await me.see('#who');
+    await me.type('[name=creator]', name);
+    await me.choose('[name=duration]', length);
+    await me.press('.save button');
+    await me.see(`.owner:has-text("${name}")`);
+  };
+
+  await me.open('alerts?filter=Down');
+  await me.press('.pick', 'Space');
+  await me.press('text=Acknowledge selected');
+  await confirm('ann', '1 h');
+  await owns('ann', 60);
+
+  await me.open('acknowledgements');
+  await me.press('.pick', 'Space');
+  await me.press('text=Take over selected');
+  await confirm('bob', '12 h');
+  await owns('bob', 720);
+
+  await me.open('settings');
+  await me.type('[name=defaultCreator]', 'eve');
+  await me.type('[name=leaveOut]', 'pod');
+  await me.choose('[name=theme]', 'dark');
+  await me.see('html[data-theme=dark]');
+
+  await me.open(`alerts/${(await api('acknowledgements'))[0].fingerprint}`);
+  await me.choose('[name=duration]', '30 min');
+  await me.press('.acts [name=takeover]');
+  await owns('eve', 30);
+  await me.see('dd:has-text("acknowledged by eve until")');
+  assert.doesNotMatch(await page.locator('main').innerText(), /UTC/, 'all times are in one zone');
+
+  await me.open('acknowledgements');
+  await me.press('.silence [name=withdraw]');
+  await me.see('text=No acknowledgements');
+  await me.open('alerts?filter=Down');
+  await me.press('.alert [name=take]');
+  await owns('eve', 480);
+  await me.press('.pick', 'Space');
+  await me.press('text=Silence selected');
+  await me.see('text=Affected alerts: 1');
+}
+
+async function otherForms(page, me) {
+  for (const path of ['silences', 'acknowledgements', 'groups', 'history', 'report', 'alerts']) {
+    await me.open(path);
+    await me.type('#filter', 'nothing');
+    await me.press('.filters button');
+    await page.waitForURL(/filter=nothing/);
+    await me.see('text=match this filter');
+  }
+
+  await me.press('#views summary');
+  await me.type('#views input', 'mine');
+  await me.press('#views form button');
+  await me.see('.view:has-text("mine")');
+
+  await me.open('routes');
+  await me.type('#labels', 'team=db');
+  await me.press('.filters button');
+  await me.see('#answer:has-text("db-oncall")');
+  await me.press('.ask summary');
+  await me.press('.ask button');
+  await me.see('.trials .sent');
+
+  await eventually('the heartbeat is known', async () => (await (await fetch(`${base}/status`)).text()).includes('name="forget"'));
+  await me.open('status');
+  await me.press('[name=forget]');
+  await me.see('text=No source of');
+}
+
+async function everyForm(t) {
+  const alerts = [['Down', 'a'], ['Down', 'b'], ['Watchdog', 'c']];
+  await post(base, alerts.map(([alertname, instance]) => ({ labels: { alertname, instance }, endsAt: '2099-01-01T00:00:00Z' })));
+
+  for (const forms of [silenceForms, acknowledgementForms, otherForms]) {
+    const page = await t.page({ zone: 'Asia/Tokyo' });
+    await forms(page, user(page));
+    await t.close(page);
+  }
+}
+
+await test(given.device ? everyForm : everyField);

@@ -14,7 +14,7 @@ const taken = async () => {
 await test(async (t) => {
   for (const address of nodes.flatMap((node) => links.map((link) => node + link))) {
     const text = await (await get(address)).text();
-    assert.match(text, /Who takes (this alert|these 2 alerts)\?/, address);
+    assert.match(text, /Acknowledge (this alert|these 2 alerts)\?/, address);
     assert.ok(!text.includes('came later'), 'another message is about that one');
   }
   assert.deepEqual(await taken(), [], 'mail scanners and chats fetch links');
@@ -32,22 +32,24 @@ await test(async (t) => {
     };
     await phone.goto(base + links[at]);
     assert.equal(await phone.locator('.affected > li').count(), count);
-    assert.match(await phone.locator('main').innerText(), /Notifies pager in \d+ min unless somebody takes it/);
+    assert.match(await phone.locator('main').innerText(), /Notifies pager in \d+ min unless somebody acknowledges it/);
     await look('free');
     const button = phone.locator('main button:has-text("I\'m on it")');
     const { y, height } = await button.boundingBox();
     assert.ok(y + height <= 740, 'the button is seen at once');
+    const runbook = await phone.locator('.affected a:text-is("Runbook")').first().boundingBox();
+    assert.ok(runbook.y < y, 'the alert and its runbook stand above the button');
     if (user) assert.equal(await phone.locator('[name=creator]').count(), 0, 'the login says who it is');
     else await phone.locator('[name=creator]').fill('nina');
     await button.click();
-    await phone.locator('h1:has-text("Somebody is on it")').waitFor();
-    assert.match(await phone.locator('main').innerText(), new RegExp(`taken\\s+by\\s+${user ?? 'nina'}`));
+    await phone.locator(`h1:has-text("Acknowledged by ${user ?? 'nina'}")`).waitFor();
+    assert.match(await phone.locator('main').innerText(), new RegExp(`acknowledged\\s+by\\s+${user ?? 'nina'}`));
     assert.ok(!(await phone.locator('main').innerText()).includes('Notifies'));
     assert.equal(await button.count(), 0);
     await look('taken');
     assert.equal(await of(), count);
     for (const node of nodes) {
-      await eventually('every node knows it', async () => (await (await get(node + links[at])).text()).includes('Somebody is on it'));
+      await eventually('every node knows it', async () => (await (await get(node + links[at])).text()).includes('Acknowledged by'));
     }
     await phone.locator('button:has-text("Withdraw")').first().click();
     await button.waitFor();
@@ -62,6 +64,18 @@ await test(async (t) => {
       await look('over');
     }
     await t.close(phone);
+  }
+
+  // With a user, a reload has replaced the message's group.
+  if (!user) {
+    const page = await t.page();
+    await page.goto(base + links[0]);
+    await page.locator('#joined:has-text("1 more alert has joined") button').click();
+    await page.locator('.affected:has-text("came later")').waitFor();
+    await page.locator('[name=creator]').fill('nina');
+    await page.locator('.save button').click();
+    await eventually('the later alert is acknowledged', async () => (await taken()).filter((one) => one === 'Full').length === 2);
+    await t.close(page);
   }
   assert.equal((await get(`${base}/ack/nothing`)).status, 404);
 });

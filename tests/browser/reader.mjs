@@ -11,7 +11,7 @@ await test(async (t) => {
   const { id } = silences.find(({ status }) => status.state === 'active');
   for (const script of [true, false]) {
     const page = await t.page({ script, headers: login('eve') });
-    for (const path of ['alerts', `alerts/${alert.fingerprint}`, 'silences', 'silences?state=expired', `silences/${id}`, 'routes', 'groups', 'silences/new', `silences/${id}/edit`, 'silences/import']) {
+    for (const path of ['alerts', `alerts/${alert.fingerprint}`, 'silences', 'acknowledgements', 'silences?state=expired', `silences/${id}`, 'routes', 'groups', 'silences/new', `silences/${id}/edit`, 'silences/import']) {
       await page.goto(`${base}/${path}`);
       assert.equal(await page.locator('form[method=post], .pick, .act, a[href*="silences/new"], a[href$="/edit"]').count(), 0, path);
       assert.match(await page.locator('#top').innerText(), /eve: read only/, path);

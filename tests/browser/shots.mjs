@@ -15,6 +15,7 @@ await test(async (t) => {
   const pages = {
     alerts: 'alerts', every: 'alerts?silenced=true&inhibited=true&muted=true', alert: `alerts/${alert.fingerprint}`,
     silences: 'silences', silence: `silences/${active.id}`, new: `silences/new?alert=${alert.fingerprint}`,
+    acknowledgements: 'acknowledgements', preview: `alerts/${alert.fingerprint}?preview=true#h-preview`,
     report: 'report', groups: 'groups', history: 'history', routes: 'routes?labels=alertname=DiskFull severity=critical team=db', status: 'status',
     import: 'silences/import', config: 'config', settings: 'settings', help: 'help', inhibitions: 'inhibitions', missing: 'nowhere',
   };

@@ -24,13 +24,13 @@ await test(async (t) => {
   await phone.locator('[name=creator]').fill('nina');
   await phone.locator('[name=comment]').fill('the relay is stuck');
   await phone.locator(`main ${mine}`).click();
-  const taken = phone.locator('.alert.taken:has-text("QueueGrows")');
-  assert.match(await taken.innerText(), /taken\s+by\s+nina .*: the relay is stuck/);
+  const taken = phone.locator('.alert.acknowledged:has-text("QueueGrows")');
+  assert.match(await taken.innerText(), /acknowledged\s+by\s+nina .*: the relay is stuck/);
   const [made] = await acknowledgements();
   assert.deepEqual([made.createdBy, made.comment, made.matchers.length], ['nina', "I'm on it: the relay is stuck", 5]);
   assert.ok(made.matchers.every(({ isEqual, isRegex }) => isEqual && !isRegex));
   await taken.locator('a.name').click();
-  assert.match(await phone.locator('main').innerText(), /taken\s+by\s+nina/);
+  assert.match(await phone.locator('main').innerText(), /acknowledged\s+by\s+nina/);
   await phone.locator('button:has-text("Withdraw")').click();
   await phone.locator(`.acts ${mine}`).waitFor();
   assert.equal((await acknowledgements()).length, 0);
@@ -51,25 +51,25 @@ await test(async (t) => {
     await page.locator('[name=creator]').fill('omar');
     await look(page, `name-${theme}-${width}`);
     await page.locator(`main ${mine}`).click();
-    await eventually('the group is taken', async () => (await group.locator('.alert.taken').count()) === 3);
+    await eventually('the group is taken', async () => (await group.locator('.alert.acknowledged').count()) === 3);
     assert.equal((await acknowledgements()).length, 3, 'each alert has one of its own');
     assert.match(await group.locator('.about').innerText(), /pager\s+will not be notified/);
     assert.match(page.url(), /filter=/, 'the filter stays');
 
     await page.locator(`.group:has-text("LongQueue") .alert ${mine}`).click();
-    await page.locator('.group:has-text("LongQueue") .alert.taken >> text=omar').waitFor();
+    await page.locator('.group:has-text("LongQueue") .alert.acknowledged >> text=omar').waitFor();
     await look(page, `taken-${theme}-${width}`);
     await post(base, [fires({ instance: 'db-4:9100' })]);
-    await onceShown(page, 'the next one is nobody\'s', async () => (await group.locator('.alert:not(.taken)').count()) === 1);
+    await onceShown(page, 'the next one is nobody\'s', async () => (await group.locator('.alert:not(.acknowledged)').count()) === 1);
     assert.match(await group.locator('.about').innerText(), /pager\s+not notified/);
 
-    await page.locator('.toggle.taken').click();
+    await page.locator('.toggle.acknowledged').click();
     await eventually('only what nobody has taken is left', async () => (await page.locator('.alert').count()) === 1);
-    await page.locator('.toggle.taken').click();
+    await page.locator('.toggle.acknowledged').click();
     await eventually('all are back', async () => (await page.locator('.alert').count()) === 5);
     await group.locator(`.about ${mine}`).click();
     await group.locator('.about button:has-text("Withdraw")').click();
-    await eventually('the group is given back', async () => (await group.locator('.alert:not(.taken)').count()) === 4);
+    await eventually('the group is given back', async () => (await group.locator('.alert:not(.acknowledged)').count()) === 4);
     for (const { id } of await acknowledgements()) await expire(base, id);
     await t.close(page);
   }

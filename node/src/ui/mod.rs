@@ -10,8 +10,8 @@ pub(crate) use parts::frame::not_found;
 
 use crate::api::ApiError;
 use pages::{
-    acknowledge, alert, alerts, config, form, groups, heartbeats, history, import, inhibitions,
-    message, report, routes, settings, silences, status,
+    acknowledge, acknowledgements, alert, alerts, config, form, groups, heartbeats, history,
+    import, inhibitions, message, report, routes, settings, silences, status,
 };
 use parts::{assets, sse};
 
@@ -33,6 +33,10 @@ crate::api::routes! { |app, request, body|
     "/ui/silences": ["silences"] => {
         GET => Ok(silences::page(app, request)),
         POST => Ok(silences::bulk(app, request, body).await),
+    }
+    "/ui/acknowledgements": ["acknowledgements"] => {
+        GET => Ok(acknowledgements::page(app, request)),
+        POST => Ok(acknowledgements::post(app, request, body).await),
     }
     "/ui/silences/new": ["silences", "new"] => {
         GET => Ok(form::page(app, request, None)),

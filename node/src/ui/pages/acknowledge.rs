@@ -1,59 +1,141 @@
-//! The buttons *I'm on it* and *Withdraw*, and the page that asks who it is. Who takes an alert makes a silence for it alone.
+//! The buttons that acknowledge, take over and withdraw, and the page that confirms them.
+//!
+//! A button's name is its [`AckAction`]. Its value selects alerts: fingerprints between commas,
+//! `selected` for the ticked rows, `owner-NAME`, or a word that its page knows, such as `all`.
 
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use askama::Template;
-use futures_util::{StreamExt as _, stream};
-use http::Response;
+use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
-use tocsin_core::label::{Fingerprint, Labels};
-use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, SilenceInput};
+use tocsin_core::label::Fingerprint;
+use tocsin_core::ownership::AckRequest;
+use tocsin_core::silence::ACKNOWLEDGEMENT_LENGTH;
 use tocsin_core::time;
+use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
 use super::silences::{form as read_form, status_of};
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::{AlertView, SilenceError};
-use crate::ui::parts::frame::{Frame, error, page as answer, see_other};
-use crate::ui::parts::group_state::upcoming;
+use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
+use crate::ui::parts::frame::{Frame, error, not_found, page as answer, see_other};
+use crate::ui::parts::group_state::{DueReceiver, upcoming};
 use crate::ui::parts::labels::{self, AlertRow};
-use crate::ui::parts::params::AlertsParams;
-use crate::ui::parts::survey::Survey;
-use crate::ui::parts::when::When;
+use crate::ui::parts::owners::{LengthChoice, lengths};
+use crate::ui::parts::params::{Age, AlertsParams};
+use crate::ui::parts::survey::{Survey, TextCounts};
 
-/// Silences that are written at the same time.
-const WRITES_MAX: usize = 64;
-
-/// Alerts that the page lists.
+/// Alerts that the page lists, and those of them that are not folded.
 const ROWS_MAX: usize = 100;
+const OPEN_ROWS_MAX: usize = 2;
+/// Alert names that the page counts above the list.
+const NAMES_MAX: usize = 10;
+/// Owners that the heading names.
+const OWNERS_MAX: usize = 3;
 
-/// Lists alerts with those who are on them, and asks who takes the others.
-#[derive(Template)]
-#[template(path = "acknowledge.html", whitespace = "minimize")]
-struct AcknowledgePage<'a> {
-    f: Frame,
-    asked: Asked<'a>,
-    /// Who asks; empty if that is not known.
-    name: &'a str,
-    rows: Vec<AlertRow>,
-    /// How many alerts there are, with those that have no row.
-    count: usize,
-    /// How many of them nobody has taken.
-    free: usize,
-    /// How long it lasts.
-    length: String,
-    upcoming: Vec<(Box<str>, When)>,
+/// The value of a button for all alerts of its page.
+pub(super) const ALL: &str = "all";
+const SELECTED: &str = "selected";
+const OWNER: &str = "owner-";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AckAction {
+    Acknowledge,
+    TakeOver,
+    Withdraw,
 }
 
-/// What the form of the page sends.
-pub(super) struct Asked<'a> {
-    /// Where it goes, relative to the start page.
+impl AckAction {
+    fn field(self) -> &'static str {
+        match self {
+            Self::Acknowledge => "take",
+            Self::TakeOver => "takeover",
+            Self::Withdraw => "withdraw",
+        }
+    }
+}
+
+/// A pressed button, which the form of the page sends again.
+pub(super) struct AckButton {
+    /// The address of the button's page, relative to the start page.
     pub(super) to: String,
-    pub(super) take: &'a str,
-    pub(super) seen: &'a str,
-    /// Whether the page is at that address, and not the answer to a button of another one.
-    pub(super) is_page: bool,
+    pub(super) action: AckAction,
+    pub(super) value: String,
+    /// When the button's page was rendered; later alerts are not covered.
+    pub(super) seen: Timestamp,
+}
+
+/// Lists alerts, and asks for name, duration and comment.
+#[derive(Template)]
+#[template(path = "acknowledge.html", whitespace = "minimize")]
+pub(super) struct AcknowledgePage<'a> {
+    f: Frame,
+    button: AckButton,
+    /// Only on the page of a message: unacknowledged alerts that have joined its group since.
+    pub(super) joined: Option<usize>,
+    /// The visitor; empty if not known.
+    name: &'a str,
+    rows: Vec<AlertRow>,
+    /// How many of the alerts have each name.
+    names: TextCounts,
+    /// All alerts, and those that the button would change.
+    count: usize,
+    affected: usize,
+    owners: String,
+    lengths: Vec<LengthChoice>,
+    upcoming: Vec<DueReceiver>,
+}
+
+impl<'a> AcknowledgePage<'a> {
+    pub(super) fn new(
+        app: &App,
+        request: &'a HttpRequest<'_>,
+        f: Frame,
+        button: AckButton,
+        alerts: &[Fingerprint],
+    ) -> Self {
+        let mut rows = Vec::new();
+        app.engine.each_alert(&app.engine.in_order(alerts, ROWS_MAX), |view| {
+            rows.push(labels::row(&app.engine, view, "", request.now));
+        });
+        labels::name_inhibitors(&app.engine, rows.iter_mut());
+
+        let mut names = TextCounts::default();
+        app.engine.each_wanted(&AlertQuery::default(), alerts, |view| {
+            names.add(view.alert.label("alertname"));
+        });
+
+        let acknowledged = acknowledged(app, alerts);
+        let owners = BTreeSet::from_iter(acknowledged.iter().map(|one| &*one.silence.created_by));
+
+        Self {
+            f,
+            joined: None,
+            name: known_name(app, request).unwrap_or_default(),
+            rows,
+            names,
+            count: alerts.len(),
+            affected: affected(app, button.action, alerts.to_vec()).len(),
+            owners: Vec::from_iter(owners.into_iter().take(OWNERS_MAX)).join(", "),
+            lengths: lengths(app),
+            upcoming: upcoming(app, app.engine.upcoming(alerts), request.now),
+            button,
+        }
+    }
+
+    fn takes_over(&self) -> bool {
+        self.button.action == AckAction::TakeOver
+    }
+
+    /// Keeps a duration that was chosen beside the button.
+    fn preselect(&mut self, duration: &str) {
+        let Ok(duration) = parse_duration(duration) else { return };
+        for choice in &mut self.lengths {
+            choice.is_default = choice.seconds == duration.as_secs();
+        }
+    }
 }
 
 /// A button of the alerts page, whose parameters are in the address.
@@ -63,11 +145,17 @@ pub(crate) async fn on_list(
     body: Incoming,
 ) -> Response<Body> {
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
-    let chosen = |value: &str, seen| match value.strip_prefix("group-") {
-        Some(id) if !id.is_empty() => group(app, &params, id, seen),
-        _ => one(value),
+    let select = |value: &str, seen| {
+        let mut params = params.clone();
+        if value != ALL {
+            params.of = value.strip_prefix("group-").filter(|id| !id.is_empty())?.to_owned();
+        } else if params.age == Age::Recent {
+            // Folded alerts match the filter too.
+            params.age = Age::Any;
+        }
+        Some(listed(app, &params, seen))
     };
-    act(app, request, params.link(), body, chosen).await
+    act(app, request, params.link(), body, select).await
 }
 
 /// A button of an alert's page.
@@ -78,18 +166,18 @@ pub(crate) async fn on_alert(
     body: Incoming,
 ) -> Response<Body> {
     let Ok(fingerprint) = fingerprint.parse::<Fingerprint>() else {
-        return crate::ui::parts::frame::not_found(app, request);
+        return not_found(app, request);
     };
-    act(app, request, format!("alerts/{fingerprint}"), body, |value, _| one(value)).await
+    act(app, request, format!("alerts/{fingerprint}"), body, |_, _| None).await
 }
 
-/// Does what the button says and leads back to the page. `chosen` answers the alerts that a value means on a page of that time.
+/// Does what a button says and leads back to its page. `select` reads the page's own values.
 pub(super) async fn act(
     app: &Arc<App>,
     request: &HttpRequest<'_>,
     to: String,
     body: Incoming,
-    chosen: impl Fn(&str, Timestamp) -> Vec<Fingerprint>,
+    select: impl Fn(&str, Timestamp) -> Option<Vec<Fingerprint>>,
 ) -> Response<Body> {
     let text = match read_form(app, request, body).await {
         Ok(text) => text,
@@ -98,26 +186,97 @@ pub(super) async fn act(
     let form = Query::parse(&text);
     let f = Frame::new(app, request, "alerts", "");
     let back = format!("{}{to}", f.root);
-    let (take, seen) = (form.last("take"), form.last("seen"));
-    let results = if take.is_empty() {
-        withdraw(app, &chosen(form.last("withdraw"), request.now)).await
+
+    let button = AckButton::read(&form, to, request.now);
+    let action = button.action;
+    let alerts = select(&button.value, button.seen).unwrap_or_else(|| button.alerts(app));
+    let alerts = affected(app, action, alerts);
+    let name = known_name(app, request).unwrap_or(form.last("creator").trim());
+
+    let result = if alerts.is_empty() {
+        Ok(())
+    } else if action == AckAction::Withdraw {
+        app.engine
+            .withdraw(&acknowledged(app, &alerts))
+            .await
+            .map(drop)
+            .map_err(|error| failure(&error))
+    } else if name.is_empty() || needs_confirmation(&form, action) {
+        let mut page = AcknowledgePage::new(app, request, f, button, &alerts);
+        page.preselect(form.last("duration"));
+        return answer(request, &page);
     } else {
-        let alerts = chosen(take, seen.parse().unwrap_or(request.now));
-        let name = known_name(app, request).unwrap_or(form.last("creator").trim());
-        if name.is_empty() {
-            return ask(app, request, f, Asked { to, take, seen, is_page: false }, &alerts);
-        }
-        let ends_at = time::add(request.now, ACKNOWLEDGEMENT_LENGTH);
-        take_all(app, &alerts, name, form.last("comment").trim(), ends_at).await
+        store(app, alerts, &read_request(&form, name, action, request.now), request.now).await
     };
-    let count = results.len();
-    let mut mistakes = results.into_iter().filter_map(Result::err);
-    let Some(first) = mistakes.next() else { return see_other(&back) };
-    let title = match (mistakes.count() + 1, count) {
-        (1, 1) => "This has failed".to_owned(),
-        (failed, count) => format!("This has failed for {failed} of {count} alerts"),
+
+    match result {
+        Ok(()) => see_other(&back),
+        Err((status, text)) => error(app, request, status, "This has failed", &text),
+    }
+}
+
+impl AckButton {
+    fn read(form: &Query<'_>, to: String, now: Timestamp) -> Self {
+        let is_pressed = |action: &AckAction| !form.last(action.field()).is_empty();
+        let action = [AckAction::Acknowledge, AckAction::TakeOver]
+            .into_iter()
+            .find(is_pressed)
+            .unwrap_or(AckAction::Withdraw);
+        let value = match form.last(action.field()) {
+            SELECTED => Vec::from_iter(form.all("alert")).join(","),
+            value => value.to_owned(),
+        };
+
+        Self { to, action, value, seen: form.last("seen").parse().unwrap_or(now) }
+    }
+
+    /// The alerts of a value that means the same on every page.
+    fn alerts(&self, app: &App) -> Vec<Fingerprint> {
+        let Some(owner) = self.value.strip_prefix(OWNER) else {
+            return self.value.split(',').filter_map(|text| text.parse().ok()).collect();
+        };
+
+        let all = app.engine.acknowledged().into_iter();
+        all.filter(|one| *one.silence.created_by == *owner).map(|one| one.alert).collect()
+    }
+}
+
+/// Buttons for many alerts lead to the page first, whose form has a duration.
+fn needs_confirmation(form: &Query<'_>, action: AckAction) -> bool {
+    let value = form.last(action.field());
+    let is_direct = value.starts_with("group-") || value.parse::<Fingerprint>().is_ok();
+    !is_direct && form.last("duration").is_empty()
+}
+
+/// An invalid duration is read as 0, which [`AckRequest::check`] refuses.
+fn read_request(form: &Query<'_>, name: &str, action: AckAction, now: Timestamp) -> AckRequest {
+    let length = match form.last("duration") {
+        "" => ACKNOWLEDGEMENT_LENGTH,
+        text => parse_duration(text).unwrap_or_default(),
     };
-    error(app, request, status_of(&first), &title, &first.to_string())
+
+    AckRequest {
+        by: name.to_owned(),
+        reason: form.last("comment").trim().to_owned(),
+        ends_at: time::add(now, length),
+        take_over: action == AckAction::TakeOver,
+    }
+}
+
+async fn store(
+    app: &App,
+    alerts: Vec<Fingerprint>,
+    request: &AckRequest,
+    now: Timestamp,
+) -> Result<(), (StatusCode, String)> {
+    request.check(now).map_err(|text| (StatusCode::BAD_REQUEST, text))?;
+
+    let results = app.engine.acknowledge(alerts, request).await.map_err(|error| failure(&error))?;
+    results.refusal().map_or(Ok(()), |text| Err((StatusCode::BAD_REQUEST, text)))
+}
+
+fn failure(error: &SilenceError) -> (StatusCode, String) {
+    (status_of(error), error.to_string())
 }
 
 /// The name of the visitor, if a proxy or the login vouches for it.
@@ -126,76 +285,32 @@ fn known_name<'a>(app: &App, request: &'a HttpRequest<'_>) -> Option<&'a str> {
     request.vouched_creator(app).or_else(login)
 }
 
-/// The page that asks who takes these alerts.
-pub(super) fn ask(
-    app: &App,
-    request: &HttpRequest<'_>,
-    f: Frame,
-    asked: Asked<'_>,
-    alerts: &[Fingerprint],
-) -> Response<Body> {
-    let mut rows = Vec::new();
-    app.engine.each_alert(&alerts[..alerts.len().min(ROWS_MAX)], |view| {
-        rows.push(labels::row(&app.engine, view, "", request.now));
-    });
-    labels::name_inhibitors(&app.engine, rows.iter_mut());
-    let mut free = 0;
-    each_free(app, alerts, |_| free += 1);
-    let name = known_name(app, request).unwrap_or_default();
-    let (count, upcoming) = (alerts.len(), upcoming(app.engine.upcoming(alerts), request.now));
-    let length = time::span(app.engine.options().silence_rules().allowed(ACKNOWLEDGEMENT_LENGTH));
-    answer(request, &AcknowledgePage { f, asked, name, rows, count, free, length, upcoming })
+/// The alerts that the alerts page lists now, and also did at `seen`.
+fn listed(app: &App, params: &AlertsParams, seen: Timestamp) -> Vec<Fingerprint> {
+    let groups = Survey::take(app, params).groups;
+    let alerts =
+        Vec::from_iter(groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert));
+
+    let AlertsParams { silenced, inhibited, .. } = *params;
+    app.engine.listed_at(
+        &alerts,
+        &AlertQuery { silenced, inhibited, ..AlertQuery::default() },
+        seen,
+    )
 }
 
-/// The alert with this fingerprint.
-pub(super) fn one(value: &str) -> Vec<Fingerprint> {
-    value.parse().into_iter().collect()
+fn acknowledged(app: &App, alerts: &[Fingerprint]) -> Vec<AcknowledgedAlert> {
+    let wanted = HashSet::<_>::from_iter(alerts);
+    let mut found = app.engine.acknowledged();
+    found.retain(|one| wanted.contains(&one.alert));
+    found
 }
 
-/// The alerts of a group of the alerts page that fired when it was `seen`.
-fn group(app: &App, params: &AlertsParams, id: &str, seen: Timestamp) -> Vec<Fingerprint> {
-    let groups = Survey::take(app, &AlertsParams { of: id.to_owned(), ..params.clone() }).groups;
-    let facts = groups.iter().flat_map(|group| &group.facts);
-    facts.filter(|fact| fact.starts_at <= seen).map(|fact| fact.alert).collect()
-}
-
-/// Reads the alerts that nobody has taken.
-fn each_free(app: &App, alerts: &[Fingerprint], mut visit: impl FnMut(&AlertView<'_>)) {
-    let taken = app.engine.acknowledgements();
-    app.engine.each_alert(alerts, |view| {
-        if !view.silenced_by.iter().any(|id| taken.contains_key(id)) {
-            visit(view);
-        }
-    });
-}
-
-/// Takes the alerts that nobody has taken.
-async fn take_all(
-    app: &App,
-    alerts: &[Fingerprint],
-    name: &str,
-    why: &str,
-    ends_at: Timestamp,
-) -> Vec<Result<(), SilenceError>> {
-    let mut inputs = Vec::with_capacity(alerts.len());
-    each_free(app, alerts, |view| {
-        let labels = Labels::new(view.alert.labels());
-        inputs.push(SilenceInput::acknowledgement(&labels, name, why, ends_at));
-    });
-    let writes =
-        inputs.into_iter().map(async |input| app.engine.set_silence(input).await.map(drop));
-    stream::iter(writes).buffer_unordered(WRITES_MAX).collect().await
-}
-
-async fn withdraw(app: &App, alerts: &[Fingerprint]) -> Vec<Result<(), SilenceError>> {
-    let taken = app.engine.acknowledgements();
-    let mut ids = Vec::new();
-    app.engine.each_alert(alerts, |view| {
-        ids.extend(view.silenced_by.iter().filter(|id| taken.contains_key(*id)).cloned());
-    });
-    match app.engine.expire_silences(&ids).await {
-        // Somebody else has ended them.
-        Ok(_) | Err(SilenceError::NotFound) => Vec::new(),
-        Err(error) => vec![Err(error)],
+/// The alerts that an action is about: acknowledging leaves alerts with an owner alone.
+fn affected(app: &App, action: AckAction, mut alerts: Vec<Fingerprint>) -> Vec<Fingerprint> {
+    if action == AckAction::Acknowledge {
+        let owned = HashSet::<_>::from_iter(app.engine.acknowledged().iter().map(|one| one.alert));
+        alerts.retain(|alert| !owned.contains(alert));
     }
+    alerts
 }

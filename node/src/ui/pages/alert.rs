@@ -16,10 +16,11 @@ use crate::config::preview::NotificationPreview;
 use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
 use crate::ui::parts::explanation::AlertFacts;
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
-use crate::ui::parts::group_state::{GroupState, group_state, upcoming};
+use crate::ui::parts::group_state::{DueReceiver, GroupState, group_state, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip};
 use crate::ui::parts::life::{self, ShownLife};
 use crate::ui::parts::link;
+use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::timeline::{Draft, Timeline};
 use crate::ui::parts::when::{When, exact};
 
@@ -36,7 +37,8 @@ struct AlertPage {
     updated: When,
     ends: When,
     /// Receivers that have not been notified yet, and when they will be.
-    upcoming: Vec<(Box<str>, When)>,
+    upcoming: Vec<DueReceiver>,
+    lengths: Vec<LengthChoice>,
     groups: Vec<GroupState>,
     timeline: Timeline,
     lives: Vec<ShownLife>,
@@ -109,7 +111,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             starts: When::moment(times.starts_at),
             updated: When::distance(times.updated_at, request.now),
             ends: When::distance(times.ends_at, request.now),
-            upcoming: upcoming(coming, request.now),
+            upcoming: upcoming(app, coming, request.now),
+            lengths: lengths(app),
             groups,
             timeline: Timeline::draw("What happened", lanes, request.now),
             lives: life::shown(lives),
@@ -139,7 +142,8 @@ fn explained(
 ) -> Vec<GroupState> {
     let engine = &app.engine;
     let silences = silenced_by.iter().filter_map(|id| engine.silence(id));
-    let (taken, silenced): (Vec<_>, Vec<_>) = silences.partition(|one| one.is_acknowledgement());
+    let (acknowledged, silenced): (Vec<_>, Vec<_>) =
+        silences.partition(|one| one.is_acknowledgement());
     let explain = |group: &&GroupView| {
         let mut state = group_state(app, group, now);
         let is_here =
@@ -155,7 +159,7 @@ fn explained(
         let facts = AlertFacts {
             notified: noted.map(|at| When::distance(at, now)).or_else(listed),
             upcoming: upcoming.map(|one| When::distance(one.at, now)),
-            is_taken: !taken.is_empty(),
+            is_acknowledged: !acknowledged.is_empty(),
             silenced_until: silenced.iter().map(|one| one.ends_at).max().map(When::moment),
             is_inhibited,
         };
@@ -172,12 +176,12 @@ fn firing(starts: Timestamp, updated: Timestamp, now: Timestamp) -> Draft {
     lane
 }
 
-/// Who has taken an alert with these labels, and what has silenced it, now or within the last day.
+/// The acknowledgements and silences of an alert within the last day.
 fn silences(app: &App, set: &Labels, now: Timestamp) -> Vec<Draft> {
     let mut found = app.engine.find_silences(|one| one.matches(set) && one.starts_at < now);
     found.sort_by_key(|one| std::cmp::Reverse(one.ends_at));
     let day = jiff::SignedDuration::from_hours(24);
-    let (taken, silenced): (Vec<_>, Vec<_>) = found
+    let (acknowledged, silenced): (Vec<_>, Vec<_>) = found
         .into_iter()
         .take(SILENCES_MAX)
         .filter(|one| now.duration_since(one.ends_at) < day)
@@ -193,7 +197,7 @@ fn silences(app: &App, set: &Labels, now: Timestamp) -> Vec<Draft> {
         }
         Some(lane).filter(|lane| !lane.spans.is_empty())
     };
-    [lane("taken", taken), lane("silenced", silenced)].into_iter().flatten().collect()
+    [lane("acknowledged", acknowledged), lane("silenced", silenced)].into_iter().flatten().collect()
 }
 
 /// The rules by which one alert inhibits another, as text.

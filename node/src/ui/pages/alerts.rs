@@ -1,13 +1,14 @@
 //! `/alerts`, which is also the start page: firing alerts in groups, the most severe first. Many groups are collapsed to a line each.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use askama::Template;
 use http::Response;
 use jiff::Timestamp;
+use tocsin_core::label::Fingerprint;
 use tocsin_core::matcher::Matcher;
-use tocsin_core::route::RouteRef;
+use tocsin_core::route::Routes;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::web::Body;
 
@@ -20,8 +21,9 @@ use crate::ui::parts::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state}
 use crate::ui::parts::labels::{self, AlertRow, Chip, severity_class};
 use crate::ui::parts::life::{LastEvent, last_events};
 use crate::ui::parts::link;
+use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::{Age, AlertsParams, Sort};
-use crate::ui::parts::survey::{self, LabelCounts, Severity, Survey, SurveyGroup};
+use crate::ui::parts::survey::{self, GroupRoute, LabelCounts, Severity, Survey, SurveyGroup};
 use crate::ui::parts::when::When;
 
 /// Bounds of one page.
@@ -70,7 +72,12 @@ struct AlertsPage {
     names: Vec<String>,
     items: Vec<ListItem>,
     is_collapsed: bool,
-    overview: Vec<(Chip, usize)>,
+    overview: Vec<CommonLabel>,
+    /// Alerts that *Acknowledge all* covers.
+    unacknowledged: usize,
+    owners: Vec<AlertOwner>,
+    /// Acknowledged alerts that pass the filter and have resolved.
+    resolved: usize,
     /// Alerts of the last week that pass the filter, if none fires.
     last_events: Vec<LastEvent>,
     /// Link to all of these.
@@ -92,6 +99,14 @@ enum ListItem {
     Group(Box<ShownGroup>),
     /// The old alerts of a severity, and their names.
     Folded(SeverityCount, String),
+}
+
+/// A label that many alerts have.
+struct CommonLabel {
+    chip: Chip,
+    percent: usize,
+    /// Link to the alerts with this label, grouped by alert name.
+    to: String,
 }
 
 /// A state that can be shown or hidden.
@@ -144,12 +159,22 @@ struct ShownGroup {
     /// Link to this group alone.
     to: String,
     silence: String,
-    /// Whether somebody is on each of its alerts.
-    is_taken: bool,
+    /// How many of its alerts are acknowledged, and by whom.
+    acknowledged: usize,
+    owners: String,
     key: String,
 }
 
 impl ShownGroup {
+    fn is_acknowledged(&self) -> bool {
+        self.acknowledged == self.count
+    }
+
+    /// The next escalation among its rows.
+    fn escalation(&self) -> Option<When> {
+        self.rows.iter().filter_map(|row| Some(row.escalation.as_ref()?.1)).min()
+    }
+
     fn class(&self) -> &'static str {
         severity_class(self.rank)
     }
@@ -182,10 +207,19 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         .filter(|(name, _)| *name == "filter")
         .map(|(name, text)| (*name, text.as_str()));
     let history = format!("history{}#h-alerts", link::query(filters));
+
+    let acknowledged = app.engine.acknowledged();
+    let resolved = acknowledged.iter().filter(|one| one.resolved_at.is_some());
+    // A single group has its own button, and an invalid filter lists more than was meant.
+    let offers_all = params.of.is_empty() && params.mistakes.is_empty();
+
     answer(
         request,
         &AlertsPage {
             total: survey.total,
+            unacknowledged: if offers_all { survey.unacknowledged } else { 0 },
+            owners: owners(&acknowledged, "alerts", |name| survey.owners.contains(name)),
+            resolved: resolved.filter(|one| params.passes_acknowledged(one)).count(),
             suppressed: survey.suppressed,
             states: toggles(&params, &survey),
             severities: severities
@@ -256,6 +290,7 @@ fn shown(
     let most = if is_alone { room.rows } else { room.rows_of_many.min(share) };
     let mut out = Vec::new();
     let mut has_next = false;
+    let routes = &app.engine.config().routes;
     for group in groups.iter().skip(first).take(room.groups) {
         let until = rows_from + most;
         let ordered = survey::first(app, group, params.sort, until);
@@ -264,7 +299,8 @@ fn shown(
         let mut rows = Vec::with_capacity(wanted.len());
         app.engine.each_alert(wanted, |view: &AlertView<'_>| {
             let muted_by = group.muted_by(view.alert.fingerprint());
-            rows.push(labels::row(&app.engine, view, muted_by, request.now));
+            let row = labels::row(&app.engine, view, muted_by, request.now);
+            rows.push(AlertRow { other_receivers: other_receivers(routes, group, view), ..row });
         });
         has_next |= is_alone && after != 0;
         let more = if is_alone { 0 } else { after };
@@ -272,7 +308,50 @@ fn shown(
     }
     has_next |= !is_alone && groups.len().saturating_sub(first) > room.groups;
     labels::name_inhibitors(&app.engine, out.iter_mut().flat_map(|group| &mut group.rows));
+    if routes.iter().any(|(_, route)| route.is_escalation()) {
+        note_escalations(app, &mut out, request.now);
+    }
     (out, has_next)
+}
+
+/// The receivers of an alert that its group does not name, without escalations.
+fn other_receivers(routes: &Routes, group: &SurveyGroup, view: &AlertView<'_>) -> Vec<Box<str>> {
+    if group.routes.is_empty() {
+        return Vec::new();
+    }
+
+    let matching = routes.matching(&view.alert).into_iter().filter_map(|index| routes.get(index));
+    let names = matching.filter(|route| !route.is_escalation()).map(|route| &route.receiver);
+    let others = names.filter(|name| group.routes.iter().all(|one| one.route.receiver != **name));
+    BTreeSet::from_iter(others).into_iter().cloned().collect()
+}
+
+/// Gives each row its next escalation.
+fn note_escalations(app: &App, groups: &mut [ShownGroup], now: Timestamp) {
+    let rows = groups.iter_mut().flat_map(|group| &mut group.rows);
+    let mut rows: HashMap<Fingerprint, _> =
+        rows.filter_map(|row| Some((row.fingerprint.parse().ok()?, row))).collect();
+
+    let mut upcoming = app.engine.upcoming(&Vec::from_iter(rows.keys().copied()));
+    upcoming.sort_by_key(|one| one.at);
+    for one in upcoming.into_iter().filter(|one| one.is_escalation) {
+        if let Some(row) = rows.remove(&one.alert) {
+            row.escalation = Some((one.receiver, When::distance(one.at, now)));
+        }
+    }
+}
+
+/// Such as `ann, bob`; with the comment if all acknowledgements of the group say the same.
+fn group_owners(group: &SurveyGroup) -> String {
+    let silences = group.facts.iter().filter_map(|fact| fact.acknowledgement.as_deref());
+    let names = BTreeSet::from_iter(silences.clone().map(|one| &*one.created_by));
+    let names = Vec::from_iter(names.into_iter().take(NAMES_MAX)).join(", ");
+
+    let reasons = BTreeSet::from_iter(silences.map(|one| one.reason()));
+    match reasons.first() {
+        Some(reason) if reasons.len() == 1 && !reason.is_empty() => format!("{names}: {reason}"),
+        _ => names,
+    }
 }
 
 fn shown_group(
@@ -297,14 +376,17 @@ fn shown_group(
         params.matchers.dedup();
         // Two routes may lead to one receiver.
         params.of = group.id();
-        if let [(_, route)] = &*group.routes {
+        // With `continue`, a receiver would add alerts that are listed in other groups.
+        if let [GroupRoute { route, .. }] = &*group.routes
+            && !route.routes.has_continue()
+        {
             params.receiver = quote_meta(&route.receiver);
         }
     });
-    let is_taken = group.facts.iter().all(|fact| fact.is_taken);
-    let state = |(key, route): &(Arc<str>, RouteRef)| {
-        let mut state = receiver_state(app, (key, &route.receiver), &group.labels, request.now);
-        if state.text == NOT_NOTIFIED && is_taken && group.is_whole {
+    let acknowledged = group.facts.iter().filter(|fact| fact.acknowledgement.is_some()).count();
+    let state = |GroupRoute { key, route, labels }: &GroupRoute| {
+        let mut state = receiver_state(app, (key, &route.receiver), labels, request.now);
+        if state.text == NOT_NOTIFIED && acknowledged == group.facts.len() && group.is_whole {
             state.text = "will not be notified";
         }
         state
@@ -331,7 +413,8 @@ fn shown_group(
         more,
         to,
         silence: cover::link(params, &group.id()),
-        is_taken,
+        acknowledged,
+        owners: group_owners(group),
         key: group.id(),
     }
 }
@@ -342,7 +425,7 @@ fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (St
     let mut labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
     let name = group.labels.get("alertname");
     if !name.is_empty() {
-        labels.extend(group.routes.iter().map(|(_, route)| format!("for {}", route.receiver)));
+        labels.extend(group.routes.iter().map(|one| format!("for {}", one.route.receiver)));
         labels.extend(rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty()));
         return (name.to_owned(), labels.join(" · "));
     }
@@ -362,6 +445,7 @@ fn silence_all(params: &AlertsParams) -> String {
     if !params.words.is_empty()
         || !params.receiver.is_empty()
         || !params.of.is_empty()
+        || !params.owner.is_empty()
         || params.age == Age::Old
     {
         return cover::link(params, &params.of);
@@ -396,7 +480,7 @@ fn with_folded(
 }
 
 /// The labels that most of many alerts have, with their share in percent. Those of the filter and the severities are shown anyway.
-fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<(Chip, usize)> {
+fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<CommonLabel> {
     let is_new = |name: &str, value: &str| {
         name != "severity" && !params.matchers.contains(&Matcher::equal(name, value))
     };
@@ -405,8 +489,14 @@ fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<(Chip,
         .copied()
         .take_while(|(.., share)| SHARE_MIN <= *share)
         .filter(|(name, value, _)| is_new(name, value));
-    let chip = |(name, value, share): (&str, &str, usize)| {
-        (Chip { name: name.to_owned(), value: value.to_owned() }, share)
+    let chip = |(name, value, percent): (&str, &str, usize)| CommonLabel {
+        chip: Chip { name: name.to_owned(), value: value.to_owned() },
+        percent,
+        to: params.link_with(|params| {
+            params.matchers.push(Matcher::equal(name, value));
+            params.custom = true;
+            params.group = vec!["alertname".to_owned()];
+        }),
     };
     shares.take(OVERVIEW_MAX).map(chip).collect()
 }
@@ -420,7 +510,9 @@ fn toggles(params: &AlertsParams, survey: &Survey) -> Vec<Toggle> {
     };
     let mut toggles = vec![
         toggle("active", survey.active, params.active, |params| params.active = !params.active),
-        toggle("taken", survey.taken, params.taken, |params| params.taken = !params.taken),
+        toggle("acknowledged", survey.acknowledged, params.acknowledged, |params| {
+            params.acknowledged = !params.acknowledged;
+        }),
         toggle("silenced", survey.silenced, params.silenced, |params| {
             params.silenced = !params.silenced;
         }),
@@ -429,9 +521,8 @@ fn toggles(params: &AlertsParams, survey: &Survey) -> Vec<Toggle> {
         }),
         toggle("muted", survey.muted, params.muted, |params| params.muted = !params.muted),
     ];
-    // Who never takes alerts is not bothered with it.
-    if survey.taken == 0 && params.taken {
-        toggles.retain(|one| one.name != "taken");
+    if survey.acknowledged == 0 && params.acknowledged {
+        toggles.retain(|one| one.name != "acknowledged");
     }
     toggles
 }
@@ -463,7 +554,11 @@ fn chosen(params: &AlertsParams) -> Vec<Chosen> {
         text: "over a day".to_owned(),
         without: params.link_with(|params| params.age = Age::Recent),
     });
-    matchers.chain(words).chain(old).collect()
+    let owner = (!params.owner.is_empty()).then(|| Chosen {
+        text: format!("owner: {}", params.owner),
+        without: params.link_with(|params| params.owner.clear()),
+    });
+    matchers.chain(words).chain(old).chain(owner).collect()
 }
 
 /// The receivers of all routes, and the selected pattern if it is none of them.

@@ -1,31 +1,44 @@
-//! `/ack/MESSAGE`, to which the links in messages lead: who takes the alerts that the message was about? Fetching it changes nothing.
+//! `/ack/MESSAGE`, to which messages link: acknowledges their alerts. A GET changes nothing.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use http::{Response, StatusCode};
+use http::Response;
 use hyper::body::Incoming;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::message_id::MessageId;
 use tocsin_service::web::Body;
 
-use super::acknowledge::{Asked, act, ask, one};
+use super::acknowledge::{ALL, AckAction, AckButton, AcknowledgePage, act};
 use crate::app::{App, HttpRequest};
-use crate::engine::GroupQuery;
-use crate::ui::parts::frame::{Frame, error, not_found};
+use crate::engine::{AlertQuery, GroupQuery};
+use crate::ui::parts::frame::{Frame, not_found, page as answer};
 
-/// The value of the button that takes all alerts of the message.
-const ALL: &str = "all";
+/// The value of the button for [`MessageAlerts::joined`].
+const JOINED: &str = "joined";
+
+/// The firing alerts of a message's group.
+#[derive(Default)]
+struct MessageAlerts {
+    listed: Vec<Fingerprint>,
+    /// Alerts that came later, unless they are muted or acknowledged.
+    joined: Vec<Fingerprint>,
+}
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Response<Body> {
     let f = Frame::new(app, request, "alerts", "alerts silences log");
     let Ok(message) = id.parse::<MessageId>() else { return not_found(app, request) };
     let alerts = alerts(app, &message);
-    if alerts.is_empty() {
-        let text = "What this message was about has ended. Nobody has to take it any more.";
-        return error(app, request, StatusCode::OK, "These alerts are over", text);
-    }
-    let asked = Asked { to: address(&message), take: ALL, seen: "", is_page: true };
-    ask(app, request, f, asked, &alerts)
+
+    let button = AckButton {
+        to: address(&message),
+        action: AckAction::Acknowledge,
+        value: ALL.to_owned(),
+        seen: request.now,
+    };
+    let mut page = AcknowledgePage::new(app, request, f, button, &alerts.listed);
+    page.joined = Some(alerts.joined.len());
+    answer(request, &page)
 }
 
 /// A button of the page.
@@ -36,7 +49,13 @@ pub(crate) async fn post(
     body: Incoming,
 ) -> Response<Body> {
     let Ok(message) = id.parse::<MessageId>() else { return not_found(app, request) };
-    let chosen = |value: &str, _| if value == ALL { alerts(app, &message) } else { one(value) };
+    let chosen = |value: &str, seen| match value {
+        ALL => Some(alerts(app, &message).listed),
+        JOINED => {
+            Some(app.engine.listed_at(&alerts(app, &message).joined, &AlertQuery::default(), seen))
+        }
+        _ => None,
+    };
     act(app, request, address(&message), body, chosen).await
 }
 
@@ -44,17 +63,18 @@ fn address(message: &MessageId) -> String {
     format!("ack/{message}")
 }
 
-/// The alerts that a message was about and that still fire, in the order of notifications.
-fn alerts(app: &App, message: &MessageId) -> Vec<Fingerprint> {
+fn alerts(app: &App, message: &MessageId) -> MessageAlerts {
     let engine = &app.engine;
     // A reload may have put them into other groups since.
     let lives = engine.lives().of_group(message.group);
     let groups = engine.groups_unread(&GroupQuery::default());
     let group = groups.iter().filter(|group| group.sum() == message.group);
-    let members = group.flat_map(|group| &group.alerts).filter(|one| !lives.contains_key(*one));
-    let known: Vec<Fingerprint> = members.chain(lives.keys()).copied().collect();
+    let members: HashSet<_> = group.flat_map(|group| &group.alerts).collect();
+    let former = lives.keys().filter(|alert| !members.contains(alert));
+    let known = Vec::from_iter(members.iter().copied().chain(former).copied());
     let acknowledgements = engine.acknowledgements();
-    let mut found = Vec::new();
+
+    let mut found = MessageAlerts::default();
     engine.each_alert(&known, |view| {
         let alert = view.alert.fingerprint();
         let life = lives.get(&alert);
@@ -63,8 +83,10 @@ fn alerts(app: &App, message: &MessageId) -> Vec<Fingerprint> {
         // What was muted then, and is still, was in no message.
         let is_known = !is_muted || life.is_some_and(|life| life.notified_at().is_some());
         if is_known && message.lists(view.alert.times().received_at, life) {
-            found.push(alert);
+            found.listed.push(alert);
+        } else if !view.is_suppressed() && members.contains(&alert) {
+            found.joined.push(alert);
         }
     });
-    engine.in_order(&found, usize::MAX)
+    found
 }

@@ -1,6 +1,7 @@
 //! The pages and the handlers of their forms, one module each.
 
 pub(super) mod acknowledge;
+pub(super) mod acknowledgements;
 pub(super) mod alert;
 pub(super) mod alerts;
 pub(super) mod config;

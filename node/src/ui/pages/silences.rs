@@ -22,7 +22,7 @@ use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::when::{When, span};
 
 /// Silences on one page.
-const SHOWN_MAX: usize = 50;
+pub(super) const SHOWN_MAX: usize = 50;
 /// Affected alerts that are shown.
 const AFFECTED_MAX: usize = 50;
 /// Largest form, in bytes.
@@ -54,11 +54,46 @@ struct SilencesPage {
 const SORTS: [(&str, &str); 3] =
     [("", "ends first"), ("creator", "creator"), ("changed", "last updated")];
 
-struct Tab {
-    name: &'static str,
-    count: usize,
-    on: bool,
-    to: String,
+pub(super) struct Tab {
+    pub(super) name: &'static str,
+    pub(super) count: usize,
+    pub(super) on: bool,
+    pub(super) to: String,
+}
+
+/// The tabs for the states of `silences`, and for acknowledgements, whose `current` is `None`.
+pub(super) fn tabs(
+    params: &AlertsParams,
+    silences: &[Arc<Silence>],
+    acknowledgements: usize,
+    current: Option<State>,
+    now: Timestamp,
+    link: impl Fn(State) -> String,
+) -> Vec<Tab> {
+    let of_state = |state: State| Tab {
+        name: state.as_str(),
+        count: silences.iter().filter(|silence| silence.state(now) == state).count(),
+        on: current == Some(state),
+        to: link(state),
+    };
+    let last = Tab {
+        name: "acknowledgements",
+        count: acknowledgements,
+        on: current.is_none(),
+        to: super::acknowledgements::link_to(params, 0),
+    };
+
+    STATES.into_iter().map(of_state).chain([last]).collect()
+}
+
+/// The silences that pass the filter. Acknowledgements have their own tab once they have begun.
+pub(super) fn find(app: &App, params: &AlertsParams, now: Timestamp) -> Vec<Arc<Silence>> {
+    let text = params.words.join(" ").to_lowercase();
+    app.engine.find_silences(|one| {
+        (!one.is_acknowledgement() || one.state(now) == State::Pending)
+            && contains(one, &params.matchers)
+            && holds_text(one, &text)
+    })
 }
 
 /// A silence as a row.
@@ -151,21 +186,16 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let query = request.query;
     let params = AlertsParams::read(query, app.engine.matcher_mode());
     let text = params.words.join(" ");
-    let lower = text.to_lowercase();
     let idle = query.last("affects") == "none";
-    let is_wanted = |one: &Silence| contains(one, &params.matchers) && holds_text(one, &lower);
-    let mut all = app.engine.find_silences(is_wanted);
+    let mut all = find(app, &params, request.now);
     let state =
         STATES.into_iter().find(|one| one.as_str() == query.last("state")).unwrap_or(State::Active);
     let sort = SORTS.iter().map(|(value, _)| *value).find(|one| *one == query.last("sort"));
     let sort = sort.unwrap_or_default();
     let turned = |state: State, page: usize| link_to(&params, idle, sort, state, page);
-    let tabs = STATES.map(|one| Tab {
-        name: one.as_str(),
-        count: all.iter().filter(|silence| silence.state(request.now) == one).count(),
-        on: one == state,
-        to: turned(one, 0),
-    });
+    let acknowledged = app.engine.acknowledged();
+    let acknowledged = acknowledged.iter().filter(|one| params.passes_acknowledged(one)).count();
+    let tabs = tabs(&params, &all, acknowledged, Some(state), request.now, |one| turned(one, 0));
     all.retain(|one| one.state(request.now) == state);
     match state {
         State::Active => all.sort_by_key(|one| (one.ends_at, one.id.clone())),
@@ -192,7 +222,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         request,
         &SilencesPage {
             f,
-            tabs: tabs.into(),
+            tabs,
             state: state.as_str(),
             filter: params.filter(),
             text,
@@ -217,7 +247,13 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     )
 }
 
-fn link_to(params: &AlertsParams, idle: bool, sort: &str, state: State, page: usize) -> String {
+pub(super) fn link_to(
+    params: &AlertsParams,
+    idle: bool,
+    sort: &str,
+    state: State,
+    page: usize,
+) -> String {
     let (filter, text, page) = (params.filter(), params.words.join(" "), page.to_string());
     let pairs = [
         ("state", state.as_str()),

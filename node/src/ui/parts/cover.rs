@@ -37,7 +37,8 @@ pub(crate) fn of_group(params: &AlertsParams, group: &SurveyGroup) -> Vec<Matche
         return params.group.iter().map(equal).collect();
     }
     let selection = |route: &RouteRef| route.routes.selection(route.index, &group.labels).0;
-    group.routes.iter().flat_map(|(_, route)| selection(route)).collect()
+    let same = group.routes.iter().filter(|one| one.labels == group.labels);
+    same.flat_map(|one| selection(&one.route)).collect()
 }
 
 /// The alerts that a link has chosen.

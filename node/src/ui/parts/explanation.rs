@@ -32,7 +32,7 @@ pub(crate) struct AlertFacts {
     pub(crate) notified: Option<When>,
     /// When it will be for the first time.
     pub(crate) upcoming: Option<When>,
-    pub(crate) is_taken: bool,
+    pub(crate) is_acknowledged: bool,
     /// The end of its last silence.
     pub(crate) silenced_until: Option<When>,
     pub(crate) is_inhibited: bool,
@@ -45,7 +45,7 @@ impl GroupFacts {
             return (
                 "held",
                 vec![say(
-                    "Every alert is taken, silenced or inhibited, so nobody is notified now",
+                    "Every alert is acknowledged, silenced or inhibited, so nobody is notified now",
                     None,
                 )],
             );
@@ -74,8 +74,8 @@ impl GroupFacts {
             held("This alert is inhibited", "", None)
         } else if alert.silenced_until.is_some() {
             held("This alert is silenced", " before", alert.silenced_until)
-        } else if alert.is_taken {
-            held("Somebody is on it", "", None)
+        } else if alert.is_acknowledged {
+            held("This alert is acknowledged", "", None)
         } else {
             self.obstacle().unwrap_or_else(|| match (alert.notified, alert.upcoming, self.repeat) {
                 (Some(_), None, Some(repeat)) => {
@@ -165,8 +165,8 @@ mod tests {
         );
         check(
             &ops(),
-            &AlertFacts { is_taken: true, ..known() },
-            &format!("{was} Somebody is on it, so ops is not notified again."),
+            &AlertFacts { is_acknowledged: true, ..known() },
+            &format!("{was} This alert is acknowledged, so ops is not notified again."),
         );
         let hours =
             |opens| GroupFacts { muted: Some(("outside office-hours".into(), opens)), ..ops() };

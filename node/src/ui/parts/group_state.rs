@@ -136,15 +136,32 @@ pub(crate) fn group_state(app: &App, group: &GroupView, now: Timestamp) -> Group
     }
 }
 
-/// The receivers of these notifications, the next one first, and when they will be notified.
+/// A receiver that is still to be notified.
+pub(crate) struct DueReceiver {
+    pub(crate) name: Box<str>,
+    pub(crate) at: When,
+    pub(crate) is_failing: bool,
+}
+
+/// The receivers of these notifications, the next one first.
 pub(crate) fn upcoming(
+    app: &App,
     mut upcoming: Vec<UpcomingNotification>,
     now: Timestamp,
-) -> Vec<(Box<str>, When)> {
+) -> Vec<DueReceiver> {
     upcoming.sort_by_key(|one| one.at);
     let mut known = HashSet::new();
     upcoming.retain(|one| known.insert(one.receiver.clone()));
-    upcoming.into_iter().map(|one| (one.receiver, When::distance(one.at, now))).collect()
+
+    let due = |one: UpcomingNotification| {
+        let integrations = integrations(app, &one.group_key, &one.receiver, now);
+        DueReceiver {
+            name: one.receiver,
+            at: When::distance(one.at, now),
+            is_failing: integrations.iter().any(|(state, _)| state.trouble.is_some()),
+        }
+    };
+    upcoming.into_iter().map(due).collect()
 }
 
 /// Link to the alerts page with one group alone, all states shown.

@@ -59,11 +59,11 @@ impl Held {
     }
 }
 
-/// Somebody who is on an alert.
-pub(crate) struct Taker {
+/// An acknowledgement of an alert.
+pub(crate) struct ShownAck {
     pub(crate) name: String,
     pub(crate) since: When,
-    /// What he says and how long it lasts.
+    /// The comment and the remaining time.
     pub(crate) more: String,
     /// The silence.
     pub(crate) id: String,
@@ -93,14 +93,17 @@ pub(crate) struct AlertRow {
     pub(crate) notes: Vec<Note>,
     pub(crate) links: Vec<AlertLink>,
     pub(crate) since: When,
-    pub(crate) takers: Vec<Taker>,
+    pub(crate) acks: Vec<ShownAck>,
     pub(crate) held: Vec<Held>,
+    /// Only in the alert list: receivers that the group does not name, and the next escalation.
+    pub(crate) other_receivers: Vec<Box<str>>,
+    pub(crate) escalation: Option<(Box<str>, When)>,
 }
 
 impl AlertRow {
-    /// `active`, `taken`, or the state of the first suppression.
+    /// `active`, `acknowledged`, or the state of the first suppression.
     pub(crate) fn state(&self) -> &'static str {
-        let free = if self.takers.is_empty() { "active" } else { "taken" };
+        let free = if self.acks.is_empty() { "active" } else { "acknowledged" };
         self.held.first().map_or(free, |held| held.kind)
     }
 
@@ -132,7 +135,7 @@ pub(crate) fn row(engine: &Handle, view: &AlertView<'_>, muted: &str, now: Times
         .find_map(|wanted| notes.iter().find(|note| note.name == wanted && !note.value.is_empty()));
     let chips =
         chips(view.alert.labels().filter(|(name, _)| !matches!(*name, "alertname" | "severity")));
-    let (takers, held) = held(engine, view, muted, now);
+    let (acks, held) = held(engine, view, muted, now);
     AlertRow {
         fingerprint: view.alert.fingerprint().to_string(),
         name,
@@ -142,8 +145,10 @@ pub(crate) fn row(engine: &Handle, view: &AlertView<'_>, muted: &str, now: Times
         chips,
         links: links(&notes, view.alert.generator_url()),
         since: When::distance(view.alert.times().starts_at, now),
-        takers,
+        acks,
         held,
+        other_receivers: Vec::new(),
+        escalation: None,
         notes,
     }
 }
@@ -168,18 +173,18 @@ fn links(notes: &[Note], source: &str) -> Vec<AlertLink> {
     notes.chain(source).collect()
 }
 
-/// Who is on an alert, and what else suppresses it.
+/// The acknowledgements of an alert, and what else suppresses it.
 fn held(
     engine: &Handle,
     view: &AlertView<'_>,
     muted: &str,
     now: Timestamp,
-) -> (Vec<Taker>, Vec<Held>) {
-    let (mut takers, mut held) = (Vec::new(), Vec::new());
+) -> (Vec<ShownAck>, Vec<Held>) {
+    let (mut acks, mut held) = (Vec::new(), Vec::new());
     for id in view.silenced_by {
         let silence = engine.silence(id);
         if let Some(silence) = silence.as_deref().filter(|silence| silence.is_acknowledgement()) {
-            takers.push(taker(silence, now));
+            acks.push(shown_ack(silence, now));
             continue;
         }
         let (by, more) = silence.map_or_else(Default::default, |silence| {
@@ -195,21 +200,21 @@ fn held(
     if !muted.is_empty() {
         held.push(Held::muted(muted));
     }
-    (takers, held)
+    (acks, held)
 }
 
-fn taker(silence: &Silence, now: Timestamp) -> Taker {
+pub(crate) fn shown_ack(silence: &Silence, now: Timestamp) -> ShownAck {
     let why = match silence.reason() {
         "" => String::new(),
         why => format!(": {why}"),
     };
     let left = span(tocsin_core::time::since(silence.ends_at, now));
-    Taker {
+    ShownAck {
         name: match &*silence.created_by {
             "" => "somebody".to_owned(),
             name => name.to_owned(),
         },
-        since: When::distance(silence.starts_at, now),
+        since: When::distance(silence.updated_at, now),
         more: format!("{why} ({left} left)"),
         id: silence.id.to_string(),
     }

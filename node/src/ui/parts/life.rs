@@ -103,7 +103,7 @@ pub(crate) fn last_events(
     found.filter_map(event).collect()
 }
 
-fn name(labels: &Labels, alert: Fingerprint) -> String {
+pub(crate) fn name(labels: &Labels, alert: Fingerprint) -> String {
     match labels.get("alertname") {
         "" => alert.to_string(),
         name => name.to_owned(),

@@ -9,6 +9,7 @@ pub(super) mod group_state;
 pub(super) mod labels;
 pub(super) mod life;
 pub(super) mod link;
+pub(super) mod owners;
 pub(super) mod params;
 pub(super) mod sse;
 pub(super) mod survey;

@@ -2,7 +2,8 @@
 //!
 //! Those of upstream: `filter` (repeatable: a list of matchers with or without braces, or plain words), `receiver` (a regular
 //! expression), `silenced`, `inhibited`, `muted`, `active`, `group` with `customGrouping`. Tocsin's own: `by` (which the form
-//! sends for the last two), `sort`, `page`, `age`, `of`, and `taken`, which is about alerts that somebody is on.
+//! sends for the last two), `sort`, `page`, `age`, `of`, `owner`, and `taken`, which shows or
+//! hides acknowledged alerts.
 
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{Matcher, Matchers, Mode, parse_matchers};
@@ -10,6 +11,7 @@ use tocsin_go::regex::Regex;
 
 use super::link;
 use crate::app::Query;
+use crate::engine::AcknowledgedAlert;
 
 /// Beyond any list, and small enough to be multiplied by the rows of a page.
 const PAGE_MAX: usize = 1_000_000;
@@ -17,7 +19,7 @@ const PAGE_MAX: usize = 1_000_000;
 /// The order of groups, and of alerts in a group.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Sort {
-    /// The most severe first, of these those that nobody has taken, of these the oldest.
+    /// The most severe first, then the oldest. Within a group, acknowledged alerts follow others.
     #[default]
     Severity,
     /// The newest first.
@@ -67,7 +69,9 @@ pub(crate) struct AlertsParams {
     pub(crate) receiver: String,
     pub(crate) receiver_regex: Option<Regex>,
     pub(crate) active: bool,
-    pub(crate) taken: bool,
+    pub(crate) acknowledged: bool,
+    /// Only alerts that this person has acknowledged; empty for all alerts.
+    pub(crate) owner: String,
     pub(crate) silenced: bool,
     pub(crate) inhibited: bool,
     pub(crate) muted: bool,
@@ -117,7 +121,8 @@ impl AlertsParams {
         let mut params = Self {
             receiver: query.last("receiver").to_owned(),
             active: shown("active", true),
-            taken: shown("taken", true),
+            acknowledged: shown("taken", true),
+            owner: query.last("owner").to_owned(),
             silenced: shown("silenced", false),
             inhibited: shown("inhibited", false),
             muted: shown("muted", false),
@@ -158,6 +163,11 @@ impl AlertsParams {
         if text.is_empty() || text == "{}" {
             return;
         }
+        // As the page shows this filter, so that it can be edited like the others.
+        if let Some(name) = text.strip_prefix("owner: ") {
+            name.clone_into(&mut self.owner);
+            return;
+        }
         match parse_matchers(text, mode) {
             Ok(parsed) => {
                 for matcher in parsed.value.0 {
@@ -183,6 +193,7 @@ impl AlertsParams {
             && self.words.is_empty()
             && self.mistakes.is_empty()
             && self.receiver.is_empty()
+            && self.owner.is_empty()
             && self.age != Age::Old
     }
 
@@ -193,13 +204,23 @@ impl AlertsParams {
 
     /// Shows alerts whatever suppresses them.
     pub(crate) fn show_all_states(&mut self) {
-        (self.active, self.taken) = (true, true);
+        (self.active, self.acknowledged) = (true, true);
         (self.silenced, self.inhibited, self.muted) = (true, true, true);
     }
 
     /// Whether labels pass the matchers and contain every word.
     pub(crate) fn passes(&self, labels: &Labels) -> bool {
         self.matchers.iter().all(|matcher| matcher.filters(labels)) && self.holds_group(labels)
+    }
+
+    /// As [`AlertsParams::passes`], with the owner; words are also found in name and comment.
+    pub(crate) fn passes_acknowledged(&self, one: &AcknowledgedAlert) -> bool {
+        let owner = &*one.silence.created_by;
+        let texts = [("", owner), ("", one.silence.reason())];
+
+        (self.owner.is_empty() || self.owner == owner)
+            && self.matchers.iter().all(|matcher| matcher.filters(&one.labels))
+            && self.holds_words(one.labels.iter(), texts.into_iter())
     }
 
     /// Whether labels or annotations of an alert contain every word. The engine checks the matchers.
@@ -246,8 +267,11 @@ impl AlertsParams {
             ("active", word(self.active)),
         ];
         // Links of Alertmanager have no such parameter.
-        if !self.taken {
+        if !self.acknowledged {
             pairs.push(("taken", word(false)));
+        }
+        if !self.owner.is_empty() {
+            pairs.push(("owner", self.owner.clone()));
         }
         match self.age {
             Age::Recent => {}
@@ -312,7 +336,7 @@ mod tests {
         for text in [
             "filter=%7Ba%3D%22b%22%2C%20c%3D~%22d%22%7D&silenced=true",
             "receiver=team-x&group=a,b&customGrouping=1&sort=oldest&page=3&age=old",
-            "filter=disk&filter=a!%3Db&active=false&inhibited=yes&muted=true",
+            "owner=a+b&taken=false&filter=disk&filter=a!%3Db&active=false&inhibited=yes&muted=true",
         ] {
             let link = read(text).link();
             let again = read(link.strip_prefix("alerts?").unwrap()).link();

@@ -1,18 +1,18 @@
 //! Groups, counts and completion for all alerts that pass the filter of the alerts page.
 //!
-//! Every alert is read once, and few fields of each are kept; the page reads those on the page again.
+//! Every alert is read once, and few fields of each are kept; the page reads its rows again.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hashbrown::hash_map::Entry;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::RouteRef;
+use tocsin_core::silence::Silence;
 use tocsin_core::time;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -37,8 +37,7 @@ pub(crate) struct Fact {
     pub(crate) alert: Fingerprint,
     pub(crate) rank: u8,
     pub(crate) starts_at: Timestamp,
-    /// Whether somebody is on it.
-    pub(crate) is_taken: bool,
+    pub(crate) acknowledgement: Option<Arc<Silence>>,
 }
 
 impl Fact {
@@ -46,7 +45,7 @@ impl Fact {
     fn order(&self, sort: Sort) -> (u8, bool, i128) {
         let start = self.starts_at.as_nanosecond();
         match sort {
-            Sort::Severity => (self.rank, self.is_taken, start),
+            Sort::Severity => (self.rank, self.acknowledgement.is_some(), start),
             Sort::Newest => (0, false, -start),
             Sort::Oldest => (0, false, start),
             Sort::Name => (0, false, 0),
@@ -57,8 +56,8 @@ impl Fact {
 /// Alerts that are shown together.
 pub(crate) struct SurveyGroup {
     pub(crate) labels: Arc<Labels>,
-    /// The routes of these same alerts, each after the key of its group in the notification log.
-    pub(crate) routes: Vec<(Arc<str>, RouteRef)>,
+    /// Its own group, then other groups that have all its alerts and are no escalation.
+    pub(crate) routes: Vec<GroupRoute>,
     /// Such as `during weekend`; empty unless time intervals mute it.
     muted_by: String,
     /// Alerts that are muted although their group is not.
@@ -70,10 +69,39 @@ pub(crate) struct SurveyGroup {
     hash: u64,
 }
 
+/// A group of the engine, without its alerts.
+pub(crate) struct GroupRoute {
+    pub(crate) key: Arc<str>,
+    pub(crate) route: RouteRef,
+    pub(crate) labels: Arc<Labels>,
+}
+
+impl From<&GroupView> for GroupRoute {
+    fn from(group: &GroupView) -> Self {
+        Self {
+            key: Arc::clone(&group.key),
+            route: group.route.clone(),
+            labels: Arc::clone(group.labels()),
+        }
+    }
+}
+
 /// Alerts with the time intervals that mute them.
 type Muted = HashMap<Fingerprint, String>;
 
 impl SurveyGroup {
+    fn of_route(app: &App, group: &GroupView, facts: Vec<Fact>) -> Self {
+        Self {
+            labels: Arc::clone(group.labels()),
+            routes: vec![group.into()],
+            muted_by: why_muted(app, group),
+            muted: Muted::default(),
+            is_whole: facts.len() == group.alerts.len(),
+            facts,
+            hash: xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes()),
+        }
+    }
+
     /// The time intervals that mute an alert of the group.
     pub(crate) fn muted_by(&self, alert: Fingerprint) -> &str {
         self.muted.get(&alert).unwrap_or(&self.muted_by)
@@ -104,7 +132,7 @@ pub(crate) struct TextCounts {
 }
 
 impl TextCounts {
-    fn add(&mut self, text: &str) {
+    pub(crate) fn add(&mut self, text: &str) {
         self.all += 1;
         if let Some(count) = self.texts.get_mut(text) {
             *count += 1;
@@ -126,22 +154,23 @@ impl TextCounts {
 #[derive(Default)]
 pub(crate) struct Survey {
     pub(crate) groups: Vec<SurveyGroup>,
-    /// The alerts so far, and whether each is in `total`: it may be muted in one group and not in the next. `None` if no alert comes twice.
-    seen: Option<HashMap<Fingerprint, bool>>,
     /// Alerts that pass the filter.
     pub(crate) total: usize,
     pub(crate) active: usize,
-    /// Somebody is on them.
-    pub(crate) taken: usize,
+    pub(crate) acknowledged: usize,
+    /// Alerts of `total` without an owner.
+    pub(crate) unacknowledged: usize,
+    /// The owners of the other alerts of `total`.
+    pub(crate) owners: HashSet<Box<str>>,
     pub(crate) silenced: usize,
     pub(crate) inhibited: usize,
     pub(crate) muted: usize,
-    /// Taken, silenced, inhibited or muted.
+    /// Acknowledged, silenced, inhibited or muted.
     pub(crate) suppressed: usize,
     /// Alerts in the groups.
     pub(crate) listed: Vec<Fingerprint>,
     severities: HashMap<String, Severity>,
-    acknowledgements: HashSet<Box<str>>,
+    acknowledgements: HashMap<Box<str>, Arc<Silence>>,
     age: Age,
     now: Timestamp,
 }
@@ -155,7 +184,7 @@ impl Survey {
     }
 
     fn of_age(app: &App, params: &AlertsParams, age: Age) -> Self {
-        let acknowledgements = app.engine.acknowledgements().into_keys().collect();
+        let acknowledgements = app.engine.acknowledgements().into_iter().collect();
         let mut survey = Self { acknowledgements, age, now: app.engine.now(), ..Self::default() };
         let alerts = AlertQuery {
             matchers: params.matchers.clone(),
@@ -171,27 +200,51 @@ impl Survey {
         survey
     }
 
+    /// Lists each alert once: in the first of its groups that is neither muted nor an escalation.
     fn by_routes(&mut self, app: &App, params: &AlertsParams, alerts: AlertQuery) {
         let query = GroupQuery { alerts, muted: true };
         let mut groups = app.engine.groups_unread(&query);
         GroupView::sort(&mut groups);
-        self.seen = GroupView::may_share_alerts(&groups).then(HashMap::new);
-        self.groups.reserve_exact(groups.len());
-        for group in groups {
-            let mut facts = Vec::with_capacity(group.alerts.len());
-            let is_muted = !group.muted_by.is_empty();
-            app.engine.each_wanted(&query.alerts, &group.alerts, |view| {
-                facts.extend(self.look(params, view, is_muted));
+        let may_share = GroupView::may_share_alerts(&groups);
+
+        let mut groups = Vec::from_iter(groups.into_iter().enumerate());
+        groups.sort_by_key(|(_, group)| {
+            (!group.muted_by.is_empty(), group.route.is_escalation(), group.route.index.0)
+        });
+
+        // For each alert so far, the index of the group in `found` that lists it.
+        let mut homes = HashMap::<Fingerprint, Option<usize>>::new();
+        let mut found = Vec::<(usize, SurveyGroup)>::new();
+        for (position, group) in groups {
+            let mut shared = HashMap::<usize, usize>::new();
+            for home in group.alerts.iter().filter_map(|alert| *homes.get(alert)?) {
+                *shared.entry(home).or_default() += 1;
+            }
+            for (home, count) in shared {
+                let (_, home) = &mut found[home];
+                if count == home.facts.len() && !group.route.is_escalation() {
+                    home.routes.push(GroupRoute::from(&group));
+                }
+            }
+
+            let new = group.alerts.iter().filter(|alert| !homes.contains_key(*alert));
+            let new = Vec::from_iter(new.copied());
+            let mut facts = Vec::with_capacity(new.len());
+            app.engine.each_wanted(&query.alerts, &new, |view| {
+                facts.extend(self.look(params, view, !group.muted_by.is_empty()));
             });
+
+            if may_share {
+                homes.extend(new.iter().map(|alert| (*alert, None)));
+                homes.extend(facts.iter().map(|fact| (fact.alert, Some(found.len()))));
+            }
             if !facts.is_empty() {
-                facts.sort_unstable_by_key(|fact| fact.alert);
-                let is_whole = facts.len() == group.alerts.len();
-                let hash = xxh3_64([&*group.key, &group.route.receiver].concat().as_bytes());
-                let (muted_by, labels) = (why_muted(app, &group), Arc::clone(group.labels()));
-                let (routes, muted) = (vec![(group.key, group.route)], Muted::default());
-                self.add(SurveyGroup { labels, routes, muted_by, muted, facts, is_whole, hash });
+                found.push((position, SurveyGroup::of_route(app, &group, facts)));
             }
         }
+
+        found.sort_unstable_by_key(|(position, _)| *position);
+        self.groups = found.into_iter().map(|(_, group)| group).collect();
     }
 
     /// Groups by the labels in the parameters; without any there is one group.
@@ -233,38 +286,44 @@ impl Survey {
         view: &AlertView<'_>,
         is_muted: bool,
     ) -> Option<Fact> {
-        if !params.holds_words(view.alert.labels(), view.alert.annotations()) {
+        let acknowledgements =
+            view.silenced_by.iter().filter_map(|id| self.acknowledgements.get(id));
+        let silenced = acknowledgements.clone().count() < view.silenced_by.len();
+        let names = acknowledgements.clone().map(|one| ("", &*one.created_by));
+        let has_owner =
+            params.owner.is_empty() || names.clone().any(|(_, name)| name == params.owner);
+        if !has_owner
+            || !params.holds_words(view.alert.labels(), view.alert.annotations().chain(names))
+        {
             return None;
         }
+
+        let acknowledgement = acknowledgements.max_by_key(|one| one.ends_at).cloned();
         let (alert, starts_at) = (view.alert.fingerprint(), view.alert.times().starts_at);
         let is_old = OLD_AFTER < time::since(self.now, starts_at);
         if self.age == Age::Old && !is_old {
             return None;
         }
-        let seen = self.seen.as_mut().map(|seen| seen.entry(alert));
-        let first = !matches!(seen, Some(Entry::Occupied(_)));
-        let is_counted = seen.map(Entry::or_default);
+
         let inhibited = view.inhibited_by.is_some();
-        let known = &self.acknowledgements;
-        let acknowledgements = view.silenced_by.iter().filter(|id| known.contains(*id)).count();
-        let (taken, silenced) = (acknowledgements > 0, acknowledgements < view.silenced_by.len());
-        let active = !taken && !silenced && !inhibited && !is_muted;
-        if first {
-            self.taken += usize::from(taken);
-            self.silenced += usize::from(silenced);
-            self.inhibited += usize::from(inhibited);
-            self.muted += usize::from(is_muted);
-            self.active += usize::from(active);
-            self.suppressed += usize::from(!active);
-        }
+        let acknowledged = acknowledgement.is_some();
+        let active = !acknowledged && !silenced && !inhibited && !is_muted;
+        self.acknowledged += usize::from(acknowledged);
+        self.silenced += usize::from(silenced);
+        self.inhibited += usize::from(inhibited);
+        self.muted += usize::from(is_muted);
+        self.active += usize::from(active);
+        self.suppressed += usize::from(!active);
+
         let wanted = (params.active || !active)
-            && (params.taken || !taken)
+            && (params.acknowledged || !acknowledged)
             && (params.silenced || !silenced)
             && (params.inhibited || !inhibited)
             && (params.muted || !is_muted);
         if !wanted {
             return None;
         }
+
         let word = view.alert.label("severity");
         let may_fold = self.severities.len() < FOLDED_MAX;
         let severity = self.severities.entry_ref(word).or_insert_with(|| Severity {
@@ -275,31 +334,18 @@ impl Survey {
         });
         let (rank, is_folded) =
             (severity.rank, is_old && severity.may_fold && self.age == Age::Recent);
-        if !is_counted.is_some_and(|is_counted| std::mem::replace(is_counted, true)) {
-            self.total += 1;
-            severity.count += 1;
-            if is_folded {
-                severity.folded.add(view.alert.label("alertname"));
-            } else {
-                self.listed.push(alert);
-            }
-        }
-        (!is_folded).then_some(Fact { alert, rank, starts_at, is_taken: taken })
-    }
 
-    /// Adds a group. If an earlier one with the same labels has the same alerts, only its route is added there. Groups come sorted
-    /// by labels.
-    fn add(&mut self, group: SurveyGroup) {
-        let same = |other: &SurveyGroup| {
-            other.muted_by == group.muted_by
-                && other.facts.len() == group.facts.len()
-                && other.facts.iter().zip(&group.facts).all(|(a, b)| a.alert == b.alert)
-        };
-        let before = self.groups.iter_mut().rev().take_while(|other| other.labels == group.labels);
-        match before.into_iter().find(|other| same(other)) {
-            Some(other) => other.routes.extend(group.routes),
-            None => self.groups.push(group),
+        self.total += 1;
+        self.unacknowledged += usize::from(!acknowledged);
+        self.owners.extend(acknowledgement.iter().map(|one| one.created_by.clone()));
+        severity.count += 1;
+        if is_folded {
+            severity.folded.add(view.alert.label("alertname"));
+            return None;
         }
+
+        self.listed.push(alert);
+        Some(Fact { alert, rank, starts_at, acknowledgement })
     }
 
     /// The most severe first.
@@ -375,9 +421,13 @@ fn muted(app: &App, alerts: &AlertQuery) -> Muted {
     muted
 }
 
-/// Sorts groups, which come by labels, as their first alerts are sorted.
+/// Sorts groups, which come by labels, by their first alerts. Acknowledging moves no group.
 pub(crate) fn sort(groups: &mut [SurveyGroup], sort: Sort) {
-    groups.sort_by_cached_key(|group| group.facts.iter().map(|fact| fact.order(sort)).min());
+    let order = |fact: &Fact| {
+        let (rank, _, start) = fact.order(sort);
+        (rank, start)
+    };
+    groups.sort_by_cached_key(|group| group.facts.iter().map(order).min());
 }
 
 /// The first `max` alerts of a group; equal ones come in the order of notifications.

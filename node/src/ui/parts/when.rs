@@ -9,7 +9,7 @@ use tocsin_core::time::rfc3339_seconds;
 pub(crate) use tocsin_core::time::span;
 
 /// A time, relative to now with the exact time as title, or the reverse.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct When {
     at: Timestamp,
     now: Option<Timestamp>,

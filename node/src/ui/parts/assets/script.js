@@ -118,7 +118,7 @@
   const selects = () => !getSelection().isCollapsed;
   const looks = () => Date.now() - active < LOOKS_MS || selects();
   let held; // shows what was fetched last and is kept back
-  const acted = new Set(); // keys of the groups in which the reader has taken something; their rows follow at once
+  const acted = new Set(); // keys of the groups in which the reader has acknowledged something; their rows follow at once
   const make = (name, more, ...inside) => {
     const node = Object.assign(document.createElement(name), more);
     node.append(...inside);
@@ -427,6 +427,7 @@
     const take = async (event, form, button) => {
       const name = form.elements.creator;
       if (form.dataset.take) { if (name) saved('defaultCreator', name.value); return; }
+      if (button.matches('[data-ask]')) return;
       event.preventDefault();
       name.value = saved('defaultCreator');
       const what = make('input', { type: 'hidden', name: button.name, value: button.value });
@@ -436,8 +437,9 @@
         if (answer.type === 'opaqueredirect') {
           what.remove();
           getSelection().removeAllRanges();
-          acted.add(key(button.closest('.group') ?? form));
-          refresh();
+          const group = button.closest('.group');
+          if (group) acted.add(key(group));
+          refresh(Boolean(group));
           return;
         }
       } catch { /* the browser tells it better */ }
