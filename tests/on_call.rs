@@ -1,12 +1,13 @@
 //! Jobs of somebody on call, through the balancer: find the cause of a storm, silence planned work, look up last night's alerts, and
 //! reload all nodes.
 
-use std::time::Duration;
+use std::collections::{HashMap, HashSet};
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::harness::browser::browse;
-use crate::harness::sink::Sink;
+use crate::harness::sink::{Sink, Told};
 use crate::harness::tocsin::{Topology, firing, tocsin};
 use crate::harness::{eventually, from_now, http};
 
@@ -40,7 +41,7 @@ fn address(port: u16) -> String {
 }
 
 /// Whether amtool ends well, and all that it prints. Its user is in Tokyo.
-fn amtool(port: u16, words: &[&str]) -> (bool, String) {
+pub(crate) fn amtool(port: u16, words: &[&str]) -> (bool, String) {
     let url = format!("--alertmanager.url={}", address(port));
     let output = tocsin().args(["amtool", &url]).args(words).env("TZ", "JST-9").output();
     let output = output.expect("it runs");
@@ -60,6 +61,106 @@ fn a_storm_fits_one_screen_and_stands_still() {
     let nodes: Vec<String> = topology.nodes.iter().map(|node| address(node.port)).collect();
     let into = std::env::var("PAGE_PICTURES").ok();
     browse("storm", &json!({"base": address(topology.port), "nodes": nodes, "into": into}));
+}
+
+/// The lead's time is up during the test; the director's is not.
+const ESCALATING: &str = r#"
+route:
+  receiver: team
+  group_by: [alertname, cluster]
+  group_wait: 1s
+  group_interval: 4s
+  routes:
+    - {receiver: team, continue: true}
+    - {matchers: ['severity="critical"'], receiver: lead, group_wait: 3s, continue: true}
+    - {matchers: ['severity="critical"'], receiver: director, group_wait: 30m}
+receivers:
+  - {name: team, webhook_configs: [{url: 'TEAM'}]}
+  - {name: lead, webhook_configs: [{url: 'LEAD'}]}
+  - {name: director, webhook_configs: [{url: 'LEAD'}]}
+"#;
+const GROUP_INTERVAL_SECONDS: u64 = 4;
+
+/// Every 15 alerts in a row are in different groups, and the first 6 of them are critical.
+fn storm_alert(zone: &str, number: usize) -> Value {
+    let kind = number / 3 % 5;
+    let name = ["HostDown", "ProbeFailed", "PodPending", "ApiSlow", "TargetMissing"][kind];
+    json!({
+        "labels": {
+            "alertname": name, "severity": if kind < 2 { "critical" } else { "warning" },
+            "cluster": format!("eu-{}", number % 3), "zone": zone, "instance": format!("node-{number}"),
+        },
+        "annotations": {
+            "summary": format!("{name} on node-{number}"), "runbook_url": "https://runbooks.example/",
+        },
+        "endsAt": from_now(3600),
+    })
+}
+
+/// Waits until the messages after the first `skipped` have listed `count` alerts of a zone.
+/// Returns these messages.
+fn wait_for_zone(sink: &Sink, skipped: usize, zone: &str, count: usize) -> Vec<Told> {
+    let mut read = 0;
+    eventually(&format!("{count} alerts of {zone} are notified"), SOON * 3, || {
+        if std::mem::replace(&mut read, sink.count()) == read {
+            return None;
+        }
+
+        let messages = sink.told().split_off(skipped);
+        let alerts = alerts_of(&messages).filter(|alert| alert["labels"]["zone"] == zone);
+        let found: HashSet<_> = alerts.map(|alert| alert["fingerprint"].as_str()).collect();
+        (found.len() == count).then_some(messages)
+    })
+}
+
+fn alerts_of(messages: &[Told]) -> impl Iterator<Item = &Value> {
+    messages.iter().flat_map(|one| one.body["alerts"].as_array().expect("a list"))
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "end-to-end tests live in real time")]
+fn a_storm_escalates_in_groups_and_is_acknowledged_and_handed_over_in_three_clicks() {
+    let team = Sink::start();
+    let lead = Sink::start();
+    let config = ESCALATING.replace("TEAM", &team.url()).replace("LEAD", &lead.url());
+    let flags = ["--notify.escalation-receiver=lead", "--notify.escalation-receiver=director"];
+    let topology = Topology::start(&config, &flags, "2s");
+
+    for width in [1366, 390] {
+        let began = Instant::now();
+        let before = [team.count(), lead.count()];
+        if before == [0, 0] {
+            let storm = Vec::from_iter((0..2000).map(|number| storm_alert("fra2", number)));
+            storm.chunks(100).for_each(|wave| topology.post(&json!(wave)));
+        } else {
+            let path = "/api/v2/acknowledgements?owner=omar";
+            let answer = http::request(topology.port, "DELETE", path, &[], "");
+            assert_eq!(answer.expect("it answers").status, 200);
+        }
+
+        wait_for_zone(&team, before[0], "fra2", 2000);
+        let mut messages = HashMap::<String, u64>::new();
+        for message in wait_for_zone(&lead, before[1], "fra2", 803) {
+            *messages.entry(message.group_key().to_owned()).or_default() += 1;
+        }
+        let allowed = began.elapsed().as_secs() / GROUP_INTERVAL_SECONDS + 1;
+        assert_eq!(messages.len(), 6);
+        assert!(messages.values().all(|count| *count <= allowed), "{messages:?} > {allowed}");
+
+        let into = std::env::var("PAGE_PICTURES").ok();
+        let base = address(topology.port);
+        browse("storm", &json!({"base": base, "width": width, "shift": "night", "into": into}));
+        let before = [team.count(), lead.count()];
+        browse("storm", &json!({"base": base, "width": width, "shift": "day", "into": into}));
+
+        // A new alert in every group proves that all groups have flushed since the handover.
+        let zone = format!("ams{width}");
+        topology.post(&(0..15).map(|number| storm_alert(&zone, number)).collect());
+        for (sink, skipped, count) in [(&team, before[0], 15), (&lead, before[1], 6)] {
+            let messages = wait_for_zone(sink, skipped, &zone, count);
+            assert!(alerts_of(&messages).all(|alert| alert["labels"]["zone"] != "fra2"));
+        }
+    }
 }
 
 #[test]

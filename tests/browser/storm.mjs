@@ -1,4 +1,5 @@
 // A storm: its cause is on the first screen, nothing moves under the pointer, and a silence covers what its button says.
+// With `shift`, that shift acknowledges or takes over the 2,000 alerts that tests/on_call.rs has posted.
 // With `into`, pictures of what people see go there.
 import { assert, eventually, given, test, violations } from './driver.mjs';
 import { expire, post, storm } from './seed.mjs';
@@ -151,7 +152,67 @@ async function fewKeysSilenceTheCause(t) {
   await t.close(page);
 }
 
-await test(async (t) => {
+/** Somebody whose name the browser does not know yet, and who has three clicks. */
+async function startShift(t) {
+  const { width, shift } = given;
+  const page = await t.page({ width, height: 760 });
+  await page.goto(base);
+
+  let clicks = 0;
+  const click = async (selector) => {
+    clicks += 1;
+    assert.ok(clicks <= 3, `click ${clicks}: ${selector}`);
+    await page.locator(selector).click();
+  };
+  const sees = async (name, selector) => {
+    await page.locator(selector).first().waitFor();
+    await look(page, `${shift}-${name}-${width}`);
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth > innerWidth), false, name);
+    if (width < 500 && shift === 'day') assert.deepEqual(await violations(page), [], name);
+  };
+  const signs = async (name) => {
+    await page.locator('[name=creator]:focus').waitFor();
+    await page.keyboard.type(name);
+    await click('.save button');
+    await sees('done', `.owner:has-text("${name} 2000")`);
+
+    const owners = (await api('acknowledgements')).map(({ createdBy }) => createdBy);
+    assert.deepEqual([owners.length, ...new Set(owners)], [2000, name]);
+  };
+  return { page, click, sees, signs };
+}
+
+async function nightShiftAcknowledges(t) {
+  const { page, click, sees, signs } = await startShift(t);
+  await sees('storm', 'summary .escalates');
+
+  const counts = await page.locator('.group').evaluateAll((all) => all.map(({ dataset }) => Number(dataset.count)));
+  assert.equal(counts.length, 15, 'escalation adds no group');
+  assert.equal(counts.reduce((sum, count) => sum + count), (await api('alerts')).length, 'each alert is listed once');
+  assert.match(await page.locator('.alert .escalates').first().textContent(), /escalates to director in \d+ min/);
+
+  await click('.overview a:has-text("zone=fra2")');
+  await sees('names', '.count:has-text("2000 alerts in 5 groups")');
+  await click('button:has-text("Acknowledge all 2000")');
+  await sees('form', 'h1:has-text("Acknowledge these 2000 alerts?")');
+  assert.match(await page.locator('#alerts').innerText(), /402\s×\sHostDown/);
+  await signs('nina');
+  assert.equal(await page.locator('.escalates').count(), 0);
+  await t.close(page);
+}
+
+async function dayShiftTakesOver(t) {
+  const { page, click, sees, signs } = await startShift(t);
+  await click('.owner:has-text("nina") button');
+  await sees('form', 'h1:has-text("Take over these 2000 alerts from nina?")');
+  await signs('omar');
+
+  await page.goto(`${base}/acknowledgements`);
+  await sees('tab', '.tabs a:has-text("active 0")');
+  await t.close(page);
+}
+
+async function smallStorm(t) {
   await post(base, storm());
   await eventually('all nodes have all groups', async () => {
     const counts = await Promise.all(given.nodes.map(async (node) => (await (await fetch(`${node}/api/v2/alerts/groups`)).json()).length));
@@ -161,4 +222,6 @@ await test(async (t) => {
   for (const script of [true, false]) await silencesCoverWhatWasChosen(t, script);
   await fewKeysSilenceTheCause(t);
   await nothingMoves(t);
-});
+}
+
+await test({ night: nightShiftAcknowledges, day: dayShiftTakesOver }[given.shift] ?? smallStorm);

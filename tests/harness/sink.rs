@@ -55,6 +55,11 @@ impl Sink {
         self.server.seen().into_iter().map(|seen| seen.body).collect()
     }
 
+    /// The number of requests so far.
+    pub(crate) fn count(&self) -> usize {
+        self.server.seen().len()
+    }
+
     pub(crate) fn url(&self) -> String {
         self.server.url("/")
     }
