@@ -31,14 +31,41 @@ use crate::mistake::{Mistake, Mistakes, Place};
 const DEPTH_MAX: usize = 128;
 /// Nodes of the tree with all aliases followed; more is a bomb.
 const NODES_MAX: usize = 400_000;
+/// Bytes of text that aliases may add to a document.
+const EXPANSION_MAX_BYTES: usize = 64 << 20;
+/// libyaml takes quadratic time in the number of open brackets.
+const LIBYAML_BRACKETS_MAX: usize = 1024;
 
 /// A value with its place. Copies share what is below.
 #[derive(Debug, Clone)]
 pub struct Node {
     place: Place,
-    /// Nodes here and below, aliases followed.
-    size: usize,
+    size: TreeSize,
     kind: Kind,
+}
+
+/// The size of a value with all aliases followed.
+#[derive(Debug, Clone, Copy)]
+struct TreeSize {
+    nodes: usize,
+    text_bytes: usize,
+    depth: usize,
+}
+
+impl TreeSize {
+    const EMPTY_COLLECTION: Self = Self { nodes: 1, text_bytes: 0, depth: 1 };
+
+    fn merged(self, other: Self) -> Self {
+        Self {
+            nodes: self.nodes + other.nodes,
+            text_bytes: self.text_bytes + other.text_bytes,
+            depth: self.depth.max(other.depth),
+        }
+    }
+
+    fn add_child(&mut self, child: Self) {
+        *self = self.merged(Self { depth: child.depth + 1, ..child });
+    }
 }
 
 /// What a value is.
@@ -155,10 +182,14 @@ fn parse_within(
     let report = Report::new(file, text);
     let built = build(&report, text, repairs_bytes, ours);
     // A bomb must not reach the other reader.
-    if let Err(stop @ (Stop::Deep(_) | Stop::Bomb(_))) = built {
+    if let Err(stop @ (Stop::Deep(_) | Stop::Bomb(_) | Stop::Expansion(_))) = built {
         return Err(stop.mistake(&report).into());
     }
-    if built.is_err() || !simple::is_simple(text) {
+    let asks_libyaml = match built {
+        Ok(_) => !simple::is_simple(text),
+        Err(_) => bracket_depth(text) <= LIBYAML_BRACKETS_MAX,
+    };
+    if asks_libyaml {
         check_by_libyaml(text).map_err(|(place, message)| report.broken(place, message))?;
     }
     match built {
@@ -166,6 +197,19 @@ fn parse_within(
         Ok((root, duplicates)) if duplicates.is_empty() => Ok(Document { report, root }),
         Ok((_, duplicates)) => Err(Mistakes::new(duplicates)),
     }
+}
+
+/// The deepest nesting of brackets, including brackets in quotes and comments.
+fn bracket_depth(text: &str) -> usize {
+    let depths = text.bytes().scan(0_usize, |depth, byte| {
+        match byte {
+            b'[' | b'{' => *depth += 1,
+            b']' | b'}' => *depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        Some(*depth)
+    });
+    depths.max().unwrap_or(0)
 }
 
 /// Whether the two parsers agree on a text that one alone would have read: for the fuzzer.
@@ -188,6 +232,10 @@ fn build(
     loop {
         let built = Builder::new(report, &repaired, ours).build();
         match &built {
+            // The scanner reads ahead, and may reach its own limit before the builder does.
+            Err(Stop::Scan(place, error)) if error.info() == "recursion limit exceeded" => {
+                return Err(Stop::Deep(*place));
+            }
             Err(Stop::Scan(_, error)) if repaired.repair(error) => {}
             _ => return built,
         }
@@ -217,6 +265,7 @@ enum Stop {
     Scan(Place, ScanError),
     Deep(Place),
     Bomb(Place),
+    Expansion(Place),
     /// A collection where a key should be.
     Key(Place),
     Other(Place, String),
@@ -234,6 +283,10 @@ impl Stop {
             }
             Self::Deep(place) => (place, format!("nested deeper than {DEPTH_MAX} levels")),
             Self::Bomb(place) => (place, "document contains excessive aliasing".to_owned()),
+            Self::Expansion(place) => {
+                let mib = EXPANSION_MAX_BYTES >> 20;
+                (place, format!("excessive aliasing: more than {mib} MiB of text from aliases"))
+            }
             Self::Other(place, message) => (place, message),
         };
         report.at(Some(place), "", message, None)
@@ -244,7 +297,7 @@ impl Stop {
 struct Open {
     anchor: usize,
     place: Place,
-    size: usize,
+    size: TreeSize,
     content: Content,
 }
 
@@ -260,6 +313,8 @@ struct Builder<'a> {
     ours: bool,
     open: Vec<Open>,
     anchors: HashMap<usize, Node>,
+    /// Text that aliases have added so far.
+    expansion_bytes: usize,
     duplicates: Vec<Mistake>,
     root: Option<Node>,
     /// Length of the text in characters.
@@ -276,6 +331,7 @@ impl<'a> Builder<'a> {
             ours,
             open: Vec::new(),
             anchors: HashMap::new(),
+            expansion_bytes: 0,
             duplicates: Vec::new(),
             root: None,
             letters: text.text().chars().count(),
@@ -307,7 +363,8 @@ impl<'a> Builder<'a> {
                 }
                 let plain = style == ScalarStyle::Plain;
                 let scalar = Scalar::new(text, plain, tag.as_deref().map(tag_text));
-                self.add(Node { place, size: 1, kind: Kind::Scalar(scalar) }, anchor)
+                let size = TreeSize { nodes: 1, text_bytes: scalar.text().len(), depth: 0 };
+                self.add(Node { place, size, kind: Kind::Scalar(scalar) }, anchor)
             }
             Event::SequenceStart(anchor, _) => self.begin(anchor, place, Content::List(Vec::new())),
             Event::MappingStart(anchor, _) => {
@@ -319,6 +376,14 @@ impl<'a> Builder<'a> {
                     let message = "an anchor cannot contain itself".to_owned();
                     return Err(Stop::Other(place, message));
                 };
+
+                self.expansion_bytes += node.size.text_bytes;
+                if self.expansion_bytes > EXPANSION_MAX_BYTES {
+                    return Err(Stop::Expansion(place));
+                }
+                if self.open.len() + node.size.depth > DEPTH_MAX {
+                    return Err(Stop::Deep(place));
+                }
                 self.add(node, 0)
             }
             Event::Nothing
@@ -336,7 +401,7 @@ impl<'a> Builder<'a> {
         if let Some(Open { content: Content::Map { key: None, .. }, .. }) = self.open.last() {
             return Err(Stop::Key(place));
         }
-        self.open.push(Open { anchor, place, size: 1, content });
+        self.open.push(Open { anchor, place, size: TreeSize::EMPTY_COLLECTION, content });
         Ok(())
     }
 
@@ -354,7 +419,7 @@ impl<'a> Builder<'a> {
 
     /// Puts a finished node where it belongs.
     fn add(&mut self, node: Node, anchor: usize) -> Result<(), Stop> {
-        if node.size > NODES_MAX {
+        if node.size.nodes > NODES_MAX {
             return Err(Stop::Bomb(node.place));
         }
         if anchor != 0 {
@@ -366,7 +431,7 @@ impl<'a> Builder<'a> {
         };
         match &mut open.content {
             Content::List(items) => {
-                open.size += node.size;
+                open.size.add_child(node.size);
                 items.push(node);
             }
             Content::Map { entries, key } => match key.take() {
@@ -377,12 +442,13 @@ impl<'a> Builder<'a> {
                     *key = Some((scalar, node.place));
                 }
                 Some((name, place)) => {
-                    open.size += node.size;
+                    open.size.add_child(node.size);
+                    open.size.text_bytes += name.text().len();
                     entries.push(Entry { key: name, place, value: node });
                 }
             },
         }
-        if open.size > NODES_MAX {
+        if open.size.nodes > NODES_MAX {
             return Err(Stop::Bomb(open.place));
         }
         Ok(())
@@ -477,7 +543,7 @@ fn over(before: &Node, entry: &Entry) -> Node {
         }
         _ => return value.clone(),
     };
-    Node { place: value.place, size: before.size + value.size, kind }
+    Node { place: value.place, size: before.size.merged(value.size), kind }
 }
 
 fn tag_text(tag: &Tag) -> String {
@@ -719,5 +785,34 @@ mod tests {
             (_, serde_yaml::Value::Tagged(tagged)) => same(node, &tagged.value),
             _ => false,
         }
+    }
+
+    #[track_caller]
+    fn check_limit(text: &str, expected: &str) {
+        let error = parse(text, "a.yml").unwrap_err().to_string();
+        assert!(error.contains(expected), "{error:.300}");
+    }
+
+    #[test]
+    fn deep_brackets_do_not_reach_libyaml() {
+        let brackets = "[".repeat(100_000);
+        check_limit(&format!("a: {brackets}"), "nested deeper than 128 levels");
+        check_limit(&format!("[a]: b\nc: {brackets}"), "a key must be a text");
+    }
+
+    #[test]
+    fn nesting_through_aliases_is_limited() {
+        let nested = |inner| format!("{}{inner}{}", "[".repeat(100), "]".repeat(100));
+        check_limit(&format!("a: &a {}\nb: {}", nested("x"), nested("*a")), "nested deeper");
+    }
+
+    #[test]
+    fn text_from_aliases_is_limited() {
+        let long = "x".repeat(100_000);
+        let text = |value: &str, count| format!("a: &a {value}\nb: [{}]", "*a,".repeat(count));
+
+        assert!(parse(&text(&long, 100), "").is_ok());
+        check_limit(&text(&long, 1000), "64 MiB of text from aliases");
+        check_limit(&text(&format!("{{? {long} : 1}}"), 1000), "excessive aliasing");
     }
 }
