@@ -241,7 +241,7 @@ fn stored(data: &[u8]) {
 fn template_eval(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let templates = templates();
-    let dot = Value::object(notification());
+    let dot = tocsin_node::message::dot(&notification());
     let functions = functions();
     if let Ok(text) = templates.text(text, &dot, &functions) {
         assert!(text.len() <= OUTPUT_MAX);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 type Pair = (Arc<str>, Arc<str>);
@@ -50,14 +51,20 @@ impl Kv {
 
     /// Pairs for people: `alertname` first, the others by name.
     pub fn sorted_pairs(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
-        let first = self.iter().filter(|(name, _)| *name == "alertname");
-        first.chain(self.iter().filter(|(name, _)| *name != "alertname"))
+        self.sorted_shared().map(|(name, value)| (&**name, &**value))
+    }
+
+    /// As [`Kv::sorted_pairs`], with shared texts.
+    pub(super) fn sorted_shared(&self) -> impl Iterator<Item = &Pair> + Clone {
+        let first = self.shared().iter().filter(|(name, _)| &**name == "alertname");
+        first.chain(self.shared().iter().filter(|(name, _)| &**name != "alertname"))
     }
 
     /// A copy without `names`.
     #[must_use]
     pub fn without(&self, names: &[impl AsRef<str>]) -> Self {
-        let kept = |(name, _): &&Pair| !names.iter().any(|n| n.as_ref() == &**name);
+        let names: HashSet<&str> = names.iter().map(AsRef::as_ref).collect();
+        let kept = |(name, _): &&Pair| !names.contains(&**name);
         Self(Some(self.shared().iter().filter(kept).cloned().collect()))
     }
 

@@ -9,6 +9,7 @@ mod text;
 pub(crate) use data::{ALREADY_RESOLVED, NO_TIME};
 pub use data::{Alert, AlertStatus, Data, FALLBACK_ANNOTATION, Group};
 pub use kv::Kv;
+pub use object::dot;
 pub(crate) use severity::{most_severe_first, severity_rank};
 pub(crate) use text::function_names;
 pub use text::{Rendering, TemplateError, Templates};

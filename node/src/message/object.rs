@@ -2,7 +2,7 @@
 //! with their fields and methods.
 
 use std::any::Any;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use jiff::tz::{Offset, TimeZone};
 use tocsin_core::time::OffsetTime;
@@ -18,27 +18,37 @@ type Method = Option<Result<Value, CallError>>;
 type Fields = Vec<(&'static str, &'static str, Value)>;
 
 /// The dot of a template.
-pub(super) fn dot(data: &Data) -> Value {
-    Value::object(data.clone())
+#[must_use]
+pub fn dot(data: &Data) -> Value {
+    Value::object(DataObject {
+        data: data.clone(),
+        alerts: AlertsObject::all(Arc::clone(&data.alerts)),
+    })
 }
 
-impl Object for Data {
+#[derive(Debug)]
+struct DataObject {
+    data: Data,
+    alerts: Value,
+}
+
+impl Object for DataObject {
     fn type_name(&self) -> &str {
-        if self.is_sample { "template.Data" } else { "*template.Data" }
+        if self.data.is_sample { "template.Data" } else { "*template.Data" }
     }
 
     fn field(&self, name: &str) -> Option<Value> {
         Some(match name {
-            "Receiver" => Value::Text(Arc::clone(&self.receiver)),
-            "Status" => Value::text(self.status.as_str()),
-            "Alerts" => AlertsObject::all(Arc::clone(&self.alerts)),
-            "NotificationReason" => Value::text(self.reason),
-            "GroupLabels" => Value::object(self.group_labels.clone()),
-            "CommonLabels" => Value::object(self.common_labels.clone()),
-            "CommonAnnotations" => Value::object(self.common_annotations.clone()),
-            "RouteLabels" => Value::object(self.route_labels.clone()),
-            "ExternalURL" => Value::Text(Arc::clone(&self.external_url)),
-            "AcknowledgeURL" => Value::Text(Arc::clone(&self.acknowledge_url)),
+            "Receiver" => Value::Text(Arc::clone(&self.data.receiver)),
+            "Status" => Value::text(self.data.status.as_str()),
+            "Alerts" => self.alerts.clone(),
+            "NotificationReason" => Value::text(self.data.reason),
+            "GroupLabels" => Value::object(self.data.group_labels.clone()),
+            "CommonLabels" => Value::object(self.data.common_labels.clone()),
+            "CommonAnnotations" => Value::object(self.data.common_annotations.clone()),
+            "RouteLabels" => Value::object(self.data.route_labels.clone()),
+            "ExternalURL" => Value::Text(Arc::clone(&self.data.external_url)),
+            "AcknowledgeURL" => Value::Text(Arc::clone(&self.data.acknowledge_url)),
             _ => return None,
         })
     }
@@ -59,11 +69,11 @@ impl Object for Data {
             ],
         );
         // Upstream has no such field: data without the address are printed as there.
-        if !self.acknowledge_url.is_empty() {
+        if !self.data.acknowledge_url.is_empty() {
             fields.extend(fields_of(self, &[("AcknowledgeURL", "acknowledgeURL")]));
         }
         // A private field in Go, which only printing shows.
-        fields.push(("routeLabelsRendered", "", (!self.is_sample).into()));
+        fields.push(("routeLabelsRendered", "", (!self.data.is_sample).into()));
         fields
     }
 
@@ -78,16 +88,27 @@ struct AlertsObject {
     all: Arc<[Alert]>,
     /// Indexes in `all`; `None` is all of them.
     picked: Option<Vec<usize>>,
+    /// `.Firing` and `.Resolved`, which a template may ask for once per alert.
+    by_status: [OnceLock<Value>; 2],
 }
 
 impl AlertsObject {
     fn all(all: Arc<[Alert]>) -> Value {
-        Value::object(Self { all, picked: None })
+        Value::object(Self { all, picked: None, by_status: Default::default() })
+    }
+
+    fn part(&self, picked: Vec<usize>) -> Value {
+        Value::object(Self {
+            all: Arc::clone(&self.all),
+            picked: Some(picked),
+            by_status: Default::default(),
+        })
     }
 
     fn with_status(&self, status: AlertStatus) -> Value {
-        let picked = (0..self.all.len()).filter(|&at| self.all[at].status == status).collect();
-        Value::object(Self { all: Arc::clone(&self.all), picked: Some(picked) })
+        let picked = (0..self.all.len()).filter(|&at| self.all[at].status == status);
+        let cached = &self.by_status[usize::from(status == AlertStatus::Resolved)];
+        cached.get_or_init(|| self.part(picked.collect())).clone()
     }
 
     /// The alert at `index`.
@@ -139,8 +160,7 @@ impl Object for AlertsObject {
             Some(picked) => picked.get(from..to)?.to_vec(),
             None => (from..to).collect(),
         };
-        let part = Self { all: Arc::clone(&self.all), picked: Some(picked) };
-        Some(Value::object(part))
+        Some(self.part(picked))
     }
 
     fn len(&self) -> usize {
@@ -212,8 +232,7 @@ impl Object for Kv {
 
     fn method(&self, name: &str, arguments: &[Value]) -> Method {
         let plain = |value: &dyn Fn() -> Value| none(name, arguments).map(|()| value());
-        let pairs =
-            || PairsObject(self.sorted_pairs().map(|(n, v)| (n.into(), v.into())).collect());
+        let pairs = || PairsObject(self.sorted_shared().cloned().collect());
         Some(match name {
             "SortedPairs" => plain(&|| Value::object(pairs())),
             "Names" => plain(&|| pairs().names()),
