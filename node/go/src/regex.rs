@@ -1,8 +1,10 @@
 //! Go's regular expressions (RE2) on top of the `regex` crate: what Go accepts is accepted, means the same, and fails with Go's words.
 
+mod automaton;
 mod class;
 mod glob;
 mod names;
+mod required;
 mod search;
 mod shape;
 mod translate;
@@ -10,6 +12,7 @@ mod translate;
 use std::fmt;
 use std::sync::Arc;
 
+pub use required::{AnyLiteral, fold_case, required_literals};
 pub use search::Search;
 
 use shape::Shape;
@@ -66,6 +69,15 @@ impl Regex {
         self.shape.is_match(text)
     }
 
+    /// Estimated memory of the compiled expression; 0 if matching needs no compilation.
+    #[must_use]
+    pub fn compiled_bytes(&self) -> usize {
+        match &*self.shape {
+            Shape::Words(_) | Shape::Globs(_) => 0,
+            Shape::Compiled { bytes, .. } => *bytes,
+        }
+    }
+
     /// All texts that match, sorted, if the expression stands for a few words.
     #[must_use]
     pub fn words(&self) -> Option<&[Box<str>]> {
@@ -84,6 +96,13 @@ impl Regex {
             Shape::Compiled { prefix, .. } => prefix,
         }
     }
+}
+
+/// Estimated memory for parsing an expression. Each Unicode class is a table of ranges.
+#[must_use]
+pub fn parsing_bytes(text: &str) -> usize {
+    let classes = text.matches(r"\p").count() + text.matches(r"\P").count();
+    text.len().saturating_mul(64).saturating_add(classes.saturating_mul(16 << 10))
 }
 
 /// An expression that matches `text` alone.
@@ -251,5 +270,12 @@ mod tests {
             prop_assert!(regex.is_match(&text));
             prop_assert_eq!(regex.is_match(&other), text == other);
         }
+    }
+
+    #[test]
+    fn a_full_cache_changes_no_result() {
+        let noise: String = (0..500).map(|number| format!("{number:b}")).collect();
+        let tail = "0".repeat(20);
+        matches("[01]*1[01]{20}", &[&format!("{noise}1{tail}")], &[&format!("{noise}0{tail}")]);
     }
 }

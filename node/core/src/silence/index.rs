@@ -1,162 +1,247 @@
 //! An index of matcher lists: finds those that may match an alert without trying all of them.
 //!
-//! Each list is stored under one of its matchers: under the few values that it allows, or under the prefix of all values that its
-//! expression matches; a list without such a matcher is always tried. The key with the fewest lists is used.
+//! Each list is stored under one of its matchers: under the few values that the matcher allows, or
+//! under a prefix or fragments that its expression requires. The key with the fewest lists is used.
+//! A list without a key is always tried.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use hashbrown::HashMap;
+use tocsin_go::regex::{AnyLiteral, fold_case, required_literals};
 
 use crate::label::Lookup;
 use crate::matcher::{MatchOp, Matcher, Matchers};
+
+/// Fragments are slower to look up, so they are used only once other keys have this many lists.
+const CROWDED: usize = 8;
+/// Each length of fragments costs one pass over a label's value.
+const FRAGMENT_MAX_BYTES: usize = 8;
 
 /// The number of a matcher list.
 pub(super) type ListId = u32;
 
 #[derive(Debug, Default)]
 pub(super) struct MatcherIndex {
-    names: Vec<(Box<str>, LabelIndex)>,
-    always: Vec<ListId>,
-}
-
-#[derive(Debug, Default)]
-struct LabelIndex {
-    values: HashMap<Box<str>, Vec<ListId>>,
-    prefixes: HashMap<Box<[u8]>, Vec<ListId>>,
-    /// The lengths of the prefixes, each with their number, ascending.
-    lengths: Vec<(usize, usize)>,
+    /// By label name, then by [`TextPosition`].
+    labels: HashMap<Box<str>, [ListsByText; 3]>,
+    always: BTreeSet<ListId>,
 }
 
 /// What a list is stored under; needed to remove it.
+pub(super) type IndexKey = Option<LabelKey>;
+
+/// A label whose value must have one of some texts.
 #[derive(Debug, Clone)]
-pub(super) enum IndexKey {
-    Values(Matcher),
-    Prefix(Matcher),
-    Always,
+pub(super) struct LabelKey {
+    name: Box<str>,
+    position: TextPosition,
+    texts: Box<[Box<[u8]>]>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum TextPosition {
+    Whole,
+    Prefix,
+    /// Anywhere, in any case.
+    Fragment,
+}
+
+#[derive(Debug, Default)]
+struct ListsByText {
+    lists: HashMap<Box<[u8]>, Vec<ListId>>,
+    /// How many texts have each length.
+    lengths: BTreeMap<usize, usize>,
 }
 
 impl MatcherIndex {
     pub(super) fn insert(&mut self, id: ListId, list: &Matchers) -> IndexKey {
-        let keys = list.iter().filter_map(key_of);
-        let best = keys.min_by_key(|key| self.stored(key)).unwrap_or(IndexKey::Always);
-        match &best {
-            IndexKey::Always => self.always.push(id),
-            IndexKey::Values(matcher) => {
-                let by_name = self.by_name(matcher.name());
-                for value in matcher.values().into_iter().flatten() {
-                    by_name.values.entry(value.into()).or_default().push(id);
-                }
-            }
-            IndexKey::Prefix(matcher) => {
-                self.by_name(matcher.name()).insert_prefix(prefix(matcher), id);
-            }
+        let Some(key) = self.best_key(list) else {
+            self.always.insert(id);
+            return None;
+        };
+
+        let label = self.labels.entry(key.name.clone()).or_default();
+        for text in &key.texts {
+            label[key.position as usize].insert(text, id);
         }
-        best
+        Some(key)
     }
 
     pub(super) fn remove(&mut self, id: ListId, key: &IndexKey) {
-        match key {
-            IndexKey::Always => self.always.retain(|other| *other != id),
-            IndexKey::Values(matcher) => {
-                let by_name = self.by_name(matcher.name());
-                for value in matcher.values().into_iter().flatten() {
-                    remove_from(&mut by_name.values, value, id);
-                }
-            }
-            IndexKey::Prefix(matcher) => {
-                self.by_name(matcher.name()).remove_prefix(prefix(matcher), id);
-            }
+        let Some(key) = key else {
+            self.always.remove(&id);
+            return;
+        };
+        let Some(label) = self.labels.get_mut(&key.name) else { return };
+
+        for text in &key.texts {
+            label[key.position as usize].remove(text, id);
         }
-        self.names
-            .retain(|(_, by_name)| !by_name.values.is_empty() || !by_name.prefixes.is_empty());
+        if label.iter().all(|texts| texts.lists.is_empty()) {
+            self.labels.remove(&key.name);
+        }
     }
 
     /// Visits the lists that may match, each once.
     pub(super) fn visit(&self, labels: &dyn Lookup, visit: &mut dyn FnMut(ListId)) {
         self.always.iter().for_each(|id| visit(*id));
-        for (name, by_name) in &self.names {
-            let value = labels.get(name);
-            if let Some(ids) = by_name.values.get(value) {
-                ids.iter().for_each(|id| visit(*id));
-            }
-            let fitting =
-                by_name.lengths.iter().map_while(|(length, _)| value.as_bytes().get(..*length));
-            for ids in fitting.filter_map(|start| by_name.prefixes.get(start)) {
-                ids.iter().for_each(|id| visit(*id));
-            }
+        if self.labels.is_empty() {
+            return;
         }
+
+        labels.each(&mut |name, value| {
+            let Some([whole, prefixes, fragments]) = self.labels.get(name) else { return };
+            let bytes = value.as_bytes();
+            let starts = prefixes.lengths.keys().map_while(|length| bytes.get(..*length));
+
+            whole.get(bytes).iter().for_each(|id| visit(*id));
+            starts.flat_map(|start| prefixes.get(start)).for_each(|id| visit(*id));
+            fragments.contained_in(value).into_iter().for_each(&mut *visit);
+        });
+    }
+
+    fn best_key(&self, list: &Matchers) -> IndexKey {
+        let anchored = list.iter().filter_map(anchored_key).min_by_key(|key| self.load(key));
+        if anchored.as_ref().map_or(self.always.len(), |key| self.load(key)) < CROWDED {
+            return anchored;
+        }
+
+        let expressions = list.iter().filter(|matcher| matcher.op() == MatchOp::Regex);
+        let fragments = expressions.flat_map(|matcher| {
+            let conditions = required_literals(matcher.value()).into_iter();
+            conditions.map(|literals| self.fragment_key(matcher.name(), &literals))
+        });
+        anchored.into_iter().chain(fragments).min_by_key(|key| self.load(key))
+    }
+
+    /// A key with the least used fragment of each literal.
+    fn fragment_key(&self, name: &str, literals: &AnyLiteral) -> LabelKey {
+        let position = TextPosition::Fragment;
+        let rarest = literals.iter().filter_map(|literal| {
+            let fragments = literal.as_bytes().windows(literal.len().min(FRAGMENT_MAX_BYTES));
+            fragments.min_by_key(|fragment| self.count(name, position, fragment))
+        });
+
+        let texts = BTreeSet::from_iter(rarest).into_iter().map(Box::from).collect();
+        LabelKey { name: name.into(), position, texts }
     }
 
     /// How many lists are stored under the key.
-    fn stored(&self, key: &IndexKey) -> usize {
-        let by_name =
-            |name: &str| self.names.iter().find(|known| *known.0 == *name).map(|known| &known.1);
-        match key {
-            IndexKey::Always => self.always.len(),
-            IndexKey::Values(matcher) => by_name(matcher.name()).map_or(0, |by_name| {
-                matcher
-                    .values()
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|value| by_name.values.get(value))
-                    .map(Vec::len)
-                    .sum()
-            }),
-            IndexKey::Prefix(matcher) => by_name(matcher.name())
-                .and_then(|by_name| by_name.prefixes.get(prefix(matcher)))
-                .map_or(0, Vec::len),
-        }
+    fn load(&self, key: &LabelKey) -> usize {
+        key.texts.iter().map(|text| self.count(&key.name, key.position, text)).sum()
     }
 
-    fn by_name(&mut self, name: &str) -> &mut LabelIndex {
-        let at = self.names.iter().position(|known| *known.0 == *name).unwrap_or_else(|| {
-            self.names.push((name.into(), LabelIndex::default()));
-            self.names.len() - 1
-        });
-        &mut self.names[at].1
+    fn count(&self, name: &str, position: TextPosition, text: &[u8]) -> usize {
+        self.labels.get(name).map_or(0, |label| label[position as usize].get(text).len())
     }
 }
 
-impl LabelIndex {
-    fn insert_prefix(&mut self, prefix: &[u8], id: ListId) {
-        match self.lengths.binary_search_by_key(&prefix.len(), |known| known.0) {
-            Ok(at) => self.lengths[at].1 += 1,
-            Err(at) => self.lengths.insert(at, (prefix.len(), 1)),
-        }
-        self.prefixes.entry(prefix.into()).or_default().push(id);
+impl ListsByText {
+    fn get(&self, text: &[u8]) -> &[ListId] {
+        self.lists.get(text).map_or(&[], Vec::as_slice)
     }
 
-    fn remove_prefix(&mut self, prefix: &[u8], id: ListId) {
-        if let Ok(at) = self.lengths.binary_search_by_key(&prefix.len(), |known| known.0) {
-            self.lengths[at].1 -= 1;
-            if self.lengths[at].1 == 0 {
-                self.lengths.remove(at);
+    /// The lists whose fragments occur in the value.
+    fn contained_in(&self, value: &str) -> BTreeSet<ListId> {
+        let mut found = BTreeSet::new();
+        if self.lists.is_empty() {
+            return found;
+        }
+
+        let folded: String = value.chars().map(fold_case).collect();
+        let fragments = self.lengths.keys().flat_map(|length| folded.as_bytes().windows(*length));
+        found.extend(fragments.flat_map(|fragment| self.get(fragment)));
+        found
+    }
+
+    fn insert(&mut self, text: &[u8], id: ListId) {
+        let lists = self.lists.entry(text.into()).or_default();
+        if lists.is_empty() {
+            *self.lengths.entry(text.len()).or_default() += 1;
+        }
+        lists.push(id);
+    }
+
+    fn remove(&mut self, text: &[u8], id: ListId) {
+        let Some(lists) = self.lists.get_mut(text) else { return };
+        lists.retain(|other| *other != id);
+
+        if lists.is_empty() {
+            self.lists.remove(text);
+            self.lengths.entry(text.len()).and_modify(|count| *count -= 1);
+            self.lengths.retain(|_, count| *count > 0);
+        }
+    }
+}
+
+/// The values or the prefix of a matcher, unless an alert without the label may match.
+fn anchored_key(matcher: &Matcher) -> IndexKey {
+    let (position, texts): (_, Box<[Box<[u8]>]>) = match matcher.values() {
+        Some(values) => {
+            (TextPosition::Whole, values.map(|value| value.as_bytes().into()).collect())
+        }
+        None if matcher.op() == MatchOp::Regex => {
+            (TextPosition::Prefix, [matcher.regex()?.prefix().into()].into())
+        }
+        None => return None,
+    };
+
+    let needs_label = texts.iter().all(|text| !text.is_empty());
+    needs_label.then(|| LabelKey { name: matcher.name().into(), position, texts })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::label::Labels;
+
+    fn list(pattern: &str) -> Matchers {
+        Matchers(vec![Matcher::new("a", MatchOp::Regex, pattern).unwrap()])
+    }
+
+    fn candidates(index: &MatcherIndex, value: &str) -> Vec<ListId> {
+        let mut found = Vec::new();
+        index.visit(&Labels::from([("a", value)]).without_empty(), &mut |id| found.push(id));
+        found
+    }
+
+    #[test]
+    fn few_of_many_expressions_are_tried() {
+        for pattern in [
+            r"(host|db)-N-\d+\.dc[12]\..*",
+            ".*-N-.*",
+            "(?i)HOST-N-.*",
+            "host-N-.*|db-N-.*",
+            "ho.+-N-1.+",
+        ] {
+            let mut index = MatcherIndex::default();
+            for id in 0..500 {
+                index.insert(id, &list(&pattern.replace('N', &id.to_string())));
             }
-        }
-        remove_from(&mut self.prefixes, prefix, id);
-    }
-}
 
-fn remove_from<K, Q>(lists: &mut HashMap<K, Vec<ListId>>, key: &Q, id: ListId)
-where
-    K: std::borrow::Borrow<Q> + std::hash::Hash + Eq,
-    Q: std::hash::Hash + Eq + ?Sized,
-{
-    if let Some(ids) = lists.get_mut(key) {
-        ids.retain(|other| *other != id);
-        if ids.is_empty() {
-            lists.remove(key);
+            let found = candidates(&index, "host-321-1.dc1.example");
+            assert!(found.contains(&321) && found.len() < 20, "{pattern}: {found:?}");
         }
     }
-}
 
-/// The key for a list with this matcher.
-fn key_of(matcher: &Matcher) -> Option<IndexKey> {
-    if matcher.values().is_some() {
-        return Some(IndexKey::Values(matcher.clone()));
+    proptest! {
+        #[test]
+        fn fragments_miss_no_match(
+            pattern in r"(\(\?i\))?(([kKsé.]|\[kK\]|\[ks\]|\(ks\|é\.\)|\(s\|\))[*+?]?\|?){1,5}",
+            values in proptest::collection::vec("[kKsSéÉ\u{212a}\u{17f}]{0,4}", 50),
+        ) {
+            let list = list(&pattern);
+            let mut index = MatcherIndex::default();
+            let keys = Vec::from_iter((0..12).map(|id| (id, index.insert(id, &list))));
+
+            for value in values.iter().filter(|value| list.0[0].matches(value)) {
+                prop_assert_eq!(candidates(&index, value).len(), keys.len(), "{}", value);
+            }
+
+            keys.iter().for_each(|(id, key)| index.remove(*id, key));
+            prop_assert!(index.labels.is_empty() && index.always.is_empty());
+        }
     }
-    let starts = matcher.op() == MatchOp::Regex && !prefix(matcher).is_empty();
-    starts.then(|| IndexKey::Prefix(matcher.clone()))
-}
-
-fn prefix(matcher: &Matcher) -> &[u8] {
-    matcher.regex().map_or(&[], |regex| regex.prefix())
 }

@@ -2,10 +2,11 @@
 
 use std::sync::OnceLock;
 
-use regex::RegexBuilder;
 use regex_syntax::hir::literal::Extractor;
 use regex_syntax::hir::{Class, Hir, HirKind, Look};
+use regex_syntax::utf8::Utf8Sequences;
 
+use super::automaton::Automaton;
 use super::glob::Glob;
 use super::translate::NEST_LIMIT;
 
@@ -13,8 +14,8 @@ use super::translate::NEST_LIMIT;
 const MOST_WORDS: usize = 512;
 /// What a state of the compiled expression may take, generously.
 const STATE_BYTES: usize = 64;
-/// States that one range of characters may need: its borders in each length of UTF-8.
-const RANGE_STATES: usize = 32;
+/// What a compiled expression takes besides its states.
+const BASE_BYTES: usize = 4 << 10;
 
 pub(super) enum Shape {
     /// Sorted.
@@ -23,10 +24,10 @@ pub(super) enum Shape {
     Globs(Box<[Glob]>),
     Compiled {
         pattern: Box<str>,
-        /// Compiled for the first match, unless only compiling shows whether it is too large: checking a configuration
-        /// matches nothing.
-        regex: OnceLock<Option<regex::Regex>>,
-        size_limit_bytes: usize,
+        /// Compiled for the first match: most silences are never tried.
+        regex: OnceLock<Option<Box<Automaton>>>,
+        /// Estimated memory once compiled.
+        bytes: usize,
         /// Every match begins with these bytes.
         prefix: Box<[u8]>,
     },
@@ -47,31 +48,31 @@ impl Shape {
 
     /// `None` when it is too large.
     pub(super) fn of(pattern: &str, size_limit_bytes: usize) -> Option<Self> {
-        let mut parser = regex_syntax::ParserBuilder::new().nest_limit(NEST_LIMIT).build();
-        let inner = without_anchors(parser.parse(pattern).ok()?);
+        let inner = without_anchors(parse(pattern)?);
         if let Some(words) = words(&inner) {
             return Some(Self::Words(words));
         }
         if let Some(globs) = globs(&inner) {
             return Some(Self::Globs(globs));
         }
-        let regex = OnceLock::new();
-        if states(&inner).saturating_mul(STATE_BYTES) > size_limit_bytes {
-            let compiled = compile(pattern, size_limit_bytes)?;
-            regex.get_or_init(|| Some(compiled));
+
+        let mut bytes = states(&inner).saturating_mul(STATE_BYTES).saturating_add(BASE_BYTES);
+        if bytes > size_limit_bytes {
+            bytes = Automaton::new(pattern, Some(size_limit_bytes))?.bytes();
         }
+
         let prefix = prefix(&inner);
-        Some(Self::Compiled { pattern: pattern.into(), regex, size_limit_bytes, prefix })
+        Some(Self::Compiled { pattern: pattern.into(), regex: OnceLock::new(), bytes, prefix })
     }
 
     pub(super) fn is_match(&self, text: &str) -> bool {
         match self {
             Self::Words(words) => words.binary_search_by(|word| (**word).cmp(text)).is_ok(),
             Self::Globs(globs) => globs.iter().any(|glob| glob.is_match(text)),
-            Self::Compiled { pattern, regex, size_limit_bytes, prefix } => {
+            Self::Compiled { pattern, regex, prefix, .. } => {
                 text.as_bytes().starts_with(prefix) && {
-                    let regex = regex.get_or_init(|| compile(pattern, *size_limit_bytes));
-                    debug_assert!(regex.is_some(), "{pattern} has more states than estimated");
+                    let regex = regex.get_or_init(|| Automaton::new(pattern, None).map(Box::new));
+                    debug_assert!(regex.is_some(), "{pattern} was parsed before");
                     regex.as_ref().is_some_and(|regex| regex.is_match(text))
                 }
             }
@@ -79,9 +80,8 @@ impl Shape {
     }
 }
 
-fn compile(pattern: &str, size_limit_bytes: usize) -> Option<regex::Regex> {
-    let mut builder = RegexBuilder::new(pattern);
-    builder.size_limit(size_limit_bytes).nest_limit(NEST_LIMIT).build().ok()
+pub(super) fn parse(pattern: &str) -> Option<Hir> {
+    regex_syntax::ParserBuilder::new().nest_limit(NEST_LIMIT).build().parse(pattern).ok()
 }
 
 /// More states than the compiled expression has.
@@ -89,8 +89,12 @@ fn states(hir: &Hir) -> usize {
     match hir.kind() {
         HirKind::Empty | HirKind::Look(_) => 1,
         HirKind::Literal(literal) => literal.0.len() + 1,
-        HirKind::Class(Class::Unicode(class)) => class.ranges().len().saturating_mul(RANGE_STATES),
-        HirKind::Class(Class::Bytes(class)) => class.ranges().len().saturating_mul(RANGE_STATES),
+        HirKind::Class(Class::Unicode(class)) => {
+            let sequences =
+                class.iter().flat_map(|range| Utf8Sequences::new(range.start(), range.end()));
+            1 + sequences.map(|sequence| sequence.len()).sum::<usize>()
+        }
+        HirKind::Class(Class::Bytes(class)) => 1 + class.ranges().len(),
         HirKind::Repetition(repeat) => {
             let times = repeat.max.unwrap_or(repeat.min.saturating_add(1)).max(1);
             let times = usize::try_from(times).unwrap_or(usize::MAX);
