@@ -20,6 +20,7 @@ mod jira;
 mod kubernetes;
 mod lb_handover;
 mod lb_page;
+mod limits;
 mod mail;
 mod manual;
 mod migrate;

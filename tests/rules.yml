@@ -36,7 +36,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 32m
         exp_samples: [{labels: '{alertname="TocsinNoAlertsArrive"}', value: 1}]
-  # Near the limit of alerts, far from it, and without one.
+  # Near the limit of alerts, far from it, without one, and near the memory limit.
   - interval: 1m
     input_series:
       - {series: 'tocsin_alerts_stored{job="tocsin",instance="a"}', values: '80x5'}
@@ -45,7 +45,8 @@ tests:
       - {series: 'tocsin_alerts_max{job="tocsin",instance="b"}', values: '100x5'}
       - {series: 'tocsin_alerts_stored{job="tocsin",instance="c"}', values: '80x5'}
       - {series: 'tocsin_alerts_max{job="tocsin",instance="c"}', values: '0x5'}
+      - {series: 'tocsin_limit_used_ratio{job="tocsin",instance="d",limit="memory"}', values: '0.8x5'}
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="TocsinTooManyAlerts",alertstate="firing"})
         eval_time: 1m
-        exp_samples: [{labels: '{instance="a"}', value: 1}]
+        exp_samples: [{labels: '{instance="a"}', value: 1}, {labels: '{instance="d"}', value: 1}]

@@ -103,6 +103,7 @@ const FLOORS: [(&str, Floors); 3] = [
     (
         NODE,
         &[
+            &["budget"],
             &["clock", "glob", "md5", "options", "version"],
             &["message", "trace"],
             &["block"],

@@ -18,10 +18,12 @@
 //! | `block` | how a block of `alertmanager.yml` is read, and the blocks that several receivers have |
 //! | `message`, `trace` | what templates see; spans |
 //! | `clock`, `glob`, `md5`, `options`, `version` | for all |
+//! | `budget` | the shares of `--memory.limit` |
 
 mod api;
 mod app;
 pub mod block;
+pub mod budget;
 pub mod client;
 mod clock;
 pub mod config;
@@ -128,7 +130,12 @@ pub async fn run(
     let parts = {
         let (clock, external_url) = (Arc::clone(&clock), Arc::clone(&external_url));
         let has_pages = !options.web_external_url.is_empty();
-        move |templates| Parts { has_pages, ..Parts::new(templates, clock, external_url, deny) }
+        let text_max_bytes = options.memory.rendered_text();
+        move |templates| Parts {
+            has_pages,
+            text_max_bytes,
+            ..Parts::new(templates, clock, external_url, deny)
+        }
     };
     let files = engine::watched_files(&options).await;
     let active =

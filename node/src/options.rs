@@ -17,6 +17,8 @@ use tocsin_core::silence::rules::{CommentPattern, SilenceRules};
 use tocsin_go::regex::Regex;
 use tocsin_service::duration::flag_duration as duration;
 
+use crate::budget::MemoryBudget;
+
 /// All flags of `tocsin node` but those of the process itself.
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -79,9 +81,12 @@ pub struct Options {
     /// Highest number of alerts with the same alertname; 0: no limit
     #[arg(long = "alerts.per-alertname-limit", value_name = "N", default_value_t = 0, allow_hyphen_values = true, value_parser = count())]
     pub alerts_per_alertname_limit: usize,
-    /// Highest number of stored alerts, including recently resolved ones; new ones beyond it are answered 400. 0: no limit
+    /// Highest number of stored alerts, including recently resolved ones; the last tenth is reserved for rules with few alerts. 0: no limit
     #[arg(help_heading = OWN_FLAGS, long = "alerts.max-alerts", value_name = "N", default_value_t = 2_000_000)]
     pub alerts_max: usize,
+    /// Memory budget of the process, such as 1GiB; auto: 80% of the cgroup's limit or the machine's memory
+    #[arg(help_heading = OWN_FLAGS, long = "memory.limit", value_name = "SIZE", default_value = "auto")]
+    pub memory: MemoryBudget,
     /// Matchers of alerts that always fire, such as alertname="Watchdog": when one ends, HeartbeatLost is raised (repeatable)
     #[arg(help_heading = OWN_FLAGS, long = "alerts.heartbeat", value_name = "MATCHERS", value_parser = heartbeat, action = ArgAction::Append)]
     pub alerts_heartbeats: Vec<Matchers>,

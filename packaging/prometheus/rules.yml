@@ -126,12 +126,13 @@ groups:
       - alert: TocsinTooManyAlerts
         expr: >-
           tocsin_alerts_stored{job="tocsin"} / (tocsin_alerts_max{job="tocsin"} > 0) > 0.75
+          or ignoring (limit) tocsin_limit_used_ratio{job="tocsin",limit="memory"} > 0.75
         for: 0m
         labels:
           severity: critical
         annotations:
           summary: New alerts will soon be refused, because there are too many.
-          description: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the alerts that --alerts.max-alerts allows.'
+          description: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the alerts that --alerts.max-alerts or --memory.limit allows.'
           runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsintoomanyalerts
       - alert: TocsinConfigMinority
         expr: >-

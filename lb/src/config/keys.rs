@@ -159,16 +159,7 @@ impl<'a> Keys<'a> {
     where
         Tree: From<T>,
     {
-        let parse = |text: &str| {
-            let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("B", 0), ("", 0)];
-            let bytes = units.iter().find_map(|(unit, shift)| {
-                let digits = text.strip_suffix(unit)?.trim();
-                digits.parse::<u64>().ok()?.checked_shl(*shift)
-            });
-            let fitting = bytes.and_then(|bytes| T::try_from(bytes).ok());
-            fitting.ok_or_else(|| format!("{text:?} is not a size such as 64MiB"))
-        };
-        self.parsed(key, value, parse, |size| Tree::from(*size));
+        self.parsed(key, value, tocsin_service::size::parse_size, |size| Tree::from(*size));
     }
 
     /// A duration.

@@ -10,6 +10,9 @@ use tocsin_go::quote::write_quoted;
 
 pub use hash::{BadFingerprint, Fingerprint, Hasher, hash_xx};
 
+/// The most labels that a new alert may have.
+pub const LABELS_MAX: usize = 1000;
+
 /// What the rules need of a label set, however it is stored.
 pub trait Lookup {
     /// The value of the label, empty when there is none.

@@ -3,6 +3,7 @@
 //! Functions that depend on the time take `now` as an argument. Time zones and random identifiers come from the caller.
 
 pub mod alert;
+pub mod consumer;
 pub mod ends;
 pub mod fallback;
 pub mod group;
@@ -23,6 +24,7 @@ pub mod notification;
 pub mod notified;
 pub mod outage;
 pub mod ownership;
+pub mod quota;
 pub mod report;
 pub mod route;
 pub mod silence;

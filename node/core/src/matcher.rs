@@ -113,6 +113,11 @@ impl Matcher {
         self.regex.as_ref()
     }
 
+    /// See [`Regex::compiled_bytes`].
+    pub(crate) fn compiled_bytes(&self) -> usize {
+        self.regex.as_ref().map_or(0, Regex::compiled_bytes)
+    }
+
     /// All label values for which the condition holds, if it is `=` or an expression that stands for a few words.
     pub(crate) fn values(&self) -> Option<impl Iterator<Item = &str>> {
         let words = match self.op {

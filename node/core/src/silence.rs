@@ -11,13 +11,20 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_go::quote::quoted;
-use tocsin_go::regex::BadRegex;
+use tocsin_go::regex::{BadRegex, parsing_bytes};
 
 pub use silencer::Silencer;
 
-use crate::label::{Fingerprint, Labels, Lookup};
+use crate::label::{Fingerprint, LABELS_MAX, Labels, Lookup};
 use crate::matcher::{MatchOp, Matcher, Matchers, NameRule, write_matcher};
 use crate::time;
+
+/// Matchers of a posted silence. An acknowledgement has one for each label.
+const MATCHERS_MAX: usize = LABELS_MAX;
+/// Estimated memory of all regular expressions of a posted silence, both parsed and compiled.
+const REGEXES_MAX_BYTES: usize = 16 << 20;
+/// Silences with larger expressions leave half of [`Limits::compiled_bytes`] to the others.
+const USUAL_REGEXES_MAX_BYTES: usize = 256 << 10;
 
 /// A stored silence.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,6 +136,20 @@ impl Silence {
     #[must_use]
     pub fn ended_at(&self, now: Timestamp) -> Option<Timestamp> {
         (self.starts_at < self.ends_at && self.ends_at <= now).then_some(self.ends_at)
+    }
+
+    /// Estimated memory of its compiled regular expressions.
+    #[must_use]
+    pub fn compiled_bytes(&self) -> usize {
+        self.matcher_sets.iter().flatten().map(Matcher::compiled_bytes).sum()
+    }
+
+    fn has_matchers(&self, sets: &[Vec<RawMatcher>]) -> bool {
+        let is_same = |(own, raw): (&Matchers, &Vec<RawMatcher>)| {
+            let own = own.iter().map(|one| (one.name(), one.op(), one.value()));
+            own.eq(raw.iter().map(|one| (&*one.name, one.op, &*one.value)))
+        };
+        self.matcher_sets.len() == sets.len() && self.matcher_sets.iter().zip(sets).all(is_same)
     }
 
     /// When it may be deleted.
@@ -305,6 +326,8 @@ pub struct Limits {
     pub count: Option<usize>,
     /// How many bytes the stored form of one may have.
     pub size_bytes: Option<usize>,
+    /// Memory for the compiled regular expressions of all stored silences.
+    pub compiled_bytes: Option<usize>,
 }
 
 impl Limits {
@@ -319,6 +342,22 @@ impl Limits {
         let (Edit::Create { .. }, Some(limit)) = (edit, self.count) else { return Ok(()) };
         let count = stored();
         if count < limit { Ok(()) } else { Err(InvalidSilence::TooMany { count, limit }) }
+    }
+
+    /// Whether the expressions of a new silence fit beside `stored_bytes` of other expressions.
+    /// # Errors
+    /// [`InvalidSilence::RegexMemory`].
+    pub fn check_compiled(&self, edit: &Edit, stored_bytes: usize) -> Result<(), InvalidSilence> {
+        let (Edit::Create { silence, .. }, Some(limit)) = (edit, self.compiled_bytes) else {
+            return Ok(());
+        };
+
+        let bytes = silence.compiled_bytes();
+        let limit = if bytes > USUAL_REGEXES_MAX_BYTES { limit / 2 } else { limit };
+        if bytes > 0 && stored_bytes + bytes > limit {
+            return Err(InvalidSilence::RegexMemory);
+        }
+        Ok(())
     }
 
     /// Whether the stored form is small enough.
@@ -372,6 +411,19 @@ pub enum InvalidSilence {
     /// All matchers of the set match the empty text, so it would match alerts without these labels.
     #[error("matcher set {0}: at least one matcher must not match the empty string")]
     MatchesEmpty(usize),
+    /// The silence has this many matchers, which is above the limit.
+    #[error(
+        "{0} matchers (limit: {MATCHERS_MAX}); list the values of a label in one matcher, as in a|b"
+    )]
+    TooManyMatchers(usize),
+    /// The expressions of the silence are too large together.
+    #[error("regular expressions need more than {} MiB; shorten them or split the silence", REGEXES_MAX_BYTES >> 20)]
+    RegexesTooLarge,
+    /// [`Limits::compiled_bytes`].
+    #[error(
+        "no memory is left for regular expressions; use only names, | and .*, or raise --memory.limit"
+    )]
+    RegexMemory,
     /// No end.
     #[error("invalid zero end timestamp")]
     NoEnd,
@@ -412,7 +464,14 @@ pub fn edit(
     new_id: impl FnOnce() -> Box<str>,
 ) -> Result<Edit, InvalidSilence> {
     let starts_at = input.starts_at.unwrap_or(now);
-    let matcher_sets = check_sets(&input.matcher_sets, names)?;
+    let matcher_sets = match check_sets(&input.matcher_sets, names) {
+        // A stored silence can be extended even if it is above the limits.
+        Err(error @ (InvalidSilence::TooManyMatchers(_) | InvalidSilence::RegexesTooLarge)) => {
+            let unchanged = current.filter(|old| old.has_matchers(&input.matcher_sets));
+            unchanged.ok_or(error)?.matcher_sets.clone()
+        }
+        checked => checked?,
+    };
     let ends_at = input.ends_at.ok_or(InvalidSilence::NoEnd)?;
     if ends_at < starts_at {
         return Err(InvalidSilence::EndBeforeStart);
@@ -455,7 +514,19 @@ pub fn check_sets(
     if sets.is_empty() {
         return Err(InvalidSilence::NoSets);
     }
-    sets.iter().enumerate().map(|(set, raw)| check_set(set, raw, names)).collect()
+
+    let count = sets.iter().map(Vec::len).sum();
+    if count > MATCHERS_MAX {
+        return Err(InvalidSilence::TooManyMatchers(count));
+    }
+
+    let expressions = sets.iter().flatten().filter(|matcher| matcher.op.is_regex());
+    if expressions.map(|matcher| parsing_bytes(&matcher.value)).sum::<usize>() > REGEXES_MAX_BYTES {
+        return Err(InvalidSilence::RegexesTooLarge);
+    }
+
+    let mut room_bytes = REGEXES_MAX_BYTES;
+    sets.iter().enumerate().map(|(set, raw)| check_set(set, raw, names, &mut room_bytes)).collect()
 }
 
 /// Whether a set is too wide for a silence; see [`InvalidSilence::MatchesEmpty`].
@@ -464,7 +535,12 @@ pub fn matches_empty(matchers: &Matchers) -> bool {
     matchers.iter().all(|matcher| matcher.op().is_equal() && matcher.matches(""))
 }
 
-fn check_set(set: usize, raw: &[RawMatcher], names: NameRule) -> Result<Matchers, InvalidSilence> {
+fn check_set(
+    set: usize,
+    raw: &[RawMatcher],
+    names: NameRule,
+    room_bytes: &mut usize,
+) -> Result<Matchers, InvalidSilence> {
     if raw.is_empty() {
         return Err(InvalidSilence::EmptySet(set));
     }
@@ -472,12 +548,13 @@ fn check_set(set: usize, raw: &[RawMatcher], names: NameRule) -> Result<Matchers
         if !names.allows(name) {
             return Err(InvalidSilence::Name { set, at, name: name.to_string() });
         }
-        Matcher::new(name.clone(), *op, value.clone()).map_err(|source| InvalidSilence::Regex {
-            set,
-            at,
-            text: value.to_string(),
-            source,
-        })
+
+        let matcher = Matcher::new(name.clone(), *op, value.clone())
+            .map_err(|source| InvalidSilence::Regex { set, at, text: value.to_string(), source })?;
+        *room_bytes = room_bytes
+            .checked_sub(matcher.compiled_bytes())
+            .ok_or(InvalidSilence::RegexesTooLarge)?;
+        Ok(matcher)
     };
     let matchers: Matchers = raw.iter().enumerate().map(compile).collect::<Result<_, _>>()?;
     if matches_empty(&matchers) {
@@ -636,7 +713,7 @@ mod tests {
 
     #[test]
     fn limits_count_what_is_stored_and_spare_updates() {
-        let limits = Limits { count: Some(2), size_bytes: Some(10) };
+        let limits = Limits { count: Some(2), size_bytes: Some(10), compiled_bytes: None };
         let create = post(input("", (10, 20)), None, 0).unwrap();
         let update = Edit::Update(create.silence().clone());
         assert!(limits.check_count(&create, || 1).is_ok());
@@ -647,5 +724,24 @@ mod tests {
         let text = limits.check_size(11).unwrap_err().to_string();
         assert_eq!(text, "silence exceeded maximum size: 11 bytes (limit: 10 bytes)");
         assert!(Limits::default().check_count(&create, || usize::MAX).is_ok());
+    }
+
+    fn refusal_of(pattern: &str, count: usize) -> Option<InvalidSilence> {
+        check_sets(&[vec![raw("a", MatchOp::Regex, pattern); count]], NameRule::Utf8).err()
+    }
+
+    #[test]
+    fn the_number_of_matchers_is_limited() {
+        assert_eq!(refusal_of("b", 1000), None);
+        assert_eq!(refusal_of("b", 1001), Some(InvalidSilence::TooManyMatchers(1001)));
+    }
+
+    #[test]
+    fn the_total_size_of_expressions_is_limited() {
+        let too_large = Some(InvalidSilence::RegexesTooLarge);
+        assert_eq!(refusal_of(&r"\pL".repeat(2000), 1), too_large);
+        assert_eq!(refusal_of(&"a".repeat(100_000), 3), too_large);
+        assert_eq!(refusal_of("x.{1,400}", 100), too_large);
+        assert_eq!(refusal_of("x.{1,400}", 5), None);
     }
 }

@@ -2,8 +2,11 @@
 //!
 //! With the feature `sim`, a test can replace all three on its own thread, so that a seed replays.
 
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 /// Monotonic time since boot. It includes the time for which the machine was suspended.
@@ -57,4 +60,52 @@ pub fn spawn_blocking<T: Send + 'static>(
     }
 
     tokio::task::spawn_blocking(work)
+}
+
+/// Runs a future that computes for long between its waits. Each poll runs on a blocking thread, and
+/// no thread is held while the future waits. A panic of `work` continues in the caller.
+pub async fn offload<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
+    let wakeup = Arc::new(Wakeup(Notify::new()));
+    let mut work = Box::pin(work);
+
+    loop {
+        let waker = Waker::from(Arc::clone(&wakeup));
+        let poll = move || (work.as_mut().poll(&mut Context::from_waker(&waker)), work);
+
+        work = match spawn_blocking(poll).await {
+            Ok((Poll::Ready(output), _)) => return output,
+            Ok((Poll::Pending, work)) => work,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The runtime is shutting down, and will drop the caller.
+            Err(_) => std::future::pending().await,
+        };
+        wakeup.0.notified().await;
+    }
+}
+
+struct Wakeup(Notify);
+
+impl Wake for Wakeup {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn offloaded_work_does_not_block_the_runtime() {
+        let (request, requested) = tokio::sync::oneshot::channel();
+        let (reply, replied) = std::sync::mpsc::channel();
+        tokio::spawn(async move { reply.send(requested.await.unwrap()) });
+
+        let work = async move {
+            tokio::task::yield_now().await;
+            request.send(7).unwrap();
+            replied.recv_timeout(Duration::from_secs(60))
+        };
+        assert_eq!(offload(work).await, Ok(7));
+    }
 }

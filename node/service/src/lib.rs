@@ -1,5 +1,6 @@
 //! What any long-running service needs: YAML, web server, metrics, clock, systemd, the allocator.
 
+pub mod capacity;
 pub mod certificate;
 pub mod clock;
 pub mod duration;
@@ -13,6 +14,7 @@ pub mod pem;
 pub mod secret;
 #[cfg(feature = "sim")]
 pub mod sim;
+pub mod size;
 pub mod systemd;
 pub mod trust;
 pub mod web;

@@ -3,6 +3,7 @@
 
 mod activity;
 mod body;
+mod body_budget;
 mod connection;
 mod connections;
 mod gate;
@@ -26,6 +27,7 @@ use tracing::{debug, warn};
 use connections::Connections;
 
 pub use body::{Body, BodyError, read_body};
+pub use body_budget::BodyBudget;
 pub use connections::client_network;
 pub use gate::{Gate, GateError, Visitor};
 pub use settings::{ClientAuth, RateLimit, TlsSettings, WebSettings};

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use tocsin_core::{alert::AlertInput, label::Fingerprint};
 use tocsin_go::json::{push, push_array, push_string};
 use tocsin_service::{
-    web::{Body, Peer, read_body},
+    web::{Body, Peer},
     wire,
 };
 use tracing::info;
@@ -23,7 +24,7 @@ use crate::app::{App, Query, RecentStall};
 use crate::engine::{AlertQuery, AlertView, ApiVersion, UpcomingNotification};
 
 /// Bodies above this are answered 413.
-pub(super) const BODY_MAX_BYTES: usize = 64 << 20;
+const BODY_MAX_BYTES: usize = 64 << 20;
 
 /// Alerts in one part of a long answer.
 pub(super) const PART_ALERTS: usize = 16;
@@ -34,7 +35,7 @@ pub(super) async fn post(
     body: Incoming,
     peer: &Peer,
 ) -> Result<Response<Body>, ApiError> {
-    let bytes = read_body(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))?;
+    let bytes = read_body(app, body).await?;
     refuse_abandoned(app, peer).await?;
     let mut inputs = read_alerts(&super::json::text(&bytes))?;
     let outdated = take_outdated(app, &mut inputs).await;
@@ -47,6 +48,11 @@ pub(super) async fn post(
     };
     mark_degraded(&mut answer, posted.degraded);
     Ok(answer)
+}
+
+/// Reads a posted body, which counts against the memory budget until it is dropped.
+pub(super) async fn read_body(app: &App, body: Incoming) -> Result<Bytes, ApiError> {
+    app.bodies.read(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))
 }
 
 /// Refuses a post whose sender closed the connection while this process was stalled.

@@ -71,6 +71,7 @@ impl ApiError {
     pub(super) fn body(error: &BodyError) -> Self {
         let status = match error {
             BodyError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+            BodyError::Busy => StatusCode::SERVICE_UNAVAILABLE,
             BodyError::Broken { .. } => StatusCode::BAD_REQUEST,
         };
         Self::Plain { status, text: format!("{error}\n") }

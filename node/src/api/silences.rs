@@ -11,10 +11,10 @@ use tocsin_core::{
 };
 use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_go::quote::quoted;
-use tocsin_service::web::{Body, read_body};
+use tocsin_service::web::Body;
 
 use super::{
-    alerts::{BODY_MAX_BYTES, mark_degraded},
+    alerts::{mark_degraded, read_body},
     error::{ApiError, json_response},
     filter::matchers,
     times,
@@ -108,7 +108,7 @@ pub(super) async fn post(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
-    let bytes = read_body(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))?;
+    let bytes = read_body(app, body).await?;
     let mut input = read_silence(&super::json::text(&bytes))?;
     check_times(&input, request.now).map_err(ApiError::bad)?;
     if let Some(name) = request.vouched_creator(app) {

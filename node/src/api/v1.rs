@@ -16,12 +16,10 @@ use tocsin_core::{
 use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_go::quote::quoted;
 use tocsin_go::regex::Regex;
-use tocsin_service::web::{Body, Peer, read_body};
+use tocsin_service::web::{Body, Peer};
 
 use super::{
-    alerts::{
-        BODY_MAX_BYTES, listed, mark_degraded, push_fingerprint, refuse_abandoned, take_outdated,
-    },
+    alerts::{listed, mark_degraded, push_fingerprint, read_body, refuse_abandoned, take_outdated},
     error::{ApiError, json_response, plain_response},
     filter, json,
     json::{JsonError, JsonReader},
@@ -68,9 +66,8 @@ fn success(data: Option<Vec<u8>>) -> Response<Body> {
     json_response(StatusCode::OK, body)
 }
 
-async fn text(body: Incoming) -> Result<String, ApiError> {
-    let bytes = read_body(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))?;
-    let text = super::json::text(&bytes).into_owned();
+fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ApiError> {
+    let text = super::json::text(bytes);
     if JsonReader::new(&text).is_empty() {
         return Err(ApiError::BadData("EOF".to_owned()));
     }
@@ -194,7 +191,8 @@ pub(super) async fn post_alerts(
     body: Incoming,
     peer: &Peer,
 ) -> Result<Response<Body>, ApiError> {
-    let text = text(body).await?;
+    let bytes = read_body(app, body).await?;
+    let text = text(&bytes)?;
     refuse_abandoned(app, peer).await?;
     let names = app.engine.matcher_mode().names();
     let mut inputs = read_alerts(&text, names)?;
@@ -362,7 +360,8 @@ pub(super) async fn post_silence(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
-    let text = text(body).await?;
+    let bytes = read_body(app, body).await?;
+    let text = text(&bytes)?;
     let input = json::read(&text, read_silence);
     let mut input = input.map_err(|error| ApiError::BadData(error.to_string()))?;
     if input.starts_at.is_some() && input.starts_at == input.ends_at {

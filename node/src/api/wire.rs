@@ -132,6 +132,9 @@ pub(super) fn field(name: &str, known: &[&'static str]) -> Option<&'static str> 
     known.iter().copied().find(|known| name.eq_ignore_ascii_case(known))
 }
 
+/// Further pairs are not kept: their alert or silence is far too large to be stored.
+const PAIRS_MAX_BYTES: usize = 2 << 20;
+
 /// Reads an object of strings; `null` is `None`, a `null` value is the empty string.
 pub(super) fn read_labels(
     reader: &mut JsonReader<'_>,
@@ -139,9 +142,13 @@ pub(super) fn read_labels(
     want_value: &'static str,
 ) -> Result<Option<Labels>, JsonError> {
     let mut pairs: Vec<(Cow<'_, str>, Cow<'_, str>)> = Vec::with_capacity(8);
+    let mut bytes = 0;
     let is_object = reader.object(want_set, |reader, name| {
         let value = reader.string(want_value)?.unwrap_or_default();
-        pairs.push((name, value));
+        if bytes <= PAIRS_MAX_BYTES {
+            bytes += name.len().max(1) + value.len();
+            pairs.push((name, value));
+        }
         Ok(())
     })?;
     Ok(is_object.then(|| Labels::new(pairs)))

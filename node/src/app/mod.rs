@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use http::Method;
 use jiff::Timestamp;
-use tocsin_service::web::{Peer, Visitor};
+use tocsin_service::web::{BodyBudget, Peer, Visitor};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +23,7 @@ pub(crate) struct App {
     /// Prefix of every path: empty, or `/` and a name.
     pub(crate) prefix: String,
     pub(crate) stalls: Stalls,
+    pub(crate) bodies: BodyBudget,
     /// Open event streams of pages.
     pub(crate) streams: Streams,
 }
@@ -44,6 +45,7 @@ impl App {
             )),
             prefix,
             stalls: Stalls::default(),
+            bodies: BodyBudget::new(engine.options().memory.bodies()),
             streams: Streams::new(stop),
             engine,
         }

@@ -23,6 +23,7 @@ use super::reload::all_nodes::{self, ClusterReload};
 use super::reload::this_node::{self, ReloadError, Reloader};
 use super::reload::watcher;
 use super::state::Shared;
+use super::state::limits::LimitStatus;
 use super::state::metrics::ApiVersion;
 use super::tables::history::{HistoryTable, Latest};
 use super::tables::life::{AlertLife, LifeKey, LifeTable};
@@ -404,10 +405,10 @@ impl Handle {
         self.shared.active.load().flag_mistakes.clone()
     }
 
-    /// Whether new alerts are refused, because the limit of stored ones is reached.
+    /// The limits of alerts and heartbeat sources that are in effect.
     #[must_use]
-    pub fn is_full(&self) -> bool {
-        self.shared.is_full()
+    pub fn limits(&self) -> Vec<LimitStatus> {
+        self.shared.limits()
     }
 
     /// What there is now.

@@ -47,6 +47,7 @@ pub use reload::all_nodes::ClusterReload;
 pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;
+pub use state::limits::{LimitKind, LimitStatus};
 pub use state::metrics::ApiVersion;
 #[cfg(test)]
 pub(crate) use state::metrics::EngineCounters;

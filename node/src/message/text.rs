@@ -113,7 +113,15 @@ impl Templates {
     /// The templates with the data of a notification, to render many texts.
     #[must_use]
     pub fn over(&self, data: &Data, now: Timestamp) -> Rendering {
-        let templates = self.0.clone().with_limits(Limits::of_items(data.alerts.len()));
+        self.over_within(data, now, usize::MAX)
+    }
+
+    /// As [`Templates::over`], with a further limit for the output of each text.
+    pub(crate) fn over_within(&self, data: &Data, now: Timestamp, max_bytes: usize) -> Rendering {
+        let mut limits = Limits::of_items(data.alerts.len());
+        limits.output_bytes = limits.output_bytes.min(max_bytes);
+
+        let templates = self.0.clone().with_limits(limits);
         Rendering { templates, dot: dot(data), functions: functions(data, now) }
     }
 

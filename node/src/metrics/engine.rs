@@ -6,13 +6,15 @@ use tocsin_service::metrics::{Family, Gauge, Registry};
 
 use super::{Snapshot, float};
 use crate::{
-    engine::{AlertStates, Totals},
+    engine::{AlertStates, LimitStatus, Totals},
     options::Options,
 };
 
 pub(super) struct EngineMetrics {
     alerts: Arc<Family<Gauge>>,
     by_group: bool,
+    limits: Arc<Family<Gauge>>,
+    consumers: Arc<Family<Gauge>>,
     silences: Arc<Family<Gauge>>,
     gauges: Vec<(Arc<Gauge>, EngineValue)>,
 }
@@ -95,6 +97,9 @@ impl EngineMetrics {
         registry
             .gauge("tocsin_alerts_max", "Limit of stored alerts (--alerts.max-alerts); 0: none.")
             .set(float(options.alerts_max as u64));
+        registry
+            .gauge("tocsin_memory_limit_bytes", "Memory budget (--memory.limit).")
+            .set(float(options.memory.total() as u64));
         for (name, help) in ZEROS {
             registry.counter(&format!("alertmanager_{name}"), help);
         }
@@ -106,6 +111,16 @@ impl EngineMetrics {
                 if by_group { &["state", "group_key"] } else { &["state"] },
             ),
             by_group,
+            limits: registry.gauges(
+                "tocsin_limit_used_ratio",
+                "Share of a limit that is in use.",
+                &["limit"],
+            ),
+            consumers: registry.gauges(
+                "tocsin_limit_consumer_ratio",
+                "Share of a limit that each of its largest consumers holds.",
+                &["limit", "consumer"],
+            ),
             silences: registry.gauges(
                 "alertmanager_silences",
                 "How many silences by state.",
@@ -118,11 +133,25 @@ impl EngineMetrics {
     pub(super) fn show(&self, snapshot: &Snapshot) {
         let totals = &snapshot.totals;
         self.show_alerts(totals);
+        self.show_limits(totals);
         for (state, count) in ["active", "pending", "expired"].into_iter().zip(totals.silences) {
             self.silences.with(&[state]).set(float(count));
         }
         for (gauge, value) in &self.gauges {
             gauge.set(float(value(snapshot)));
+        }
+    }
+
+    fn show_limits(&self, totals: &Totals) {
+        const CONSUMERS_MAX: usize = 5;
+
+        self.consumers.clear();
+        for LimitStatus { kind, usage } in &totals.limits {
+            let ratio = |amount: usize| float(amount as u64) / float(usage.max as u64);
+            self.limits.with(&[kind.label()]).set(ratio(usage.used));
+            for (name, held) in usage.large.iter().take(CONSUMERS_MAX) {
+                self.consumers.with(&[kind.label(), name]).set(ratio(*held));
+            }
         }
     }
 

@@ -95,6 +95,8 @@ pub struct Parts {
     pub external_url: Arc<str>,
     /// Whether somebody has given it, so that messages may link to pages.
     pub has_pages: bool,
+    /// The most that one template may produce.
+    pub text_max_bytes: usize,
     /// Networks in which no receiver may be reached.
     pub deny: Arc<Deny>,
     /// Waits that services have asked for.
@@ -119,6 +121,7 @@ impl Parts {
             clock,
             external_url,
             has_pages: false,
+            text_max_bytes: usize::MAX,
             deny,
             waits: Arc::default(),
             smtp_accounts: Arc::default(),
@@ -374,6 +377,7 @@ fn within<T>(
 mod tests {
     mod documented;
     mod every;
+    mod large;
     mod recipes;
     mod services;
     pub(crate) mod testing;

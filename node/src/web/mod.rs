@@ -32,6 +32,9 @@ use crate::ui;
 use apart::Apart;
 use gets::GetLimit;
 
+/// Larger bodies are not parsed on the thread that serves all posts.
+const INLINE_BODY_MAX_BYTES: u64 = 256 << 10;
+
 /// Why the web configuration or a listener cannot be used.
 pub(crate) type WebError = Box<dyn std::error::Error + Send + Sync>;
 
@@ -41,6 +44,8 @@ struct Web {
     /// The limit of concurrent GETs.
     gets: Arc<GetLimit>,
     apart: Arc<Apart>,
+    /// Large posts do not wait for pages, nor pages for large posts.
+    large_posts: Arc<Apart>,
     /// The last header about the cluster, which every answer has and which rarely changes.
     cluster_header: Arc<Mutex<Option<(ClusterSeen, HeaderValue)>>>,
 }
@@ -53,7 +58,13 @@ impl Web {
             max => max,
         };
         let (gets, apart) = (GetLimit::new(gets_max), Arc::new(Apart::new()));
-        Self { app: Arc::new(app), gets, apart, cluster_header: Arc::default() }
+        Self {
+            app: Arc::new(app),
+            gets,
+            apart,
+            large_posts: Arc::new(Apart::new()),
+            cluster_header: Arc::default(),
+        }
     }
 
     fn cluster_header(&self) -> HeaderValue {
@@ -131,11 +142,17 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
     };
     let is_long =
         !is_probe(&parts) && (head.method == Method::GET || ui::endpoint(&parts).is_some());
+    let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > INLINE_BODY_MAX_BYTES);
+    let apart = if is_long { Some(&web.apart) } else { is_large.then_some(&web.large_posts) };
+
     let mut answer = {
         // Pinned, or each future around it would hold a copy.
         let work = pin!(limited(web, &request, &endpoint, body));
         let work = span.scope(work);
-        if is_long { web.apart.run(work).await } else { work.await }
+        match apart {
+            Some(apart) => apart.run(work).await,
+            None => work.await,
+        }
     };
     finish(web, &request, &mut answer);
     let (status, size) = (answer.status(), answer.body().size_hint().exact());

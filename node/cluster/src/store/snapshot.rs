@@ -40,6 +40,7 @@ fn write(path: &Path, source: &Source) -> io::Result<u64> {
     file.write_all(MAGIC)?;
     let (mut count, mut bytes, mut failure) = (0, MAGIC.len() as u64, None);
     let mut pending = Vec::new();
+    let mut pending_bytes = 0;
     let mut flush = |pending: &mut Vec<Record>| -> io::Result<u64> {
         let mut frames = Vec::new();
         record::encode(pending).iter().for_each(|batch| segment::frame(batch, &mut frames));
@@ -53,8 +54,10 @@ fn write(path: &Path, source: &Source) -> io::Result<u64> {
             return error!(bytes = record.size(), "record is too large to be stored");
         }
         count += 1;
+        pending_bytes += record.size();
         pending.push(record);
-        if pending.len() == 256 && failure.is_none() {
+        if pending_bytes >= record::BATCH_BYTES && failure.is_none() {
+            pending_bytes = 0;
             match flush(&mut pending) {
                 Ok(length) => bytes += length,
                 Err(error) => failure = Some(error),

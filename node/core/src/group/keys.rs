@@ -30,6 +30,13 @@ impl GroupKeys {
         entry.or_insert_with(|| (hash, key.into())).get().clone()
     }
 
+    /// Estimated memory of the keys, with the notification records that each key has.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        const RECORDS_BYTES: usize = 768;
+        self.lock().iter().map(|(_, key)| RECORDS_BYTES + key.len()).sum()
+    }
+
     /// Frees the keys that nobody holds.
     pub fn sweep(&self) {
         self.lock().retain(|(_, key)| Arc::strong_count(key) > 1);

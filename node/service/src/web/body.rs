@@ -15,9 +15,10 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::activity::Activity;
+use super::body_budget::BodyBudget;
 
 /// The body of an answer.
 pub struct Body {
@@ -150,6 +151,9 @@ pub enum BodyError {
         /// The limit.
         max_bytes: usize,
     },
+    /// Other bodies fill the [`super::BodyBudget`]: answer 503.
+    #[error("too many large requests at once, try again later")]
+    Busy,
     /// The client has gone or framed its body wrongly: no answer will be read.
     #[error("request body ended early")]
     Broken {
@@ -163,12 +167,23 @@ pub enum BodyError {
 /// # Errors
 /// [`BodyError`]; after `TooLarge` some more of the body is read and dropped, so that the client
 /// can read the answer.
-pub async fn read_body(mut body: Incoming, max_bytes: usize) -> Result<Bytes, BodyError> {
+pub async fn read_body(body: Incoming, max_bytes: usize) -> Result<Bytes, BodyError> {
+    read_within(body, max_bytes, None).await
+}
+
+pub(super) async fn read_within(
+    mut body: Incoming,
+    max_bytes: usize,
+    budget: Option<&BodyBudget>,
+) -> Result<Bytes, BodyError> {
     let announced = body.size_hint().lower();
     if announced > max_bytes as u64 {
         discard(body).await;
         return Err(BodyError::TooLarge { max_bytes });
     }
+
+    let length = body.size_hint().exact().and_then(|length| usize::try_from(length).ok());
+    let mut permit = None;
     let mut first: Option<Bytes> = None;
     let mut rest = Vec::new();
     while let Some(frame) = body.frame().await {
@@ -179,6 +194,18 @@ pub async fn read_body(mut body: Incoming, max_bytes: usize) -> Result<Bytes, Bo
             discard(body).await;
             return Err(BodyError::TooLarge { max_bytes });
         }
+
+        if let Some(budget) = budget
+            && permit.is_none()
+            && have + chunk.len() > UNCOUNTED_MAX_BYTES
+        {
+            permit = budget.reserve(length.unwrap_or(max_bytes)).await;
+            if permit.is_none() {
+                discard(body).await;
+                return Err(BodyError::Busy);
+            }
+        }
+
         match first.take() {
             None if rest.is_empty() => first = Some(chunk),
             before => {
@@ -192,9 +219,28 @@ pub async fn read_body(mut body: Incoming, max_bytes: usize) -> Result<Bytes, Bo
             }
         }
     }
-    Ok(first.unwrap_or_else(|| rest.into()))
+
+    let bytes = first.unwrap_or_else(|| rest.into());
+    Ok(match permit {
+        Some(permit) => Bytes::from_owner(CountedBody { bytes, _permit: permit }),
+        None => bytes,
+    })
 }
 
+struct CountedBody {
+    bytes: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for CountedBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// A body counts against its budget once more than this has arrived, so that neither ordinary
+/// requests nor idle clients take part.
+const UNCOUNTED_MAX_BYTES: usize = 64 << 10;
 const DISCARDED_MAX_BYTES: usize = 64 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -9,6 +9,7 @@ use tocsin_cluster::Release;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::Reason;
 use tocsin_core::notification::{Content, GroupState};
+use tocsin_service::host;
 use tokio::time::Instant;
 use tracing::error;
 
@@ -28,6 +29,10 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 /// A request that takes less starts no fallback, however short `--notify.fallback-after` is.
 const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
 
+/// A message about a larger group, which has about a hundred ordinary alerts, needs a share of the
+/// memory budget and is rendered on another thread.
+const SMALL_GROUP_MAX_BYTES: usize = 256 << 10;
+
 pub(super) struct AttemptTask {
     pub(super) flush: Arc<Flush>,
     /// Which of the receiver's integrations.
@@ -40,7 +45,7 @@ pub(super) struct AttemptTask {
 /// What the attempts share that count as one notification.
 pub(super) struct Series {
     pub(super) span: Span,
-    context: Context,
+    context: Arc<Context>,
 }
 
 pub(super) struct AttemptReport {
@@ -51,7 +56,7 @@ pub(super) struct AttemptReport {
 
 pub(super) enum AttemptOutcome {
     NothingDue,
-    /// Another attempt is under way, or the decision to send is no longer valid.
+    /// Another attempt is under way, memory is short, or the decision to send is no longer valid.
     NotPermitted,
     Made {
         result: Result<(), SendError>,
@@ -94,6 +99,16 @@ impl AttemptTask {
 
     async fn attempt(&mut self) -> AttemptOutcome {
         let flush = Arc::clone(&self.flush);
+        let bytes = self.group_bytes();
+        let is_large = bytes > SMALL_GROUP_MAX_BYTES;
+        let mut memory = None;
+        if is_large {
+            memory = Box::pin(flush.shared.messages.reserve(self.integration().lane, bytes)).await;
+            if memory.is_none() {
+                return AttemptOutcome::NotPermitted;
+            }
+        }
+
         let cluster = &flush.shared.cluster;
         cluster.wait_caught_up().await;
         let stalls = cluster.stalls();
@@ -112,7 +127,10 @@ impl AttemptTask {
 
         let listed = flush.recorded(&attempt.group.members, &attempt.content);
         let is_catch_up = !attempt.content.catch_up.is_empty();
-        let result = match Box::pin(self.send(&mut attempt)).await {
+        let result = Box::pin(self.send(&mut attempt, is_large)).await;
+        drop(memory);
+
+        let result = match result {
             Ok(mut sent) => {
                 flush.shared.recorder.record(|| self.event(listed, attempt.content.reason));
                 self.record_success(attempt, &mut sent).await;
@@ -133,6 +151,16 @@ impl AttemptTask {
         &self.flush.integrations()[self.index]
     }
 
+    fn group_bytes(&self) -> usize {
+        let Flush { shared, batch, .. } = &*self.flush;
+        let mut bytes = 0;
+        shared
+            .tables
+            .alerts
+            .each(&shared.dispatch.members(batch.id), |alert| bytes += alert.charged_bytes());
+        bytes
+    }
+
     /// False after a reload or a stop, and if this node may have missed something meanwhile.
     fn may_send(&self, stalls: u64) -> bool {
         let cluster = &self.flush.shared.cluster;
@@ -141,7 +169,11 @@ impl AttemptTask {
             && cluster.stalls() == stalls
     }
 
-    async fn send(&mut self, attempt: &mut RecordedAttempt) -> Result<Sent, SendError> {
+    async fn send(
+        &mut self,
+        attempt: &mut RecordedAttempt,
+        is_large: bool,
+    ) -> Result<Sent, SendError> {
         let mut alerts = attempt.group.take_texts(&attempt.content);
         if let Some(cause) = &attempt.fallback_cause {
             alerts = alerts.into_iter().map(|alert| alert.into_fallback(cause)).collect();
@@ -161,10 +193,13 @@ impl AttemptTask {
             .with("alerting.alerts.count", batch.alerts.len())
             .telling(integration.kind);
 
+        let request = span.scope(self.request(&series, batch));
+        let request = if is_large { host::offload(request).boxed() } else { request.boxed() };
+
         let began = Instant::now();
         let result = tokio::select! {
             biased;
-            result = span.scope(integration.notifier.send(&series.context, batch)) => result,
+            result = request => result,
             error = self.interruption(attempt) => Err(error.uncertain()),
         };
 
@@ -178,6 +213,17 @@ impl AttemptTask {
 
         self.series = Some(series);
         result
+    }
+
+    fn request(
+        &self,
+        series: &Series,
+        batch: notify::Batch,
+    ) -> impl Future<Output = Result<Sent, SendError>> + use<> {
+        let flush = Arc::clone(&self.flush);
+        let context = Arc::clone(&series.context);
+        let index = self.index;
+        async move { flush.integrations()[index].notifier.send(&context, batch).await }
     }
 
     /// Waits until the request has to be given up.
@@ -217,7 +263,7 @@ impl AttemptTask {
         }
 
         Box::new(Series {
-            context,
+            context: Arc::new(context),
             span: span
                 .inner("notify.RetryStage.Exec", Kind::Internal)
                 .with("alerting.group.name", &*route.receiver)

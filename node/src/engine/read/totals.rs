@@ -7,6 +7,7 @@ use tocsin_core::group::Found;
 use tocsin_core::label::Fingerprint;
 
 use crate::engine::state::Shared;
+use crate::engine::state::limits::LimitStatus;
 
 /// Alerts in groups by state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -50,6 +51,8 @@ pub struct Totals {
     pub log_entries: u64,
     /// Stored alerts, resolved ones included.
     pub stored_alerts: u64,
+    /// The limits that are in effect.
+    pub limits: Vec<LimitStatus>,
     /// Receivers that routes name.
     pub receivers: u64,
     /// Integrations of these receivers.
@@ -69,6 +72,7 @@ impl Shared {
             silences_indexed: self.tables.silences.indexed() as u64,
             log_entries: self.tables.log.len() as u64,
             stored_alerts: self.tables.alerts.len() as u64,
+            limits: self.limits(),
             receivers: receivers as u64,
             integrations: integrations as u64,
             inhibition_rules: active.config.inhibit.len() as u64,

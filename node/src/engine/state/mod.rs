@@ -10,6 +10,8 @@ mod fallback;
 mod flag_mistakes;
 pub(super) mod integration;
 pub(super) mod ledgers;
+pub(super) mod limits;
+pub(super) mod message_budget;
 pub(super) mod metrics;
 mod rejoin;
 mod shared;

@@ -20,6 +20,8 @@ use tracing::{error, warn};
 use super::config::ActiveConfig;
 use super::dispatch::Dispatch;
 use super::evidence::Uptime;
+use super::limits::Refusals;
+use super::message_budget::MessageBudget;
 use super::metrics::EngineCounters;
 use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
@@ -39,6 +41,8 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) metrics: EngineCounters,
     pub(in crate::engine) recorder: Recorder,
     pub(in crate::engine) uptime: Uptime,
+    pub(in crate::engine) refusals: Refusals,
+    pub(in crate::engine) messages: MessageBudget,
     pub(in crate::engine) inbox: mpsc::Sender<ReloadRequest>,
     /// Flushes that have deliveries, and postponed mails.
     pub(in crate::engine) tasks: TaskTracker,
@@ -58,7 +62,10 @@ impl Shared {
         let clock = Arc::clone(&active.parts().clock);
         tables.alerts.set_limit(options.alerts_per_alertname_limit);
 
+        tables.alerts.set_quotas(options.alerts_max, options.memory.alerts());
         let shared = Self {
+            refusals: Refusals::new(cluster.registry()),
+            messages: MessageBudget::new(options.memory.messages()),
             uptime: Uptime::new(clock.now()),
             recorder: Recorder::new(options.features.event_recorder, &cluster, &clock),
             metrics: EngineCounters::new(cluster.registry(), options.features, &tables.silences),
@@ -84,12 +91,6 @@ impl Shared {
         } else {
             Mode::Fallback
         }
-    }
-
-    /// Whether the limit of stored alerts is reached.
-    pub(in crate::engine) fn is_full(&self) -> bool {
-        let max = self.options.alerts_max;
-        max != 0 && max <= self.tables.alerts.len()
     }
 
     /// Whether the limit of alerts with the same alertname lets this one in; refusals are counted.
@@ -174,6 +175,7 @@ impl Shared {
         self.note_that_up();
         self.store_expiries(None);
         self.tables.group_keys.sweep();
+        self.charge_history();
         self.dispatch.bring_forward(self.clock.now());
         for alert in self.tables.alerts.take_expired(self.clock.now()) {
             self.tables.silences.forget(alert);

@@ -95,6 +95,16 @@ impl LifeTable {
         self.len() == 0
     }
 
+    /// Estimated memory of all lives.
+    pub(in crate::engine) fn bytes(&self) -> usize {
+        const ROW_BYTES: usize = 128;
+
+        let rows = self.lock();
+        let parts = rows.rows.values().map(|row| row.data.parts());
+        rows.pairs.bytes()
+            + parts.map(|(texts, story)| ROW_BYTES + texts.len() + story.len()).sum::<usize>()
+    }
+
     /// One of them.
     #[must_use]
     pub fn get(&self, key: &LifeKey) -> Option<AlertLife> {

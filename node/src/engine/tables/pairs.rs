@@ -79,6 +79,11 @@ impl InternedPair {
 }
 
 impl PairInterner {
+    /// The memory of the interned pairs.
+    pub(super) fn bytes(&self) -> usize {
+        self.entries.iter().map(|entry| size_of::<InternedPair>() + entry.text.len()).sum()
+    }
+
     pub(super) fn new() -> Self {
         Self {
             entries: Vec::new(),

@@ -53,6 +53,8 @@ impl From<Unusable> for Malformed {
 struct SilenceRows {
     rows: HashMap<Box<str>, SilenceRow>,
     silencer: Silencer,
+    /// The sum of [`Silence::compiled_bytes`].
+    compiled_bytes: usize,
     /// Rises with every change.
     version: u64,
 }
@@ -84,6 +86,11 @@ impl SilenceTable {
     #[must_use]
     pub fn len(&self, since: Timestamp) -> usize {
         self.lock().rows.values().filter(|row| since < row.silence.ends_at).count()
+    }
+
+    /// Estimated memory of all compiled regular expressions.
+    pub(in crate::engine) fn compiled_bytes(&self) -> usize {
+        self.lock().compiled_bytes
     }
 
     /// How many are in the index of matchers.
@@ -187,7 +194,10 @@ impl Table for SilenceTable {
             self.changed.notify_one();
         }
         let row = SilenceRow { stamp: record.stamp, expires_at_ms: record.expires_at_ms, silence };
-        inner.rows.insert(id.into(), row);
+        inner.compiled_bytes += row.silence.compiled_bytes();
+        if let Some(old) = inner.rows.insert(id.into(), row) {
+            inner.compiled_bytes -= old.silence.compiled_bytes();
+        }
         Ok(())
     }
 
@@ -213,7 +223,9 @@ impl Table for SilenceTable {
     fn remove(&self, key: &[u8]) {
         let Ok(id) = body::text(key) else { return };
         let mut inner = self.lock();
-        inner.rows.remove(id);
+        if let Some(old) = inner.rows.remove(id) {
+            inner.compiled_bytes -= old.silence.compiled_bytes();
+        }
         inner.silencer.remove(id);
         inner.version += 1;
     }

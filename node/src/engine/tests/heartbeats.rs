@@ -8,7 +8,7 @@ use tocsin_core::matcher::{Mode, parse_matchers};
 use tocsin_core::time;
 
 use super::world::{TestNode, World, epoch, hms, input};
-use crate::engine::ApiVersion;
+use crate::engine::{ApiVersion, LimitKind};
 use crate::options::Options;
 
 fn options(world: &World) -> Options {
@@ -119,4 +119,18 @@ async fn a_lost_heartbeat_returns_although_the_limit_of_alerts_is_reached() {
     assert_eq!(node.handle.totals().stored_alerts, 1);
     beat(&node, "Beat/a").await;
     assert_eq!(node.handle.totals().stored_alerts, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn sources_of_small_consumers_have_a_reserve() {
+    let world = World::new().await;
+    let node = world.node_with(options(&world), tocsin_cluster::Options::alone()).await;
+    let runaway = (0..10_010).map(|at| input(&format!("Beat/{at}"), epoch()));
+    node.handle.post_alerts(ApiVersion::V2, runaway.collect()).await;
+    beat(&node, "BeatSmall/a").await;
+
+    world.run(&[&node], hms(0, 0, 1)).await;
+    let usage = node.shared.limit(LimitKind::Heartbeats).usage;
+    assert_eq!((usage.used, usage.is_full), (10_001, true));
+    assert_eq!(usage.large, [("Beat{instance}".to_owned(), 10_000)]);
 }

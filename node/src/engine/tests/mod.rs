@@ -12,6 +12,7 @@ mod heartbeats;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod life;
+mod limits;
 mod listed;
 mod model;
 mod outages;

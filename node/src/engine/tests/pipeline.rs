@@ -829,7 +829,7 @@ async fn beyond_the_limit_new_alerts_are_refused_and_known_ones_taken() {
     let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
     let posted = node.fire(&["Down/a", "Down/b", "Down/c", "Up/a"]).await;
     let why = "the limit of 2 stored alerts is reached (--alerts.max-alerts): 2 new ones of this post are refused";
-    assert_eq!(posted.invalid, [why]);
+    assert!(posted.invalid[0].starts_with(why), "{posted:?}");
     assert_eq!(node.fire(&["Down/b", "Down/a"]).await.invalid, [""; 0]);
     assert_eq!(node.handle.find_alerts(&AlertQuery::default()).len(), 2);
     assert_eq!(node.count("alertmanager_alerts_invalid_total{version=\"v2\"}"), Some(2));

@@ -6,22 +6,26 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_cluster::{Draft, Need, Table as _, Writer, kind};
+use tocsin_core::consumer::AlertConsumer;
 use tocsin_core::ends::{self, Evidence};
 use tocsin_core::heartbeat::{self, Doubt, HeartbeatSource, NAME_ANNOTATION, Pulse};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::MatchOp;
+use tocsin_core::quota::Quota;
 use tocsin_core::time;
 use tracing::{error, info, warn};
 
 use super::ingest;
 use crate::engine::state::Shared;
+use crate::engine::state::limits::LimitKind;
 use crate::engine::tables::alerts::tombstone;
 use crate::engine::tables::body::{self, HeartbeatBody};
 
 /// How long a source is kept that no node watches.
 const SOURCE_KEEP: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Further sources are not watched.
+/// Further sources are watched only if their consumer is small.
 pub(crate) const SOURCES_MAX: usize = 10_000;
+const SOURCES_RESERVE: usize = SOURCES_MAX / 10;
 
 /// What this node has seen for itself.
 #[derive(Default)]
@@ -29,7 +33,6 @@ pub(in crate::engine) struct Heartbeats {
     overdue_since: HashMap<Fingerprint, Timestamp>,
     split_at: Option<Timestamp>,
     stalls: u64,
-    is_full: bool,
 }
 
 impl Heartbeats {
@@ -42,7 +45,7 @@ impl Heartbeats {
             self.split_at = Some(now);
         }
         let sources = sources(shared, now);
-        self.learn(shared, &sources, now);
+        Self::learn(shared, &sources, now);
         // After a stall, posts and records of peers are still waiting to be read.
         let stalls = std::mem::replace(&mut self.stalls, cluster.stalls());
         if stalls != self.stalls || !*cluster.caught_up().borrow() {
@@ -65,17 +68,14 @@ impl Heartbeats {
     }
 
     /// Makes a record for each firing heartbeat that has none.
-    fn learn(&mut self, shared: &Shared, known: &[HeartbeatSource], now: Timestamp) {
-        let room = SOURCES_MAX
-            .saturating_sub(known.iter().filter(|one| one.forgotten_at.is_none()).count());
-        if room == 0 && !self.is_full {
-            error!(
-                limit = SOURCES_MAX,
-                "too many sources of heartbeats, further ones are not watched; narrow --alerts.heartbeat"
-            );
+    fn learn(shared: &Shared, known: &[HeartbeatSource], now: Timestamp) {
+        let mut quota = Quota::with_reserve(SOURCES_MAX, SOURCES_RESERVE);
+        for source in known.iter().filter(|source| source.forgotten_at.is_none()) {
+            quota.add(&AlertConsumer::of(&source.labels), 1);
         }
-        self.is_full = room == 0;
-        let (watched, mut new) = (&shared.options.alerts_heartbeats, HashMap::new());
+
+        let watched = &shared.options.alerts_heartbeats;
+        let mut new = HashMap::new();
         for matchers in watched {
             let equal =
                 matchers.iter().filter(|one| one.op() == MatchOp::Equal && !one.value().is_empty());
@@ -83,17 +83,34 @@ impl Heartbeats {
             shared.tables.alerts.scan_having(&equal, |alert| {
                 let fires =
                     !alert.times().is_past_end(now) && heartbeat::is_heartbeat(watched, &alert);
-                if fires
-                    && new.len() < room
-                    && shared.tables.heartbeats.stamp(&key(alert.fingerprint())).is_none()
+                let id = alert.fingerprint();
+                if !fires
+                    || new.contains_key(&id)
+                    || shared.tables.heartbeats.stamp(&key(id)).is_some()
                 {
-                    new.insert(alert.fingerprint(), Labels::copy(&alert));
+                    return;
+                }
+
+                let consumer = AlertConsumer::of(&alert);
+                if quota.admits(&consumer, 1) {
+                    quota.add(&consumer, 1);
+                    new.insert(id, Labels::copy(&alert));
                 }
             });
         }
         for labels in new.values() {
             shared.cluster.put(|writer| writer.put(draft(labels, None, now)));
             info!(source = %labels, "heartbeat is watched");
+        }
+
+        let before = shared.refusals.set_heartbeats(quota.usage());
+        let limit = shared.limit(LimitKind::Heartbeats);
+        if limit.usage.is_full && !before.is_full {
+            error!(
+                limit = SOURCES_MAX,
+                consumer = limit.responsible(),
+                "too many sources of heartbeats, further ones are not watched; narrow --alerts.heartbeat"
+            );
         }
     }
 }

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use tocsin_cluster::{Need, Table as _, Writer};
+use tocsin_cluster::{Need, Writer};
 use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::outage::{self, Continuity};
 use tocsin_core::time;
-use tracing::{error, warn};
+use tracing::warn;
 
-use super::{heartbeats, silence_edits};
+use super::admission::Admission;
+use super::silence_edits;
 use crate::engine::state::Shared;
 use crate::engine::state::event_data;
 use crate::engine::state::metrics::ApiVersion;
@@ -68,40 +69,22 @@ pub(in crate::engine) async fn post(
     }
     let keep = tombstone(active.largest_group_interval, shared.options.data_retention);
     let write = |writer: &mut Writer<'_>| {
-        let mut refused = 0;
+        let mut admission = Admission::new(shared, version, now);
         for (fingerprint, alert) in accepted {
-            if shared.is_full() && !is_known(shared, fingerprint) {
-                shared.metrics.invalid(version);
-                refused += 1;
-            } else if shared.admits(&alert.labels, fingerprint, now) {
+            let Some(alert) = admission.check(fingerprint, alert) else { continue };
+            if shared.admits(&alert.labels, fingerprint, now) {
                 store(shared, writer, fingerprint, alert, now, keep);
             } else {
                 let alertname = alert.labels.get("alertname");
                 warn!(component = "provider", alertname, %fingerprint, "alert refused: too many alerts of that name");
             }
         }
-        refused
+        admission
     };
-    let (refused, outcome) = shared.cluster.write(Need::Alerts, write).await;
-    if refused > 0 {
-        let max = shared.options.alerts_max;
-        error!(
-            component = "provider",
-            refused, max, "new alerts refused: the limit of --alerts.max-alerts is reached"
-        );
-        let why = format!(
-            "the limit of {max} stored alerts is reached (--alerts.max-alerts): {refused} new ones of this post are refused"
-        );
-        posted.invalid.insert(0, why);
-    }
+    let (admission, outcome) = shared.cluster.write(Need::Alerts, write).await;
+    posted.invalid.splice(..0, admission.report());
     posted.degraded = outcome.degraded.is_some();
     posted
-}
-
-/// Whether the alert is stored, or is a watched heartbeat, whose source outlives its record.
-fn is_known(shared: &Shared, alert: Fingerprint) -> bool {
-    shared.tables.alerts.with(alert, |_| ()).is_some()
-        || shared.tables.heartbeats.stamp(&heartbeats::key(alert)).is_some()
 }
 
 /// Merges an alert with the stored one and writes it; its record outlives it by `keep`.

@@ -1,5 +1,6 @@
 //! Writes of alerts and silences: by clients, from files, and for missing heartbeats.
 
+mod admission;
 pub(super) mod file_silences;
 pub(super) mod heartbeats;
 pub(super) mod ingest;

@@ -82,6 +82,7 @@ pub(super) fn store(
 ) -> Result<Edit, InvalidSilence> {
     let names = shared.matcher_mode().names();
     let limits = Limits {
+        compiled_bytes: Some(shared.options.memory.regexes()),
         count: Some(shared.options.silences_max).filter(|most| *most > 0),
         size_bytes: Some(match shared.options.silence_max_size_bytes {
             0 => RECORD_MAX_BYTES,
@@ -103,6 +104,7 @@ pub(super) fn store(
     {
         return Err(InvalidSilence::Rule(rule));
     }
+    limits.check_compiled(&edit, shared.tables.silences.compiled_bytes())?;
     limits
         .check_count(&edit, || *count.get_or_insert_with(|| shared.tables.silences.len(since)))?;
     let expires_at = edit.silence().expires_at(retention);

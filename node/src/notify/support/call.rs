@@ -95,7 +95,9 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn rendering(&self) -> &Rendering {
-        self.rendering.get_or_init(|| self.parts.templates.over(&self.data, self.now))
+        self.rendering.get_or_init(|| {
+            self.parts.templates.over_within(&self.data, self.now, self.parts.text_max_bytes)
+        })
     }
 
     /// A text that the service requires; the headline stands in for a blank one.

@@ -134,7 +134,9 @@ impl Call<'_> {
 
         let notice = built_in::left_out(kept.len(), self.data.alerts.len());
         let data = Data { alerts: kept.into(), ..self.data.clone() };
-        let text = format.render(&self.parts.templates.over(&data, self.now), template).ok()?;
+        let rendering =
+            self.parts.templates.over_within(&data, self.now, self.parts.text_max_bytes);
+        let text = format.render(&rendering, template).ok()?;
 
         self.warnings.add(WarningKind::Truncated, format!("group too large to render: {notice}"));
         Some(RenderedText::Truncated { notice, text })

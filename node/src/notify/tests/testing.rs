@@ -71,6 +71,7 @@ pub(crate) fn parts() -> Parts {
         clock: Arc::new(FixedClock),
         external_url: "http://am.example.org:9093".into(),
         has_pages: false,
+        text_max_bytes: usize::MAX,
         deny: Deny::parse([]).unwrap(),
         waits: Arc::default(),
         smtp_accounts: Arc::default(),

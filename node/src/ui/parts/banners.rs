@@ -88,10 +88,8 @@ fn of_nodes(app: &App, view: &View) -> Vec<Banner> {
     if !mistakes.is_empty() {
         add("bad", "A flag has no effect.".to_owned(), &mistakes.join(". "));
     }
-    if app.engine.is_full() {
-        let max = app.engine.options().alerts_max;
-        let text = "Raise --alerts.max-alerts, or stop the rule that makes so many.";
-        add("bad", format!("New alerts are refused: the limit of {max} is reached."), text);
+    for limit in app.engine.limits().iter().filter(|limit| limit.usage.is_full) {
+        add("bad", format!("{}: {limit}.", limit.kind.effect()), &limit.advice());
     }
     let facts = app.engine.cluster().facts();
     for member in &view.members {

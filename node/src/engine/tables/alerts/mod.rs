@@ -6,6 +6,7 @@
 //! Posts wait for its lock, on the thread that also answers health checks. So whoever reads many alerts gives the lock up after a few, and a reader
 //! may see later alerts as they are after a post.
 
+mod quotas;
 mod slot;
 mod slots;
 
@@ -19,6 +20,7 @@ use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, ki
 use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{Fingerprint, hash_xx};
+use tocsin_core::quota::Quota;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
@@ -28,6 +30,7 @@ use super::ledger::LedgerTable;
 use super::notified::NotifiedTable;
 use super::order::{self, SortKeys};
 
+use quotas::AlertQuotas;
 pub use slot::AlertRef;
 
 use slots::AlertSlots;
@@ -174,6 +177,22 @@ impl AlertTable {
             limit.track(&alert, alert.fingerprint(), alert.times().ends_at);
         }
         slots.limit = limit;
+    }
+
+    /// Sets the limits of all alerts, and counts the stored ones. Called before the first post.
+    pub(in crate::engine) fn set_quotas(&self, max: usize, max_bytes: usize) {
+        let mut quotas = AlertQuotas { count: Quota::new(max), bytes: Quota::new(max_bytes) };
+        let mut slots = self.slots.lock();
+
+        for alert in slots.live() {
+            quotas.resize(&alert, 0, alert.charged_bytes());
+        }
+        slots.quotas = quotas;
+    }
+
+    /// Uses the quotas under the table's lock.
+    pub(in crate::engine) fn with_quotas<R>(&self, work: impl FnOnce(&mut AlertQuotas) -> R) -> R {
+        work(&mut self.slots.lock().quotas)
     }
 
     /// Whether the limit of its name lets a posted alert in.

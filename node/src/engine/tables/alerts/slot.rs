@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use tocsin_cluster::Stamp;
 use tocsin_core::alert::Times;
+use tocsin_core::consumer::alert_bytes;
 use tocsin_core::ends::Evidence;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
@@ -30,6 +31,8 @@ pub(super) struct Slot {
     offsets: Offsets,
     /// How many groups hold the alert.
     pub(super) holders: u16,
+    /// What the record is charged for in the quotas; 0 without a record.
+    pub(super) charged_bytes: u32,
     pub(super) flags: u8,
     /// Not free: there is a record, or a group that holds the alert.
     pub(super) used: bool,
@@ -50,6 +53,7 @@ impl Slot {
             continuity: None,
             offsets: Offsets::default(),
             holders: 0,
+            charged_bytes: 0,
             flags: 0,
             used: true,
             texts,
@@ -238,6 +242,16 @@ impl<'a> AlertRef<'a> {
         Some((inhibitor.rules().get(rule)?, source))
     }
 
+    /// See [`alert_bytes`].
+    pub(super) fn estimated_bytes(&self) -> usize {
+        alert_bytes(self.labels(), self.annotations(), self.generator_url())
+    }
+
+    /// [`AlertRef::estimated_bytes`] without reading the texts; 0 if the record has expired.
+    pub(in crate::engine) fn charged_bytes(&self) -> usize {
+        self.slot.charged_bytes as usize
+    }
+
     /// The stamp of its record.
     #[must_use]
     pub fn stamp(&self) -> Stamp {
@@ -285,6 +299,6 @@ mod tests {
 
     #[test]
     fn a_slot_is_small() {
-        assert!(size_of::<Slot>() <= 104, "{} bytes", size_of::<Slot>());
+        assert!(size_of::<Slot>() <= 112, "{} bytes", size_of::<Slot>());
     }
 }

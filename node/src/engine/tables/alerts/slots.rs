@@ -13,6 +13,7 @@ use tocsin_core::alert::{NameLimit, Times};
 use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::Fingerprint;
 
+use super::quotas::AlertQuotas;
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
 use crate::engine::tables::body::{self, AlertParts, PairRef};
 use crate::engine::tables::joined::Joined;
@@ -38,6 +39,7 @@ pub(super) struct AlertSlots {
     /// That of new rules, until it has been told of all alerts. It hears of changes, too.
     pub(super) next_inhibitor: Option<Inhibitor>,
     pub(super) limit: NameLimit,
+    pub(super) quotas: AlertQuotas,
     /// Places of the alerts to be put into groups, oldest first.
     changed: VecDeque<u32>,
     /// Alerts whose records have expired, until [`AlertSlots::take_expired`].
@@ -58,6 +60,7 @@ impl AlertSlots {
             inhibitor: Inhibitor::default(),
             next_inhibitor: None,
             limit: NameLimit::default(),
+            quotas: AlertQuotas::default(),
             changed: VecDeque::new(),
             expired: Vec::new(),
             records: 0,
@@ -191,6 +194,10 @@ impl AlertSlots {
         times: &Times,
         same_texts: bool,
     ) -> bool {
+        if !same_texts || !self.slot(place).is_live() {
+            self.charge(place, self.view(place).estimated_bytes());
+        }
+
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
         let only_prolonged =
             same_texts && (slot.is_prolonged_by(times) || slot.is_same_post(times));
@@ -211,9 +218,18 @@ impl AlertSlots {
         only_prolonged
     }
 
+    fn charge(&mut self, place: u32, bytes: usize) {
+        let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
+        let before = slot.charged_bytes as usize;
+
+        slot.charged_bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        self.quotas.resize(&self.pairs.iter(slot.labels()), before, slot.charged_bytes as usize);
+    }
+
     /// Removes the record. The slot stays as long as a group holds the alert.
     pub(super) fn remove(&mut self, alert: Fingerprint) {
         let Some(place) = self.find_live(alert) else { return };
+        self.charge(place, 0);
         self.records -= 1;
         self.version += 1;
         self.inhibitors().for_each(|inhibitor| inhibitor.remove(alert));

@@ -1,0 +1,153 @@
+//! The limits that all senders share, as responses, logs, metrics and pages report them.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use parking_lot::Mutex;
+use tocsin_core::quota::QuotaUsage;
+use tocsin_core::time;
+use tocsin_service::metrics::{Counter, Family, Registry};
+
+use super::Shared;
+
+/// Memory counts as full this long after a refusal: the room that is left fits only smaller alerts.
+const FULL_AFTER_REFUSAL: Duration = Duration::from_secs(5 * 60);
+
+/// A limit with a reserve for small consumers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LimitKind {
+    /// `--alerts.max-alerts`
+    Alerts,
+    /// The alerts' share of `--memory.limit`.
+    Memory,
+    /// Watched heartbeat sources.
+    Heartbeats,
+}
+
+impl LimitKind {
+    /// The value of the label `limit`.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Alerts => "alerts",
+            Self::Memory => "memory",
+            Self::Heartbeats => "heartbeats",
+        }
+    }
+
+    pub(crate) fn effect(self) -> &'static str {
+        match self {
+            Self::Alerts | Self::Memory => "New alerts are refused",
+            Self::Heartbeats => "New heartbeats are not watched",
+        }
+    }
+}
+
+/// A limit and its usage. Prints as the statement that the limit is reached.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LimitStatus {
+    pub(crate) kind: LimitKind,
+    pub(crate) usage: QuotaUsage,
+}
+
+impl LimitStatus {
+    /// The consumer that holds most, unless all consumers are small.
+    pub(crate) fn responsible(&self) -> Option<&str> {
+        Some(&self.usage.large.first()?.0)
+    }
+
+    /// Sentences that say who is responsible and what to do.
+    pub(crate) fn advice(&self) -> String {
+        let remedy = match self.kind {
+            LimitKind::Alerts | LimitKind::Memory => "raise the limit",
+            LimitKind::Heartbeats => "narrow the flag",
+        };
+
+        match self.usage.large.first() {
+            Some((name, held)) => {
+                let percent = (held * 100).div_ceil(self.usage.max);
+                format!("{name} holds {percent}% of the limit. Fix that rule, or {remedy}.")
+            }
+            None => {
+                format!("No rule holds 1%. Look for changing alert or label names, or {remedy}.")
+            }
+        }
+    }
+}
+
+impl fmt::Display for LimitStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let max = self.usage.max;
+        let (amount, unit, flag) = match self.kind {
+            LimitKind::Alerts => (max, "stored alerts", "alerts.max-alerts"),
+            LimitKind::Memory => (max >> 20, "MiB for alerts", "memory.limit"),
+            LimitKind::Heartbeats => (max, "sources", "alerts.heartbeat"),
+        };
+        write!(f, "the limit of {amount} {unit} is reached (--{flag})")
+    }
+}
+
+/// What this node has refused.
+pub(in crate::engine) struct Refusals {
+    alerts: Arc<Family<Counter>>,
+    for_memory_at: Mutex<Option<Timestamp>>,
+    heartbeats: Mutex<QuotaUsage>,
+}
+
+impl Refusals {
+    pub(super) fn new(registry: &Registry) -> Self {
+        let alerts = registry.counters(
+            "tocsin_alerts_refused_total",
+            "New alerts that a limit has kept out.",
+            &["limit"],
+        );
+        for kind in [LimitKind::Alerts, LimitKind::Memory] {
+            alerts.with(&[kind.label()]);
+        }
+
+        Self { alerts, for_memory_at: Mutex::default(), heartbeats: Mutex::default() }
+    }
+
+    pub(in crate::engine) fn count(&self, kind: LimitKind, alerts: u64, now: Timestamp) {
+        self.alerts.with(&[kind.label()]).add(alerts);
+        if kind == LimitKind::Memory {
+            *self.for_memory_at.lock() = Some(now);
+        }
+    }
+
+    /// Returns the usage before.
+    pub(in crate::engine) fn set_heartbeats(&self, usage: QuotaUsage) -> QuotaUsage {
+        std::mem::replace(&mut self.heartbeats.lock(), usage)
+    }
+}
+
+impl Shared {
+    pub(in crate::engine) fn limit(&self, kind: LimitKind) -> LimitStatus {
+        let usage = match kind {
+            LimitKind::Alerts => self.tables.alerts.with_quotas(|quotas| quotas.count.usage()),
+            LimitKind::Memory => {
+                let mut usage = self.tables.alerts.with_quotas(|quotas| quotas.bytes.usage());
+                let since = time::sub(self.clock.now(), FULL_AFTER_REFUSAL);
+                usage.is_full |= *self.refusals.for_memory_at.lock() > Some(since);
+                usage
+            }
+            LimitKind::Heartbeats => self.refusals.heartbeats.lock().clone(),
+        };
+        LimitStatus { kind, usage }
+    }
+
+    /// The limits that are in effect.
+    pub(in crate::engine) fn limits(&self) -> Vec<LimitStatus> {
+        let kinds = [LimitKind::Alerts, LimitKind::Memory, LimitKind::Heartbeats];
+        kinds.into_iter().map(|kind| self.limit(kind)).filter(|limit| limit.usage.max > 0).collect()
+    }
+
+    /// History outlives alerts by days. Without this charge, a rule could add to the history
+    /// each time that its resolved alerts expire.
+    pub(super) fn charge_history(&self) {
+        let bytes = self.tables.lives.bytes() + self.tables.group_keys.bytes();
+        let excess = bytes.saturating_sub(self.options.memory.history());
+        self.tables.alerts.with_quotas(|quotas| quotas.bytes.withhold(excess));
+    }
+}

@@ -1,0 +1,102 @@
+//! Bounds the memory of the large messages that are being rendered or sent.
+//!
+//! Integrations are the consumers of a [`Quota`], so a slow receiver leaves room for the others.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tocsin_core::quota::{Consumer, Quota};
+use tokio::sync::Notify;
+
+/// A message that has waited this long gives up its request slot, and is tried again.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(in crate::engine) struct MessageBudget {
+    quota: Mutex<Quota>,
+    released: Notify,
+    /// No message counts for more, so that any two fit: a hanging request and its fallback.
+    charge_max_bytes: usize,
+}
+
+/// The memory of one message, until it is dropped.
+pub(in crate::engine) struct MessagePermit<'a> {
+    budget: &'a MessageBudget,
+    lane: LaneConsumer,
+    bytes: usize,
+}
+
+struct LaneConsumer(u64);
+
+impl MessageBudget {
+    pub(super) fn new(bytes: usize) -> Self {
+        // Half of the budget is the reserve.
+        let half = bytes / 2;
+        Self {
+            quota: Mutex::new(Quota::with_reserve(half, half)),
+            released: Notify::new(),
+            charge_max_bytes: bytes / 5 * 2,
+        }
+    }
+
+    /// Waits for room for a message of the integration with this lane.
+    pub(in crate::engine) async fn reserve(
+        &self,
+        lane: u64,
+        bytes: usize,
+    ) -> Option<MessagePermit<'_>> {
+        let wait = async {
+            loop {
+                let released = self.released.notified();
+                match self.try_reserve(LaneConsumer(lane), bytes.min(self.charge_max_bytes)) {
+                    Some(permit) => return permit,
+                    None => released.await,
+                }
+            }
+        };
+        tokio::time::timeout(QUEUE_TIMEOUT, wait).await.ok()
+    }
+
+    fn try_reserve(&self, lane: LaneConsumer, bytes: usize) -> Option<MessagePermit<'_>> {
+        let mut quota = self.quota.lock();
+        quota.admits(&lane, bytes).then(|| {
+            quota.add(&lane, bytes);
+            MessagePermit { budget: self, lane, bytes }
+        })
+    }
+}
+
+impl Drop for MessagePermit<'_> {
+    fn drop(&mut self) {
+        self.budget.quota.lock().remove(&self.lane, self.bytes);
+        self.budget.released.notify_waiters();
+    }
+}
+
+impl Consumer for LaneConsumer {
+    fn id(&self) -> u64 {
+        self.0
+    }
+
+    fn name(&self) -> String {
+        self.0.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn huge_messages_take_turns_and_leave_room_for_other_integrations() {
+        let budget = MessageBudget::new(1000);
+        let first = budget.reserve(1, 5000).await.unwrap();
+        assert!(budget.reserve(1, 5000).await.is_none());
+
+        let _second = budget.reserve(2, 5000).await.unwrap();
+        assert!(budget.reserve(3, 5000).await.is_none());
+        assert!(budget.reserve(3, 100).await.is_some());
+
+        let (third, ()) = tokio::join!(budget.reserve(3, 5000), async { drop(first) });
+        assert!(third.is_some());
+    }
+}

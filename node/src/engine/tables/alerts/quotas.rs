@@ -1,0 +1,33 @@
+//! What the stored alerts hold of `--alerts.max-alerts` and of the memory budget.
+
+use tocsin_core::consumer::AlertConsumer;
+use tocsin_core::label::Lookup;
+use tocsin_core::quota::Quota;
+
+#[derive(Default)]
+pub(in crate::engine) struct AlertQuotas {
+    pub(in crate::engine) count: Quota,
+    pub(in crate::engine) bytes: Quota,
+}
+
+impl AlertQuotas {
+    /// Counts a change in the size of an alert's record. A size of 0 is no record.
+    pub(super) fn resize(&mut self, labels: &dyn Lookup, before: usize, after: usize) {
+        if before == after {
+            return;
+        }
+
+        let consumer = AlertConsumer::of(labels);
+        if before == 0 {
+            self.count.add(&consumer, 1);
+        } else if after == 0 {
+            self.count.remove(&consumer, 1);
+        }
+
+        if after > before {
+            self.bytes.add(&consumer, after - before);
+        } else {
+            self.bytes.remove(&consumer, before - after);
+        }
+    }
+}

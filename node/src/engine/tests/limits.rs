@@ -1,0 +1,201 @@
+//! The memory budget and the other limits: who is refused, and what is always accepted.
+
+use std::ops::Range;
+
+use tocsin_cluster::Table as _;
+use tocsin_core::alert::{AlertInput, IntakeRules};
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::{MatchOp, Matcher, NameRule};
+use tocsin_core::silence::{RawMatcher, Silence, SilenceInput};
+use tocsin_core::time;
+
+use super::world::{TestNode, World, epoch, hms, input};
+use crate::engine::tables::silences;
+use crate::engine::{AlertQuery, ApiVersion, LimitKind};
+use crate::options::Options;
+
+const CONFIG: &str = "
+route: {receiver: nobody, routes: [{matchers: [alertname=Small], receiver: hook}]}
+receivers: [{name: nobody}, {name: hook, webhook_configs: [url: URL/a]}]
+";
+
+fn limited(world: &World) -> Options {
+    Options { alerts_max: 100, memory: "64MiB".parse().unwrap(), ..world.options() }
+}
+
+async fn start() -> (World, TestNode) {
+    let world = World::new().await;
+    world.configure(CONFIG);
+    let node = world.node_with(limited(&world), tocsin_cluster::Options::alone()).await;
+    (world, node)
+}
+
+fn runaway(numbers: Range<usize>, padding: usize) -> Vec<AlertInput> {
+    numbers.map(|at| input(&format!("Runaway/{at}{}", "x".repeat(padding)), epoch())).collect()
+}
+
+/// Returns the reasons for refusals.
+async fn post(node: &TestNode, alerts: Vec<AlertInput>) -> String {
+    node.handle.post_alerts(ApiVersion::V2, alerts).await.invalid.concat()
+}
+
+fn stored(node: &TestNode) -> usize {
+    node.shared.tables.alerts.len()
+}
+
+fn regex_silence(pattern: &str, count: usize) -> SilenceInput {
+    let matcher = RawMatcher { name: "a".into(), op: MatchOp::Regex, value: pattern.into() };
+    SilenceInput {
+        matcher_sets: vec![vec![matcher; count]],
+        ends_at: Some(time::add(epoch(), hms(2, 0, 0))),
+        ..SilenceInput::default()
+    }
+}
+
+async fn check_same_batch(mut alerts: Vec<AlertInput>, flag: &str) {
+    let (world, node) = start().await;
+    alerts.push(input("Small/a", epoch()));
+
+    let reason = post(&node, alerts).await;
+    assert!(reason.contains(flag) && reason.contains("Runaway{instance} holds"), "{reason}");
+
+    world.run(&[&node], hms(0, 0, 30)).await;
+    assert_eq!(world.heard(), ["30 /a: firing Small/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_consumer_gets_in_behind_too_many_alerts() {
+    check_same_batch(runaway(0..200, 0), "--alerts.max-alerts").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_consumer_gets_in_behind_too_many_bytes() {
+    check_same_batch(runaway(0..60, 100_000), "--memory.limit").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeats_and_resolutions_are_accepted_at_the_limit() {
+    let (_world, node) = start().await;
+    post(&node, runaway(0..200, 0)).await;
+    assert_eq!(post(&node, runaway(0..90, 0)).await, "");
+
+    let resolved =
+        runaway(0..200, 0).into_iter().map(|alert| AlertInput { ends_at: Some(epoch()), ..alert });
+    assert_eq!(post(&node, resolved.collect()).await, "");
+    assert_eq!(node.handle.find_alerts(&AlertQuery::default()), []);
+    assert_eq!(stored(&node), 90);
+}
+
+#[tokio::test(start_paused = true)]
+async fn resolved_alerts_hold_their_room_until_they_expire() {
+    let (_world, node) = start().await;
+    post(&node, runaway(0..90, 0)).await;
+    node.resolve(&["Runaway/0"]).await;
+    assert_ne!(post(&node, runaway(90..91, 0)).await, "");
+
+    let expired = input("Runaway/0", epoch()).labels.fingerprint();
+    node.shared.tables.alerts.remove(&expired.0.to_be_bytes());
+    assert_eq!(post(&node, runaway(90..91, 0)).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn repeats_cannot_outgrow_the_budget() {
+    let (_world, node) = start().await;
+    let usage = || node.shared.limit(LimitKind::Memory).usage;
+    post(&node, runaway(0..90, 0)).await;
+    let before = usage();
+
+    let annotations = Labels::from([("trace", "x".repeat(100_000))]);
+    let grown = runaway(0..90, 0)
+        .into_iter()
+        .map(|alert| AlertInput { annotations: annotations.clone(), ..alert });
+    assert_eq!(post(&node, grown.collect()).await, "");
+    assert!((before.max / 2..before.max).contains(&usage().used));
+
+    post(&node, runaway(0..90, 0)).await;
+    assert_eq!(usage(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn history_beyond_its_share_leaves_less_room_for_large_consumers() {
+    let (_world, node) = start().await;
+    let _key = node.shared.tables.group_keys.shared(&"x".repeat(40 << 20));
+    node.shared.sweep();
+
+    assert!(post(&node, runaway(0..2, 100_000)).await.contains("--memory.limit"));
+    assert_eq!(node.fire(&["Small/a"]).await.invalid, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stored_alerts_load_above_the_limit_and_leave_the_reserve() {
+    let (world, _) = start().await;
+    let node = world.node_on_disk("one").await;
+    post(&node, runaway(0..200, 0)).await;
+    node.stop().await;
+
+    let node = world.node_on_disk_with("one", limited(&world)).await;
+    node.fire(&["Runaway/new", "Small/a"]).await;
+    assert_eq!(stored(&node), 201);
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_of_peers_are_accepted_above_the_limit() {
+    let (world, _) = start().await;
+    let one = world.member("one", &[]).await;
+    let two = world.member("two", &[&one]).await;
+    two.shared.tables.alerts.set_quotas(100, 1 << 20);
+
+    post(&one, runaway(0..200, 0)).await;
+    world.until_members(&[&one, &two], |node| stored(node) == 200).await;
+    assert!(two.shared.limit(LimitKind::Alerts).usage.is_full);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_number_of_labels_is_limited_only_for_new_alerts() {
+    let (_world, node) = start().await;
+    let wide = |count| AlertInput {
+        labels: (0..count).map(|at: usize| (format!("l{at}"), "x")).collect(),
+        ..AlertInput::default()
+    };
+    assert_eq!(post(&node, vec![wide(1000)]).await, "");
+    assert!(post(&node, vec![wide(1001)]).await.contains("1000 labels"));
+
+    let hour = hms(1, 0, 0);
+    let rules = IntakeRules {
+        resolve_timeout: hour,
+        names: NameRule::Utf8,
+        size_max: usize::MAX,
+        offset: time::Offset::default(),
+    };
+    let old = wide(1001).accept(&rules, epoch()).unwrap();
+    node.shared.cluster.put(|writer| {
+        node.shared.tables.alerts.write(writer, old.labels.fingerprint(), &old, hour);
+    });
+    assert_eq!(post(&node, vec![wide(1001)]).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_expressions_leave_memory_for_usual_ones() {
+    let (_world, node) = start().await;
+    let large = || node.handle.set_silence(regex_silence("x.{1,400}", 5));
+
+    large().await.unwrap();
+    assert!(large().await.unwrap_err().to_string().contains("--memory.limit"));
+    node.handle.set_silence(regex_silence(r"web-\d+", 1)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_silence_above_the_limits_loads_and_can_be_extended() {
+    let (_world, node) = start().await;
+    let id = node.silence("Down", hms(1, 0, 0)).await;
+    let mut old = Silence::clone(&node.handle.silence(&id).unwrap());
+    old.matcher_sets[0].0 = vec![Matcher::new("a", MatchOp::Regex, r"x\d+").unwrap(); 3000];
+    node.shared.cluster.put(|writer| writer.put(silences::draft(&old, old.ends_at, false)));
+
+    let extended = SilenceInput { id: id.clone(), ..regex_silence(r"x\d+", 3000) };
+    assert_eq!(node.handle.set_silence(extended).await.unwrap().id, id);
+
+    // The budget is used up, but wildcards need no compilation.
+    assert!(node.handle.set_silence(regex_silence(r"y\d+", 1)).await.is_err());
+    node.handle.set_silence(regex_silence("web-.*|db", 1)).await.unwrap();
+}

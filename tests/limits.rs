@@ -1,0 +1,91 @@
+//! One team's accident, as the other teams and the operator see it.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::eventually;
+use crate::harness::http::{self, Answer};
+use crate::harness::sink::Sink;
+use crate::harness::tocsin::{Node, Topology, firing};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Alerts named `Page` go to the sink, and all others to a receiver with these keys.
+fn start(sink: &Sink, receiver: &str) -> Topology {
+    let config = format!(
+        "
+route: {{receiver: noise, group_wait: 0s, routes: [{{matchers: [alertname=Page], receiver: page}}]}}
+receivers: [{{name: page, webhook_configs: [url: '{}']}}, {{name: noise, {receiver}}}]
+",
+        sink.url()
+    );
+    Topology::start_with(1, &config, &["--memory.limit=64MiB"], "1s")
+}
+
+fn post_traces(node: &Node, numbers: std::ops::Range<usize>) -> Answer {
+    let trace = "x".repeat(100_000);
+    let alerts = numbers
+        .map(|at| json!({"labels": {"alertname": "Crash", "trace": format!("{at}{trace}")}}));
+    http::post_json(node.port, "/api/v2/alerts", &Value::from_iter(alerts).to_string())
+        .expect("a response")
+}
+
+fn get(node: &Node, path: &str) -> String {
+    http::get(node.port, path).expect("a response").body
+}
+
+fn page(node: &Node, sink: &Sink) {
+    http::post_json(node.port, "/api/v2/alerts", &json!([firing("Page")]).to_string())
+        .expect("a response");
+    eventually("the page arrives", PATIENCE, || sink.heard().contains("Page").then_some(()));
+}
+
+#[test]
+fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
+    let sink = Sink::start();
+    let mut topology = start(&sink, "");
+    let node = &mut topology.nodes[0];
+    assert_eq!(post_traces(node, 0..50).status, 413);
+    assert_eq!(post_traces(node, 0..30).status, 200);
+
+    node.kill();
+    node.restart();
+    node.wait_ready();
+    let refusal = post_traces(node, 30..60);
+    assert_eq!(refusal.status, 400);
+    page(node, &sink);
+
+    let named = "Crash{trace} holds 90%";
+    assert!(refusal.body.contains(named), "{}", refusal.body);
+    assert!(get(node, "/status").contains(named));
+    let process = node.process.as_ref().expect("runs");
+    eventually("the log names the rule", PATIENCE, || {
+        process.output().concat().contains(named).then_some(())
+    });
+
+    let metrics = get(node, "/metrics");
+    assert!(metrics.contains(r#"consumer="Crash{trace}""#));
+    assert!(metrics.contains("tocsin_alerts_refused_total{limit=\"memory\"} 10\n"));
+}
+
+/// Reading the receiver's URL from a pipe stands in for rendering that never ends.
+#[test]
+fn a_large_message_delays_no_other_page() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let pipe = directory.path().join("url");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().expect("runs").success());
+
+    let sink = Sink::start();
+    let mut topology = start(&sink, &format!("webhook_configs: [url_file: '{}']", pipe.display()));
+    let node = &mut topology.nodes[0];
+    assert_eq!(post_traces(node, 0..2).status, 200);
+
+    let flags =
+        rustix::fs::OFlags::WRONLY | rustix::fs::OFlags::NONBLOCK | rustix::fs::OFlags::CLOEXEC;
+    let _writer = eventually("the large message is under way", PATIENCE, || {
+        rustix::fs::open(&pipe, flags, rustix::fs::Mode::empty()).ok()
+    });
+    page(node, &sink);
+    node.kill();
+}
