@@ -24,7 +24,7 @@ use crate::engine::tables::body::{self, LifeBody, LifeStory};
 use crate::engine::tables::life::{LifeKey, Seen, days, events};
 
 /// Lives in one write, for which posts wait.
-const NOTED_TOGETHER: usize = 1024;
+const NOTED_TOGETHER: usize = 128;
 
 /// A group that its owner has looked at.
 pub(super) struct LookedGroup<'a> {

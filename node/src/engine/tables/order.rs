@@ -4,6 +4,9 @@ use std::ops::Range;
 
 use tocsin_core::label::Fingerprint;
 
+/// Only this much of a text decides, so that sorting does not copy whole stack traces.
+const COMPARED_MAX_BYTES: usize = 4 << 10;
+
 /// Alerts, each with its key.
 pub(in crate::engine) struct SortKeys {
     bytes: Vec<u8>,
@@ -47,7 +50,11 @@ impl SortKeys {
 pub(in crate::engine) fn push_text(key: &mut Vec<u8>, text: Option<&str>) {
     match text {
         // No byte of UTF-8 is above 0xf4.
-        Some(text) => key.extend(text.bytes().map(|byte| byte + 1).chain([0])),
+        Some(text) => {
+            let compared = &text.as_bytes()[..text.len().min(COMPARED_MAX_BYTES)];
+            key.extend(compared.iter().map(|byte| byte + 1));
+            key.push(0);
+        }
         None => key.push(u8::MAX),
     }
 }
