@@ -47,16 +47,16 @@ fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
     let mut topology = start(&sink, "");
     let node = &mut topology.nodes[0];
     assert_eq!(post_traces(node, 0..50).status, 413);
-    assert_eq!(post_traces(node, 0..30).status, 200);
+    assert_eq!(post_traces(node, 0..20).status, 200);
 
     node.kill();
     node.restart();
     node.wait_ready();
-    let refusal = post_traces(node, 30..60);
+    let refusal = post_traces(node, 20..35);
     assert_eq!(refusal.status, 400);
     page(node, &sink);
 
-    let named = "Crash{trace} holds 90%";
+    let named = "Crash{trace} holds 88%";
     assert!(refusal.body.contains(named), "{}", refusal.body);
     assert!(get(node, "/status").contains(named));
     let process = node.process.as_ref().expect("runs");

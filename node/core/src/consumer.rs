@@ -46,9 +46,15 @@ pub fn alert_bytes<'a>(
     const PAIR_BYTES: usize = 32;
     const LABEL_COPIES: usize = 6;
     const TEXT_COPIES: usize = 4;
+    /// Further bytes count twice: they fill large buffers, which the allocator is slow to reuse.
+    const USUAL_VALUE_BYTES: usize = 4 << 10;
 
     let pair = |copies| {
-        move |(name, value): (&str, &str)| PAIR_BYTES + copies * (name.len() + value.len())
+        move |(name, value): (&str, &str)| {
+            PAIR_BYTES
+                + copies
+                    * (name.len() + value.len() + value.len().saturating_sub(USUAL_VALUE_BYTES))
+        }
     };
     let pairs = labels.map(pair(LABEL_COPIES)).chain(annotations.map(pair(TEXT_COPIES)));
     ALERT_BYTES + pairs.sum::<usize>() + TEXT_COPIES * generator_url.len()

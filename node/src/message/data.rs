@@ -70,6 +70,13 @@ impl Alert {
         self.annotated(FALLBACK_ANNOTATION, cause)
     }
 
+    /// The size of its labels, annotations and URL.
+    pub(crate) fn text_bytes(&self) -> usize {
+        let pairs = self.labels.iter().chain(self.annotations.iter());
+        pairs.map(|(name, value)| name.len() + value.len()).sum::<usize>()
+            + self.generator_url.len()
+    }
+
     fn annotated(self, name: &str, value: &str) -> Self {
         let others = self.annotations.iter().filter(|(other, _)| *other != name);
         Self { annotations: others.chain([(name, value)]).collect(), ..self }

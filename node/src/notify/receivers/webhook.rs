@@ -180,7 +180,10 @@ impl<'a> Document<'a> {
 
     /// The JSON, with one line feed at the end.
     pub(super) fn body(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(1024 + 1024 * self.alerts.len());
+        // Growing a large buffer would need its memory several times.
+        let text_bytes: usize = self.alerts.iter().map(Alert::text_bytes).sum();
+        let mut out = Vec::with_capacity(1024 + 512 * self.alerts.len() + text_bytes / 4 * 5);
+
         push(&mut out, "{\"receiver\":");
         push_string(&mut out, self.receiver);
         push(&mut out, ",\"status\":");

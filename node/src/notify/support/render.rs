@@ -158,9 +158,7 @@ fn kept_alerts(alerts: &[Alert]) -> Vec<Alert> {
     let mut kept = Vec::new();
     let mut bytes = 0;
     for alert in most_severe_first(alerts).take(KEPT_ALERTS_MAX) {
-        let pairs = alert.labels.iter().chain(alert.annotations.iter());
-        bytes += pairs.map(|(name, value)| name.len() + value.len()).sum::<usize>();
-        bytes += alert.generator_url.len();
+        bytes += alert.text_bytes();
         if bytes > KEPT_MAX_BYTES && !kept.is_empty() {
             break;
         }
