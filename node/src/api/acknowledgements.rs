@@ -13,7 +13,7 @@ use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, Silence};
 use tocsin_core::time;
 use tocsin_go::json::{push, push_labels, push_string};
 use tocsin_service::duration::parse_duration;
-use tocsin_service::web::{Body, read_body};
+use tocsin_service::web::Body;
 use tokio::sync::Semaphore;
 
 use super::alerts::{mark_degraded, push_fingerprint};
@@ -67,7 +67,8 @@ pub(super) async fn post(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<Response<Body>, ApiError> {
-    let bytes = read_body(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))?;
+    let bytes =
+        app.bodies.read(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))?;
     let posted: PostedAck = serde_json::from_slice(&bytes).map_err(|error| bad("body", error))?;
     let ack = posted.request(request.vouched_creator(app), request.now)?;
 

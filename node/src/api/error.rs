@@ -69,12 +69,7 @@ impl ApiError {
 
     /// A body that could not be read.
     pub(super) fn body(error: &BodyError) -> Self {
-        let status = match error {
-            BodyError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            BodyError::Busy => StatusCode::SERVICE_UNAVAILABLE,
-            BodyError::Broken { .. } => StatusCode::BAD_REQUEST,
-        };
-        Self::Plain { status, text: format!("{error}\n") }
+        Self::Plain { status: error.status(), text: format!("{error}\n") }
     }
 
     /// Too many alerts in one request.

@@ -145,13 +145,13 @@ impl fmt::Debug for Body {
 /// Why a request's body could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum BodyError {
-    /// More bytes than allowed: answer 413.
+    /// More bytes than allowed.
     #[error("request body larger than {max_bytes} bytes")]
     TooLarge {
         /// The limit.
         max_bytes: usize,
     },
-    /// Other bodies fill the [`super::BodyBudget`]: answer 503.
+    /// Other bodies fill the [`super::BodyBudget`].
     #[error("too many large requests at once, try again later")]
     Busy,
     /// The client has gone or framed its body wrongly: no answer will be read.
@@ -160,6 +160,18 @@ pub enum BodyError {
         /// Why.
         source: hyper::Error,
     },
+}
+
+impl BodyError {
+    /// The status of the response that reports this error.
+    #[must_use]
+    pub fn status(&self) -> http::StatusCode {
+        match self {
+            Self::TooLarge { .. } => http::StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Busy => http::StatusCode::SERVICE_UNAVAILABLE,
+            Self::Broken { .. } => http::StatusCode::BAD_REQUEST,
+        }
+    }
 }
 
 /// Reads a body of at most `max_bytes`. Its time is bounded by the connection's idle time.

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::{self, SilenceInput, State};
-use tocsin_service::web::{Body, read_body};
+use tocsin_service::web::Body;
 
 use crate::api::silence_input;
 use crate::app::{App, HttpRequest, Query};
@@ -69,10 +69,10 @@ pub(crate) async fn post(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Response<Body> {
-    let body = match read_body(body, BODY_MAX_BYTES).await {
+    let body = match app.bodies.read(body, BODY_MAX_BYTES).await {
         Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         Err(mistake) => {
-            let status = StatusCode::PAYLOAD_TOO_LARGE;
+            let status = mistake.status();
             return error(app, request, status, "The form could not be read", &mistake.to_string());
         }
     };

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::silence::{Silence, SilenceInput, Silencer, State};
 use tocsin_core::time;
-use tocsin_service::web::{Body, read_body};
+use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AlertQuery, SilenceError};
@@ -340,10 +340,10 @@ pub(super) async fn form(
     request: &HttpRequest<'_>,
     body: Incoming,
 ) -> Result<String, Response<Body>> {
-    match read_body(body, FORM_MAX_BYTES).await {
+    match app.bodies.read(body, FORM_MAX_BYTES).await {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(mistake) => {
-            let status = StatusCode::PAYLOAD_TOO_LARGE;
+            let status = mistake.status();
             Err(error(app, request, status, "The form could not be read", &mistake.to_string()))
         }
     }
