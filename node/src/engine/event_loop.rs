@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
 use super::delivery::{Deliveries, Finished, group_key_of};
-use super::flush::Flush;
+use super::flush::{Flush, report_removed};
 use super::handle::Handle;
 use super::state::config::ActiveConfig;
 use super::state::dispatch::{self, GroupingContext};
@@ -201,6 +201,7 @@ impl Engine {
         let active = self.shared.active.load_full();
         self.shared.dispatch.rebuild(&self.grouping(&active));
         self.shared.wake_restored();
+        report_removed(&self.shared, &active);
     }
 
     fn grouping<'a>(&'a self, active: &'a ActiveConfig) -> GroupingContext<'a> {
@@ -286,6 +287,7 @@ impl Engine {
             LoopEvent::Upkeep => {
                 self.update_listed();
                 self.shared.rejoin_needed(std::mem::take(&mut self.changed_by_peers));
+                self.deliveries.record_stalls(self.shared.options.notify_fallback_after);
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
             }
             LoopEvent::Maintenance => self.shared.sweep(),

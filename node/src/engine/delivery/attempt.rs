@@ -27,7 +27,9 @@ use crate::trace::{Kind, Span};
 /// Time for a request under way when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 /// A request that takes less starts no fallback, however short `--notify.fallback-after` is.
-const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
+pub(super) const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
+/// A request that fails after this time or later has hung.
+const HUNG_AFTER: Duration = Duration::from_secs(3);
 
 /// A message about a larger group, which has about a hundred ordinary alerts, needs a share of the
 /// memory budget and is rendered on another thread.
@@ -61,10 +63,15 @@ pub(super) enum AttemptOutcome {
     Made {
         result: Result<(), SendError>,
         is_catch_up: bool,
+        has_hung: bool,
     },
 }
 
 impl AttemptReport {
+    pub(super) fn is_answered(&self) -> bool {
+        matches!(self.outcome, AttemptOutcome::Made { has_hung: false, .. })
+    }
+
     pub(super) fn is_success(&self) -> bool {
         matches!(self.outcome, AttemptOutcome::Made { result: Ok(()), .. })
     }
@@ -127,7 +134,9 @@ impl AttemptTask {
 
         let listed = flush.recorded(&attempt.group.members, &attempt.content);
         let is_catch_up = !attempt.content.catch_up.is_empty();
+        let began = Instant::now();
         let result = Box::pin(self.send(&mut attempt, is_large)).await;
+        let has_hung = result.is_err() && began.elapsed() >= HUNG_AFTER;
         drop(memory);
 
         let result = match result {
@@ -144,7 +153,7 @@ impl AttemptTask {
         };
 
         permission.release(if result.is_ok() { Release::Ok } else { Release::Failed });
-        AttemptOutcome::Made { result, is_catch_up }
+        AttemptOutcome::Made { result, is_catch_up, has_hung }
     }
 
     pub(super) fn integration(&self) -> &ActiveIntegration {

@@ -3,15 +3,20 @@
 //! While one of a group's integrations has firing due, the deliveries of the fallback stand by on
 //! every node. They decide by the replicated ledgers alone, so no restart or failover delays them.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_core::ledger::{Ledger, Streak};
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
+use tocsin_core::route::Route;
 use tocsin_core::time;
 
 use crate::engine::flush::Flush;
+use crate::engine::state::escalation::Escalation;
 use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::tables::alerts::AlertRef;
 
@@ -107,6 +112,39 @@ impl Watch {
     }
 }
 
+pub(super) fn has_fallback(flush: &Flush, integration: &ActiveIntegration) -> bool {
+    !integration.is_fallback() && flush.integrations().iter().any(ActiveIntegration::is_fallback)
+}
+
+/// Counts a message as failed that has `waited` behind requests which get no response.
+pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, waited: Duration) {
+    let Flush { shared, route, batch, .. } = flush;
+    let group = flush.current(false);
+    let state = flush.state(&group.members);
+    let mut view = flush.ledger(integration);
+    let firing = view.ledger.pending_firing(&state, &flush.policy(integration));
+    if firing.is_empty() {
+        return;
+    }
+
+    // The success of a request that is under way must end the streak.
+    let moment = match &view.ledger.attempt {
+        Some(attempt) if attempt.failure.is_none() => attempt.moment,
+        _ => shared.cluster.put(|writer| writer.moment()),
+    };
+    view.ledger.extend_streak(Streak {
+        moment,
+        until: state.now,
+        since: time::sub(state.now, waited),
+        firing: firing.into_iter().collect(),
+        cause: "no response to earlier requests".to_owned(),
+        ..Streak::default()
+    });
+
+    shared.cluster.put(|writer| view.write(shared, route, writer));
+    shared.tables.ledgers.announce(Arc::clone(&batch.key));
+}
+
 fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak) -> Timestamp {
     let shared = &flush.shared;
     let view = shared.cluster.view();
@@ -121,12 +159,18 @@ fn is_routed_to(flush: &Flush, alert: &AlertRef<'_>, receiver: &str, now: Timest
     let config = &flush.active.config;
     let times = alert.times();
     let soon = time::add(now, flush.shared.options.notify_fallback_after).min(times.ends_at);
+    let is_due_soon = |route: &Route| {
+        let due_at = match Escalation::of(&flush.shared, &flush.active, route, now) {
+            Some(escalation) => escalation.due_at(alert, now),
+            None => time::add(times.starts_at, route.group_wait),
+        };
+        route.group_wait <= flush.route.group_wait || due_at <= soon
+    };
 
     let matching = config.routes.matching(alert).into_iter();
     matching.filter_map(|index| config.routes.get(index)).any(|route| {
         *route.receiver == *receiver
-            && (route.group_wait <= flush.route.group_wait
-                || time::add(times.starts_at, route.group_wait) <= soon)
+            && is_due_soon(route)
             && out_of_hours(route, &config.intervals, now).is_none()
     })
 }

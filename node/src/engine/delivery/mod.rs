@@ -23,7 +23,7 @@ pub(super) use claim::group_key_of;
 
 use super::flush::Flush;
 use super::state::fair_queue::FairQueue;
-use attempt::AttemptReport;
+use attempt::{AttemptReport, SLOW_REQUEST_MIN};
 use outages::{Outages, Ticket};
 use progress::{Next, Progress};
 
@@ -31,6 +31,8 @@ use progress::{Next, Progress};
 const REQUESTS_MAX: usize = 64;
 /// Deliveries that resume before the loop takes another event.
 const RESUMED_MAX: usize = 64;
+/// Stalled deliveries per integration that one call of [`Deliveries::record_stalls`] records.
+const STALLS_MAX: usize = 1_024;
 
 /// A group, and the index of an integration in the group's receiver.
 type DeliveryId = (GroupId, usize);
@@ -64,6 +66,10 @@ struct Wait {
 struct RequestLane {
     running: usize,
     queue: FairQueue<DeliveryId>,
+    /// Since when requests have been under way without any response.
+    silent_since: Option<Instant>,
+    /// Deliveries with a fallback whose latest message waits for a slot or for an earlier request.
+    held_up: BTreeSet<DeliveryId>,
 }
 
 /// An attempt that has ended.
@@ -83,6 +89,9 @@ impl Deliveries {
             let id = (flush.batch.id, index);
             if let Some(delivery) = self.rows.get_mut(&id) {
                 let at = delivery.progress.take_over(Arc::clone(&flush), is_due);
+                if is_due && delivery.wait.is_none() && delivery.progress.has_fallback() {
+                    self.lanes.entry(integration.lane).or_default().held_up.insert(id);
+                }
                 self.wake(id, at);
             } else if is_due {
                 let mut progress = Progress::new(Arc::clone(&flush), index);
@@ -115,8 +124,24 @@ impl Deliveries {
         self.outages = Outages::default();
         self.lanes.retain(|_, lane| {
             lane.queue = FairQueue::default();
+            lane.held_up.clear();
             lane.running > 0
         });
+    }
+
+    /// Lets the fallbacks know of messages that wait for an integration which does not respond.
+    pub(super) fn record_stalls(&mut self, fallback_after: Duration) {
+        let patience = fallback_after.max(SLOW_REQUEST_MIN);
+        for lane in self.lanes.values_mut() {
+            let Some(since) = lane.silent_since.filter(|at| at.elapsed() >= patience) else {
+                continue;
+            };
+
+            let held_up = std::iter::from_fn(|| lane.held_up.pop_first()).take(STALLS_MAX);
+            for delivery in held_up.filter_map(|id| self.rows.get(&id)) {
+                delivery.progress.record_stall(since);
+            }
+        }
     }
 
     /// When [`Deliveries::resume`] has work.
@@ -152,6 +177,10 @@ impl Deliveries {
     pub(super) fn conclude(&mut self, Finished { id, lane, report }: Finished) {
         if let Some(lane) = self.lanes.get_mut(&lane) {
             lane.running -= 1;
+            lane.held_up.remove(&id);
+            if report.is_answered() {
+                lane.silent_since = None;
+            }
         }
 
         match self.rows.get_mut(&id) {
@@ -190,9 +219,11 @@ impl Deliveries {
                 return;
             }
             Next::Attempt => {
-                let (lane, route) = delivery.progress.lane_and_route();
-                self.lanes.entry(lane).or_default().queue.push(route, id);
-                return self.fill_slots(lane);
+                let (key, route) = delivery.progress.lane_and_route();
+                let lane = self.lanes.entry(key).or_default();
+                lane.queue.push(route, id);
+                lane.held_up.extend(delivery.progress.has_fallback().then_some(id));
+                return self.fill_slots(key);
             }
             Next::Wait(until) => Wait { until, ticket: None },
             Next::Retry(retry) => {
@@ -224,6 +255,10 @@ impl Deliveries {
             self.attempts
                 .spawn(async move { Finished { id, lane: key, report: attempt.run().await } });
             lane.running += 1;
+            lane.held_up.remove(&id);
         }
+
+        let silent_since = lane.silent_since.unwrap_or_else(Instant::now);
+        lane.silent_since = (lane.running > 0).then_some(silent_since);
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::host::random_unit;
@@ -13,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Series, due};
 use super::claim::all_better_failed;
-use super::fallback::Watch;
+use super::fallback::{Watch, has_fallback, record_stall};
 use super::outages::RetryPlan;
 use super::retry::{GiveUp, Retries};
 use crate::client::SendError;
@@ -23,6 +24,8 @@ use crate::notify::WAIT_MAX;
 
 /// As in Alertmanager, a notification counts as failed at the next flush, but not before this time.
 const FAILED_AFTER: Duration = Duration::from_secs(10);
+/// After any node's failure, a node whose own request has hung waits once to twice this time.
+const HEAD_START: Duration = Duration::from_secs(1);
 
 pub(super) enum Next {
     End,
@@ -46,6 +49,9 @@ pub(super) struct Progress {
     counted_from: Instant,
     /// The end of the wait that the service has asked for.
     not_before: Instant,
+    /// Set if this node's last request has hung: the last failed attempt of any node, and until
+    /// when the peers go first.
+    head_start: Option<(Moment, Instant)>,
     /// How often in a row the claim was refused.
     refused_claims: u8,
     /// The receiver has refused the catch-up of this flush.
@@ -67,6 +73,7 @@ impl Progress {
             retries: Retries::default(),
             counted_from: now,
             not_before: now,
+            head_start: None,
             refused_claims: 0,
             skips_catch_up: false,
             takeover: None,
@@ -99,7 +106,7 @@ impl Progress {
 
         let ledger = self.flush.ledger(self.integration()).ledger;
         if due(&self.flush, self.integration(), &ledger, &state, self.skips_catch_up).is_some() {
-            return self.take_turn();
+            return self.let_peers_go_first(&ledger).unwrap_or_else(|| self.take_turn());
         }
 
         let Some(until) = watch.until else { return Next::End };
@@ -107,6 +114,20 @@ impl Progress {
             self.note_lives();
         }
         Next::Wait(Instant::now() + time::since(until, state.now))
+    }
+
+    /// Keeps nodes whose requests hang from winning every claim over a peer that gets through.
+    fn let_peers_go_first(&mut self, ledger: &Ledger) -> Option<Next> {
+        let (moment, until) = self.head_start.as_mut()?;
+        let failed = ledger.attempt.as_ref().filter(|attempt| attempt.failure.is_some())?;
+        let has_peers = self.flush.shared.cluster.view().notifying().count() > 1;
+
+        let now = Instant::now();
+        if has_peers && *moment != failed.moment {
+            *moment = failed.moment;
+            *until = now + HEAD_START.mul_f64(1.0 + random_unit());
+        }
+        (now < *until).then_some(Next::Wait(*until))
     }
 
     /// It is this node's turn if it owns the group, has waited for its rank, or is next to try.
@@ -131,6 +152,16 @@ impl Progress {
         (self.integration().lane, self.flush.batch.route)
     }
 
+    pub(super) fn has_fallback(&self) -> bool {
+        has_fallback(&self.flush, self.integration())
+    }
+
+    /// The integration has answered no request `since` then.
+    pub(super) fn record_stall(&self, since: Instant) {
+        let waited = self.began.map_or(since, |began| began.max(since)).elapsed();
+        record_stall(&self.flush, self.integration(), waited);
+    }
+
     pub(super) fn attempt(&mut self) -> AttemptTask {
         AttemptTask {
             flush: Arc::clone(&self.flush),
@@ -151,7 +182,11 @@ impl Progress {
             AttemptOutcome::NothingDue if is_fallback => return self.wait_for_claim(),
             AttemptOutcome::NothingDue => false,
             AttemptOutcome::NotPermitted => return self.wait_for_claim(),
-            AttemptOutcome::Made { result, is_catch_up } => {
+            AttemptOutcome::Made { result, is_catch_up, has_hung } => {
+                // Without a connection, the outage's probes leave room for the peers.
+                let was_connected =
+                    result.as_ref().is_err_and(|error| error.unreachable().is_none());
+                self.head_start = (has_hung && was_connected).then(|| (0, Instant::now()));
                 self.refused_claims = 0;
                 self.retries.note(&self.flush.integrations()[self.index].name, &result);
                 match &result {
@@ -181,7 +216,6 @@ impl Progress {
     /// The node stops, or has another configuration.
     pub(super) fn cancel(mut self) {
         self.count_failure(GiveUp::Stopped);
-        self.flush.report_if_removed(self.integration());
     }
 
     fn integration(&self) -> &ActiveIntegration {

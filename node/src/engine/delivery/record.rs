@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_cluster::Need;
 use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
@@ -11,6 +12,7 @@ use tocsin_core::notification::Content;
 use tracing::warn;
 
 use super::attempt::{AttemptTask, due};
+use super::fallback::has_fallback;
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::flush::{Flush, GroupContent};
 use crate::notify::{ReceiverData, Sent};
@@ -84,7 +86,10 @@ impl AttemptTask {
 
         // Alertmanager would send every resolution that the log does not list.
         let state = self.flush.state(&group.members);
-        let resolved = state.hashes(|member| member.has_ended() && !view.ledger.needs(member.hash));
+        let listed = HashSet::<_>::from_iter(&content.resolved);
+        let resolved = state.hashes(|member| {
+            listed.contains(&member.hash) || (member.has_ended() && !view.ledger.needs(member.hash))
+        });
         let entry =
             Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };
 
@@ -143,7 +148,8 @@ impl AttemptTask {
     fn extend_streak(&self, ledger: &mut Ledger, attempt: &RecordedAttempt, error: &SendError) {
         let shared = &self.flush.shared;
         let is_shutdown = error.reason() == FailureReason::ContextCanceled;
-        if !self.has_fallback() || !attempt.notifies_firing || is_shutdown {
+        if !has_fallback(&self.flush, self.integration()) || !attempt.notifies_firing || is_shutdown
+        {
             return;
         }
 
@@ -160,13 +166,8 @@ impl AttemptTask {
         });
     }
 
-    fn has_fallback(&self) -> bool {
-        !self.integration().is_fallback()
-            && self.flush.integrations().iter().any(|one| one.is_fallback())
-    }
-
     fn wake_fallback(&self) {
-        if self.has_fallback() {
+        if has_fallback(&self.flush, self.integration()) {
             self.flush.shared.tables.ledgers.announce(Arc::clone(&self.flush.batch.key));
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! A flush never waits. Its deliveries keep the [`Flush`] until the next one replaces it.
 
+mod drops;
 mod evaluation;
 mod life;
 mod mutes;
@@ -19,6 +20,7 @@ use tocsin_core::time;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{debug, warn};
 
+pub(super) use drops::report_removed;
 pub(super) use evaluation::GroupContent;
 
 use super::state::Shared;

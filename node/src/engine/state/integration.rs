@@ -40,12 +40,7 @@ impl ActiveIntegration {
 
     /// The key of its entry for a group in the notification log.
     pub(in crate::engine) fn entry_key(&self, group_key: &str) -> EntryKey {
-        EntryKey::new(
-            group_key,
-            &self.addressee.receiver,
-            &self.addressee.kind,
-            self.addressee.index,
-        )
+        self.addressee.entry_key(group_key)
     }
 
     pub(in crate::engine) fn policy(&self, route: &Route, options: &Options) -> Policy {

@@ -80,7 +80,7 @@ fn lifetime(shared: &Shared, route: &Route) -> std::time::Duration {
 }
 
 /// The ledgers that other configurations wrote for the integration, and whether it has moved.
-pub(in crate::engine) fn inherited<'a>(
+fn inherited<'a>(
     others: &'a [StoredLedger],
     own: &Addressee,
     active: &ActiveConfig,
@@ -102,6 +102,30 @@ pub(in crate::engine) fn inherited<'a>(
     };
     let predecessor = here().filter(|other| !is_of_sibling(other)).max_by_key(|other| other.stamp);
     (Vec::from_iter(predecessor), here().any(is_of_sibling))
+}
+
+/// The ledgers of a group that no integration reads, and that no newer ledger has continued.
+pub(in crate::engine) fn abandoned(
+    tables: &Tables,
+    active: &ActiveConfig,
+    group_key: &str,
+) -> Vec<StoredLedger> {
+    let all = tables.ledgers.of_group(group_key);
+    let names = receivers(tables, active, group_key);
+
+    let is_read = |ledger: &StoredLedger| {
+        names.iter().flat_map(|name| active.integrations(name)).any(|integration| {
+            let (read, _) = inherited(&all, &integration.addressee, active);
+            read.iter().any(|one| one.addressee == ledger.addressee)
+        })
+    };
+    let is_continued = |StoredLedger { addressee, stamp, .. }: &StoredLedger| {
+        all.iter().filter(|other| other.stamp > *stamp).any(|newer| {
+            newer.addressee.has_position_of(addressee)
+                || newer.addressee.destination == addressee.destination
+        })
+    };
+    all.iter().filter(|ledger| !is_read(ledger) && !is_continued(ledger)).cloned().collect()
 }
 
 /// Adds what Alertmanager or an older release has sent.

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_core::ledger::Ledger;
+use tocsin_core::nflog::EntryKey;
 use tokio::sync::Notify;
 
 use super::{body, ledger_body};
@@ -26,6 +27,11 @@ pub(in crate::engine) struct Addressee {
 impl Addressee {
     pub(in crate::engine) fn has_position_of(&self, other: &Self) -> bool {
         self.index == other.index && self.kind == other.kind && self.receiver == other.receiver
+    }
+
+    /// The key of a group's entries in the notification log and in the history.
+    pub(in crate::engine) fn entry_key(&self, group_key: &str) -> EntryKey {
+        EntryKey::new(group_key, &self.receiver, &self.kind, self.index)
     }
 
     /// The key of a record. Receivers and groups may have any text, hence the length.

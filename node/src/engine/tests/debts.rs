@@ -139,6 +139,32 @@ async fn a_firing_whose_integration_is_removed_is_dropped_and_reported() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_removal_is_reported_once_also_after_a_refusal_or_a_restart() {
+    for restarts in [false, true] {
+        let world = World::new().await;
+        configure(&world, &["a"]);
+        world.sink.answer([401]);
+        let mut node = world.node_on_disk("one").await;
+        node.fire(&["Down/a"]).await;
+        world.run(&[&node], hms(0, 0, 40)).await;
+        node.resolve(&["Down/a"]).await;
+
+        configure(&world, &[]);
+        if restarts {
+            node.stop().await;
+            node = world.node_on_disk("one").await;
+        } else {
+            node.handle.reload().await.unwrap();
+        }
+        world.run(&[&node], hms(0, 0, 1)).await;
+        assert_eq!(history(&node, Outcome::Dropped).len(), 1);
+
+        node.handle.reload().await.unwrap();
+        check_dropped(&world, &node, "removed", "integration removed").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_corrected_url_inherits_what_is_owed() {
     let world = World::new().await;
     configure(&world, &["typo"]);
@@ -147,6 +173,9 @@ async fn a_corrected_url_inherits_what_is_owed() {
     node.handle.reload().await.unwrap();
 
     assert_eq!(texts_after_recovery(&world, &node).await, ["firing Down/a", "resolved Down/a!"]);
+
+    configure(&world, &["rotated"]);
+    node.handle.reload().await.unwrap();
     assert_eq!(history(&node, Outcome::Dropped), [""; 0]);
 }
 

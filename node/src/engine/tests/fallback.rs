@@ -99,6 +99,15 @@ async fn a_route_to_the_fallback_replaces_it_unless_that_route_is_muted_or_waits
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_escalation_whose_clock_has_restarted_does_not_replace_the_fallback() {
+    let route = "{receiver: backup, continue: true, group_by: ['...'], group_wait: 10m},";
+    let (world, node) = start(route, &["team=backup"]).await;
+    node.silence("Down", hms(0, 11, 0)).await;
+
+    assert_eq!(heard(&world, &node, 13).await, ["690 /backup: firing Down/a"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_silence_holds_back_the_fallback_and_restarts_its_time() {
     let (world, node) = start("", &["team=backup"]).await;
     world.sink.answer_by_text(TEAM, 503);

@@ -3,6 +3,7 @@
 use tocsin_cluster::{Table as _, kind};
 use tocsin_core::label::Labels;
 
+use super::receiver::SLOW;
 use super::world::{TestNode, World, hms};
 use crate::engine::AlertLife;
 
@@ -117,4 +118,23 @@ async fn every_node_knows_the_lives() {
         assert!(one.len() > 4, "{one:?}");
         assert_eq!(one, other);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resolved_message_is_listed_although_the_alert_fires_again_during_the_request() {
+    let world = World::new().await;
+    world.configure(&format!(
+        "route: {{receiver: r, group_interval: 10s}}
+receivers: [{{name: r, webhook_configs: [url: 'http://{SLOW}/']}}]"
+    ));
+    let node = world.node().await;
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 0, 55)).await;
+    node.resolve(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 0, 10)).await;
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    let lines = lives(&node, "Down");
+    assert!(lines.contains(&"10:01:00 notified r by webhook: resolved".to_owned()), "{lines:#?}");
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use http::Response;
 use serde_json::Value;
@@ -16,6 +17,8 @@ use crate::sim::server;
 
 /// A host that accepts requests and never responds.
 pub(super) const HANGING: &str = "hanging.test";
+/// A host that responds after 15 seconds.
+pub(super) const SLOW: &str = "slow.test";
 
 /// What the receiver heard.
 #[derive(Debug, Clone, PartialEq)]
@@ -103,6 +106,14 @@ impl Dialer for TestReceiver {
         let never = CancellationToken::new();
         Some(if host == HANGING {
             Ok(server::connect(never, |_, _| std::future::pending()))
+        } else if host == SLOW {
+            Ok(server::connect(never, move |path, body| {
+                let response = self.respond(path, &body);
+                async {
+                    tokio::time::sleep(Duration::from_secs(15)).await;
+                    response
+                }
+            }))
         } else if self.refuses.load(Ordering::Relaxed) {
             Err(io::ErrorKind::ConnectionRefused.into())
         } else {

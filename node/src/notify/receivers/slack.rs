@@ -547,6 +547,9 @@ fn read_reply(answer: &Answer) -> Result<SlackReply, SendError> {
             "service_unavailable" | "internal_error" | "fatal_error" | "request_timeout" => {
                 SendError::unavailable(what, FailureReason::ServerError).uncertain()
             }
+            "invalid_auth" | "not_authed" | "token_expired" | "token_revoked" => {
+                SendError::refused(what, FailureReason::AuthError)
+            }
             _ => SendError::refused(what, FailureReason::ClientError),
         })
     };
@@ -630,6 +633,8 @@ pub(super) mod tests {
             failure(CONFIG, Reply::json(200, r#"{"ok":false,"error":"ratelimited"}"#)).await,
             r##"retry rateLimited: channel "#ops": error response from Slack: ratelimited"##
         );
+        let revoked = Reply::json(200, r#"{"ok":false,"error":"token_revoked"}"#);
+        assert!(failure(CONFIG, revoked).await.starts_with("final authError: "));
         assert!(failure(CONFIG, Reply::json(200, "{")).await.starts_with("retry clientError: "));
         let server = Server::start([Reply::json(200, r#"{"ok":true}"#)]);
         send(&server.notifier(CONFIG), &firing()).await.unwrap();

@@ -161,7 +161,9 @@ impl DeliveryFaults {
             match only_node {
                 None => outages.push(span),
                 Some(node) => {
-                    delays.push((span.clone(), turns + 2 * CONNECT_TIMEOUT));
+                    let lost =
+                        if behaviour == Behaviour::Hang { timeout } else { 2 * CONNECT_TIMEOUT };
+                    delays.push((span.clone(), turns + lost));
                     partial.push((node, span));
                 }
             }

@@ -61,6 +61,16 @@ fn queueing_starts_no_fallback() {
 }
 
 #[test]
+fn messages_that_queue_behind_hanging_requests_fall_back() {
+    let mut scenario = firing(1, 100, 5 * MINUTE);
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(0, 120)));
+    scenario.config.add_fallback(30 * SECOND);
+
+    let requests = delivered(scenario).into_iter().filter(|request| request.endpoint == 1);
+    assert_eq!(requests.filter(|request| seconds(52, 54).contains(&request.at)).count(), 100);
+}
+
+#[test]
 fn a_failed_resolution_starts_no_fallback() {
     let mut scenario = firing(1, 2, 10 * SECOND);
     scenario.config.routes[0].groups_by_name = true;

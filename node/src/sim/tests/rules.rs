@@ -28,6 +28,19 @@ fn peers_deliver_what_one_node_cannot_although_its_other_integration_succeeds() 
 }
 
 #[test]
+fn a_node_whose_request_has_hung_lets_its_peers_go_first() {
+    let mut scenario = firing(3, 24, MINUTE);
+    scenario.length = 3 * MINUTE;
+    for node in [0, 1] {
+        let behaviour = Behaviour::Hang;
+        let kind = FaultKind::Receiver { endpoint: 0, only_node: Some(node), behaviour };
+        scenario.faults.push(Fault { during: seconds(0, 180), kind });
+    }
+
+    assert_eq!(delivered(scenario).iter().filter(|request| request.node == 2).count(), 24);
+}
+
+#[test]
 fn pending_retries_resume_at_once_after_a_restart() {
     let mut scenario = firing(1, 1, 5 * MINUTE);
     scenario.faults =
