@@ -104,6 +104,7 @@ pub(super) struct DeliveryFaults {
     pub(super) resets: Spans,
     /// A request may have waited for its connection.
     slow_connects: Spans,
+    dropped_packets: Spans,
     /// Nothing has to be delivered.
     blocked: Spans,
     /// Times during which a delivery may take longer, each with the additional time.
@@ -131,6 +132,7 @@ impl DeliveryFaults {
         let mut partial = Vec::new();
         let mut resets = Vec::new();
         let mut slow_connects = Vec::new();
+        let mut dropped_packets = Vec::new();
         let mut delays = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             let FaultKind::Receiver { endpoint: faulty, only_node, behaviour } = *kind else {
@@ -144,6 +146,7 @@ impl DeliveryFaults {
                 resets.push(during.start..during.start + 1);
             }
             if behaviour == Behaviour::DropPackets {
+                dropped_packets.push(during.clone());
                 slow_connects.push(during.end..during.end + CONNECT_TIMEOUT);
             }
             let recovery = match behaviour {
@@ -177,6 +180,7 @@ impl DeliveryFaults {
             partial: partial.into_iter().map(|(_, span)| span).collect(),
             resets: resets.into_iter().collect(),
             slow_connects: slow_connects.into_iter().collect(),
+            dropped_packets: dropped_packets.into_iter().collect(),
             delays,
             usual: SECOND + cluster.skew + rounds * (30 + 10 * scenario.latency),
         }
@@ -201,6 +205,12 @@ impl DeliveryFaults {
     pub(super) fn held_throughout(&self, state: &Spans, arrival: Ms) -> bool {
         let wait = if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 };
         state.around(arrival).is_some_and(|span| span.start <= arrival - wait)
+    }
+
+    /// Whether an attempt just before `at` may have waited for its connection during one of `events`.
+    pub(super) fn is_connecting_during(&self, events: &Spans, at: Ms) -> bool {
+        self.dropped_packets.touches(at - CONNECT_TIMEOUT - RESUME, at)
+            && events.touches(at - CONNECT_TIMEOUT - RESUME, at)
     }
 
     /// Whether a fault may have delayed a request that arrived at this time.

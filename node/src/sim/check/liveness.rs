@@ -107,7 +107,10 @@ impl Stream<'_> {
         let flush = self.flushed_by(span.start.max(told_at), self.route.group_interval);
         let deadline = self.delivery.deadline(flush);
 
-        let breach = match self.mentions(alert).find(|(at, fires)| !fires && *at >= told_at) {
+        // Only their clocks order the messages from two sides of a partition.
+        let doubt = if self.cluster.divergent.contains(told_at) { self.cluster.skew } else { 0 };
+        let breach = match self.mentions(alert).find(|(at, fires)| !fires && *at >= told_at - doubt)
+        {
             Some((at, _)) if at <= deadline => return None,
             Some(_) => self.lateness(flush, deadline),
             None => Breach::LostResolution,
