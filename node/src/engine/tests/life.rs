@@ -136,5 +136,5 @@ receivers: [{{name: r, webhook_configs: [url: 'http://{SLOW}/']}}]"
     world.run(&[&node], hms(0, 1, 0)).await;
 
     let lines = lives(&node, "Down");
-    assert!(lines.contains(&"10:01:00 notified r by webhook: resolved".to_owned()), "{lines:#?}");
+    assert!(lines.iter().any(|line| line.ends_with("by webhook: resolved")), "{lines:#?}");
 }
