@@ -190,9 +190,17 @@ const NAMED_ONLY: [(&str, &str); 0] = [];
 #[test]
 fn no_library_is_named_and_not_used() {
     let mut named = BTreeSet::new();
-    for manifest in
-        [".", "lb", "node", "node/cluster", "node/core", "node/go", "node/service", "node/template"]
-    {
+    for manifest in [
+        ".",
+        "lb",
+        "node",
+        "node/cluster",
+        "node/core",
+        "node/go",
+        "node/service",
+        "node/template",
+        "tests/kit",
+    ] {
         let mut code = String::new();
         for directory in ["src", "tests", "benches", "examples"] {
             // The root's tests belong to the root, not to what lies below.

@@ -12,7 +12,7 @@ const ALLOWED: [(&str, &[&str]); 9] = [
     ("node/go", &[]),
     ("node/core", &["tocsin-go"]),
     ("node/template", &["tocsin-go"]),
-    ("node/service", &["tocsin-go"]),
+    ("node/service", &["tocsin-go", "tocsin-testkit"]),
     ("node/cluster", &["tocsin-service", "tocsin-testkit"]),
     (
         "node",

@@ -93,9 +93,6 @@ pub enum TlsError {
     /// Certificate, key and settings do not fit together.
     #[error("certificate, key or settings do not fit")]
     Rustls(#[from] rustls::Error),
-    /// The CA cannot be used to verify clients.
-    #[error("client CA cannot be used")]
-    Verifier(#[from] rustls::server::VerifierBuilderError),
     /// The name is neither a host name nor an address.
     #[error("{0:?} is no name that a certificate could have")]
     Name(String),

@@ -440,7 +440,7 @@ fn certificate_that_is_not_trusted_is_one_clear_line() {
     let (_node, port) = secured(directory.path(), params);
     check_unreachable(
         &format!("https://me:secret@127.0.0.1:{port}"),
-        "the server's certificate is signed by no authority known here: ",
+        "the server's certificate \"rcgen self signed cert\" is signed by no authority known here: ",
     );
     let ask = |host: &str| {
         tocsin()

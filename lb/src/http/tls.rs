@@ -1,16 +1,18 @@
 //! TLS of listening addresses and of connections to servers.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
-use rustls::sign::CertifiedKey;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
+use tocsin_service::certificate;
 use tocsin_service::pem::{Pem, PemError};
-use tocsin_service::trust::Servers;
+use tocsin_service::trust::{Clients, RefusedHandshakes, Servers};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -49,13 +51,13 @@ pub(crate) fn files(options: &TlsBind) -> Result<Vec<(PathBuf, PathBuf)>, TlsErr
 }
 
 /// Reads the key of a certificate from the same file, or from `FILE.key` or the like beside it.
-fn key_beside(pem: &Pem, file: &Path) -> Result<PrivateKeyDer<'static>, PemError> {
+fn key_beside(pem: &Pem, file: &Path) -> Result<Pem, PemError> {
     let mut longer = file.as_os_str().to_owned();
     longer.push(".key");
     let beside = [PathBuf::from(longer), file.with_extension("key")];
     match beside.iter().find(|path| path.is_file()) {
-        None => pem.key(),
-        Some(beside) => pem.key().or_else(|_| Pem::read(beside)?.key()),
+        Some(beside) if pem.key().is_err() => Pem::read(beside),
+        _ => Ok(pem.clone()),
     }
 }
 
@@ -70,21 +72,29 @@ pub(crate) struct TlsListener {
 struct Certificate {
     key: Arc<CertifiedKey>,
     leaf: CertificateDer<'static>,
+    /// The common name of an X.509 v1 certificate, which has no other names.
+    v1_name: Option<String>,
 }
 
 impl Certificate {
     fn load(chain: &Path, key_file: &Path) -> Result<Self, TlsError> {
         let pem = Pem::read(chain)?;
-        let key =
-            if chain == key_file { key_beside(&pem, chain) } else { Pem::read(key_file)?.key() };
-        let chain = pem.certificates()?;
-        let leaf = chain.first().cloned();
-        let key = CertifiedKey::from_der(chain, key?, &provider())?;
-        let leaf = leaf.ok_or(rustls::Error::NoCertificatesPresented)?;
-        Ok(Certificate { key: Arc::new(key), leaf })
+        let key = if chain == key_file { key_beside(&pem, chain) } else { Pem::read(key_file) };
+        let key = pem.with_key(&key?)?;
+
+        let leaf = key.end_entity_cert()?.clone().into_owned();
+        let v1_name = certificate::common_name(&leaf).filter(|_| certificate::is_v1(&leaf));
+        Ok(Certificate { key: Arc::new(key), leaf, v1_name })
     }
 
     fn fits(&self, name: &ServerName<'_>) -> bool {
+        if let Some(own) = &self.v1_name {
+            let name = name.to_str();
+            let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));
+            return own.eq_ignore_ascii_case(&name)
+                || wildcard.is_some_and(|wildcard| own.eq_ignore_ascii_case(&wildcard));
+        }
+
         let parsed = rustls::server::ParsedCertificate::try_from(&self.leaf);
         parsed.is_ok_and(|cert| rustls::client::verify_server_name(&cert, name).is_ok())
     }
@@ -118,13 +128,9 @@ pub(crate) fn listener(options: &TlsBind, http2: bool) -> Result<TlsListener, Tl
     };
     let builder = match (&options.client_ca, options.verify) {
         (Some(ca), ClientVerify::Optional | ClientVerify::Required) => {
-            let roots = Arc::new(Pem::read(ca)?.authorities()?);
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
-            let verifier = match options.verify {
-                ClientVerify::Required => verifier,
-                _ => verifier.allow_unauthenticated(),
-            };
-            builder.with_client_cert_verifier(verifier.build()?)
+            let clients = Clients::signed_by(Pem::read(ca)?.authorities()?, provider())?;
+            let clients = clients.mandatory(options.verify == ClientVerify::Required);
+            builder.with_client_cert_verifier(Arc::new(clients))
         }
         _ => builder.with_no_client_auth(),
     };
@@ -148,12 +154,16 @@ pub(crate) fn listener(options: &TlsBind, http2: bool) -> Result<TlsListener, Tl
 pub(crate) async fn handshake(
     listener: &TlsListener,
     stream: TcpStream,
+    peer: SocketAddr,
     limit: Duration,
+    refused: &RefusedHandshakes,
 ) -> Result<TlsStream<TcpStream>, Option<String>> {
     match tokio::time::timeout(limit, listener.acceptor.accept(stream)).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::UnexpectedEof => Err(None),
-        Ok(Err(error)) => Err(Some(format!("SSL handshake failure ({error})"))),
+        Ok(Err(error)) => {
+            Err(Some(format!("SSL handshake failure ({})", refused.failed(peer, &error))))
+        }
         Err(_) => Err(Some("Timeout during SSL handshake".to_owned())),
     }
 }
@@ -190,10 +200,10 @@ pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, Tl
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(servers));
     let config = match (&options.certificate, &options.key) {
-        (Some(certificate), Some(path)) => builder.with_client_auth_cert(
-            Pem::read(certificate)?.certificates()?,
-            Pem::read(path)?.key()?,
-        )?,
+        (Some(certificate), Some(path)) => {
+            let own = Pem::read(certificate)?.with_key(&Pem::read(path)?)?;
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
+        }
         _ => builder.with_no_client_auth(),
     };
     Ok(TlsClient { connector: TlsConnector::from(Arc::new(config)), name })

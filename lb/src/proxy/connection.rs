@@ -117,7 +117,8 @@ pub(crate) async fn serve(
         None => Wire::tcp(stream, registered.watch.clone()),
         Some(offer) => {
             let limit = frontend.options.timeouts.http_request;
-            let stream = match handshake(offer, stream, limit).await {
+            let handshakes = &worker.lb.admission.handshakes;
+            let stream = match handshake(offer, stream, peer, limit, handshakes).await {
                 Ok(stream) => stream,
                 Err(why) => return refused(why),
             };

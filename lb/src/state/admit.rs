@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering::Relaxed};
 
+use tocsin_service::trust::RefusedHandshakes;
 use tokio::sync::Notify;
 
 use super::Balancer;
@@ -24,6 +25,8 @@ pub(crate) struct Admission {
     pub evicted: AtomicU64,
     /// Those of them that the log has reported.
     pub evicted_reported: AtomicU64,
+    /// Clients whose TLS handshake was refused.
+    pub handshakes: RefusedHandshakes,
     /// Wakes who waits for a place.
     pub freed: Notify,
 }
@@ -37,6 +40,7 @@ impl Admission {
             tenths: AtomicI64::new(0),
             evicted: AtomicU64::new(0),
             evicted_reported: AtomicU64::new(0),
+            handshakes: RefusedHandshakes::default(),
             freed: Notify::new(),
         }
     }

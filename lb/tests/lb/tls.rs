@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering::SeqCst;
 
 use tocsin_lb::config::{ClientVerify, TlsBind, TlsServer};
+use tocsin_testkit::Issued;
 
 use crate::harness::*;
 
@@ -14,15 +15,26 @@ pub(crate) struct Pems {
 }
 
 pub(crate) fn pems(name: &str) -> Pems {
-    let directory = tempfile::tempdir().unwrap();
     let made = rcgen::generate_simple_self_signed(vec![name.to_owned()]).unwrap();
-    let (certificate, key) = (directory.path().join("cert"), directory.path().join("key"));
-    std::fs::write(&certificate, made.cert.pem()).unwrap();
-    std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+    written(&made.cert.pem(), &made.signing_key)
+}
+
+fn written(pem: &str, pair: &rcgen::KeyPair) -> Pems {
+    let directory = tempfile::tempdir().unwrap();
+    let certificate = directory.path().join("cert");
+    let key = directory.path().join("key");
+
+    std::fs::write(&certificate, pem).unwrap();
+    std::fs::write(&key, pair.serialize_pem()).unwrap();
     Pems { _directory: directory, certificate, key }
 }
 
-fn inner(fake: &Fake, own: &Pems, clients: Option<&Pems>) -> Lb {
+fn v1_pems(ca: &Issued, name: &str) -> Pems {
+    let issued = ca.sign_v1(name, |_| {});
+    written(&issued.pem(), &issued.key)
+}
+
+pub(crate) fn inner(fake: &Fake, own: &Pems, clients: Option<&Pems>) -> Lb {
     let mut config = config(&[fake.address]);
     config.frontends[0].tls = Some(TlsBind {
         client_ca: clients.map(|c| c.certificate.clone()),
@@ -211,4 +223,54 @@ fn a_client_without_a_certificate_is_refused_where_one_is_required() {
     assert!(fake.healthy.load(SeqCst));
     let mut plain = Talk::to(inner.address);
     assert_eq!(plain.ask("GET / HTTP/1.1\r\nHost: t\r\n\r\n").status, 0);
+}
+
+#[test]
+fn v1_certificates_work_on_both_sides_and_refusals_are_counted() {
+    let fake = Fake::new(|_| ok("x"));
+    let ca = Issued::ca("ca", |_| {});
+    let own = v1_pems(&ca, "node.example");
+    let trusted = written(&ca.pem(), &ca.key);
+    let inner = inner(&fake, &own, Some(&trusted));
+
+    let status = |client: &Pems| {
+        let tls = TlsServer {
+            certificate: Some(client.certificate.clone()),
+            key: Some(client.key.clone()),
+            verify: false,
+            ..TlsServer::default()
+        };
+        outer(&inner, tls).get("/").status
+    };
+    let none_refused =
+        || inner.page("/metrics").body.contains("tocsin_tls_handshakes_refused_total 0\n");
+
+    assert_eq!(status(&v1_pems(&ca, "client")), 200);
+    assert!(none_refused());
+
+    assert_ne!(status(&v1_pems(&Issued::ca("other", |_| {}), "stranger")), 200);
+    eventually("the log names the certificate", || {
+        inner.whole_log().contains("\"stranger\" is X.509 v1").then_some(())
+    });
+    assert!(!none_refused());
+}
+
+#[test]
+fn a_v1_certificate_is_chosen_by_its_common_name() {
+    let ca = Issued::ca("ca", |_| {});
+    let all = ["one.example", "two.example", "*.three.example"].map(|name| v1_pems(&ca, name));
+    let mut tls = TlsBind::new(all[0].certificate.clone(), all[0].key.clone());
+    tls.more = all[1..].iter().map(|one| (one.certificate.clone(), one.key.clone())).collect();
+
+    let fake = Fake::new(|_| ok("x"));
+    let mut config = config(&[fake.address]);
+    config.frontends[0].tls = Some(tls);
+    let lb = Lb::start(config);
+
+    for (asked, subject) in
+        [("two.example", "two."), ("a.three.example", "*.three."), ("three.example", "one.")]
+    {
+        let told = shown(&lb, asked, &["-nameopt", "RFC2253"]);
+        assert!(told.contains(&format!("subject=CN={subject}")), "{asked}: {told}");
+    }
 }

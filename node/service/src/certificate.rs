@@ -1,10 +1,15 @@
-//! Fields of certificates that rustls does not show: validity and common name.
+//! Fields of certificates that rustls does not show: validity, names and key. Verifies nothing.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
+use rustls::server::ParsedCertificate;
+use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_NIST_EC_P521, OID_SIG_ED25519};
+use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
+use x509_parser::public_key::PublicKey;
 
 use crate::yaml::{self, Kind, Node};
 
@@ -42,80 +47,101 @@ pub fn expiry(file: &Path) -> Option<Timestamp> {
     certificates.filter_map(|certificate| Some(validity(&certificate.ok()?)?.1)).min()
 }
 
+/// The key types that work for every purpose.
+pub(crate) const SUPPORTED_KEYS: &str = "RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519";
+
+pub(crate) fn parse(certificate: &[u8]) -> Option<X509Certificate<'_>> {
+    let (rest, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    rest.is_empty().then_some(parsed)
+}
+
+/// Whether the certificate is a well-formed X.509 v1 certificate, which has no extensions.
+#[must_use]
+pub fn is_v1(certificate: &[u8]) -> bool {
+    parse(certificate)
+        .is_some_and(|parsed| parsed.version() == X509Version::V1 && parsed.extensions().is_empty())
+}
+
 /// Begin and end of a certificate's validity.
 pub(crate) fn validity(certificate: &[u8]) -> Option<(Timestamp, Timestamp)> {
-    let (_, validity, _) = element(after_issuer(certificate)?)?;
-    let (begin_tag, begin, after_begin) = element(validity)?;
-    let (end_tag, end, _) = element(after_begin)?;
-    Some((moment(begin_tag, begin)?, moment(end_tag, end)?))
-}
+    let parsed = parse(certificate)?;
+    let begin = Timestamp::from_second(parsed.validity.not_before.timestamp()).ok()?;
 
-/// What follows the issuer in `SEQUENCE { SEQUENCE { [0] version?, serial, algorithm, issuer, validity, subject, …`.
-fn after_issuer(certificate: &[u8]) -> Option<&[u8]> {
-    let (_, mut rest, _) = element(element(certificate)?.1)?;
-    if element(rest)?.0 == 0xa0 {
-        rest = element(rest)?.2;
-    }
-    for _ in ["serial", "algorithm", "issuer"] {
-        rest = element(rest)?.2;
-    }
-    Some(rest)
+    // "No expiry" is the last second of 9999 (RFC 5280), which is beyond `Timestamp::MAX`.
+    let end = Timestamp::from_second(parsed.validity.not_after.timestamp());
+    Some((begin, end.unwrap_or(Timestamp::MAX)))
 }
-
-/// 2.5.4.3
-const COMMON_NAME: &[u8] = &[0x55, 0x04, 0x03];
 
 /// The last common name of the subject, if it is plain text that may stand in a header.
 #[must_use]
 pub fn common_name(certificate: &[u8]) -> Option<String> {
-    let (_, _, subject) = element(after_issuer(certificate)?)?;
-    let (_, mut names, _) = element(subject)?;
-    let mut found = None;
-    while !names.is_empty() {
-        let (_, set, rest) = element(names)?;
-        names = rest;
-        let (_, object, value) = element(element(set)?.1)?;
-        if object == COMMON_NAME {
-            found = Some(element(value)?.1);
-        }
-    }
-    let text = std::str::from_utf8(found?).ok()?;
+    let parsed = parse(certificate)?;
+    let text = std::str::from_utf8(parsed.subject().iter_common_name().last()?.as_slice()).ok()?;
+
     let is_plain = !text.is_empty() && text.len() <= 256 && !text.contains(char::is_control);
     is_plain.then(|| text.to_owned())
 }
 
-/// Tag, content, and what follows, of the first element of DER.
-pub(crate) fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&tag, rest) = bytes.split_first()?;
-    let (&first, rest) = rest.split_first()?;
-    let (length, rest) = match first {
-        0..=0x7f => (usize::from(first), rest),
-        0x81..=0x84 => {
-            let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-            (digits.iter().fold(0, |length, &digit| length << 8 | usize::from(digit)), rest)
-        }
-        _ => return None,
-    };
-    let (content, rest) = rest.split_at_checked(length)?;
-    Some((tag, content, rest))
+/// The DNS names, e-mail addresses, IP addresses and URIs in subjectAltName.
+pub(crate) fn alternative_names(certificate: &[u8]) -> Vec<String> {
+    let parsed = parse(certificate).filter(|parsed| parsed.version() == X509Version::V3);
+    let extension = parsed.as_ref().and_then(|parsed| parsed.subject_alternative_name().ok()?);
+    extension.iter().flat_map(|names| &names.value.general_names).filter_map(name_text).collect()
 }
 
-/// `UTCTime` (`YYMMDDhhmmssZ`, 1950 to 2049) or `GeneralizedTime` (`YYYYMMDDhhmmssZ`).
-fn moment(tag: u8, text: &[u8]) -> Option<Timestamp> {
-    let text = std::str::from_utf8(text).ok()?;
-    let whole = match tag {
-        0x17 if text.get(..2)? < "50" => format!("20{text}"),
-        0x17 => format!("19{text}"),
-        0x18 => text.to_owned(),
-        _ => return None,
-    };
-    let end = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", whole).ok()?;
-    jiff::tz::TimeZone::UTC.to_timestamp(end).ok()
+fn name_text(name: &GeneralName<'_>) -> Option<String> {
+    match *name {
+        GeneralName::DNSName(text) | GeneralName::RFC822Name(text) | GeneralName::URI(text) => {
+            Some(text.to_owned())
+        }
+        GeneralName::IPAddress(bytes) => {
+            let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+            let v6 = <[u8; 16]>::try_from(bytes).map(IpAddr::from);
+            Some(v4.or(v6).ok()?.to_string())
+        }
+        _ => None,
+    }
+}
+
+/// Names a certificate in an error: quoted, escaped and short, since anybody can present one.
+pub(crate) fn label(certificate: &[u8]) -> String {
+    let name = common_name(certificate)
+        .or_else(|| alternative_names(certificate).into_iter().next())
+        .or_else(|| Some(format!("serial {}", parse(certificate)?.raw_serial_as_string())));
+    format!("{:?}", format!("{:.100}", name.unwrap_or_default()))
+}
+
+/// The public key, also of a certificate that webpki does not parse.
+pub(crate) fn public_key(
+    certificate: &CertificateDer<'_>,
+) -> Option<SubjectPublicKeyInfoDer<'static>> {
+    match ParsedCertificate::try_from(certificate) {
+        Ok(parsed) => Some(parsed.subject_public_key_info()),
+        Err(_) => Some(parse(certificate)?.public_key().raw.to_vec().into()),
+    }
+}
+
+/// The type of the certificate's key, if ring cannot verify its signatures. For errors only.
+pub(crate) fn unsupported_key(certificate: &[u8]) -> Option<String> {
+    let parsed = parse(certificate)?;
+    let key = parsed.public_key();
+    if let Ok(PublicKey::RSA(rsa)) = key.parsed() {
+        let bits = 8 * rsa.modulus.iter().skip_while(|byte| **byte == 0).count();
+        return (!(2048..=8192).contains(&bits)).then(|| format!("RSA {bits}"));
+    }
+
+    let curve = key.algorithm.parameters.as_ref().and_then(|curve| curve.as_oid().ok());
+    match curve.as_ref().unwrap_or(&key.algorithm.algorithm) {
+        kind if [OID_EC_P256, OID_NIST_EC_P384, OID_SIG_ED25519].contains(kind) => None,
+        kind if *kind == OID_NIST_EC_P521 => Some("P-521".to_owned()),
+        kind => Some(format!("OID {:.40}", kind.to_id_string())),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use rcgen::{CertificateParams, KeyPair, SanType};
 
     use super::*;
 
@@ -161,6 +187,25 @@ mod tests {
         assert_eq!(common_name(b""), None);
     }
 
+    #[test]
+    fn names_of_every_kind_are_found() {
+        let mut params = CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
+        params.subject_alt_names.push(SanType::IpAddress("10.0.0.1".parse().unwrap()));
+        params.subject_alt_names.push(SanType::Rfc822Name("a@b".try_into().unwrap()));
+        params.subject_alt_names.push(SanType::URI("spiffe://x/y".try_into().unwrap()));
+        let key = KeyPair::generate().unwrap();
+        let certificate = params.self_signed(&key).unwrap();
+        let found = alternative_names(certificate.der());
+        assert_eq!(found, ["a.example", "10.0.0.1", "a@b", "spiffe://x/y"]);
+    }
+
+    #[test]
+    fn certificate_without_names_has_none() {
+        let key = KeyPair::generate().unwrap();
+        let certificate = CertificateParams::default().self_signed(&key).unwrap();
+        assert!(alternative_names(certificate.der()).is_empty());
+    }
+
     proptest! {
         #[test]
         fn no_bytes_panic(at in 0usize..400, byte: u8, len in 0usize..500) {
@@ -168,7 +213,8 @@ mod tests {
             let n = bytes.len();
             bytes[at % n] = byte;
             bytes.truncate(len);
-            let _ = common_name(&bytes);
+            let _ = (common_name(&bytes), alternative_names(&bytes), validity(&bytes));
+            let _ = (label(&bytes), unsupported_key(&bytes));
         }
     }
 }

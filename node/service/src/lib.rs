@@ -16,6 +16,7 @@ pub mod secret;
 pub mod sim;
 pub mod size;
 pub mod systemd;
+pub mod throttle;
 pub mod trust;
 pub mod web;
 pub mod wire;

@@ -4,9 +4,12 @@ use std::io;
 use std::path::Path;
 
 use rustls::RootCertStore;
+use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
 
+use crate::certificate::{self, SUPPORTED_KEYS};
 use crate::secret::Secret;
 
 /// A text in PEM form.
@@ -47,6 +50,16 @@ pub enum PemError {
     /// There is no certificate in the text.
     #[error("{0}: holds no certificate")]
     Empty(String),
+    /// A certificate cannot be presented with a key.
+    #[error("certificate {certificate} and key {key} cannot be used together: {reason}")]
+    Pair {
+        /// The file or the setting of the certificate.
+        certificate: String,
+        /// The file or the setting of the key.
+        key: String,
+        /// The cause and the remedy.
+        reason: String,
+    },
     /// A certificate cannot be used as an authority.
     #[error("{place}: holds a certificate that cannot sign others")]
     Authority {
@@ -88,16 +101,17 @@ impl Pem {
         if all.is_empty() { Err(PemError::Empty(self.place.clone())) } else { Ok(all) }
     }
 
-    /// The certificates as authorities.
+    /// All certificates, each checked to be usable as a trust anchor.
     /// # Errors
     /// [`PemError`].
-    pub fn authorities(&self) -> Result<RootCertStore, PemError> {
+    pub fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, PemError> {
+        let certificates = self.certificates()?;
         let mut roots = RootCertStore::empty();
-        for certificate in self.certificates()? {
-            let added = roots.add(certificate);
+        for certificate in &certificates {
+            let added = roots.add(certificate.clone());
             added.map_err(|source| PemError::Authority { place: self.place.clone(), source })?;
         }
-        Ok(roots)
+        Ok(certificates)
     }
 
     /// The private key.
@@ -110,6 +124,35 @@ impl Pem {
             return Err(PemError::Encrypted(self.place.clone()));
         }
         PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|source| self.format("key", source))
+    }
+
+    /// These certificates with their private key, to present in handshakes. X.509 v1 is accepted.
+    /// # Errors
+    /// [`PemError`], also if the key is unsupported or does not match the first certificate.
+    pub fn with_key(&self, key: &Pem) -> Result<CertifiedKey, PemError> {
+        let chain = self.certificates()?;
+        let refused = |reason: &str| PemError::Pair {
+            certificate: self.place.clone(),
+            key: key.place.clone(),
+            reason: reason.to_owned(),
+        };
+
+        let public_key = certificate::public_key(&chain[0])
+            .ok_or_else(|| refused("the certificate is malformed; issue a new one"))?;
+        let signer = any_supported_type(&key.key()?).map_err(|_| {
+            let kind = certificate::unsupported_key(&chain[0]);
+            let kind = kind.as_deref().unwrap_or("the key's type or size");
+            refused(&format!(
+                "{kind} is not supported; reissue the certificate with {SUPPORTED_KEYS}"
+            ))
+        })?;
+        if signer.public_key() != Some(public_key) {
+            return Err(refused(
+                "the key belongs to another certificate; name the matching key, and put the certificate before those of its CAs",
+            ));
+        }
+
+        Ok(CertifiedKey::new(chain, signer))
     }
 
     fn format(&self, what: &'static str, source: rustls::pki_types::pem::Error) -> PemError {

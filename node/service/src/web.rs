@@ -7,7 +7,6 @@ mod body_budget;
 mod connection;
 mod connections;
 mod gate;
-mod san;
 mod settings;
 mod shared;
 mod tls;
@@ -24,6 +23,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+use crate::trust::RefusedHandshakes;
 use connections::Connections;
 
 pub use body::{Body, BodyError, read_body};
@@ -80,11 +80,13 @@ pub struct Settings {
     pub limits: Limits,
     /// TLS, users, headers and rate limit of `web.yml`; absent: plain HTTP for everybody.
     pub gate: Option<Arc<Gate>>,
+    /// Where refused TLS handshakes are recorded.
+    pub handshakes: Arc<RefusedHandshakes>,
 }
 
 impl From<Limits> for Settings {
     fn from(limits: Limits) -> Self {
-        Self { limits, gate: None }
+        Self { limits, ..Self::default() }
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::ServerName;
+use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, SupportedProtocolVersion};
 
 use tocsin_service::pem::{Pem, PemError};
@@ -66,9 +67,9 @@ pub(crate) fn client_config(
     let (Some(cert), Some(key)) = (&material.cert, &material.key) else {
         return Ok(builder.with_no_client_auth());
     };
-    builder
-        .with_client_auth_cert(cert.certificates().map_err(unusable)?, key.key().map_err(unusable)?)
-        .map_err(|error| BuildError::new("tls_config: cert and key", error))
+
+    let own = cert.with_key(key).map_err(unusable)?;
+    Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))))
 }
 
 /// Versions between the bounds. rustls has no TLS 1.0 and 1.1: as a lower bound they mean 1.2, as an upper one they leave none.

@@ -18,6 +18,7 @@ use tocsin_service::certificate;
 use tocsin_service::metrics::{
     Counter, DEFAULT_SECONDS, Family, Format, Gauge, Histogram, Registry,
 };
+use tocsin_service::trust::RefusedHandshakes;
 
 use crate::{
     engine::{Handle, Totals},
@@ -42,6 +43,7 @@ pub(crate) struct Metrics {
     pub(crate) gets_in_flight: Arc<Gauge>,
     /// GETs refused by the limit.
     pub(crate) gets_refused: Arc<Counter>,
+    pub(crate) handshakes: Arc<RefusedHandshakes>,
     engine: EngineMetrics,
     cluster: ClusterMetrics,
     process: ProcessMetrics,
@@ -110,6 +112,9 @@ impl Metrics {
                     &["method"],
                 )
                 .with(&["get"]),
+            handshakes: Arc::new(RefusedHandshakes::new(
+                registry.counter(RefusedHandshakes::METRIC, RefusedHandshakes::HELP),
+            )),
             engine: EngineMetrics::new(&registry, options),
             cluster: ClusterMetrics::new(&registry, options),
             process: ProcessMetrics::new(&registry),

@@ -370,7 +370,8 @@ pub(crate) async fn serve(
     let listeners = listeners.into_iter().map(|listener| listen(listener, gate.as_deref()));
     let listeners = listeners.collect::<Result<_, _>>()?;
     let web = Web::new(App::new(engine, stop.clone()));
-    let settings = web::Settings { gate, ..web::Settings::default() };
+    let handshakes = Arc::clone(&web.app.metrics.handshakes);
+    let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
     web::serve(listeners, settings, web, stop).await;
     Ok(())
 }

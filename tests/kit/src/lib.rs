@@ -8,6 +8,7 @@
     reason = "tests fail by panicking and say what their processes printed"
 )]
 
+mod certificate;
 mod http;
 mod port;
 mod process;
@@ -17,6 +18,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+pub use certificate::Issued;
 pub use http::{Authority, Reply, Seen, Server, Tunnel, authority, read_request};
 pub use port::Port;
 pub use process::{Alertmanager, Process};

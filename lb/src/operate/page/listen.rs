@@ -67,7 +67,9 @@ async fn serve(lb: Arc<Balancer>, bind: Arc<str>, stream: TcpStream, peer: Socke
     let binds = lb.topology.load().stats_binds.clone();
     let wire = match bind_called(&binds, &bind) {
         Some(Bind { tls: Some(offer), .. }) => {
-            let handshake = handshake(offer, stream, timeouts.http_request).await;
+            let handshake =
+                handshake(offer, stream, peer, timeouts.http_request, &lb.admission.handshakes)
+                    .await;
             if let Err(Some(why)) = &handshake {
                 let ip = client_text(peer.ip());
                 lb.log.refused(lb.threads.count, (&ip, peer.port()), "stats", why);

@@ -11,8 +11,9 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, ServerConfig};
+use tocsin_service::certificate;
 use tocsin_service::pem::Pem;
-use tocsin_service::trust::{self, Clients, Servers};
+use tocsin_service::trust::{self, Peers, Servers};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::base::error::ClusterError;
@@ -94,6 +95,9 @@ impl Tls {
         }
         let client_cert = or(&given.client_cert, &given.server_cert);
         let client_key = or(&given.client_key, &given.server_key);
+        check_own("tls_server_config", &given.server_cert, &given.server_key)?;
+        check_own("tls_client_config", &client_cert, &client_key)?;
+
         let server = server(
             pem(&client_ca).certificates().map_err(trust_error)?,
             pem(&given.server_cert).certificates().map_err(trust_error)?,
@@ -104,7 +108,7 @@ impl Tls {
             (false, false) => {
                 signed_by(pem(&given.client_ca).certificates().map_err(trust_error)?)?
             }
-            (false, true) if trust::system_roots().is_empty() => {
+            (false, true) if trust::system_certificates().is_empty() => {
                 let why = "tls_client_config has no ca and the system has none either";
                 return Err(trust_error(why));
             }
@@ -152,6 +156,21 @@ impl Tls {
     }
 }
 
+/// Checks this node's certificate and key, with errors that name the section and the remedy.
+fn check_own(section: &str, chain: &str, key: &str) -> Result<(), ClusterError> {
+    let key = Pem::new(key, &format!("{section}.key_file"));
+    let chain = Pem::new(chain, &format!("{section}.cert_file"));
+    let own = chain.with_key(&key).map_err(trust_error)?;
+
+    if own.cert.first().is_some_and(|leaf| certificate::is_v1(leaf)) {
+        return Err(trust_error(format!(
+            "{}: the cluster port refuses X.509 v1; reissue the certificate with a subjectAltName",
+            chain.place
+        )));
+    }
+    Ok(())
+}
+
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
@@ -190,7 +209,7 @@ fn server(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<ServerConfig, ClusterError> {
-    let clients = Clients::signed_by(authorities, provider()).map_err(trust_error)?;
+    let clients = Peers::signed_by(authorities, provider()).map_err(trust_error)?;
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(trust_error)?
@@ -214,7 +233,7 @@ fn client(
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(trust_error)?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(servers))
+        .with_custom_certificate_verifier(Arc::new(servers.strict()))
         .with_client_auth_cert(chain, key)
         .map_err(trust_error)?;
     config.resumption = Resumption::disabled();
@@ -341,6 +360,21 @@ mod tests {
         let given = Certificates { client_allowed_sans: vec!["a.example".into()], ..*given };
         let tls = Tls::new(&Trust::Certificates(Box::new(given)), "").unwrap();
         assert!(tls.allows(Some(&chain)));
+    }
+
+    #[test]
+    fn an_own_v1_certificate_is_refused_with_the_remedy() {
+        let ca = tocsin_testkit::Issued::ca("ca", |_| {});
+        let v1 = ca.sign_v1("a.example", |_| {});
+        let given = Certificates {
+            server_cert: v1.pem(),
+            server_key: v1.key.serialize_pem(),
+            client_ca: ca.pem(),
+            ..Certificates::default()
+        };
+
+        let error = Tls::from_certificates(&given).err().unwrap().to_string();
+        assert!(error.contains("tls_server_config.cert_file: the cluster port refuses X.509 v1"));
     }
 
     #[test]

@@ -20,7 +20,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, warn};
+use tracing::{debug, error};
 
 use super::{
     Body, Handler, Peer, Settings,
@@ -84,11 +84,13 @@ impl<H: Handler> Server<H> {
                 _ => self.http1(stream, peer(true), activity).await,
             },
             Some(Ok(Handshake::Plain(stream))) => {
-                warn!(peer = %address, "plain HTTP request to a port with TLS, the client must use https://");
+                let reason = "plain HTTP request to a port with TLS, the client must use https://";
+                self.settings.handshakes.record(address, reason);
                 // A client that does not read in time gets no answer.
                 let _ = tokio::time::timeout(REFUSAL_TIMEOUT, refuse_plain(stream)).await;
             }
             Some(Ok(Handshake::Failed(error))) => {
+                let error = self.settings.handshakes.failed(address, &error);
                 debug!(peer = %address, %error, "TLS handshake failed");
             }
             Some(Err(_)) => debug!(peer = %address, "TLS handshake took too long"),

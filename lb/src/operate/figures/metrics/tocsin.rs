@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tocsin_service::certificate;
+use tocsin_service::trust::RefusedHandshakes;
 
 use super::{escape_label, family, server_labels};
 use crate::backend::stats::{Time, Totals, bucket_end_us};
@@ -63,6 +64,8 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
     histograms(out, &topology.backends);
     peers(out, &topology.backends);
     certificates(out, &topology.frontends);
+    family(out, RefusedHandshakes::METRIC, "counter", RefusedHandshakes::HELP);
+    let _ = writeln!(out, "{} {}", RefusedHandshakes::METRIC, lb.admission.handshakes.count());
     for (name, kind, value, help) in [
         (
             "kept_alert_bytes",
