@@ -177,7 +177,14 @@ fn examples_of_the_node_load() {
                 tocsin().args(["node", "--config.check", "--config.file"]).arg(&file).output();
             let output = output.expect("the binary runs");
             let said = String::from_utf8_lossy(&output.stderr);
-            let good = output.status.success() && !said.contains("warning");
+            // Examples of services that are being retired get a warning about that.
+            let is_warning = |line: &str| {
+                line.to_lowercase().contains("warn")
+                    && !["msteams_configs[0]: ", "opsgenie_configs[0]: "]
+                        .iter()
+                        .any(|key| line.contains(key))
+            };
+            let good = output.status.success() && !said.lines().any(is_warning);
             assert!(good, "an example of {name}: {said}\n{block}");
             loaded += 1;
         }

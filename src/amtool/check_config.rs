@@ -22,7 +22,7 @@ pub(super) fn run(flags: &CheckConfigFlags, context: &Context<'_>) -> Result<(),
     }
     let mut failed = 0;
     for file in &files {
-        failed += usize::from(!check(file, context)?);
+        failed += usize::from(!check(file, flags.strict, context)?);
     }
     if failed > 0 {
         return Err(Failure::Why(format!("failed to validate {failed} file(s)")));
@@ -31,7 +31,7 @@ pub(super) fn run(flags: &CheckConfigFlags, context: &Context<'_>) -> Result<(),
 }
 
 /// Says what is in a file, and tells whether it is good.
-fn check(file: &Path, context: &Context<'_>) -> Result<bool, Failure> {
+fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Failure> {
     let mut text = format!("Checking '{}'", file.display());
     let config = match config::load_unshown(file, context.features) {
         Err(mistakes) => {
@@ -52,12 +52,21 @@ fn check(file: &Path, context: &Context<'_>) -> Result<bool, Failure> {
     text.push('\n');
     context.console.print(&text)?;
     let tried = templates.iter().flatten().flat_map(|loaded| config.try_out(loaded));
-    for warning in config.warnings.iter().cloned().chain(tried) {
+    let warnings: Vec<_> = config.warnings.iter().cloned().chain(tried).collect();
+    for warning in &warnings {
         match warning {
             // People search for its fields.
             Warning::Matchers { .. } => warning.log(),
             Warning::At(_) => context.console.tell(&format!("warning: {warning}")),
         }
+    }
+
+    if is_strict && !warnings.is_empty() {
+        let count = warnings.len();
+        context
+            .console
+            .tell(&format!("{}: FAILED: {count} warning(s) with --strict", file.display()));
+        return Ok(false);
     }
     Ok(templates.is_ok())
 }

@@ -443,6 +443,9 @@ pub(super) struct SilenceUpdateFlags {
 /// Which files.
 #[derive(Debug, Args)]
 pub(super) struct CheckConfigFlags {
+    /// Fail if there are warnings
+    #[arg(long)]
+    pub(super) strict: bool,
     /// Files to check; by default standard input
     #[arg(value_name = "FILE", value_parser = existing_file)]
     pub(super) files: Vec<PathBuf>,

@@ -169,12 +169,12 @@ fn configuration(
         say("  no alertmanager.yml found");
         return Ok(());
     };
-    let config = tocsin_node::config::load_unshown(path, Features::default())
+    let mut config = tocsin_node::config::load_unshown(path, Features::default())
         .map_err(|mistakes| format!("{} is refused:\n{mistakes}", path.display()))?;
-    let templates: Vec<_> = config.templates.iter().map(|glob| found.once_below(glob)).collect();
-    let templates = Templates::load(&templates)
+    config.templates = config.templates.iter().map(|glob| found.once_below(glob)).collect();
+    let templates = Templates::load(&config.templates)
         .map_err(|error| format!("its templates are refused:\n{error}"))?;
-    for warning in config.warnings.iter().chain(&templates.try_out(&config.texts)) {
+    for warning in config.warnings.iter().chain(&config.try_out(&templates)) {
         say(&format!("  note: {warning}"));
     }
     let text = read(path)?;

@@ -1,6 +1,7 @@
 //! Matchers of labels: what they are, when they hold, how they print. Their two grammars are in the files below.
 
 mod classic;
+mod lint;
 mod utf8;
 
 use std::cmp::Ordering;
@@ -10,6 +11,7 @@ use tocsin_go::quote::write_quoted;
 use tocsin_go::regex::{BadRegex, Regex};
 
 use crate::label::Lookup;
+pub use lint::{MatcherLint, lint};
 
 /// How a matcher compares. The order is that of sorting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

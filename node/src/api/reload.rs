@@ -12,12 +12,13 @@ use crate::engine::{ClusterReload, NodeReload};
 pub(super) async fn all(app: &App) -> Response<Body> {
     let ClusterReload { is_checked, nodes, unreached } = app.engine.reload_all().await;
     let is_done =
-        |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(_) | NodeReload::Down);
+        |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(..) | NodeReload::Down);
     let reloaded = is_checked && nodes.iter().all(is_done);
     let node = |(name, node)| match node {
-        NodeReload::Good(hash) => {
+        NodeReload::Good(hash, warnings) => {
             let result = if is_checked { "reloaded" } else { "good" };
-            json!({"name": name, "result": result, "configHash": format!("{hash:016x}")})
+            let hash = format!("{hash:016x}");
+            json!({"name": name, "result": result, "configHash": hash, "warnings": warnings})
         }
         NodeReload::Refused(mistakes) => {
             json!({"name": name, "result": "refused", "mistakes": mistakes})

@@ -7,10 +7,11 @@ pub(crate) mod file;
 pub(crate) mod global;
 pub mod http;
 pub(crate) mod source;
+mod text;
 pub mod tree;
 mod warning;
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,7 +19,6 @@ use std::time::Duration;
 use tocsin_core::matcher::Mode;
 use tocsin_go::duration::format_go_duration;
 use tocsin_service::duration::format_duration;
-use tocsin_service::mistake::Mistake;
 use tocsin_service::secret::{HIDDEN, Secret};
 use tocsin_service::yaml::{Field, Section, Value};
 use tocsin_template::{TemplateError, Templates};
@@ -26,6 +26,7 @@ use url::Url;
 
 use crate::message::function_names;
 use source::{Link, Source, rebase};
+pub use text::Text;
 use tree::Tree;
 pub use warning::{Warning, log_matchers};
 
@@ -50,16 +51,9 @@ pub(crate) struct Rules {
     pub(crate) secrets: Option<RefCell<BTreeMap<String, bool>>>,
     /// Templates in the settings of receivers.
     pub(crate) texts: RefCell<Vec<Text>>,
+    /// Whether template files may redefine the default templates.
+    pub(crate) has_template_files: Cell<bool>,
     templates: OnceCell<Templates>,
-}
-
-/// A template in the settings of a receiver, with its place.
-#[derive(Clone, Debug)]
-pub struct Text {
-    /// The template; some are URLs that hold secrets.
-    pub text: Secret,
-    /// The place: a mistake without a message.
-    pub place: Mistake,
 }
 
 impl Rules {
@@ -85,16 +79,6 @@ impl Rules {
     pub(crate) fn check_template(&self, text: &str) -> Result<(), TemplateError> {
         let templates = self.templates.get_or_init(|| Templates::new(function_names()));
         templates.check(text)
-    }
-
-    /// Collects all templates of an integration: they are rendered on trial when the files of templates are read.
-    pub(crate) fn note_templates(&self, integration: &Field<'_>) {
-        integration.for_each_scalar(&mut |field, scalar| {
-            if scalar.text().contains("{{") {
-                let text = Text { text: scalar.text().into(), place: field.mark() };
-                self.texts.borrow_mut().push(text);
-            }
-        });
     }
 }
 
@@ -184,6 +168,7 @@ impl<'a> Block<'a> {
 
     /// Reads a text; the default when the key is absent.
     pub(crate) fn text(&mut self, key: &'static str, default: &str) -> String {
+        self.note_default(key, default);
         let text = self.section.text_or(key, default);
         if !text.is_empty() {
             self.show(key, text.as_str());

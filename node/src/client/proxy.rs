@@ -59,6 +59,13 @@ impl Proxies {
         Self { http: self.https.clone(), always_tunnels: true, ..self }
     }
 
+    /// Whether `no_proxy` exempts a URL.
+    pub(crate) fn is_exempt(no_proxy: &str, url: &Url) -> bool {
+        let target = url.host_str().zip(url.port_or_known_default());
+        !no_proxy.is_empty()
+            && target.is_some_and(|(host, port)| Exceptions::parse(no_proxy).hold(host, port))
+    }
+
     /// The proxy for a URL.
     pub(super) fn intercept(&self, to: &Uri) -> Option<&Intercept> {
         let (proxy, usual) = match to.scheme_str() {

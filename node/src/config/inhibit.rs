@@ -1,10 +1,9 @@
 //! `inhibit_rules`: alerts that mute others.
 
 use tocsin_core::inhibit::Rule;
-use tocsin_core::matcher::Matchers;
 use tocsin_service::yaml::Value;
 
-use super::route::{equal_matchers, list_matchers, regex_matchers};
+use super::matchers;
 use crate::block::Block;
 
 const SOURCE: [&str; 3] = ["source_match", "source_match_re", "source_matchers"];
@@ -13,7 +12,8 @@ const TARGET: [&str; 3] = ["target_match", "target_match_re", "target_matchers"]
 /// Reads a rule, none of whose keys is required.
 pub(crate) fn read(block: &mut Block<'_>) -> Rule {
     let name = block.text("name", "");
-    let (source, target) = (side(block, SOURCE), side(block, TARGET));
+    let source = matchers::read(block, SOURCE, &[]);
+    let target = matchers::read(block, TARGET, &[]);
     let rule = Rule { name: name.into(), source, target, equal: equal(block) };
     warn_of_blanks(block, &rule);
     rule
@@ -30,15 +30,6 @@ fn warn_of_blanks(block: &Block<'_>, rule: &Rule) {
     if rule.equal.is_empty() {
         block.warn_if_blank(&["equal"], "an alert of one host or cluster mutes those of all");
     }
-}
-
-fn side(block: &mut Block<'_>, keys: [&'static str; 3]) -> Matchers {
-    let mut matchers = Matchers::default();
-    equal_matchers(block, keys[0], &mut matchers);
-    regex_matchers(block, keys[1], &mut matchers);
-    list_matchers(block, keys[2], &mut matchers);
-    matchers.sort();
-    matchers
 }
 
 fn equal(block: &mut Block<'_>) -> Vec<Box<str>> {

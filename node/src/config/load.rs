@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use tocsin_core::matcher::Mode;
 use tocsin_core::route::Routes;
 use tocsin_service::mistake::{Mistake, Mistakes};
-use tocsin_service::yaml::{self, Document, Expanded, Section, Value};
+use tocsin_service::yaml::{self, Document, Expanded, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{Config, events, files, inhibit, interval, route, tracing};
@@ -124,10 +124,11 @@ fn read(text: &str, name: &str, rules: Rules, features: Features) -> Result<Conf
 
 /// Reads all sections; `None` only after a mistake was reported.
 fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Option<Config> {
+    rules.has_template_files.set(!root.list("templates").is_empty());
     let (global, global_shown) = global::read(root.section_or_empty("global"), rules);
     let (receivers, receivers_shown) = receiver::read_all(root, &global, rules);
     let route = match root.section("route") {
-        Some(section) => Some(route::read(section, rules)),
+        Some(section) => Some(route::read(section, rules, &receivers)),
         None if root.has("route") => None,
         None => {
             root.mistake("no routes provided");
@@ -175,6 +176,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         inhibit,
         intervals: intervals.into_iter().collect(),
         templates,
+        template_places: root.list("templates").iter().map(Field::mark).collect(),
         tracing,
         event_recorder,
         texts: Vec::new(),

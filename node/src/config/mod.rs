@@ -9,6 +9,7 @@ mod files;
 mod inhibit;
 mod interval;
 mod load;
+mod matchers;
 pub mod own;
 pub mod preview;
 mod route;
@@ -25,6 +26,7 @@ use tocsin_core::inhibit::Rule;
 use tocsin_core::mute::Intervals;
 use tocsin_core::route::Routes;
 use tocsin_core::silence::listed::Listed;
+use tocsin_service::mistake::Mistake;
 use tocsin_service::yaml::Expanded;
 
 pub use cluster_tls::cluster_tls;
@@ -64,6 +66,8 @@ pub struct Config {
     pub intervals: Intervals,
     /// Globs of template files, relative ones below the directory of the file.
     pub templates: Vec<String>,
+    /// The place of each of `templates`.
+    template_places: Vec<Mistake>,
     /// Where traces are exported.
     pub tracing: Option<Tracing>,
     /// Outputs of the event recorder; only with the feature `event-recorder`.

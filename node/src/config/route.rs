@@ -3,12 +3,14 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use tocsin_core::matcher::{BadMatcher, MatchOp, Matcher, Matchers, NameRule, parse_matchers};
+use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::route::{GroupBy, RouteSpec};
 use tocsin_service::duration::format_duration;
 use tocsin_service::yaml::{Field, Section, Value};
 
-use crate::block::{Block, Rules, Warning};
+use super::matchers;
+use crate::block::{Block, Rules};
+use crate::notify::receiver::{QUOTE_NULL, Receiver};
 
 /// The tree, how it is shown, and the names in it that other sections must define.
 pub(crate) struct RouteTree<'a> {
@@ -25,11 +27,31 @@ struct Names<'a> {
     intervals: Vec<(String, Field<'a>)>,
 }
 
-pub(crate) fn read<'a>(section: Section<'a>, rules: &'a Rules) -> RouteTree<'a> {
+/// What the warnings about a route need to know of the routes around it.
+#[derive(Clone, Copy)]
+struct Parent<'a> {
+    /// The matchers of all enclosing routes.
+    matchers: &'a [Matcher],
+    receiver: &'a str,
+    mute: &'a [String],
+    active: &'a [String],
+    /// The names of all receivers without integrations.
+    blackholes: &'a HashSet<&'a str>,
+}
+
+pub(crate) fn read<'a>(
+    section: Section<'a>,
+    rules: &'a Rules,
+    receivers: &[Receiver],
+) -> RouteTree<'a> {
+    let blackholes = receivers.iter().filter(|receiver| receiver.integrations.is_empty());
+    let blackholes = &blackholes.map(|receiver| &*receiver.name).collect();
+    let outside = Parent { matchers: &[], receiver: "", mute: &[], active: &[], blackholes };
+
     let mut names = Names::default();
     let mut block = Block::new(section, rules);
     check_root(&block);
-    let root = route(&mut block, &mut names);
+    let root = route(&mut block, &mut names, outside);
     if !root.matchers.is_empty() {
         let hint = "put them on a route below `routes`";
         let given = ["match", "match_re", "matchers"].into_iter().find_map(|key| block.given(key));
@@ -43,8 +65,11 @@ pub(crate) fn read<'a>(section: Section<'a>, rules: &'a Rules) -> RouteTree<'a> 
 
 /// Checks the keys that only the root must have or must not have.
 fn check_root(block: &Block<'_>) {
-    if block.section().text_or("receiver", "").is_empty() {
-        block.section().mistake("the root route must specify a default receiver");
+    const NO_RECEIVER: &str = "the root route must specify a default receiver";
+    if let Some(field) = block.field("receiver").filter(Field::is_null_word) {
+        field.mistake_with_hint(NO_RECEIVER, QUOTE_NULL);
+    } else if block.section().text_or("receiver", "").is_empty() {
+        block.section().mistake(NO_RECEIVER);
     }
     for (key, what) in [("mute_time_intervals", "mute"), ("active_time_intervals", "active")] {
         if let Some(field) = block.given(key)
@@ -69,21 +94,26 @@ fn is_empty(field: &Field<'_>) -> bool {
     }
 }
 
-fn route<'a>(block: &mut Block<'a>, names: &mut Names<'a>) -> RouteSpec {
+fn route<'a>(block: &mut Block<'a>, names: &mut Names<'a>, parent: Parent<'_>) -> RouteSpec {
     let receiver = block.text("receiver", "");
     if let Some(field) = block.given("receiver").filter(|_| !receiver.is_empty()) {
         names.receivers.push((receiver.clone(), field));
     }
     let group_by = group_by(block);
-    let mut matchers = Matchers::default();
-    equal_matchers(block, "match", &mut matchers);
-    regex_matchers(block, "match_re", &mut matchers);
-    list_matchers(block, "matchers", &mut matchers);
-    matchers.sort();
+    let matchers = matchers::read(block, ["match", "match_re", "matchers"], parent.matchers);
     let mute = intervals(block, "mute_time_intervals", names);
     let active = intervals(block, "active_time_intervals", names);
     let continues = block.flag("continue", false);
-    let routes = children(block, names);
+
+    let own = Parent {
+        matchers: &[parent.matchers, &matchers.0].concat(),
+        receiver: if receiver.is_empty() { parent.receiver } else { &receiver },
+        mute: &mute,
+        active: &active,
+        ..parent
+    };
+    let routes = children(block, names, own);
+
     RouteSpec {
         receiver: Some(receiver).filter(|receiver| !receiver.is_empty()),
         group_by,
@@ -99,7 +129,11 @@ fn route<'a>(block: &mut Block<'a>, names: &mut Names<'a>) -> RouteSpec {
     }
 }
 
-fn children<'a>(block: &mut Block<'a>, names: &mut Names<'a>) -> Vec<RouteSpec> {
+fn children<'a>(
+    block: &mut Block<'a>,
+    names: &mut Names<'a>,
+    parent: Parent<'_>,
+) -> Vec<RouteSpec> {
     let (mut routes, mut shown, mut last) = (Vec::new(), Vec::new(), LastRoutes::default());
     for field in block.section().list("routes") {
         if field.is_null() {
@@ -108,7 +142,11 @@ fn children<'a>(block: &mut Block<'a>, names: &mut Names<'a>) -> Vec<RouteSpec> 
         }
         let Some(section) = field.section() else { continue };
         let mut child = Block::new(section, block.rules);
-        let spec = route(&mut child, names);
+        let spec = route(&mut child, names, parent);
+        warn_of_lost_intervals(&child, &field, &spec, parent);
+        if let Some(field) = child.field("receiver").filter(Field::is_null_word) {
+            field.warn_with_hint("this route notifies the receiver of its parent", QUOTE_NULL);
+        }
         if spec.matchers.is_empty() {
             let effect = "the route takes every alert that gets to it";
             child.warn_if_blank(&["match", "match_re", "matchers"], effect);
@@ -128,6 +166,35 @@ fn children<'a>(block: &mut Block<'a>, names: &mut Names<'a>) -> Vec<RouteSpec> 
         block.show("routes", Value::List(shown));
     }
     routes
+}
+
+/// Unlike the receiver and the timers, time intervals are not inherited.
+fn warn_of_lost_intervals(
+    child: &Block<'_>,
+    place: &Field<'_>,
+    spec: &RouteSpec,
+    parent: Parent<'_>,
+) {
+    // A route that takes alerts out of its parent's notifications needs no intervals.
+    let discards = |receiver: &str| parent.blackholes.contains(receiver);
+    if spec.routes.is_empty()
+        && spec.receiver.as_deref().is_some_and(discards)
+        && !discards(parent.receiver)
+    {
+        return;
+    }
+
+    for (key, outer, opposite) in [
+        ("mute_time_intervals", parent.mute, &spec.active),
+        ("active_time_intervals", parent.active, &spec.mute),
+    ] {
+        if !child.has(key) && outer.iter().any(|name| !opposite.contains(name)) {
+            place.warn_with_hint(
+                format!("the parent's {key} do not apply to this route"),
+                format!("repeat them here, or write `{key}: []` if that is meant"),
+            );
+        }
+    }
 }
 
 /// Routes after which the alerts that they match go no further, by their first matchers.
@@ -200,81 +267,17 @@ fn group_by(block: &mut Block<'_>) -> Option<GroupBy> {
 
 fn labels(block: &mut Block<'_>) -> Vec<(String, String)> {
     let labels = block.map("labels");
+    if let Some(field) = block.given("labels") {
+        block.rules.note_templates(&field);
+        block.note_firing_only_except(&[]);
+    }
+
     for (name, field) in block.field("labels").map(|field| field.entries()).unwrap_or_default() {
         if !block.rules.mode.names().allows(name) {
             field.mistake(format!("{name:?} is not a valid label name"));
         }
     }
     labels
-}
-
-/// Reads `=` matchers in their old form, a mapping; label names are always classic.
-pub(crate) fn equal_matchers(block: &mut Block<'_>, key: &'static str, matchers: &mut Matchers) {
-    for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
-        check_classic(name, &field);
-        if field.is_null() {
-            let hint = "write \"\" if that is meant";
-            field.warn_with_hint("no value, so only alerts without this label match", hint);
-        }
-        let Some(value) = field.text() else { continue };
-        matchers.0.push(Matcher::equal(name, value));
-    }
-    block.map(key);
-}
-
-/// Reads `=~` matchers in their old form, a mapping; keys of groups have the anchored expression.
-pub(crate) fn regex_matchers(block: &mut Block<'_>, key: &'static str, matchers: &mut Matchers) {
-    for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
-        check_classic(name, &field);
-        if field.is_null() {
-            field.mistake(format!("invalid regexp value for {name:?}"));
-            continue;
-        }
-        let Some(value) = field.text() else { continue };
-        match Matcher::new(name, MatchOp::Regex, format!("^(?:{value})$")) {
-            Ok(matcher) => matchers.0.push(matcher),
-            Err(error) => field.mistake(error.to_string()),
-        }
-    }
-    block.map(key);
-}
-
-fn check_classic(name: &str, field: &Field<'_>) {
-    if !NameRule::Classic.allows(name) {
-        let hint = "use `matchers`, which allow it in quotes";
-        field.mistake_with_hint(format!("invalid label name {name:?}"), hint);
-    }
-}
-
-/// Reads a list of texts with one or more matchers each.
-pub(crate) fn list_matchers(block: &mut Block<'_>, key: &'static str, matchers: &mut Matchers) {
-    let mut found = Matchers::default();
-    for field in block.section().list(key) {
-        let Some(text) = field.text() else { continue };
-        match parse_matchers(&text, block.rules.mode) {
-            Ok(parsed) => {
-                // Upstream warns also of texts without any matcher.
-                if let Some(warning) = parsed.warning.filter(|_| !parsed.value.is_empty()) {
-                    let path = field.path();
-                    block.rules.warnings.borrow_mut().push(Warning::of_matchers(path, warning));
-                }
-                found.0.extend(parsed.value.0);
-            }
-            Err(error @ (BadMatcher::Regex(_) | BadMatcher::Create(_))) => {
-                field.mistake(error.to_string());
-            }
-            Err(error) => {
-                let hint = "write it as name=\"value\"; operators are =, !=, =~, !~";
-                field.mistake_with_hint(error.to_string(), hint);
-            }
-        }
-    }
-    found.sort();
-    if !block.rules.silent {
-        let texts: Vec<String> = found.iter().map(Matcher::to_string).collect();
-        block.show_texts(key, &texts);
-    }
-    matchers.0.extend(found.0);
 }
 
 /// Reports names that do not exist, at their places.

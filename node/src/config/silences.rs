@@ -1,7 +1,6 @@
 //! The files of `--silences.files`.
 
 use tocsin_core::interval::TimeInterval;
-use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::listed::{Listed, ListedId};
 use tocsin_core::silence::matches_empty;
 use tocsin_core::silence::schedule::Schedule;
@@ -10,7 +9,7 @@ use tocsin_service::yaml::{Field, Section};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::load::mode;
-use super::{Config, interval, own, route};
+use super::{Config, interval, matchers, own};
 use crate::block::{Block, Rules, Warning};
 use crate::glob;
 use crate::options::Options;
@@ -64,8 +63,7 @@ fn entries(root: &Section<'_>, file: &str, rules: &Rules) -> Vec<Listed> {
 /// `None` only after a mistake was reported.
 fn entry(field: &Field<'_>, file: &str, rules: &Rules) -> Option<Listed> {
     let mut block = Block::new(field.section_or_empty(), rules);
-    let mut matchers = Matchers::default();
-    route::list_matchers(&mut block, "matchers", &mut matchers);
+    let matchers = matchers::read_list(&mut block, "matchers");
     if matches_empty(&matchers) {
         block.mistake_at(
             "matchers",

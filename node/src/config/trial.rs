@@ -1,54 +1,141 @@
-//! Renders the templates of a configuration on trial when it is loaded, so that errors are known before the first notification.
+//! Checks the templates of a configuration when it is loaded, so that errors are known before the
+//! first notification. Reports only errors that do not depend on labels and annotations.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use jiff::Timestamp;
+use tocsin_service::mistake::Mistake;
+use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 
 use super::Config;
 use crate::block::{Text, Warning};
-use crate::message::{Alert, AlertStatus, Data, Group, Templates};
+use crate::glob;
+use crate::message::{Alert, AlertStatus, Data, Group, Rendering, Templates};
+
+const NO_ALERTS: &str = "the list of alerts is empty";
+
+/// Errors of functions that follow from types. Other errors may be due to the sample's labels.
+const TYPE_ERRORS: [&str; 5] = [
+    "incompatible types for comparison",
+    "len of type",
+    "can't index item of type",
+    "can't join",
+    "dict requires an even number",
+];
+
+/// What is wrong with one template.
+struct Finding {
+    message: String,
+    hint: &'static str,
+    is_undefined: bool,
+}
 
 impl Config {
-    /// [`Templates::try_out`] with its templates; errors do not quote what came from variables.
+    /// A warning for each template that cannot work. Warnings do not quote values of variables.
     #[must_use]
     pub fn try_out(&self, templates: &Templates) -> Vec<Warning> {
-        let mut warnings = templates.try_out(&self.texts);
-        for warning in &mut warnings {
-            if let Warning::At(at) = warning {
-                at.message =
-                    self.expanded.without_values(std::mem::take(&mut at.message), at.place);
+        let [firing, resolved] = [AlertStatus::Firing, AlertStatus::Resolved].map(|status| {
+            let rendering = templates.over(&sample(status), Timestamp::UNIX_EPOCH);
+            rendering.with_function("index", Function::variadic(&[Type::Any], Type::Any, index))
+        });
+        let examine = |text: &Text| {
+            let flaw = templates.flaw(text.text.reveal()).map(Finding::of_flaw);
+            flaw.or_else(|| render(text, &firing, "")).or_else(|| {
+                text.gets_resolved.then(|| render(text, &resolved, " for resolved groups"))?
+            })
+        };
+
+        let mut findings = HashMap::new();
+        let mut warnings = Vec::new();
+        for text in &self.texts {
+            let key = (text.text.reveal(), text.is_html, text.gets_resolved);
+            if let Some(finding) = findings.entry(key).or_insert_with(|| examine(text)) {
+                warnings.push(self.warning(&text.place, &finding.message, finding.hint));
             }
+        }
+
+        if findings.values().flatten().any(|finding| finding.is_undefined) {
+            warnings.extend(self.empty_patterns());
         }
         warnings
     }
+
+    fn empty_patterns(&self) -> impl Iterator<Item = Warning> {
+        let is_empty = |pattern| {
+            glob::expand(std::slice::from_ref(pattern)).is_ok_and(|files| files.is_empty())
+        };
+        let patterns = self.templates.iter().zip(&self.template_places);
+
+        patterns.filter(move |(pattern, _)| is_empty(*pattern)).map(|(pattern, place)| {
+            let hint = "correct the pattern: relative paths start in the directory of this file";
+            self.warning(place, &format!("no file matches {pattern:?}"), hint)
+        })
+    }
+
+    fn warning(&self, place: &Mistake, message: &str, hint: &str) -> Warning {
+        let message = self.expanded.without_values(message.to_owned(), place.place);
+        Mistake { message, hint: Some(hint.to_owned()), ..place.clone() }.into()
+    }
 }
 
-impl Templates {
-    /// A warning for each template that fails with usual alerts, both firing and resolved. Errors with other alerts, such as an `index`
-    /// beyond the last one, are not found.
-    #[must_use]
-    pub fn try_out(&self, texts: &[Text]) -> Vec<Warning> {
-        let samples = [AlertStatus::Firing, AlertStatus::Resolved].map(sample);
-        let renderings = samples.map(|data| self.over(&data, Timestamp::UNIX_EPOCH));
-        let mut good = HashSet::new();
-        let mut warnings = Vec::new();
-        for Text { text, place } in texts {
-            let text = text.reveal();
-            if good.contains(text) {
-                continue;
+impl Finding {
+    fn of_flaw(Flaw { place, kind }: Flaw) -> Self {
+        let (effect, hint) = match kind {
+            FlawKind::Undefined(_) => ("fail", "correct the name, or list its file in `templates`"),
+            FlawKind::MissingDot(_) => {
+                ("lack its values", "add the dot: {{ template \"NAME\" . }}")
             }
-            let errors = renderings.iter().filter_map(|rendering| rendering.text(text).err());
-            let mut errors = errors.map(|error| error.to_string());
-            match errors.find(|error| !error.contains("error calling ")) {
-                None => _ = good.insert(text),
-                Some(error) => {
-                    let mut warning = place.clone();
-                    warning.message = format!("this template will fail: {error}");
-                    warnings.push(Warning::from(warning));
-                }
-            }
+            FlawKind::TimeZone(_) => ("fail", "use an IANA name such as Europe/Berlin"),
+            FlawKind::Regex(_) => ("fail", "use RE2 syntax, in which .* matches any text"),
+        };
+        let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
+
+        Self {
+            message: format!("this template will {effect}: {place}{kind}"),
+            hint,
+            is_undefined: matches!(kind, FlawKind::Undefined(_)),
         }
-        warnings
+    }
+
+    fn of_error(error: &TemplateError, when: &str) -> Option<Self> {
+        let error = error.without_action();
+        let has = |part: &str| error.contains(part);
+
+        let hint = if has(NO_ALERTS) {
+            "index .Alerts instead, or guard the list with `if`"
+        } else if has("error calling ") {
+            TYPE_ERRORS
+                .into_iter()
+                .any(has)
+                .then_some("correct the arguments: labels are strings")?
+        } else if has("html/template") {
+            "correct the HTML: close every quote, tag and comment"
+        } else if has("can't evaluate field") {
+            "correct the name; the fields of one alert exist only inside {{ range .Alerts }}"
+        } else if has("not defined") {
+            "only Alertmanager's functions exist, not those of Helm or Prometheus"
+        } else {
+            "try the corrected text with `amtool template render`"
+        };
+
+        let message = format!("this template will fail{when}: {error}");
+        Some(Self { message, hint, is_undefined: false })
+    }
+}
+
+fn render(text: &Text, sample: &Rendering, when: &str) -> Option<Finding> {
+    let template = text.text.reveal();
+    let result = if text.is_html { sample.html(template) } else { sample.text(template) };
+    Finding::of_error(&result.err()?, when)
+}
+
+/// The built-in `index`, with an error of its own for an empty `.Alerts.Firing` or `.Resolved`.
+fn index(arguments: &[Value]) -> Result<Value, String> {
+    match arguments {
+        [list, _, ..] if list.len() == Some(0) && list.type_name() == "[]template.Alert" => {
+            Err(NO_ALERTS.to_owned())
+        }
+        _ => tocsin_template::index(arguments),
     }
 }
 
@@ -73,49 +160,4 @@ fn sample(status: AlertStatus) -> Data {
         ..Group::default()
     };
     Data::new(&group, vec![alert("a:1"), alert("b:1")], "first notification")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config;
-    use crate::options::Features;
-
-    #[track_caller]
-    fn check(template: &str, expected: Option<&str>) {
-        let text = format!(
-            "route: {{receiver: a}}\nreceivers:\n- name: a\n  slack_configs:\n  - api_url: http://a\n    \
-             fields: [{{title: a, value: '{template}'}}]\n"
-        );
-        let config = config::check(&text, "am.yml", Features::default()).unwrap();
-        let warnings = Templates::load(&[]).unwrap().try_out(&config.texts);
-        let found: Vec<String> = warnings.iter().map(ToString::to_string).collect();
-        match expected {
-            None => assert!(found.is_empty(), "{found:?}"),
-            Some(part) => {
-                let place = "am.yml:6:32: receivers[0].slack_configs[0].fields[0].value: ";
-                assert!(found.len() == 1 && found[0].starts_with(place), "{found:?}");
-                assert!(found[0].contains(part), "{found:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn templates_that_cannot_work_are_found() {
-        check("{{ .StartsAt }}", Some("can't evaluate field StartsAt in type *template.Data"));
-        check("{{ range .Alerts }}{{ .Foo }}{{ end }}", Some("can't evaluate field Foo"));
-        check("{{ template \"mine\" . }}", Some("template \"mine\" not defined"));
-        check("{{ .Status | default \"x\" }}", Some("function \"default\" not defined"));
-        check(
-            "{{ if eq .Status \"resolved\" }}{{ .Foo }}{{ end }}",
-            Some("can't evaluate field Foo"),
-        );
-    }
-
-    #[test]
-    fn templates_that_may_work_are_left_alone() {
-        check("{{ .CommonLabels.nosuch }} {{ (index .Alerts 0).Labels.x }}", None);
-        check("{{ index .Alerts 7 }}", None);
-        check("{{ template \"slack.default.title\" . }}", None);
-    }
 }

@@ -91,6 +91,11 @@ impl Templates {
         Ok(self.0.check(text)?)
     }
 
+    /// See [`tocsin_template::Templates::flaw`].
+    pub(crate) fn flaw(&self, text: &str) -> Option<tocsin_template::Flaw> {
+        self.0.flaw(text)
+    }
+
     /// Whether no file replaces the built-in template of that name.
     pub(crate) fn is_built_in(&self, name: &str) -> bool {
         BUILT_IN.iter().any(|(_, text)| self.0.source(name) == Some(text))
@@ -181,6 +186,12 @@ impl Rendering {
             return Ok(String::new());
         }
         self.templates.html(text, &self.dot, &self.functions)
+    }
+
+    /// Adds or replaces a function.
+    pub(crate) fn with_function(mut self, name: &'static str, function: Function) -> Self {
+        self.functions.insert(name, function);
+        self
     }
 }
 

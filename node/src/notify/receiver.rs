@@ -10,6 +10,10 @@ use super::support::preview::Previewer;
 use super::{Batch, Context, FieldPreview, Parts, Settings, destination};
 use crate::block::global::Global;
 use crate::block::{Block, Rules};
+use crate::client::Proxies;
+
+/// The hint for an unquoted `null` as the name of a receiver.
+pub(crate) const QUOTE_NULL: &str = "write \"null\" in quotes: without them, YAML reads no name";
 
 /// A receiver.
 #[derive(Clone, Debug)]
@@ -94,7 +98,9 @@ pub(crate) fn read_all(
 
 fn read(block: &mut Block<'_>, global: &Global) -> Receiver {
     let name = block.text("name", "");
-    if name.is_empty() {
+    if let Some(field) = block.field("name").filter(Field::is_null_word) {
+        field.mistake_with_hint("missing name in receiver", QUOTE_NULL);
+    } else if name.is_empty() {
         block.mistake_at("name", "missing name in receiver");
     }
     let labels = labels(block, &name);
@@ -155,6 +161,11 @@ pub(crate) fn read_kind<'a, C>(
         let mut block = Block::new(section, receiver.rules);
         let send_resolved = block.flag("send_resolved", kind.send_resolved);
         let config = wrap(check(&mut block, global));
+        if !send_resolved {
+            block.note_firing_only_except(&[]);
+        }
+        warn_of_dropped_proxy(&field, global);
+
         let destination = destination::of(kind.name, field.node());
         found.integrations.push(Integration {
             kind: kind.name,
@@ -168,6 +179,34 @@ pub(crate) fn read_kind<'a, C>(
     if !shown.is_empty() {
         found.shown.push((kind.place, kind.key, shown));
     }
+}
+
+/// An integration's own `http_config` replaces the global one as a whole.
+fn warn_of_dropped_proxy(integration: &Field<'_>, global: &Global) {
+    let proxy = &global.http.proxy;
+    if proxy.url.is_none() && !proxy.from_environment {
+        return;
+    }
+    let Some(own) = entry(integration, &["http_config"]).filter(|own| !own.is_scalar()) else {
+        return;
+    };
+
+    let url =
+        entry(integration, &["api_url", "webhook_url"]).or_else(|| entry(integration, &["url"]));
+    let url = url.and_then(|field| field.text()?.parse().ok());
+    let is_exempt = url.is_some_and(|url| Proxies::is_exempt(&proxy.no_proxy, &url));
+
+    if !is_exempt && entry(&own, &["proxy_url", "proxy_from_environment"]).is_none() {
+        own.warn_with_hint(
+            "this replaces the global http_config, so the global proxy is not used",
+            "repeat the proxy here, or write `proxy_from_environment: false` to connect directly",
+        );
+    }
+}
+
+/// Looks up one of `keys` without marking it as a known key.
+fn entry<'a>(mapping: &Field<'a>, keys: &[&str]) -> Option<Field<'a>> {
+    mapping.entries().into_iter().find(|(key, _)| keys.contains(key)).map(|(_, field)| field)
 }
 
 fn block_of<'a>(field: &Field<'a>, kind: &str) -> Option<Section<'a>> {

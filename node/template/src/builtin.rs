@@ -104,8 +104,11 @@ fn pointed(value: &Value) -> String {
     value.type_name().trim_start_matches('*').to_owned()
 }
 
-fn index(args: &[Value]) -> CallResult {
-    let mut value = args[0].clone();
+/// The built-in `index`, for a function that wraps it.
+/// # Errors
+/// Go's text.
+pub fn index(args: &[Value]) -> Result<Value, String> {
+    let mut value = args.first().cloned().unwrap_or(Value::Nil);
     if matches!(value, Value::Nil) {
         return Err("index of untyped nil".to_owned());
     }

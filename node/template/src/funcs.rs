@@ -351,7 +351,7 @@ fn dict(args: &[Value]) -> CallResult {
     Value::map(entries)
 }
 
-fn in_zone(name: &str, time: &Time, local: &TimeZone) -> CallResult {
+pub(crate) fn in_zone(name: &str, time: &Time, local: &TimeZone) -> CallResult {
     let zone = match name {
         "" | "UTC" => TimeZone::UTC,
         "Local" => local.clone(),

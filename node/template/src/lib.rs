@@ -15,6 +15,7 @@ mod html;
 mod json;
 mod layout;
 mod lex;
+mod lint;
 mod method;
 mod number;
 mod parse;
@@ -28,10 +29,11 @@ mod value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub use builtin::{html_escaped, query_escaped};
+pub use builtin::{html_escaped, index, query_escaped};
 pub use call::{Body, Function, Functions, Signature, Type};
 pub use eval::Limits;
 pub use funcs::standard;
+pub use lint::{Flaw, FlawKind};
 pub use time::{Duration, Time, parse_time};
 pub use value::{CallError, Kind, List, Map, Object, SafeKind, Value};
 
@@ -117,6 +119,14 @@ impl Templates {
     /// [`TemplateError`] with the line.
     pub fn check(&self, text: &str) -> Result<(), TemplateError> {
         self.parse("", text).map(|_| ())
+    }
+
+    /// The first mistake that shows without data, in `text` or a template that it calls. Assumes
+    /// the [`standard`] functions. Syntax errors are left to [`Templates::check`].
+    #[must_use]
+    pub fn flaw(&self, text: &str) -> Option<Flaw> {
+        let own = self.parse("", text).ok()?;
+        lint::first_flaw(own.get("")?, &Visible { named: &self.named, own: &own })
     }
 
     /// Renders `text` over `data`. Templates that it defines are visible in it alone.

@@ -26,6 +26,8 @@ struct Node {
     config_hash: Option<String>,
     #[serde(default)]
     mistakes: Vec<String>,
+    #[serde(default)]
+    warnings: Vec<String>,
 }
 
 /// Runs it.
@@ -66,5 +68,6 @@ fn lines(node: &Node) -> String {
     };
     let hash = node.config_hash.as_ref().map(|hash| format!(", configuration {hash}"));
     let mistakes: String = node.mistakes.iter().map(|mistake| format!("  {mistake}\n")).collect();
-    format!("{}: {result}{}\n{mistakes}", node.name, hash.unwrap_or_default())
+    let warnings: String = node.warnings.iter().map(|one| format!("  warning: {one}\n")).collect();
+    format!("{}: {result}{}\n{mistakes}{warnings}", node.name, hash.unwrap_or_default())
 }

@@ -1,6 +1,7 @@
 //! `amtool silence add`: posts a silence, or shows what it would silence.
 
 use jiff::tz::TimeZone;
+use tocsin_core::matcher::{MatcherLint, lint};
 
 use super::{check_order, end, end_after, start};
 use crate::amtool::alert::query::{States, ask};
@@ -45,6 +46,10 @@ fn terms(
     if matchers.is_empty() {
         return Err("no matchers specified".into());
     }
+    for MatcherLint { message, hint, .. } in lint(&matchers.0, &[]) {
+        context.console.tell(&format!("warning: {message}; {hint}"));
+    }
+
     let (starts_at, ends_at) = match flags.start.as_str() {
         "" => (context.now().into(), None),
         text => start(text, context)?,

@@ -277,6 +277,12 @@ impl<'a> Section<'a> {
         self.report.warnings.borrow_mut().push(warning);
     }
 
+    /// As [`Field::mark`], for a key that is absent.
+    #[must_use]
+    pub fn mark_absent(&self, key: &str) -> Mistake {
+        self.report.at(Some(self.place), &format!("{}.{key}", self.path), String::new(), None)
+    }
+
     /// Lets unknown keys pass.
     pub fn ignore_unknown(&self) {
         self.tolerant.set(true);
@@ -368,6 +374,13 @@ impl<'a> Field<'a> {
     #[must_use]
     pub fn is_null(&self) -> bool {
         self.node.is_null()
+    }
+
+    /// Whether it is the word `null` without quotes, which may be meant as a text.
+    #[must_use]
+    pub fn is_null_word(&self) -> bool {
+        let Kind::Scalar(scalar) = &self.node.kind else { return false };
+        scalar.is_null() && scalar.text().eq_ignore_ascii_case("null")
     }
 
     /// Whether nothing is written there, or only dashes with nothing behind them. `[]` and `{}` are written on purpose.

@@ -7,6 +7,7 @@ mod rows;
 mod scopes;
 mod traps;
 mod upstream;
+mod warnings;
 
 use tocsin_service::mistake::Mistake;
 

@@ -6,6 +6,7 @@
 //! | `answer/STEP-ID/NODE` | each of these | what is wrong with its files |
 //! | `failed/NODE` | every node | why its last reload failed, so that all show the same warning |
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use tocsin_cluster::{Draft, MemberState, kind};
 use tocsin_core::time;
 
 use super::this_node::{self, Reloader};
+use crate::block::Warning;
 use crate::engine::state::Shared;
 use crate::engine::tables::body::ReloadBody;
 use crate::engine::tables::reloads::NodeReload;
@@ -44,7 +46,7 @@ pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
     let view = shared.cluster.view();
     let live: Vec<String> = view.present().map(|member| member.name.clone()).collect();
     let mut nodes = ask(shared, CHECK, &live).await;
-    let is_checked = nodes.iter().all(|(_, answer)| matches!(answer, NodeReload::Good(_)));
+    let is_checked = nodes.iter().all(|(_, answer)| matches!(answer, NodeReload::Good(..)));
     if is_checked {
         nodes = ask(shared, LOAD, &live).await;
     }
@@ -86,11 +88,17 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
             let result = match step == LOAD {
                 true => this_node::reload(reloader, None)
                     .await
-                    .map(|()| shared.active.load().config.cfg_hash),
+                    .map(|()| Arc::clone(&shared.active.load().config)),
                 false => this_node::check(shared).await,
             };
             let body = match result {
-                Ok(config_hash) => ReloadBody { config_hash, ..ReloadBody::default() },
+                Ok(config) => ReloadBody {
+                    config_hash: config.cfg_hash,
+                    warnings: this_node::bounded(
+                        config.warnings.iter().map(Warning::headline).collect(),
+                    ),
+                    ..ReloadBody::default()
+                },
                 Err(error) => ReloadBody { mistakes: error.lines(), ..ReloadBody::default() },
             };
             // Before the answer, so that who gets it finds the warning too.

@@ -58,17 +58,21 @@ pub enum ReloadError {
 impl ReloadError {
     /// Each mistake in a line, for peers and pages: bounded, and without the lines of the file.
     pub(in crate::engine) fn lines(&self) -> Vec<String> {
-        let mut lines: Vec<String> = match self {
+        bounded(match self {
             Self::Config(mistakes) => mistakes.iter().map(Mistake::headline).collect(),
             Self::Build(errors) => errors.iter().map(|error| report(error)).collect(),
             Self::Templates(_) | Self::Stopping => vec![self.to_string()],
-        };
-        if LINES_MAX < lines.len() {
-            let more = lines.split_off(LINES_MAX).len();
-            lines.push(format!("and {more} more"));
-        }
-        lines.iter().map(|line| line.chars().take(LINE_MAX_CHARS).collect()).collect()
+        })
     }
+}
+
+/// Limits the number and the length of lines for a record.
+pub(super) fn bounded(mut lines: Vec<String>) -> Vec<String> {
+    if LINES_MAX < lines.len() {
+        let more = lines.split_off(LINES_MAX).len();
+        lines.push(format!("and {more} more"));
+    }
+    lines.iter().map(|line| line.chars().take(LINE_MAX_CHARS).collect()).collect()
 }
 
 /// Reads the configuration and builds its integrations.
@@ -158,9 +162,9 @@ pub(in crate::engine) async fn reload(
     }
 }
 
-/// Whether a reload would succeed now, and with the hash of which configuration. Changes nothing.
-pub(in crate::engine) async fn check(shared: &Shared) -> Result<u64, ReloadError> {
-    Ok(load_again(shared).await?.config.cfg_hash)
+/// Whether a reload would succeed now, and with which configuration. Changes nothing.
+pub(in crate::engine) async fn check(shared: &Shared) -> Result<Arc<Config>, ReloadError> {
+    Ok(Arc::clone(&load_again(shared).await?.config))
 }
 
 pub(in crate::engine) async fn load_again(shared: &Shared) -> Result<ActiveConfig, ReloadError> {

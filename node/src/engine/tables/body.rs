@@ -626,6 +626,9 @@ pub(in crate::engine) struct ReloadBody {
     /// Of an answer without mistakes: the hash of the configuration in these files.
     #[prost(fixed64, tag = "3")]
     pub(in crate::engine) config_hash: u64,
+    /// Of an answer without mistakes: the warnings. Older nodes ignore the field.
+    #[prost(string, repeated, tag = "4")]
+    pub(in crate::engine) warnings: Vec<String>,
 }
 
 /// The source of a heartbeat, without its [`LABELS`]. Nodes that do not know the kind pass it on.

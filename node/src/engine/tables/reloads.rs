@@ -8,8 +8,8 @@ use super::body::{self, ReloadBody};
 /// What a node has answered last.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeReload {
-    /// Its files are good; the hash of their configuration.
-    Good(u64),
+    /// Its files are good; the hash of their configuration, and the warnings.
+    Good(u64, Vec<String>),
     /// What is wrong with them.
     Refused(Vec<String>),
     /// It is live and has not answered in time, as older versions never do.
@@ -59,10 +59,10 @@ impl ReloadTable {
     }
 
     pub(in crate::engine) fn answer(&self, request: &str, node: &str) -> Option<NodeReload> {
-        let ReloadBody { mistakes, config_hash, .. } =
+        let ReloadBody { mistakes, config_hash, warnings, .. } =
             self.get(&format!("answer/{request}/{node}"))?;
         Some(if mistakes.is_empty() {
-            NodeReload::Good(config_hash)
+            NodeReload::Good(config_hash, warnings)
         } else {
             NodeReload::Refused(mistakes)
         })

@@ -68,7 +68,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
             "Opsgenie's API ends on 5 April 2027: for Jira Service Management set api_url to https://api.atlassian.com/jsm/ops/integration/",
         );
     }
-    Config {
+    let config = Config {
         http,
         api_key,
         api_url,
@@ -84,7 +84,9 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         note: block.text("note", ""),
         priority: block.text("priority", ""),
         update_alerts: block.bool("update_alerts", false),
-    }
+    };
+    block.note_firing_only_except(&["api_key", "source"]);
+    config
 }
 
 fn responder(block: &mut Block<'_>) -> Responder {

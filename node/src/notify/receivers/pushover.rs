@@ -67,6 +67,9 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     if config.html && config.monospace {
         block.both("monospace", "html");
     }
+    if config.html {
+        block.note_html("message", &config.message);
+    }
     config
 }
 

@@ -52,7 +52,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     if bot_token.is_none() {
         block.section().mistake("no bot_token, here or as global telegram_bot_token");
     }
-    Config {
+    let config = Config {
         http,
         api_url,
         bot_token,
@@ -63,7 +63,11 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         parse_mode: block.word("parse_mode", "HTML", &["HTML", "Markdown", "MarkdownV2", ""]),
         // Shown only when given, so that older versions of amtool can read the rest.
         timeout: if block.has("timeout") { block.timeout() } else { Duration::ZERO },
+    };
+    if config.parse_mode == "HTML" {
+        block.note_html("message", &config.message);
     }
+    config
 }
 
 fn chat_id(block: &mut Block<'_>) -> Source {

@@ -42,7 +42,7 @@ pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<
         &ConfigPage {
             f: Frame::new(app, request, "status", "cluster"),
             lines: config.original.lines().map(str::to_owned).collect(),
-            warnings: config.warnings.iter().map(|warning| warning.to_string()).collect(),
+            warnings: config.warnings.iter().map(|warning| warning.headline()).collect(),
             file: app.engine.options().config_file.display().to_string(),
             failed: failed.into_iter().map(|(node, lines)| (called(&view, &node), lines)).collect(),
             disk,

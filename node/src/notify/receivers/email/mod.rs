@@ -1,6 +1,7 @@
 //! E-mail over SMTP.
 
 mod accounts;
+mod copies;
 mod dialogue;
 mod limits;
 mod mail;
@@ -94,6 +95,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let auth_secret = secret(block, "auth_secret", "auth_secret_file", &smtp.auth_secret);
     let auth_identity = block.text_or_outer("auth_identity", &smtp.auth_identity);
     let headers = headers(block);
+    copies::warn_of_unreached(block, &to);
     show_headers(block, &headers, &to, &from);
     let (html, text) = bodies(block);
     let require_tls = block.choice("require_tls", Some(smtp.require_tls)).unwrap_or(true);
@@ -167,6 +169,9 @@ fn headers(block: &mut Block<'_>) -> Vec<(String, String)> {
         }
         headers.push(("Subject".to_owned(), subject));
     }
+    if !headers.iter().any(|(name, _)| name == "Subject") {
+        block.note_default("subject", SUBJECT);
+    }
     headers.sort();
     headers
 }
@@ -190,6 +195,8 @@ fn bodies(block: &mut Block<'_>) -> (String, String) {
         body.mistake("at most one of body & text must be configured");
     }
     let html = block.section().text_or("html", if body.is_some() { "" } else { HTML });
+    block.note_default("html", &html);
+    block.note_html("html", &html);
     let own_text = block.section().text_or("text", "");
     let text = body.and_then(|body| body.text()).unwrap_or(own_text);
     // Shown even when empty, because a missing one means the default.

@@ -1,0 +1,256 @@
+//! Configurations that load but cannot do what was meant, each beside correct ones.
+
+use super::{good, mistakes};
+use crate::block::Warning;
+use crate::message::Templates;
+
+/// Expects one warning, with file, line and fix, for each part in `expected`.
+#[track_caller]
+fn check(text: &str, expected: &[&str]) {
+    let mut config = good(text);
+    config.warnings.extend(config.try_out(&Templates::load(&config.templates).unwrap()));
+    config.warnings.retain(|warning| matches!(warning, Warning::At(_)));
+
+    let found: Vec<_> = config.warnings.iter().map(Warning::headline).collect();
+    assert_eq!(found.len(), expected.len(), "{text}\n{found:#?}");
+    for (warning, part) in config.warnings.iter().zip(expected) {
+        assert!(warning.headline().contains(part), "{text}\n{found:#?}");
+        assert!(matches!(warning, Warning::At(at) if at.place.is_some() && at.hint.is_some()));
+    }
+}
+
+fn integration(kind: &str, settings: &str) -> String {
+    format!("route: {{receiver: r}}\nreceivers:\n- name: r\n  {kind}_configs: [{{{settings}}}]\n")
+}
+
+fn slack(template: &str, send_resolved: bool) -> String {
+    integration(
+        "slack",
+        &format!("api_url: 'http://a', send_resolved: {send_resolved}, text: '{template}'"),
+    )
+}
+
+fn mail(settings: &str) -> String {
+    integration("email", &format!("from: f@x.org, smarthost: 'x.org:25', {settings}"))
+}
+
+fn routes(routes: &str) -> String {
+    format!(
+        "route: {{receiver: r, routes: [{routes}]}}\n\
+         receivers: [{{name: r, webhook_configs: [{{url: 'http://a'}}]}}, {{name: 'null'}}]\n\
+         time_intervals: [{{name: off, time_intervals: [{{weekdays: [sunday]}}]}}]\n"
+    )
+}
+
+#[test]
+fn templates_that_fail_whatever_the_labels_are() {
+    for (template, part) in [
+        ("{{ .StartsAt }}", "am.yml:4:69: receivers[0].slack_configs[0].text: "),
+        ("{{ range .Alerts }}{{ .Foo }}{{ end }}", "can't evaluate field Foo"),
+        (r#"{{ .Status | default "x" }}"#, r#"function "default" not defined"#),
+        (r#"{{ if .CommonLabels.x }}{{ template "mine" . }}{{ end }}"#, r#""mine" not defined"#),
+        (
+            r#"{{ if .CommonLabels.x }}{{ (tz "Mars" now).Hour }}{{ end }}"#,
+            "unknown time zone Mars",
+        ),
+        (r#"{{ $zone := "Mars" }}{{ now | tz $zone }}"#, "unknown time zone Mars"),
+        (r#"{{ reReplaceAll "*.org" "" .Status }}"#, "RE2"),
+        (r#"{{ .Status | match "(" }}"#, "RE2"),
+        ("{{ index .Alerts.Resolved 0 }}", "the list of alerts is empty"),
+        ("{{ gt .CommonLabels.x 5 }}", "incompatible types"),
+    ] {
+        check(&slack(template, false), &[part]);
+    }
+    check(&routes("{labels: {a: '{{ .Foo }}'}}"), &["route.routes[0].labels.a"]);
+}
+
+#[test]
+fn templates_that_work_with_some_labels() {
+    for template in [
+        "{{ .CommonLabels.nosuch }}",
+        "{{ (index .Alerts 0).Labels.x }} {{ index .Alerts 2 }}",
+        "{{ with .Alerts.Firing }}{{ index . 0 }}{{ end }}",
+        r#"{{ index (.GroupLabels.Remove (stringSlice "alertname")).Values 0 }}"#,
+        r#"{{ now | tz (printf "Europe/%s" .CommonLabels.city) }}"#,
+        r#"{{ $zone := "?" }}{{ $zone = "Asia/Tokyo" }}{{ now | tz $zone }}"#,
+        "{{ humanizeDuration .CommonLabels.seconds }}",
+        r#"{{ template "slack.default.title" . }}"#,
+    ] {
+        check(&slack(template, true), &[]);
+    }
+}
+
+#[test]
+fn resolved_groups_are_tried_only_where_they_are_rendered() {
+    for template in [
+        "{{ $all := .Alerts.Firing }}{{ index $all 0 }}",
+        r#"{{ if eq .Status "resolved" }}{{ .Foo }}{{ end }}"#,
+    ] {
+        check(&slack(template, true), &["will fail for resolved groups"]);
+        check(&slack(template, false), &[]);
+
+        let opsgenie = |key| {
+            integration(
+                "opsgenie",
+                &format!("api_key: k, api_url: 'http://a', {key}: '{template}'"),
+            )
+        };
+        check(&opsgenie("source"), &["will fail for resolved groups"]);
+        check(&opsgenie("message"), &[]);
+    }
+}
+
+#[test]
+fn broken_html_counts_where_html_is_rendered() {
+    for html in [r#"'<a href="{{ .ExternalURL }}>x</a>'"#, r#"'<a href="x>x</a>'"#] {
+        check(&mail(&format!("to: a@x.org, html: {html}")), &["correct the HTML"]);
+        check(&mail(&format!("to: a@x.org, text: {html}")), &[]);
+
+        for (kind, settings, expected) in [
+            ("telegram", "bot_token: t, chat_id: 1", &["correct the HTML"][..]),
+            ("telegram", "bot_token: t, chat_id: 1, parse_mode: Markdown", &[]),
+            ("pushover", "token: t, user_key: k, html: true", &["correct the HTML"]),
+            ("pushover", "token: t, user_key: k", &[]),
+        ] {
+            check(&integration(kind, &format!("{settings}, message: {html}")), expected);
+        }
+    }
+}
+
+#[test]
+fn a_call_without_its_dot_of_a_template_that_reads_data() {
+    let call = |body: &str| {
+        slack(
+            &r#"{{ define "c" }}c{{ end }}{{ define "t" }}BODY{{ end }}{{ template "t" }}"#
+                .replace("BODY", body),
+            true,
+        )
+    };
+
+    for body in [
+        "{{ .Status }}",
+        "{{ with 1 }}{{ $.Status }}{{ end }}",
+        "{{ if . }}x{{ end }}{{ range .Alerts }}x{{ end }}",
+        r#"{{ template "slack.default.title" . }}"#,
+    ] {
+        check(&call(body), &["add the dot"]);
+    }
+    for body in [
+        "constant",
+        r#"{{ template "c" . }}"#,
+        "{{ if . }}{{ .Status }}{{ end }}",
+        "{{ range list 1 2 }}{{ . }}{{ end }}",
+    ] {
+        check(&call(body), &[]);
+    }
+}
+
+#[test]
+fn a_pattern_without_files_matters_only_if_a_template_is_missing() {
+    let folder = tempfile::tempdir().unwrap();
+    let pattern = format!("templates: ['{}/*.tmpl']\n", folder.path().display());
+    let calling = slack(r#"{{ template "mine" . }}"#, true) + &pattern;
+
+    check(&(slack("{{ .Status }}", true) + &pattern), &[]);
+    check(&calling, &["not defined", "am.yml:5:13: templates[0]: no file matches"]);
+
+    std::fs::write(folder.path().join("a.tmpl"), "").unwrap();
+    check(&calling, &["not defined"]);
+}
+
+#[test]
+fn a_redefined_default_template_is_tried() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = mail("to: a@x.org") + &format!("templates: ['{}/*']\n", folder.path().display());
+    check(&config, &[]);
+
+    let file = r#"{{ define "email.default.html" }}<a href="{{ end }}
+        {{ define "__subject" }}{{ tz "Mars" now }}{{ end }}"#;
+    std::fs::write(folder.path().join("a.tmpl"), file).unwrap();
+    check(&config, &["subject: this template will fail: a.tmpl:2:", "correct the HTML"]);
+}
+
+#[test]
+fn matchers_that_cannot_match_as_meant() {
+    for (matchers, expected) in [
+        (r#"'a="*"'"#, &[r#"use the matcher a=~".+""#][..]),
+        (r#"'a="x|y"'"#, &[r#"use the matcher a=~"x|y""#]),
+        (r#"'a!="x.*"'"#, &[r#"use the matcher a!~"x.*""#]),
+        ("alertname=Kube*", &[r#"use the matcher alertname=~"Kube.*""#]),
+        (r#""a='x'""#, &[r#"use the matcher a="x""#]),
+        (r#""a=~'x|y'""#, &[r#"use the matcher a=~"x|y""#]),
+        ("a=x, a=y", &["matchers[1]: no value of a"]),
+        ("a=x, a!=x", &["no value of a"]),
+        ("a=~x|y, a=z", &["no value of a"]),
+        ("a=x, a=x, a=~x|y, b!=x, b!=y", &[]),
+        (r#"'a="*.x.org"', 'b="out|80||x"', 'c="A | B"', 'd=~"[*]"'"#, &[]),
+    ] {
+        check(&routes(&format!("{{matchers: [{matchers}]}}")), expected);
+        for side in ["source", "target"] {
+            check(
+                &(routes("") + &format!("inhibit_rules: [{{{side}_matchers: [{matchers}]}}]")),
+                expected,
+            );
+        }
+    }
+
+    check(&routes("{match: {a: x|y}}"), &["match.a: "]);
+    check(&routes("{match: {a: x}, routes: [{routes: [{matchers: [a=y]}]}]}"), &["its parents"]);
+    check(&routes("{match_re: {a: x|y}, routes: [{matchers: [a=y]}]}, {matchers: [a=z]}"), &[]);
+}
+
+#[test]
+fn an_own_http_config_drops_the_global_proxy() {
+    let lost = &["the global proxy is not used"][..];
+    for (global, own, expected) in [
+        ("proxy_url: 'http://p'", "{bearer_token: t}", lost),
+        ("proxy_from_environment: true", "{}", lost),
+        ("proxy_url: 'http://p', no_proxy: y.org", "{}", lost),
+        ("proxy_url: 'http://p', no_proxy: x.org", "{}", &[]),
+        ("proxy_url: 'http://p'", "{proxy_url: 'http://q'}", &[]),
+        ("proxy_url: 'http://p'", "{proxy_from_environment: false}", &[]),
+        ("proxy_url: 'http://p'", "null", &[]),
+        ("", "{bearer_token: t}", &[]),
+    ] {
+        let receiver = integration("webhook", &format!("url: 'http://x.org', http_config: {own}"));
+        check(&format!("global: {{http_config: {{{global}}}}}\n{receiver}"), expected);
+    }
+}
+
+#[test]
+fn time_intervals_are_not_inherited() {
+    let keys = ["mute_time_intervals", "active_time_intervals"];
+    for key in keys {
+        let nested = |child: &str| routes(&format!("{{{key}: [off], routes: [{{{child}}}]}}"));
+
+        check(&nested("matchers: [a=b]"), &[&format!("routes[0].routes[0]: the parent's {key}")]);
+        check(&nested(&format!("{key}: []")), &[]);
+        check(&nested("receiver: 'null'"), &[]);
+        keys.iter().for_each(|own| check(&nested(&format!("{own}: [off]")), &[]));
+    }
+}
+
+#[test]
+fn null_as_a_receiver_needs_quotes() {
+    check(&routes("{receiver: null}"), &["in quotes"]);
+    check(&routes("{receiver: 'null'}"), &[]);
+    check(&routes("{receiver: ~}"), &[]);
+
+    let found = mistakes("route:\n  receiver: null\nreceivers:\n- name: null\n");
+    assert!(found.len() == 2 && found.iter().all(|one| one.contains("in quotes")), "{found:?}");
+}
+
+#[test]
+fn cc_and_bcc_headers_add_no_recipients() {
+    for (to, header, expected) in [
+        ("ab@x.org", "CC: b@x.org", &["add the Cc addresses"][..]),
+        ("a@x.org", "bcc: 'a@x.org, b@x.org'", &["move the Bcc addresses"]),
+        ("a@x.org", "Cc: '{{ .CommonLabels.owner }}'", &["add the Cc addresses"]),
+        ("{{ .CommonLabels.owner }}", "Cc: b@x.org", &["add the Cc addresses"]),
+        ("{{ .CommonLabels.owner }}, b@x.org", "Cc: b@x.org", &[]),
+        ("a@x.org, b@x.org", "Cc: Bea <B@x.org>", &[]),
+        ("a@x.org", "Cc: '', Reply-To: b@x.org", &[]),
+    ] {
+        check(&mail(&format!("to: '{to}', headers: {{{header}}}")), expected);
+    }
+}
