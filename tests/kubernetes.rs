@@ -3,7 +3,6 @@
 mod git;
 mod heartbeats;
 mod image;
-mod pod;
 mod silences;
 
 /// The YAML example of a page of the manual that has this text.

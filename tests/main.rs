@@ -8,6 +8,7 @@
 mod acknowledge;
 mod amtool;
 mod bad_input;
+mod certificates;
 mod clients;
 mod demo;
 mod escalation;
@@ -25,6 +26,7 @@ mod mail;
 mod manual;
 mod migrate;
 mod migrate_corpus;
+mod mistakes;
 mod monitoring;
 mod node_death;
 mod on_call;

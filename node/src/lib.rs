@@ -157,10 +157,13 @@ pub async fn run(
     let (engine, handle) = Engine::new(options, tables, Arc::clone(&cluster), active, deliveries);
     let watching = files.map(|files| tokio::spawn(handle.clone().watch_files(files)));
     let serving = CancellationToken::new();
-    let web = tokio::spawn(web::serve(handle.clone(), listeners, serving.clone()));
+    let on_ready = {
+        let system = Arc::clone(&system);
+        move || system.ready()
+    };
+    let web = tokio::spawn(web::serve(handle.clone(), listeners, serving.clone(), on_ready));
     let reloads = tokio::spawn(reload_on_signal(hangups, handle.clone()));
     let answering = tokio::spawn(handle.clone().answer_reloads());
-    system.ready();
     let web = async {
         match web.await {
             Ok(end) => end.map_err(NodeError::Web),

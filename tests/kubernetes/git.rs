@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::example;
-use super::pod::{Pod, cluster, until};
+use crate::harness::pod::{Pod, cluster, until};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::firing;
 

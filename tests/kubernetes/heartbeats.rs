@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::pod::{Pod, cluster, until};
+use crate::harness::pod::{Pod, cluster, until};
 use crate::harness::sink::Sink;
 use crate::harness::{from_now, http};
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::example;
-use super::pod::{Pod, QUIET, until, until_joined};
+use crate::harness::pod::{Pod, QUIET, until, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::firing;
 

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tocsin_testkit::Process;
 
 use super::example;
-use super::pod::{Pod, QUIET, cluster, until, until_joined};
+use crate::harness::pod::{Pod, QUIET, cluster, until, until_joined};
 use crate::harness::tocsin::tocsin;
 use crate::harness::{from_now, http};
 

@@ -122,6 +122,9 @@ pub trait Handler: Clone + Send + Sync + 'static {
         request: Request<Incoming>,
         peer: Peer,
     ) -> impl Future<Output = Response<Body>> + Send;
+
+    /// Observes each POST that gets an error status, from the handler or from the gate.
+    fn post_refused(&self, _path: &str, _peer: SocketAddr, _response: &Response<Body>) {}
 }
 
 impl<F, A> Handler for F

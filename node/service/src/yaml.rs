@@ -18,7 +18,7 @@ use std::sync::Arc;
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde::Deserialize;
 
-pub use file::read_file;
+pub use file::{decode, read_file};
 use repair::Repaired;
 pub use scalar::{Resolved, Scalar};
 pub use section::{Field, Reading, Report, Section};

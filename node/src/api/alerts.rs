@@ -21,7 +21,7 @@ use super::{
     wire::read_alerts,
 };
 use crate::app::{App, Query, RecentStall};
-use crate::engine::{AlertQuery, AlertView, ApiVersion, UpcomingNotification};
+use crate::engine::{AlertQuery, AlertView, ApiVersion, Posted, UpcomingNotification};
 
 /// Bodies above this are answered 413.
 const BODY_MAX_BYTES: usize = 64 << 20;
@@ -46,8 +46,19 @@ pub(super) async fn post(
     } else {
         ApiError::bad(posted.invalid.join("\n")).response()
     };
-    mark_degraded(&mut answer, posted.degraded);
+    mark_outcome(&mut answer, &posted);
     Ok(answer)
+}
+
+/// An extension of a response: a limit has kept alerts out, which the status does not tell.
+#[derive(Clone)]
+pub(crate) struct LimitReached;
+
+pub(super) fn mark_outcome(answer: &mut Response<Body>, posted: &Posted) {
+    mark_degraded(answer, posted.degraded);
+    if posted.is_limited {
+        answer.extensions_mut().insert(LimitReached);
+    }
 }
 
 /// Reads a posted body, which counts against the memory budget until it is dropped.

@@ -22,6 +22,7 @@ mod uri;
 mod v1;
 mod wire;
 
+pub(crate) use alerts::LimitReached;
 pub(crate) use error::{ApiError, plain_response};
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};

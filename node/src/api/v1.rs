@@ -19,7 +19,10 @@ use tocsin_go::regex::Regex;
 use tocsin_service::web::{Body, Peer};
 
 use super::{
-    alerts::{listed, mark_degraded, push_fingerprint, read_body, refuse_abandoned, take_outdated},
+    alerts::{
+        listed, mark_degraded, mark_outcome, push_fingerprint, read_body, refuse_abandoned,
+        take_outdated,
+    },
     error::{ApiError, json_response, plain_response},
     filter, json,
     json::{JsonError, JsonReader},
@@ -204,7 +207,7 @@ pub(super) async fn post_alerts(
     } else {
         ApiError::BadData(posted.invalid.join("; ")).response()
     };
-    mark_degraded(&mut answer, posted.degraded);
+    mark_outcome(&mut answer, &posted);
     Ok(answer)
 }
 

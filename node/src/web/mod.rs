@@ -5,7 +5,9 @@ mod apart;
 mod gets;
 mod origin;
 mod redirect;
+mod refused;
 
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ use crate::trace::Span;
 use crate::ui;
 use apart::Apart;
 use gets::GetLimit;
+use refused::RefusedPosts;
 
 /// Larger bodies are not parsed on the thread that serves all posts.
 const INLINE_BODY_MAX_BYTES: u64 = 256 << 10;
@@ -46,6 +49,7 @@ struct Web {
     apart: Arc<Apart>,
     /// Large posts do not wait for pages, nor pages for large posts.
     large_posts: Arc<Apart>,
+    refused_posts: Arc<RefusedPosts>,
     /// The last header about the cluster, which every answer has and which rarely changes.
     cluster_header: Arc<Mutex<Option<(ClusterSeen, HeaderValue)>>>,
 }
@@ -59,6 +63,7 @@ impl Web {
         };
         let (gets, apart) = (GetLimit::new(gets_max), Arc::new(Apart::new()));
         Self {
+            refused_posts: Arc::new(RefusedPosts::new(app.engine.cluster().registry())),
             app: Arc::new(app),
             gets,
             apart,
@@ -103,6 +108,10 @@ impl web::Handler for Web {
         let mut answer = answer(self, request, &peer).await;
         answer.headers_mut().insert(wire::CLUSTER, self.cluster_header());
         answer
+    }
+
+    fn post_refused(&self, path: &str, peer: SocketAddr, response: &Response<Body>) {
+        self.refused_posts.record(path, peer, response);
     }
 }
 
@@ -358,6 +367,7 @@ fn finish(web: &Web, request: &HttpRequest<'_>, answer: &mut Response<Body>) {
 }
 
 /// Serves the node's API and pages until `stop`, and lets running requests end.
+/// Calls `on_ready` when `web.yml` is loaded and the listeners accept.
 ///
 /// # Errors
 /// When a listener cannot be used.
@@ -365,6 +375,7 @@ pub(crate) async fn serve(
     engine: Handle,
     listeners: Vec<std::net::TcpListener>,
     stop: CancellationToken,
+    on_ready: impl FnOnce(),
 ) -> Result<(), WebError> {
     let gate = gate(engine.options())?.map(Arc::new);
     let listeners = listeners.into_iter().map(|listener| listen(listener, gate.as_deref()));
@@ -372,6 +383,7 @@ pub(crate) async fn serve(
     let web = Web::new(App::new(engine, stop.clone()));
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
     let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
+    on_ready();
     web::serve(listeners, settings, web, stop).await;
     Ok(())
 }

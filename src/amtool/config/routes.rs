@@ -38,9 +38,13 @@ pub(in crate::amtool) async fn test(
         return test_file(tests, &load(file, context).await?, context);
     }
     let routes = load(file, context).await?.routes;
-    let labels = pairs(&flags.labels, "labels", context).map_err(|failure| match failure {
-        Failure::Why(why) => Failure::Why(format!("Failed to parse labels: {why}")),
-        Failure::Told => Failure::Told,
+    let labels = pairs(&flags.labels, "labels", context).map_err(|failure| {
+        if let Failure::Why(why) = failure {
+            // Upstream ends this error with an empty line, and its tests compare the bytes.
+            context.console.tell(&format!("amtool: error: Failed to parse labels: {why}"));
+            context.console.tell("");
+        }
+        Failure::Told
     })?;
     let labels: Labels = labels.into_iter().collect();
     let mut text = String::new();

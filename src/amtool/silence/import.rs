@@ -1,4 +1,4 @@
-//! `amtool silence import`: posts the silences of a JSON array, a few at a time.
+//! `amtool silence import`: posts the silences of JSON arrays, a few at a time.
 
 use std::io::{IsTerminal as _, Read as _};
 use std::path::Path;
@@ -6,6 +6,8 @@ use std::path::Path;
 use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
+use tocsin_service::yaml;
 
 use crate::amtool::cli::SilenceImportFlags;
 use crate::amtool::client::Client;
@@ -63,44 +65,64 @@ pub(in crate::amtool) async fn run(
 }
 
 fn read(file: Option<&Path>) -> Result<String, Failure> {
-    let mut text = String::new();
-    let read = match file {
-        Some(file) => std::fs::File::open(file).and_then(|mut file| file.read_to_string(&mut text)),
-        None => std::io::stdin().read_to_string(&mut text),
+    let mut input = Vec::new();
+    let bytes = match file {
+        Some(file) => std::fs::read(file),
+        None => std::io::stdin().read_to_end(&mut input).map(|_| input),
     };
+
     let name = file.map_or_else(|| "standard input".to_owned(), |file| file.display().to_string());
-    read.map_err(|error| format!("read {name}: {}", reason(&error)))?;
-    Ok(text)
+    bytes.and_then(yaml::decode).map_err(|error| format!("read {name}: {}", reason(&error)).into())
 }
 
-/// The elements of a JSON array as far as they can be told apart, and what keeps from reading on. `null` has none.
+/// The elements of one or more exports up to the first syntax error, and that error.
 fn elements(text: &str) -> (Vec<&str>, Option<String>) {
+    // Each of several concatenated files may have a byte order mark.
+    let is_gap = |c: char| c.is_whitespace() || c == '\u{feff}';
+    let mut rest = text.trim_start_matches(is_gap);
     let mut found = Vec::new();
-    if text.trim() == "null" {
-        return (found, None);
-    }
-    let Some(mut rest) = text.trim_start().strip_prefix('[') else {
-        return (found, Some("not an array of silences".to_owned()));
-    };
+
     loop {
-        rest = rest.trim_start();
-        if rest.starts_with(']') {
+        if let Err(why) = read_export(&mut rest, &mut found) {
+            let line = 1 + text[..text.len() - rest.len()].matches('\n').count();
+            return (found, Some(format!("line {line}: {why}")));
+        }
+
+        rest = rest.trim_start_matches(is_gap);
+        if rest.is_empty() {
             return (found, None);
         }
-        let mut values =
-            serde_json::Deserializer::from_str(rest).into_iter::<&serde_json::value::RawValue>();
-        match values.next() {
-            Some(Ok(value)) => found.push(value.get()),
-            Some(Err(error)) => return (found, Some(error.to_string())),
-            None => return (found, Some("the array is not closed".to_owned())),
-        }
-        rest = rest[values.byte_offset()..].trim_start();
-        match rest.strip_prefix(',') {
-            Some(after) => rest = after,
-            None if rest.starts_with(']') => {}
-            None => return (found, Some("expected a comma or the end of the array".to_owned())),
+    }
+}
+
+/// Reads a JSON array or `null`. Leaves `rest` behind it, or at the error.
+fn read_export<'a>(rest: &mut &'a str, found: &mut Vec<&'a str>) -> Result<(), String> {
+    if skip(rest, "null") {
+        return Ok(());
+    }
+    if !skip(rest, "[") {
+        return Err("not an array of silences, as `silence query -o json` writes it".to_owned());
+    }
+
+    while !skip(rest, "]") {
+        let mut values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
+        let value = values.next().ok_or("the array is not closed")?;
+        found.push(
+            value.map_err(|error| format!("{error} of the silence that begins there"))?.get(),
+        );
+
+        *rest = &rest[values.byte_offset()..];
+        if !skip(rest, ",") && !rest.starts_with(']') {
+            return Err("expected a comma or the end of the array".to_owned());
         }
     }
+    Ok(())
+}
+
+/// Skips white space, and `token` if it follows.
+fn skip(rest: &mut &str, token: &str) -> bool {
+    *rest = rest.trim_start();
+    rest.strip_prefix(token).map(|after| *rest = after).is_some()
 }
 
 /// Posts one and tells its id; with an id that the server does not know it is a new one.
@@ -201,5 +223,12 @@ mod tests {
         check("{}", &[], false);
         check("", &[], false);
         check("nonsense", &[], false);
+    }
+
+    #[test]
+    fn exports_may_be_concatenated_and_have_byte_order_marks() {
+        check("\u{feff}[1]\r\n\u{feff}[2,3]null\n[][4]\n", &["1", "2", "3", "4"], true);
+        check("\u{feff}", &[], false);
+        assert!(elements("[1]\n\n,[2]").1.unwrap().starts_with("line 3: not an array"));
     }
 }

@@ -84,6 +84,15 @@ impl Body {
         self
     }
 
+    /// The bytes of a [`Body::full`] that is not sent yet; otherwise none.
+    #[must_use]
+    pub fn peek(&self) -> &[u8] {
+        match &self.source {
+            Source::Full(Some(bytes)) => bytes,
+            _ => &[],
+        }
+    }
+
     fn of(source: Source) -> Self {
         Self { source, held: None, ends: None }
     }

@@ -190,6 +190,8 @@ impl<H: Handler> Server<H> {
         peer: Peer,
         activity: &Arc<Activity>,
     ) -> Result<Response<Body>, Infallible> {
+        let post =
+            (request.method() == Method::POST).then(|| (request.uri().clone(), peer.address));
         activity.begin_answer(!request.body().is_end_stream());
         let is_head = request.method() == Method::HEAD;
         let answer = match &self.settings.gate {
@@ -211,6 +213,9 @@ impl<H: Handler> Server<H> {
             },
         };
         let answer = if is_head { without_body(answer) } else { answer };
+        if let Some((uri, address)) = post.filter(|_| answer.status().as_u16() >= 400) {
+            self.handler.post_refused(uri.path(), address, &answer);
+        }
         Ok(answer.map(|body| body.with_ending(Arc::clone(activity))))
     }
 }

@@ -10,7 +10,10 @@ pub fn read_file(path: &Path) -> io::Result<String> {
     decode(std::fs::read(path)?)
 }
 
-fn decode(bytes: Vec<u8>) -> io::Result<String> {
+/// Decodes the content of a file as [`read_file`] does. A byte order mark stays in the text.
+/// # Errors
+/// When it is neither UTF-8 nor UTF-16.
+pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
     let unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
         Some([0xff, 0xfe]) => u16::from_le_bytes,
         Some([0xfe, 0xff]) => u16::from_be_bytes,

@@ -30,6 +30,8 @@ const REASONS_MAX: usize = 100;
 pub struct Posted {
     /// Why alerts were refused: the limit of alerts, then the first hundred reasons in the order of the batch. All other alerts are stored.
     pub invalid: Vec<String>,
+    /// Whether a limit is among the reasons.
+    pub is_limited: bool,
     /// The batch is in memory, but neither on disk nor on a peer as promised.
     pub degraded: bool,
 }
@@ -82,7 +84,9 @@ pub(in crate::engine) async fn post(
         admission
     };
     let (admission, outcome) = shared.cluster.write(Need::Alerts, write).await;
-    posted.invalid.splice(..0, admission.report());
+    let limits = admission.report();
+    posted.is_limited = !limits.is_empty();
+    posted.invalid.splice(..0, limits);
     posted.degraded = outcome.degraded.is_some();
     posted
 }

@@ -99,19 +99,32 @@ pub(crate) async fn post(
     show(app, request, text, Some(found), StatusCode::BAD_REQUEST)
 }
 
+/// The silences of one or more exports, each of which may have a byte order mark.
+fn exported(text: &str) -> Result<Vec<Value>, String> {
+    const NO_LIST: &str = "This is not a list of silences";
+
+    // No line of JSON begins inside a string.
+    let text = text.trim_start_matches('\u{feff}').replace("\n\u{feff}", "\n");
+    if text.is_empty() {
+        return Err(NO_LIST.to_owned());
+    }
+
+    let mut silences = Vec::new();
+    for export in serde_json::Deserializer::from_str(&text).into_iter() {
+        match export.map_err(|error| error.to_string())? {
+            Value::Array(list) => silences.extend(list),
+            one @ Value::Object(_) => silences.push(one),
+            Value::Null => {}
+            _ => return Err(NO_LIST.to_owned()),
+        }
+    }
+    Ok(silences)
+}
+
 fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
-    let list = match serde_json::from_str(text) {
-        Ok(Value::Array(list)) => list,
-        Ok(one @ Value::Object(_)) => vec![one],
-        Ok(_) => {
-            return ImportedText {
-                mistake: "This is not a list of silences".to_owned(),
-                ..ImportedText::default()
-            };
-        }
-        Err(error) => {
-            return ImportedText { mistake: error.to_string(), ..ImportedText::default() };
-        }
+    let list = match exported(text) {
+        Ok(list) => list,
+        Err(mistake) => return ImportedText { mistake, ..ImportedText::default() },
     };
     if list.len() > SILENCES_MAX {
         let mistake = format!("{} silences are more than {SILENCES_MAX} at once", list.len());
@@ -186,4 +199,16 @@ fn show(
     let ImportedText { mistake, ready, ended, known, wrong } = found.unwrap_or_default();
     let f = Frame::new(app, request, "form", "cluster");
     page_with(request, status, &ImportPage { f, text, mistake, looked, ready, ended, known, wrong })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exports_may_be_concatenated_and_have_byte_order_marks() {
+        assert_eq!(exported("\u{feff}[{}]\r\n\u{feff}[{},{}] null {}").unwrap().len(), 4);
+        assert!(exported("[{}]\n]").unwrap_err().contains("line 2"));
+        assert!(exported("").is_err());
+    }
 }

@@ -12,20 +12,20 @@ use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port};
 
 /// A configuration that notifies nobody.
-pub(super) const QUIET: (&str, &str) =
+pub(crate) const QUIET: (&str, &str) =
     ("alertmanager.yml", "route: {receiver: none}\nreceivers: [{name: none}]\n");
 
-pub(super) struct Pod {
-    pub(super) port: u16,
-    pub(super) gossip: u16,
-    pub(super) command: Command,
+pub(crate) struct Pod {
+    pub(crate) port: u16,
+    pub(crate) gossip: u16,
+    pub(crate) command: Command,
     process: Option<Process>,
-    pub(super) directory: TempDir,
+    pub(crate) directory: TempDir,
 }
 
 impl Pod {
     /// One with these files that does not run yet.
-    pub(super) fn new(files: &[(&str, &str)]) -> Self {
+    pub(crate) fn new(files: &[(&str, &str)]) -> Self {
         // On the file system of the program, so that it can be linked.
         let directory = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("writable");
         let (port, gossip, mut command) = (free_port(), free_port(), tocsin());
@@ -39,42 +39,42 @@ impl Pod {
     }
 
     /// Replaces a file in one step.
-    pub(super) fn write(&self, name: &str, text: &str) {
+    pub(crate) fn write(&self, name: &str, text: &str) {
         let [path, new] = [name, "new"].map(|name| self.directory.path().join(name));
         std::fs::create_dir_all(path.parent().expect("inside")).expect("writable");
         std::fs::write(&new, text).expect("writable");
         std::fs::rename(new, path).expect("writable");
     }
 
-    pub(super) fn start(&mut self) {
+    pub(crate) fn start(&mut self) {
         self.process = Some(Process::start(&format!("pod :{}", self.port), &mut self.command));
     }
 
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.process.take().expect("runs").kill();
     }
 
     /// How many lines of its log have this text.
-    pub(super) fn logged(&self, text: &str) -> usize {
+    pub(crate) fn logged(&self, text: &str) -> usize {
         let lines = self.process.as_ref().expect("runs").output();
         lines.iter().filter(|line| line.contains(text)).count()
     }
 
     /// The body of an answer; empty without one.
-    pub(super) fn get(&self, path: &str) -> String {
+    pub(crate) fn get(&self, path: &str) -> String {
         http::get(self.port, path).map(|answer| answer.body).unwrap_or_default()
     }
 
-    pub(super) fn json(&self, path: &str) -> Value {
+    pub(crate) fn json(&self, path: &str) -> Value {
         serde_json::from_str(&self.get(path)).unwrap_or_default()
     }
 
-    pub(super) fn post(&self, path: &str, body: &Value) -> Answer {
+    pub(crate) fn post(&self, path: &str, body: &Value) -> Answer {
         http::post_json(self.port, path, &body.to_string()).expect("answers")
     }
 
     /// Runs amtool with the pod's directory and variables: its exit code and all that it said.
-    pub(super) fn amtool(&self, words: &str) -> (Option<i32>, String) {
+    pub(crate) fn amtool(&self, words: &str) -> (Option<i32>, String) {
         let mut command = tocsin();
         command.envs(self.command.get_envs().filter_map(|(name, value)| Some((name, value?))));
         command.current_dir(&self.directory).arg("amtool").args(words.split(' '));
@@ -84,13 +84,13 @@ impl Pod {
         (output.status.code(), String::from_utf8_lossy(&said).into_owned())
     }
 
-    pub(super) fn reload(&self) -> Answer {
+    pub(crate) fn reload(&self) -> Answer {
         http::post_json(self.port, "/-/reload", "").expect("answers")
     }
 }
 
 /// A cluster of three with the same files; `more` adds flags and variables.
-pub(super) fn cluster(
+pub(crate) fn cluster(
     files: &[(&str, &str)],
     more: impl Fn(&mut Command) -> &mut Command,
 ) -> [Pod; 3] {
@@ -106,13 +106,13 @@ pub(super) fn cluster(
 
 /// Waits until something holds on every pod.
 #[track_caller]
-pub(super) fn until(pods: &[Pod], what: &str, holds: impl Fn(&Pod) -> bool) {
+pub(crate) fn until(pods: &[Pod], what: &str, holds: impl Fn(&Pod) -> bool) {
     eventually(what, Duration::from_secs(20), || pods.iter().all(&holds).then_some(()));
 }
 
 /// Waits until these pods are ready and are all that is live in their cluster.
 #[track_caller]
-pub(super) fn until_joined(pods: &[Pod]) {
+pub(crate) fn until_joined(pods: &[Pod]) {
     until(pods, "the pods are one cluster", |pod| {
         let peers = pod.json("/api/v2/status")["cluster"]["peers"].as_array().map(Vec::len);
         peers == Some(pods.len()) && pod.get("/-/ready") == "OK"
