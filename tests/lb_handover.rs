@@ -365,3 +365,20 @@ fn rights_are_given_up_where_there_are_any() {
         assert_eq!(status.contains("NoNewPrivs:\t1"), root);
     }
 }
+
+#[test]
+fn an_upgrade_names_the_added_servers_that_it_drops() {
+    let node = Sink::start();
+    let balancer = Balancer::start(&[node.port]);
+    let first = balancer.pid();
+    balancer.say(&format!("add server b/extra 127.0.0.1:{}", node.port));
+
+    balancer.say("upgrade");
+    eventually("a new process answers", Duration::from_secs(20), || {
+        balancer.try_pid().filter(|pid| *pid != first)
+    });
+    eventually("the server is named", Duration::from_secs(20), || {
+        let events = http::get(balancer.stats, "/api/v1/events").ok()?.body;
+        events.contains("b/extra was added at run time").then_some(())
+    });
+}

@@ -29,6 +29,10 @@ pub struct StatsOptions {
     pub alias: Vec<String>,
     /// Further targets of `/metrics`.
     pub metrics_alias: Vec<String>,
+    /// Whether metrics need no password, although the page does.
+    pub public_metrics: bool,
+    /// Further targets of `/-/healthy`.
+    pub health_alias: Vec<String>,
     /// Names under which the listener answers; empty for any.
     pub hosts: Vec<String>,
     /// Whether addresses are shown.
@@ -50,6 +54,8 @@ impl Default for StatsOptions {
             users_only: false,
             alias: Vec::new(),
             metrics_alias: Vec::new(),
+            public_metrics: false,
+            health_alias: Vec::new(),
             hosts: Vec::new(),
             legends: true,
             haproxy_metrics: true,
@@ -80,7 +86,9 @@ impl StatsOptions {
         keys.refuse(!self.uri.starts_with('/'), "uri must begin with /");
         keys.texts("alias", &mut self.alias);
         keys.texts("metrics_alias", &mut self.metrics_alias);
-        let mut aliases = self.alias.iter().chain(&self.metrics_alias);
+        keys.flag("public_metrics", &mut self.public_metrics);
+        keys.texts("health_alias", &mut self.health_alias);
+        let mut aliases = self.alias.iter().chain(&self.metrics_alias).chain(&self.health_alias);
         let is_odd = aliases.any(|alias| !alias.starts_with('/'));
         keys.refuse(is_odd, "an alias must begin with /");
         keys.texts("hosts", &mut self.hosts);

@@ -282,6 +282,12 @@ fn page(out: &mut String, stats: &StatsSection) {
     if !proxy.stats.users.is_empty() {
         let realm = proxy.stats.realm.as_deref().unwrap_or("HAProxy Statistics");
         let _ = writeln!(out, "  basic_auth: {}", users(&proxy.stats.users, realm));
+        if proxy.public_metrics {
+            out.push_str("  public_metrics: true\n");
+        }
+    }
+    if let Some(path) = &proxy.monitor_uri {
+        let _ = writeln!(out, "  health_alias: [{}]", quoted(path));
     }
     // Our own path has no query.
     match proxy.stats.uri.as_deref().unwrap_or("/haproxy?stats") {

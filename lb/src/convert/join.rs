@@ -2,7 +2,9 @@
 
 use super::bind::BindLine;
 use super::line::{Left, LeftKind};
-use super::proxy::{Auth, Connections, ForwardForOption, Proxy, SectionKind, TWO_LISTS};
+use super::proxy::{
+    Auth, Connections, ForwardForOption, OWN_HEALTH, Proxy, SectionKind, TWO_LISTS,
+};
 use super::{Nodes, Settings};
 
 /// Why a page is left out.
@@ -23,6 +25,9 @@ pub(super) fn page(proxies: &mut Vec<Proxy>) -> (StatsSection, Vec<Left>) {
         let answers = p.stats.enabled || !p.metrics.is_empty();
         answers && p.servers.is_empty() && p.default_backend.is_none()
     };
+    let fronts = proxies.iter().filter(|p| p.kind != SectionKind::Backend);
+    let monitored: Vec<_> = fronts.filter(|p| p.monitor_uri.is_some()).cloned().collect();
+
     let (mut pages, others): (Vec<_>, _) = std::mem::take(proxies).into_iter().partition(is_page);
     *proxies = others;
     let (mut stats, mut left) = (StatsSection::default(), Vec::new());
@@ -49,7 +54,30 @@ pub(super) fn page(proxies: &mut Vec<Proxy>) -> (StatsSection, Vec<Left>) {
             left.push(page.note(LeftKind::Traffic, TWO_LISTS));
         }
     }
+
+    left.extend(lost_monitors(&monitored, stats.page.as_ref()));
+    left.extend(stats.page.as_ref().and_then(guarded_metrics));
     (stats, left)
+}
+
+/// Only the page's section keeps its `monitor-uri`.
+fn lost_monitors(monitored: &[Proxy], page: Option<&Proxy>) -> Vec<Left> {
+    let others = monitored.iter().filter(|proxy| page.is_none_or(|page| page.at != proxy.at));
+    let mut lines: Vec<_> = others.map(|proxy| proxy.monitor_at.clone()).collect();
+    // Sections may share the line of their `defaults`.
+    lines.dedup();
+
+    let left =
+        |(number, line)| Left { number, line, why: OWN_HEALTH.to_owned(), kind: LeftKind::Traffic };
+    lines.into_iter().map(left).collect()
+}
+
+/// Reports metrics that get the page's password because lines were left out.
+fn guarded_metrics(page: &Proxy) -> Option<Left> {
+    let why = "its metrics need the page's password, unless you set stats.public_metrics";
+    let is_guarded =
+        !page.metrics.is_empty() && !page.public_metrics && !page.stats.users.is_empty();
+    (is_guarded && page.lacks).then(|| page.note(LeftKind::Adapted, why))
 }
 
 /// Where all sections log: what those say that have clients. Without any, requests were not logged, and only what happens to servers is logged.
@@ -308,5 +336,30 @@ mod tests {
     fn there_is_one_page() {
         let more = "listen more\n bind :8405\n stats enable";
         check_page(more, "bind: [\":8404\"]", Some((LeftKind::Traffic, "one stats page")));
+    }
+
+    #[test]
+    fn metrics_need_a_password_only_where_they_did() {
+        let metrics = "http-request use-service prometheus-exporter if { path /metrics }";
+        let auth = "http-request auth unless { http_auth(u) }";
+        let public = "public_metrics: true";
+        let guarded = "}}\n  uri:";
+
+        check_page(&format!("stats auth a:b\n {metrics}"), public, None);
+        check_page(&format!("{metrics}\n {auth}"), public, None);
+        check_page(&format!("{auth}\n {metrics}"), guarded, None);
+
+        let denied =
+            format!("stats auth a:b\n http-request deny if {{ src 10.0.0.1 }}\n {metrics}");
+        check_page(&denied, guarded, Some((LeftKind::Adapted, "stats.public_metrics")));
+    }
+
+    #[test]
+    fn a_monitor_path_is_kept_beside_the_page_and_reported_elsewhere() {
+        let reported = Some((LeftKind::Traffic, OWN_HEALTH));
+        check_page("monitor-uri /health", "health_alias: [\"/health\"]", None);
+        check_page("monitor-uri /health\n monitor fail if TRUE", "", reported);
+        check_page("frontend m\n bind :8405\n monitor-uri /health", "", reported);
+        check("monitor-uri /health", "", "", reported);
     }
 }

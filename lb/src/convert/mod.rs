@@ -157,7 +157,12 @@ impl Reader {
                 Section::Global => self.global.line(words),
                 Section::Defaults | Section::Proxy => {
                     let proxy = open(self.section, &mut self.defaults, &mut self.proxies);
-                    proxy.map_or(Ok(()), |proxy| proxy.line(words, &self.global))
+                    proxy.map_or(Ok(()), |proxy| {
+                        if let ["monitor-uri", ..] = words {
+                            proxy.monitor_at = (number, line.to_owned());
+                        }
+                        proxy.line(words, &self.global)
+                    })
                 }
                 Section::Users => user(words, self.global.lists.last_mut()),
                 Section::Unneeded => harmless("its section is not needed here"),

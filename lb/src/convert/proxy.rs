@@ -37,6 +37,11 @@ pub(super) struct Proxy {
     pub(super) acls: Vec<(String, String)>,
     /// Paths at which it answers with HAProxy's metrics.
     pub(super) metrics: Vec<String>,
+    /// Whether the exporter comes before any `http-request auth`; `stats auth` does not cover it.
+    pub(super) public_metrics: bool,
+    pub(super) monitor_uri: Option<String>,
+    /// Number and text of the line `monitor-uri`.
+    pub(super) monitor_at: (usize, String),
     pub(super) is_disabled: bool,
     /// Whether it logs where the section `global` says.
     pub(super) logs_globally: bool,
@@ -87,6 +92,9 @@ fn is_understood(test: &[&str]) -> bool {
 fn is_path(text: &str) -> bool {
     text.starts_with('/') && !text.contains(' ')
 }
+
+/// Why a monitor path is left out.
+pub(super) const OWN_HEALTH: &str = "/-/healthy and /-/ready answer on the page's port";
 
 /// Why one list of users is left out.
 pub(super) const TWO_LISTS: &str = "clients would need a password of two lists";
@@ -284,6 +292,8 @@ impl Proxy {
                     _ => return traffic("metrics are for all who ask for their path"),
                 };
                 self.metrics.push(path.to_owned());
+                // An earlier line that was left out may have kept clients away.
+                self.public_metrics |= self.auth.is_none() && !self.lacks;
             }
             ["http-request", "set-header", name, proto @ ("http" | "https"), rest @ ..]
                 if name.eq_ignore_ascii_case("x-forwarded-proto") =>
@@ -305,9 +315,10 @@ impl Proxy {
             ["cookie" | "stick" | "stick-table" | "appsession", ..] => {
                 return adapted(NOT_TIED);
             }
-            ["monitor-uri", ..] => {
-                return traffic("/-/healthy and /-/ready answer on the page's port");
+            ["monitor-uri", path] if is_path(path) && !path.contains(['?', ';']) => {
+                self.monitor_uri = Some((*path).to_owned());
             }
+            ["monitor-uri" | "monitor", ..] => return traffic(OWN_HEALTH),
             // Without a condition it is for all.
             ["use_backend", name] => {
                 self.default_backend = Some((*name).to_owned());

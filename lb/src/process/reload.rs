@@ -5,31 +5,32 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use crate::backend::{Backend, Server, resolve};
 use crate::config::{BackendOptions, CheckOptions, Config, LogTo, ServerOptions};
-use crate::error::LbError;
+use crate::error::{LbError, report};
 use crate::log::sink::Sink;
 use crate::operate::{page, socket};
 use crate::process::start::{load, raise_descriptors};
 use crate::state::proxies::Topology;
 use crate::state::{Balancer, saved};
 
-/// Reads the configuration again and swaps it in.
+/// Reads the configuration again and swaps it in. Returns warnings.
 /// # Errors
 /// Why nothing was changed.
-pub(crate) fn reload(lb: &Arc<Balancer>, who: &str) -> Result<(), LbError> {
+pub(crate) fn reload(lb: &Arc<Balancer>, who: &str) -> Result<Vec<String>, LbError> {
     let flags = lb.process.flags.as_ref().ok_or(LbError::NoServers)?;
     let result = load(flags).and_then(|mut config| {
         if lb.process.is_service {
             raise_descriptors(&mut config);
         }
-        swap(lb, config)
+        swap(lb, config, who)
     });
     lb.process.reloaded.store(result.is_ok(), Relaxed);
     match &result {
-        Ok(()) => {
+        Ok(_) => {
             tracing::info!("configuration loaded");
             lb.remember(who, "configuration loaded".to_owned());
         }
         Err(error) => {
+            let error = report(error);
             tracing::error!(error = %error, "configuration was not loaded, the old one stays");
             lb.remember(who, format!("configuration was not loaded: {error}"));
         }
@@ -38,7 +39,7 @@ pub(crate) fn reload(lb: &Arc<Balancer>, who: &str) -> Result<(), LbError> {
 }
 
 /// Replaces the proxies by those of `config`.
-fn swap(lb: &Arc<Balancer>, config: Config) -> Result<(), LbError> {
+fn swap(lb: &Arc<Balancer>, config: Config, who: &str) -> Result<Vec<String>, LbError> {
     let _one_at_a_time = lb.changing();
     let old = lb.topology.load_full();
     if let Some(what) = needs_handover(&old.config, &config) {
@@ -91,7 +92,7 @@ fn swap(lb: &Arc<Balancer>, config: Config) -> Result<(), LbError> {
     switch_socket(lb, &old.config, &topology.config, socket);
     lb.admission.freed.notify_waiters();
     lb.changed.notify_one();
-    Ok(())
+    Ok(lb.warn_of_dropped(&old.added_servers(), who))
 }
 
 /// Files are opened again at each reload, so that they can be moved away before.

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::backend::{Server, resolve};
 use crate::checks::{peer, probe, watchdog};
 use crate::config::{Config, Flags, Global};
-use crate::error::LbError;
+use crate::error::{LbError, report};
 use crate::http::watch::Fired;
 use crate::log::access::AccessLog;
 use crate::log::sink;
@@ -261,12 +261,13 @@ async fn obey(lb: Arc<Balancer>, mut orders: mpsc::Receiver<Order>) {
         // Who asked may have gone.
         match command {
             Command::Reload => {
-                let _ = outcome.send(reload::reload(&lb, &who).map_err(|e| e.to_string()));
+                let _ = outcome.send(reload::reload(&lb, &who).map_err(|e| report(&e)));
             }
             Command::HandOver => {
                 let lb = lb.clone();
                 tokio::spawn(async move {
-                    let _ = outcome.send(hand_over(&lb, &who).await.map_err(|e| e.to_string()));
+                    let result = hand_over(&lb, &who).await.map(|()| Vec::new());
+                    let _ = outcome.send(result.map_err(|e| e.to_string()));
                 });
             }
         }

@@ -21,8 +21,8 @@ pub(crate) struct Order {
     pub command: Command,
     /// Who asks, for the events.
     pub who: String,
-    /// Where its sender waits for the outcome: nothing, or why it was not done.
-    pub outcome: oneshot::Sender<Result<(), String>>,
+    /// Where its sender waits for the outcome: warnings, or why it was not done.
+    pub outcome: oneshot::Sender<Result<Vec<String>, String>>,
 }
 
 /// Where commands are sent to.
@@ -36,10 +36,14 @@ impl Commands {
         (Commands(sender), orders)
     }
 
-    /// Has a command carried out.
+    /// Has a command carried out, and returns its warnings.
     /// # Errors
     /// Why it was not, in words for people.
-    pub(crate) async fn carry_out(&self, command: Command, who: &str) -> Result<(), String> {
+    pub(crate) async fn carry_out(
+        &self,
+        command: Command,
+        who: &str,
+    ) -> Result<Vec<String>, String> {
         let (outcome, done) = oneshot::channel();
         let order = Order { command, who: who.to_owned(), outcome };
         let over = || "the balancer stops".to_owned();

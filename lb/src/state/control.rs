@@ -6,6 +6,8 @@ use std::sync::{Arc, MutexGuard};
 
 use crate::backend::{AdminState, Backend, Server, ServerTarget, resolve};
 use crate::config::{ServerOptions, is_host_port, is_name};
+use crate::error::report;
+use crate::http::tls;
 use crate::http::watch::Fired;
 use crate::log::sink::Severity;
 use crate::state::Balancer;
@@ -308,6 +310,10 @@ impl Balancer {
         if !is_name(name) || !is_host_port(address) || options.weight > 256 {
             return Err(bad("'server' expects <name> and <addr>[:<port>] as arguments."));
         }
+        if let Some(settings) = &options.tls {
+            tls::client(settings, address).map_err(|error| Refused::Bad(report(&error)))?;
+        }
+
         let options = ServerOptions { disabled: true, ..options };
         let id = backend.servers.iter().map(|s| s.id).max().unwrap_or(0) + 1;
         let check = backend.options.check.clone();
@@ -318,6 +324,19 @@ impl Balancer {
         self.replace_servers(&backend, servers, &one_at_a_time);
         self.event(Severity::Notice, who, format!("server {path} added"));
         Ok(())
+    }
+
+    /// Logs and returns a warning for each of the earlier [`Topology::added_servers`] that is gone.
+    pub(crate) fn warn_of_dropped(&self, added: &[String], who: &str) -> Vec<String> {
+        let warn = |path| {
+            let text = format!(
+                "server {path} was added at run time and is dropped: add it to the configuration file to keep it"
+            );
+            tracing::warn!("{text}");
+            self.remember(who, text.clone());
+            text
+        };
+        added.iter().filter(|path| self.server(path).is_err()).map(warn).collect()
     }
 
     /// Removes a server that is in maintenance and idle.

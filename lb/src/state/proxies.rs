@@ -210,6 +210,17 @@ impl Topology {
         Topology { config, frontends, backends, stats_id, stats_binds, stats_users }
     }
 
+    /// `BACKEND/SERVER` of each server that is not in the configuration.
+    pub(crate) fn added_servers(&self) -> Vec<String> {
+        let mut added = Vec::new();
+        for backend in &self.backends {
+            let is_added = |name: &&str| backend.options.servers.iter().all(|s| s.name != *name);
+            let names = backend.servers.iter().map(|server| server.name()).filter(is_added);
+            added.extend(names.map(|name| format!("{}/{name}", backend.options.name)));
+        }
+        added
+    }
+
     /// What a frontend has become, as the state they share tells; None if it is no more.
     pub(crate) fn successor(&self, frontend: &Frontend) -> Option<&Arc<Frontend>> {
         self.frontends.iter().find(|f| Arc::ptr_eq(&f.state, &frontend.state))

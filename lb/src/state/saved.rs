@@ -14,6 +14,7 @@ pub(crate) fn of(lb: &Balancer) -> Value {
     json!({
         "frontends": topology.frontends.iter().map(|f| frontend(f)).collect::<Vec<_>>(),
         "backends": topology.backends.iter().map(|b| backend(b, now_ms)).collect::<Vec<_>>(),
+        "added_servers": topology.added_servers(),
         "stats": counters(&lb.stats.counters),
         "maxconn": lb.admission.maxconn.load(std::sync::atomic::Ordering::Relaxed),
         "configured_maxconn": topology.config.global.maxconn,
@@ -90,6 +91,11 @@ pub(crate) fn restore(lb: &Balancer, state: &Value) {
             }
         }
     }
+
+    let added: Vec<String> =
+        serde_json::from_value(state["added_servers"].clone()).unwrap_or_default();
+    lb.warn_of_dropped(&added, "upgrade");
+
     restore_counters(&lb.stats.counters, &state["stats"]);
     if let Some(maxconn) = changed(state, "maxconn", topology.config.global.maxconn) {
         lb.admission.maxconn.store(maxconn, std::sync::atomic::Ordering::Relaxed);

@@ -145,26 +145,26 @@ fn stats_admin_changes_nothing_without_the_token() {
     let status = || m.lb.field("n1", "status");
     let before = eventually("it is up", || Some(status()).filter(|s| s == "UP"));
     let reply = m.lb.tell("POST /stats", "", form);
-    assert_eq!((reply.status, reply.value("location")), (303, Some("/stats;st=DENY")));
+    assert_eq!((reply.status, reply.value("location")), (303, Some("./stats;st=DENY")));
     assert_eq!(status(), before);
     assert!(m.lb.page("/stats;st=DENY").body.contains("The change was refused"));
     let token = socket(&m.path, "show admin-token").trim().to_owned();
     let bearer = format!("Authorization: Bearer {token}\r\n");
     let foreign = m.lb.tell("POST /stats", &format!("{bearer}Origin: http://evil\r\n"), form);
-    assert_eq!(foreign.value("location"), Some("/stats;st=DENY"));
+    assert_eq!(foreign.value("location"), Some("./stats;st=DENY"));
     // The form that signs in does nothing else.
     let both = m.lb.tell("POST /stats", "", &format!("{form}&token={token}"));
     assert!(both.status == 400 && both.body.contains("Authorization: Bearer"), "{}", both.body);
-    assert_eq!(m.lb.tell("POST /stats", &bearer, form).value("location"), Some("/stats;st=DONE"));
+    assert_eq!(m.lb.tell("POST /stats", &bearer, form).value("location"), Some("./stats;st=DONE"));
     assert!(status().starts_with("DRAIN"));
-    assert_eq!(m.lb.tell("POST /stats", &bearer, form).value("location"), Some("/stats;st=NONE"));
+    assert_eq!(m.lb.tell("POST /stats", &bearer, form).value("location"), Some("./stats;st=NONE"));
     let bogus = m.lb.tell("POST /stats", &bearer, "s=n1&action=bogus&b=alertmanager_backend");
-    assert_eq!(bogus.value("location"), Some("/stats;st=ERRP"));
+    assert_eq!(bogus.value("location"), Some("./stats;st=ERRP"));
     let last = "s=n2&action=maint&b=alertmanager_backend";
-    assert_eq!(m.lb.tell("POST /stats", &bearer, last).value("location"), Some("/stats;st=DENY"));
+    assert_eq!(m.lb.tell("POST /stats", &bearer, last).value("location"), Some("./stats;st=DENY"));
     for other in ["s=n2&action=hdown&b=%233", "s=n2&action=hnolb&b=%233"] {
         let answer = m.lb.tell("POST /stats", &bearer, other);
-        assert_eq!(answer.value("location"), Some("/stats;st=DENY"), "{other}");
+        assert_eq!(answer.value("location"), Some("./stats;st=DENY"), "{other}");
     }
     let path = "PATCH /api/v1/backends/alertmanager_backend/servers/n2";
     for other in ["{\"weight\":0}", "{\"health\":\"down\"}", "{\"state\":\"drain\"}"] {
@@ -178,7 +178,7 @@ fn stats_admin_changes_nothing_without_the_token() {
     let forced = format!("{last}&force=1");
     assert_eq!(
         m.lb.tell("POST /stats", &bearer, &forced).value("location"),
-        Some("/stats;st=DONE")
+        Some("./stats;st=DONE")
     );
 }
 
@@ -187,12 +187,12 @@ fn a_browser_signs_in_once_and_its_forms_carry_a_key() {
     let m = managed(AdminMode::Token, Level::Admin);
     let token = socket(&m.path, "show admin-token").trim().to_owned();
     let origin = "Origin: http://t\r\n";
-    assert!(m.lb.page("/stats").body.contains("<a href=\"/stats;change\">Sign in"));
+    assert!(m.lb.page("/stats").body.contains("<a href=\"./stats;change\">Sign in"));
     assert!(m.lb.page("/stats;change").body.contains("name=\"token\""));
     let wrong = m.lb.tell("POST /stats", origin, "token=wrong");
     assert_eq!(
         (wrong.value("location"), wrong.value("set-cookie")),
-        (Some("/stats;st=DENY"), None)
+        (Some("./stats;st=DENY"), None)
     );
     let signed = m.lb.tell("POST /stats", origin, &format!("token={token}"));
     let cookie = signed.value("set-cookie").unwrap();
@@ -201,9 +201,9 @@ fn a_browser_signs_in_once_and_its_forms_carry_a_key() {
     let page = m.lb.tell("GET /stats", &cookie, "").body;
     let key = page.split("name=\"key\" value=\"").nth(1).unwrap().split('"').next().unwrap();
     let form = "s=n1&action=maint&b=alertmanager_backend";
-    assert_eq!(m.lb.tell("POST /stats", &cookie, form).value("location"), Some("/stats;st=DENY"));
+    assert_eq!(m.lb.tell("POST /stats", &cookie, form).value("location"), Some("./stats;st=DENY"));
     let form = format!("{form}&key={key}");
-    assert_eq!(m.lb.tell("POST /stats", &cookie, &form).value("location"), Some("/stats;st=DONE"));
+    assert_eq!(m.lb.tell("POST /stats", &cookie, &form).value("location"), Some("./stats;st=DONE"));
     assert_eq!(m.lb.field("n1", "status"), "MAINT");
 }
 
@@ -234,8 +234,11 @@ fn the_pages_own_forms_are_told_the_cause() {
         let form = format!("page=1&b=alertmanager_backend&{form}");
         let reply = lb.tell("POST /stats;up?minutes=15", fields, &form);
         let address = reply.value("location").unwrap();
-        assert!(address.starts_with("/stats;up;") && address.ends_with("&minutes=15"), "{address}");
-        let page = lb.page(address).body;
+        assert!(
+            address.starts_with("./stats;up;") && address.ends_with("&minutes=15"),
+            "{address}"
+        );
+        let page = lb.page(&address[1..]).body;
         let result = page.split("role=\"status\">").nth(1).unwrap().split('<').next().unwrap();
         assert!(result.contains(expected), "{form}: {result}");
     }
@@ -245,12 +248,12 @@ fn the_pages_own_forms_are_told_the_cause() {
 fn any_is_haproxys_and_off_is_off() {
     let any = managed(AdminMode::Any, Level::Admin);
     let form = "s=n1&s=n2&action=maint&b=alertmanager_backend";
-    assert_eq!(any.lb.tell("POST /stats", "", form).value("location"), Some("/stats;st=DONE"));
+    assert_eq!(any.lb.tell("POST /stats", "", form).value("location"), Some("./stats;st=DONE"));
     let foreign = any.lb.tell("POST /stats", "Origin: http://evil\r\n", form);
-    assert_eq!(foreign.value("location"), Some("/stats;st=DENY"));
+    assert_eq!(foreign.value("location"), Some("./stats;st=DENY"));
     assert!(any.lb.page("/stats").body.contains("Everybody who reaches this page"));
     let off = managed(AdminMode::Off, Level::Admin);
-    assert_eq!(off.lb.tell("POST /stats", "", form).value("location"), Some("/stats;st=DENY"));
+    assert_eq!(off.lb.tell("POST /stats", "", form).value("location"), Some("./stats;st=DENY"));
     for path in ["/stats", "/stats;change"] {
         assert!(!off.lb.page(path).body.contains("method=\"post\""));
     }

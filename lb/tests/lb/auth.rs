@@ -77,8 +77,8 @@ fn users_may_change_state_where_the_page_asks_for_them() {
     assert_eq!((reply.status, lb.field("n1", "status").as_str()), (401, "UP"));
     assert!(reply.value("www-authenticate").is_some());
     let foreign = post(&format!("{RIGHT}Origin: http://evil.example\r\n"));
-    assert_eq!(foreign.value("location"), Some("/stats;st=DENY"));
-    assert_eq!(post(RIGHT).value("location"), Some("/stats;st=DONE"));
+    assert_eq!(foreign.value("location"), Some("./stats;st=DENY"));
+    assert_eq!(post(RIGHT).value("location"), Some("./stats;st=DONE"));
     assert!(lb.field("n1", "status").starts_with("DRAIN"));
     assert!(lb.page("/api/v1/events").body.contains("ann at 127.0.0.1"));
     let patch = "PATCH /api/v1/backends/alertmanager_backend/servers/n1";
@@ -115,4 +115,24 @@ fn the_page_has_aliases_and_knows_its_names() {
     assert!(lb.page("/haproxy?stats;csv").body.starts_with("# pxname,"));
     let other = Talk::to(lb.stats).ask("GET /stats HTTP/1.1\r\nHost: evil.example\r\n\r\n");
     assert_eq!(other.status, 403);
+}
+
+#[test]
+fn metrics_and_a_monitor_path_may_be_public_beside_a_page_with_users() {
+    let fake = Fake::new(|_| ok("x"));
+    let mut config = config(&[fake.address]);
+    let stats = config.stats.as_mut().unwrap();
+    stats.users = Some(users());
+    stats.users_only = true;
+    stats.public_metrics = true;
+    stats.metrics_alias = vec!["/m".to_owned()];
+    stats.health_alias = vec!["/health".to_owned()];
+    let lb = Lb::start(config);
+
+    for request in ["GET /metrics", "GET /m", "GET /health", "OPTIONS /health"] {
+        assert_eq!(lb.tell(request, "", "").status, 200, "{request}");
+    }
+    for request in ["GET /stats", "GET /stats;csv", "GET /api/v1/status", "POST /metrics"] {
+        assert_eq!(lb.tell(request, "", "").status, 401, "{request}");
+    }
 }

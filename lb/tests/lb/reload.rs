@@ -223,3 +223,36 @@ fn a_request_with_the_token_reloads_and_names_what_is_wrong() {
     assert_eq!(lb.tell("POST /-/reload", &bearer, "").status, 200);
     eventually("the new server answers", || (lb.get("/").body == "2").then_some(()));
 }
+
+#[test]
+fn an_added_server_may_use_tls_and_a_reload_names_it_when_it_is_dropped() {
+    let file = File { directory: tempfile::tempdir().unwrap() };
+    let plain = Fake::new(|_| ok("plain"));
+    let hidden = Fake::new(|_| ok("tls"));
+    let own = crate::tls::pems("node.example");
+    let secure = crate::tls::inner(&hidden, &own, None);
+    let lb = Lb::from_file(&file.write(&[("old", &plain)], ""));
+    let add = |name: &str, words: &str| {
+        file.say(&format!("add server b/{name} {} {words}", secure.address))
+    };
+
+    assert!(add("x", "ssl verify nonr").contains("expects 'none' or 'required'"));
+    assert!(add("x", "verify none").contains("without 'ssl'"));
+    assert!(add("x", "ssl ca-file /nowhere").contains("/nowhere cannot be read"));
+
+    file.say("disable server b/old");
+    let verified = format!("ssl sni str(node.example) ca-file {}", own.certificate.display());
+    for (name, words) in [("lost", "ssl verify none"), ("kept", &verified)] {
+        assert!(add(name, words).contains("New server registered"));
+        file.say(&format!("enable server b/{name}"));
+        assert_eq!(lb.get("/").body, "tls");
+        file.say(&format!("disable server b/{name}"));
+    }
+
+    file.write(&[("kept", &plain)], "");
+    let said = file.say("reload");
+    assert!(said.starts_with("Success=1\n--\nserver b/lost was added at run time"), "{said}");
+    assert!(!said.contains("b/kept") && !said.contains("b/old"), "{said}");
+    assert!(file.say("show events").contains("b/lost was added at run time"));
+    assert_eq!(file.say("reload").trim(), "Success=1");
+}

@@ -41,7 +41,7 @@ fn the_page_and_its_neighbours_answer() {
     assert!(page.body.contains("1 of 1 nodes up") || page.body.contains("0 of 1 nodes up"));
     assert!(page.value("content-security-policy").unwrap().contains("default-src 'none'"));
     assert_eq!(lb.page("/stats;norefresh").value("refresh"), None);
-    assert_eq!(lb.page("/").value("location"), Some("/stats"));
+    assert_eq!(lb.page("/").value("location"), Some("./stats"));
     assert_eq!(lb.page("/nothing").status, 404);
     assert_eq!(lb.page("/-/healthy").status, 200);
     assert_eq!(lb.page("/-/ready").status, 200);
@@ -49,7 +49,7 @@ fn the_page_and_its_neighbours_answer() {
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     assert!(lb.page("/stats?scope=nothing").body.contains("0 of 0"));
     let style = page.body.split("href=\"").nth(1).unwrap().split('"').next().unwrap();
-    assert_eq!(lb.page(style).value("content-type"), Some("text/css; charset=utf-8"));
+    assert_eq!(lb.page(&style[1..]).value("content-type"), Some("text/css; charset=utf-8"));
 }
 
 #[test]
@@ -131,4 +131,22 @@ fn an_answer_that_goes_on_is_no_slow_one() {
         Some((sum(&text, "response")?, sum(&text, "request")?)).filter(|(a, b)| a.min(*b) > 0.0)
     });
     assert!(response <= all - 0.1, "{response} {all}");
+}
+
+#[test]
+fn links_and_redirects_are_relative_to_the_requested_path() {
+    let fake = Fake::new(|_| ok("x"));
+    let mut config = config(&[fake.address]);
+    config.stats.as_mut().unwrap().alias = vec!["/a/b/c?stats".to_owned()];
+    let lb = Lb::start(config);
+
+    for (target, root) in [("/stats", "./"), ("/stats/", "../"), ("/a/b/c?stats", "../../")] {
+        let page = lb.page(&format!("{target};change")).body;
+        assert!(!page.contains("=\"/"), "{page}");
+        assert!(page.contains(&format!("href=\"{root}metrics\"")), "{page}");
+        assert!(page.contains(&format!("action=\"{root}stats\"")), "{page}");
+
+        let reply = lb.tell(&format!("POST {target}"), "", "action=drain");
+        assert_eq!(reply.value("location").unwrap(), format!("{root}stats;st=DENY"));
+    }
 }

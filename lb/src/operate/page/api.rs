@@ -116,7 +116,12 @@ pub(super) async fn write(
     match (request.method, parts.as_slice()) {
         ("POST", ["reload"]) => {
             match lb.process.commands.carry_out(Command::Reload, &credentials.who()).await {
-                Ok(()) => StatsAnswer::json("{\"reloaded\":true}".to_owned()),
+                Ok(warnings) if warnings.is_empty() => {
+                    StatsAnswer::json("{\"reloaded\":true}".to_owned())
+                }
+                Ok(warnings) => {
+                    StatsAnswer::json(json!({"reloaded": true, "warnings": warnings}).to_string())
+                }
                 Err(error) => StatsAnswer::json_error(422, &error),
             }
         }

@@ -78,7 +78,7 @@ fn redirect(address: String) -> StatsAnswer {
 fn result_address(view: &View<'_>, form: &str, outcome: Outcome) -> String {
     let result = format!(";st={}", outcome.code);
     if query_value(form, OWN_FORM).is_empty() {
-        return format!("{}{result}", view.options.uri);
+        return format!("{}{result}", view.page());
     }
     let why = outcome.cause.map(|cause| crate::config::word(&cause)).unwrap_or_default();
     let mut fields = vec![("why", why)];

@@ -37,13 +37,14 @@ pub(super) fn page(forms: &Forms<'_>, rows: &[Row], result: Option<&str>) -> Str
         "warn" => "d89614",
         _ => "cf3a3a",
     };
+    let style = view.link(STYLE_PATH);
     // Title and icon show the state in the browser's tab.
     let _ = write!(
         out,
         "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
          <title>{up} of {all} up \u{b7} Tocsin balancer</title>\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
-         <link rel=\"stylesheet\" href=\"{STYLE_PATH}\">\
+         <link rel=\"stylesheet\" href=\"{style}\">\
          <link rel=\"icon\" href=\"data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' \
          viewBox='0 0 16 16'%3E%3Ccircle cx='8' cy='8' r='7' fill='%23{colour}'/%3E%3C/svg%3E\"></head><body><header>\
          <h1>Tocsin balancer <span class=\"dim\">{}</span></h1></header><main>",
@@ -85,14 +86,15 @@ fn footer(out: &mut String, lb: &Balancer, view: &View<'_>, rows: &[Row]) {
     let fields = info_fields(lb);
     let fact = |name: &str| fields.iter().find(|f| f.name == name).map_or("", |f| f.value.as_str());
     let count = |name: &str, noun: &str| counted(fact(name).parse().unwrap_or(0), noun);
-    let uri = escape(&view.options.uri);
+    let uri = escape(&view.page());
+    let metrics = view.link("/metrics");
     let _ = write!(
         out,
         "<footer><p class=\"dim\">Statistics report for pid {}, up {}, {}, {} of {} connections, {} per second</p>\
          <p class=\"dim\">{} and {} bytes to clients per second, {} % idle, {}, at most {} descriptors</p>\
          <ul class=\"links\"><li><a href=\"{uri};csv;norefresh\">CSV</a></li>\
          <li><a href=\"{uri};json\">JSON</a></li><li><a href=\"{uri};json-schema\">JSON schema</a></li>\
-         <li><a href=\"/metrics\">Metrics</a></li></ul></footer>",
+         <li><a href=\"{metrics}\">Metrics</a></li></ul></footer>",
         std::process::id(),
         spoken(lb.clock.now_ms() / 1000),
         counted(lb.threads.count as u64, "thread"),
@@ -147,7 +149,7 @@ fn navigation(out: &mut String, view: &View<'_>, shown_minutes: usize) {
             out,
             "<form class=\"fields\" method=\"get\" action=\"{}\"><label>Name contains \
              <input name=\"scope\" value=\"{}\" size=\"12\"></label><button>Show</button></form>",
-            escape(&view.options.uri),
+            escape(&view.page()),
             escape(&view.scope),
         );
     }

@@ -6,6 +6,8 @@ use crate::config::StatsOptions;
 
 /// Longest form or JSON text, in bytes.
 const BODY_MAX: usize = 16 << 10;
+/// Bounds the length of relative links.
+const DEPTH_MAX: usize = 32;
 
 #[derive(Clone, Debug)]
 pub(super) struct StatsRequest<'a> {
@@ -15,6 +17,8 @@ pub(super) struct StatsRequest<'a> {
     /// HAProxy's words after `;`.
     pub modifiers: Vec<&'a str>,
     pub query: &'a str,
+    /// See [`depth`].
+    pub depth: usize,
 }
 
 impl<'a> StatsRequest<'a> {
@@ -25,8 +29,20 @@ impl<'a> StatsRequest<'a> {
         let (path, query) = (paths.next().unwrap_or_default(), queries.next().unwrap_or_default());
         let is_page = path.strip_suffix('/').is_some_and(|path| path == options.uri);
         let path = if is_page { &options.uri } else { path };
-        StatsRequest { method, path, modifiers: paths.chain(queries).collect(), query }
+        StatsRequest {
+            method,
+            path,
+            modifiers: paths.chain(queries).collect(),
+            query,
+            depth: depth(target),
+        }
     }
+}
+
+/// How many directories a target is below the root.
+pub(super) fn depth(target: &str) -> usize {
+    let path = target.split_once('?').map_or(target, |(path, _)| path);
+    path.matches('/').count().saturating_sub(1).min(DEPTH_MAX)
 }
 
 /// Whether `Host` names the listener; a port does not matter.

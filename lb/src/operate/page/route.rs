@@ -7,7 +7,7 @@ use pingora_core::protocols::http::v1::server::HttpSession;
 use super::answer::StatsAnswer;
 use super::credentials::{Credentials, password_needed, token_needed};
 use super::form::{Forms, Rights};
-use super::request::{StatsRequest, is_known_host, read_body, unaliased};
+use super::request::{StatsRequest, depth, is_known_host, read_body, unaliased};
 use super::view::View;
 use super::{api, change, html};
 use crate::config::{AdminMode, StatsOptions};
@@ -43,21 +43,50 @@ pub(super) async fn answer(
     }
     let target = unaliased(&options, head.target(raw));
     let request = StatsRequest::parse(&options, head.method(raw), &target);
+    // Browsers resolve links against the alias.
+    let request = StatsRequest { depth: depth(head.target(raw)), ..request };
     let Some(body) = read_body(session).await else {
         let answer = StatsAnswer::text(303, "form too large");
-        return answer.with("Location", format!("{};st=EXCD", options.uri));
+        return answer.with("Location", format!("{};st=EXCD", View::of(&options, &request).page()));
     };
     let credentials = Credentials::read(head, raw, client.ip(), users.as_deref()).await;
-    let is_health = matches!(request.path, "/-/healthy" | "/-/ready");
+
+    if let Some(answer) = public(lb, &options, &request) {
+        return answer;
+    }
     if let Some(users) = users
         && options.users_only
-        && !is_health
         && credentials.user.is_none()
         && !credentials.has_token(lb)
     {
         return password_needed(&users);
     }
     route(lb, &options, &request, &credentials, &body).await
+}
+
+/// The answer to a request that needs no password.
+fn public(
+    lb: &Balancer,
+    options: &StatsOptions,
+    request: &StatsRequest<'_>,
+) -> Option<StatsAnswer> {
+    Some(match request.path {
+        // For any method, as HAProxy's `monitor-uri`: its checks send OPTIONS.
+        path if options.health_alias.iter().any(|alias| alias == path) => {
+            StatsAnswer::text(200, "OK")
+        }
+        _ if !matches!(request.method, "GET" | "HEAD") => return None,
+        "/-/healthy" => StatsAnswer::text(200, "OK"),
+        "/-/ready" => ready(lb),
+        path if options.public_metrics && is_metrics(options, path) => {
+            metrics(lb, options, request.query)
+        }
+        _ => return None,
+    })
+}
+
+fn is_metrics(options: &StatsOptions, path: &str) -> bool {
+    path == "/metrics" || options.metrics_alias.iter().any(|alias| alias == path)
 }
 
 async fn route(
@@ -80,19 +109,13 @@ async fn route(
             api::write(lb, options.admin, request, credentials, body).await
         }
         _ if !is_read => StatsAnswer::text(405, "method not allowed").with("Allow", "GET, HEAD"),
-        "/-/healthy" => StatsAnswer::text(200, "OK"),
-        "/-/ready" => ready(lb),
-        "/metrics" => metrics(lb, options, request.query),
-        path if options.metrics_alias.iter().any(|alias| alias == path) => {
-            metrics(lb, options, request.query)
-        }
+        path if is_metrics(options, path) => metrics(lb, options, request.query),
         path if path == html::STYLE_PATH => {
             StatsAnswer::new(200, "text/css; charset=utf-8", html::STYLE.to_owned())
                 .with("Cache-Control", "public, max-age=31536000, immutable")
         }
-        "/" if options.uri != "/" => {
-            StatsAnswer::text(303, "see the stats page").with("Location", options.uri.clone())
-        }
+        "/" if options.uri != "/" => StatsAnswer::text(303, "see the stats page")
+            .with("Location", View::of(options, request).page()),
         path if path == options.uri => stats(lb, options, request, credentials),
         "/api/v1/config" if !(credentials.has_token(lb) || credentials.user.is_some()) => {
             token_needed(lb, "the configuration", true)

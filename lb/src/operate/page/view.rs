@@ -8,6 +8,8 @@ use crate::operate::query::{encode, query_value};
 #[derive(Clone, Debug)]
 pub(super) struct View<'a> {
     pub options: &'a StatsOptions,
+    /// How many directories the request is below the root.
+    depth: usize,
     /// Proxies are shown whose names contain it.
     pub scope: String,
     /// Minutes that the charts show, if chosen.
@@ -28,6 +30,7 @@ impl<'a> View<'a> {
         let minutes = query_value(request.query, "minutes").parse().ok();
         View {
             options,
+            depth: request.depth,
             scope: query_value(request.query, "scope"),
             minutes: minutes.filter(|minutes| RANGES.contains(minutes)),
             hides_down: has("up"),
@@ -49,6 +52,17 @@ impl<'a> View<'a> {
         view
     }
 
+    /// A relative link to a path of this listener, so that a proxy may serve it under a prefix.
+    pub(super) fn link(&self, path: &str) -> String {
+        let root = if self.depth == 0 { "./".to_owned() } else { "../".repeat(self.depth) };
+        root + path.strip_prefix('/').unwrap_or(path)
+    }
+
+    /// A link to the page without modifiers.
+    pub(super) fn page(&self) -> String {
+        self.link(&self.options.uri)
+    }
+
     pub(super) fn address(&self) -> String {
         self.address_with("", Vec::new())
     }
@@ -61,7 +75,7 @@ impl<'a> View<'a> {
             (self.is_paused, ";norefresh"),
             (self.has_form, ";change"),
         ];
-        let mut address = self.options.uri.clone();
+        let mut address = self.page();
         address.extend(own.iter().filter(|(is_on, _)| *is_on).map(|(_, word)| *word));
         address.push_str(modifiers);
         fields.push(("scope", self.scope.clone()));
@@ -84,7 +98,7 @@ mod tests {
         let again =
             |target| View::of(&options, &StatsRequest::parse(&options, "GET", target)).address();
         let all = "/stats;up;no-maint;norefresh;change?scope=a%3Bb%0D%0A%22&minutes=5";
-        assert_eq!(again(all), all);
-        assert_eq!(again("/stats;st=DONE;x?minutes=7&s=n1"), "/stats");
+        assert_eq!(again(all), format!(".{all}"));
+        assert_eq!(again("/stats;st=DONE;x?minutes=7&s=n1"), "./stats");
     }
 }

@@ -6,7 +6,7 @@ use tocsin_service::duration::parse_duration;
 
 use super::{AdminSession, show};
 use crate::backend::AdminState;
-use crate::config::{Level, ServerOptions};
+use crate::config::{Level, ServerOptions, TlsServer};
 use crate::http::watch::Fired;
 use crate::log::sink::Severity;
 use crate::state::Balancer;
@@ -101,10 +101,11 @@ pub(super) async fn execute(lb: &Balancer, session: &mut AdminSession, words: &[
     let result = match words {
         ["upgrade", ..] => {
             let done = lb.process.commands.carry_out(Command::HandOver, &session.who).await;
-            done.map(|()| String::new()).map_err(Refused::Bad)
+            done.map(|_| String::new()).map_err(Refused::Bad)
         }
         ["reload"] => match lb.process.commands.carry_out(Command::Reload, &session.who).await {
-            Ok(()) => Ok("Success=1".to_owned()),
+            Ok(warnings) if warnings.is_empty() => Ok("Success=1".to_owned()),
+            Ok(warnings) => Ok(format!("Success=1\n--\n{}", warnings.join("\n"))),
             Err(error) => Ok(format!("Success=0\n--\n{error}")),
         },
         ["show", rest @ ..] => Ok(show::show(lb, session.level, rest)),
@@ -261,6 +262,9 @@ fn add(
     let (backend, name) = path.split_once('/').ok_or_else(|| bad("Require 'backend/server'."))?;
     let mut options = ServerOptions { check: false, ..ServerOptions::new(name, address) };
     let mut health = lb.backend(backend)?.options.check.clone();
+    let mut is_tls = false;
+    let mut tls = TlsServer::default();
+
     let mut words = rest.iter();
     while let Some(word) = words.next() {
         let mut number = || {
@@ -278,12 +282,43 @@ fn add(
                 let interval = words.next().and_then(|text| delay(text));
                 health.interval = interval.ok_or_else(|| bad("'inter' expects a delay."))?;
             }
+            "ssl" => is_tls = true,
+            "no-ssl" => is_tls = false,
+            "verify" | "verifyhost" | "sni" | "ca-file" | "crt" => {
+                let value =
+                    words.next().ok_or_else(|| bad(&format!("'{word}' expects a value.")))?;
+                set_tls(&mut tls, word, value)?;
+            }
             other => return Err(Refused::Bad(format!("'{other}' is not supported here."))),
         }
     }
+    if !is_tls && tls != TlsServer::default() {
+        return Err(bad("TLS settings have no effect without 'ssl'."));
+    }
+
+    options.tls = is_tls.then_some(tls);
     options.health = Some(health);
     lb.add_server(backend, options, who)?;
     Ok("New server registered.".to_owned())
+}
+
+fn set_tls(tls: &mut TlsServer, word: &str, value: &str) -> Result<(), Refused> {
+    match (word, value) {
+        ("verify", "none" | "required") => tls.verify = value == "required",
+        ("verify", _) => return Err(bad("'verify' expects 'none' or 'required'.")),
+        ("ca-file", _) => tls.ca = (value != "@system-ca").then(|| value.into()),
+        ("crt", _) => {
+            tls.certificate = Some(value.into());
+            tls.key = Some(value.into());
+        }
+        ("sni", _) => {
+            let name = value.strip_prefix("str(").and_then(|name| name.strip_suffix(')'));
+            tls.server_name = Some(name.ok_or_else(|| bad("'sni' expects str(<name>)."))?.into());
+        }
+        // `verifyhost` counts only without `sni`, as in HAProxy.
+        _ => _ = tls.server_name.get_or_insert_with(|| value.to_owned()),
+    }
+    Ok(())
 }
 
 /// A delay greater than 0; a number without a unit is in milliseconds.

@@ -156,7 +156,7 @@ fn operators_find_haproxys_commands() {
                 "POST /stats HTTP/1.1\r\nHost: t\r\nContent-Type: application/x-www-form-urlencoded\r\n\
                  Content-Length: {}\r\n\r\n{body}", body.len()
             ));
-            stage.fact(format!("{} {:?}", reply.status, reply.value("location")));
+            stage.fact(format!("{} {:?}", reply.status, location(&reply)));
             share(stage);
         })
         .servers(2)
@@ -173,7 +173,7 @@ fn operators_find_haproxys_commands() {
                     "POST /stats HTTP/1.1\r\nHost: t\r\nContent-Type: application/x-www-form-urlencoded\r\n\
                      Content-Length: {}\r\n\r\n{body}", body.len()
                 ));
-                stage.fact(format!("{body}: {} {:?}", reply.status, reply.value("location")));
+                stage.fact(format!("{body}: {} {:?}", reply.status, location(&reply)));
             }
         })
         .servers(2)
@@ -212,4 +212,9 @@ fn operators_find_haproxys_commands() {
         .file(&[("203.0.113.10:9093 check", "203.0.113.10:9093 slowstart 1m check")])
         .twin(&[]),
     ]);
+}
+
+/// Where the answer to a request for `/stats` leads; Tocsin's `Location` is relative.
+fn location(reply: &crate::harness::Reply) -> Option<&str> {
+    reply.value("location").map(|location| location.trim_start_matches('.'))
 }
