@@ -8,6 +8,10 @@ use tocsin_template::{Time, parse_time};
 /// Go's `time.RFC3339`; a fraction may stand behind the seconds.
 const RFC3339: &str = "2006-01-02T15:04:05Z07:00";
 
+/// What scripts write into JSON instead: `date +%FT%T%z`, Python's `str(datetime)`.
+const SCRIPT_LAYOUTS: [&str; 3] =
+    ["2006-01-02T15:04:05Z0700", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05Z0700"];
+
 /// A moment in the zone in which it was written.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Moment(Time);
@@ -45,7 +49,10 @@ impl From<Timestamp> for Moment {
 impl<'de> Deserialize<'de> for Moment {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = std::borrow::Cow::<'de, str>::deserialize(deserializer)?;
-        Self::parse(&text).map_err(serde::de::Error::custom)
+        Self::parse(&text).or_else(|error| {
+            let time = SCRIPT_LAYOUTS.iter().find_map(|layout| parse_time(layout, &text).ok());
+            time.map(Self).ok_or_else(|| serde::de::Error::custom(error))
+        })
     }
 }
 
@@ -86,5 +93,16 @@ mod tests {
         let expected =
             r#"parsing time "bad" as "2006-01-02T15:04:05Z07:00": cannot parse "bad" as "2006""#;
         assert_eq!(Moment::parse("bad"), Err(expected.to_owned()));
+    }
+
+    #[test]
+    fn json_may_have_the_layouts_of_scripts_but_needs_an_offset() {
+        let read = |text: &str| serde_json::from_value::<Moment>(text.into());
+        for text in
+            ["2026-11-22T11:00:00+0100", "2026-11-22 10:00:00.000Z", "2026-11-22 11:00:00+0100"]
+        {
+            assert_eq!(read(text).unwrap().at().to_string(), "2026-11-22T10:00:00Z");
+        }
+        assert!(read("2026-11-22 10:00:00").is_err());
     }
 }
