@@ -2,7 +2,10 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
+use tocsin_service::terminal::printable;
+
 use super::failure::Failure;
+use super::table::printable_with_styles;
 
 /// Where answers and notes go.
 #[derive(Debug)]
@@ -30,10 +33,27 @@ impl Console {
         self.colour
     }
 
+    /// Writes to standard output with control characters escaped: a pipe may end at a terminal too.
+    /// # Errors
+    /// As [`Console::print_raw`].
+    pub(super) fn print(&self, text: &str) -> Result<(), Failure> {
+        self.print_raw(&printable(text))
+    }
+
+    /// As [`Console::print`], but keeps the colours of a table.
+    pub(super) fn print_table(&self, text: &str) -> Result<(), Failure> {
+        if self.colour { self.print_raw(&printable_with_styles(text)) } else { self.print(text) }
+    }
+
+    /// As [`Console::print`], but a file or pipe gets the exact bytes.
+    pub(super) fn print_document(&self, text: &str) -> Result<(), Failure> {
+        if self.is_terminal { self.print(text) } else { self.print_raw(text) }
+    }
+
     /// Writes the text as it is to standard output.
     /// # Errors
     /// When it cannot be written; silent when the reader of a pipe has gone.
-    pub(super) fn print(&self, text: &str) -> Result<(), Failure> {
+    pub(super) fn print_raw(&self, text: &str) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
         match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
@@ -52,6 +72,6 @@ impl Console {
     /// Writes a line to standard error.
     pub(super) fn tell(&self, line: &str) {
         let _nowhere_else_to_say_it =
-            writeln!(std::io::stderr(), "{}", line.trim_end_matches('\n'));
+            writeln!(std::io::stderr(), "{}", printable(line.trim_end_matches('\n')));
     }
 }

@@ -3,7 +3,10 @@
 
 use std::fmt::Write as _;
 
+use tocsin_service::terminal::printable;
+
 const PADDING: usize = 2;
+const RESET: &str = "\x1b[0m";
 
 /// How a cell looks on a terminal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,6 +36,21 @@ impl Style {
     }
 }
 
+/// Escapes the control characters of a text that contains a table, except the table's styles.
+pub(super) fn printable_with_styles(text: &str) -> String {
+    let styles = [Style::Bold, Style::Red, Style::Yellow, Style::Dim].map(Style::code);
+    let is_style = |rest: &str| styles.iter().chain([&RESET]).any(|code| rest.starts_with(code));
+
+    let mut escaped = String::with_capacity(text.len());
+    let mut done = 0;
+    for (at, escape) in text.match_indices('\x1b').filter(|(at, _)| is_style(&text[*at..])) {
+        escaped += &printable(&text[done..at]);
+        escaped += escape;
+        done = at + escape.len();
+    }
+    escaped + &printable(&text[done..])
+}
+
 /// Rows of cells; a cell with a line feed or a tab in it breaks its row, as it does upstream.
 #[derive(Debug, Default)]
 pub(super) struct Table {
@@ -59,6 +77,7 @@ impl Table {
     pub(super) fn row(&mut self, cells: impl IntoIterator<Item = (String, Style)>) {
         let mut line = Vec::new();
         for (text, style) in cells {
+            let text = printable(&text);
             let mut rows = text.split('\n').peekable();
             while let Some(row) = rows.next() {
                 let mut pieces = row.split('\t').peekable();
@@ -124,7 +143,7 @@ impl Table {
         for line in &self.lines[lines] {
             for (at, (cell, style)) in line.iter().enumerate() {
                 let code = if colour && !cell.is_empty() { style.code() } else { "" };
-                let end = if code.is_empty() { "" } else { "\x1b[0m" };
+                let end = if code.is_empty() { "" } else { RESET };
                 let width = widths.get(at).copied().unwrap_or(0);
                 let blanks = width.saturating_sub(cell.chars().count());
                 let _ = write!(text, "{code}{cell}{end}{:blanks$}", ""); // A String takes everything.
@@ -144,6 +163,12 @@ mod tests {
             table.row(row.iter().map(|cell| ((*cell).to_owned(), Style::Plain)));
         }
         table.text(false)
+    }
+
+    #[test]
+    fn only_styles_of_the_table_reach_the_terminal() {
+        let text = Table::new(&["\x1b[31m"]).text(true) + "\x1b[2J";
+        assert_eq!(printable_with_styles(&text), "\x1b[1m\\u001b[31m\x1b[0m  \n\\u001b[2J");
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(super) fn run(flags: &RenderFlags, context: &Context<'_>) -> Result<(), Fail
         Kind::Text => templates.text(&flags.text, &data, now),
         Kind::Html => templates.html(&flags.text, &data, now),
     };
-    context.console.print(&rendered.map_err(Failure::why)?)
+    context.console.print_document(&rendered.map_err(Failure::why)?)
 }
 
 /// The body of a webhook, or a part of one.

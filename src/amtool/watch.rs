@@ -4,6 +4,7 @@ use super::cli::WatchFlags;
 use super::context::Context;
 use super::failure::Failure;
 use super::moment::Moment;
+use super::table::printable_with_styles;
 
 /// To the first line of a terminal, whose screen is made empty; what has scrolled out of it stays.
 const CLEAR: &str = "\x1b[H\x1b[2J";
@@ -16,7 +17,7 @@ pub(super) async fn show(
     ask: impl AsyncFn() -> Result<String, Failure>,
 ) -> Result<(), Failure> {
     if !flags.watch {
-        return context.console.print(&ask().await?);
+        return context.console.print_table(&ask().await?);
     }
     let mut before = None;
     let mut ticks = tokio::time::interval(flags.interval);
@@ -27,7 +28,8 @@ pub(super) async fn show(
                 let now = context.date(&Moment::from(context.now()));
                 let foot =
                     format!("\x1b[2m{now}, again every {:?}; Ctrl-C ends\x1b[0m\n", flags.interval);
-                context.console.print(&format!("{CLEAR}{text}\n{foot}"))?;
+                let text = printable_with_styles(&text);
+                context.console.print_raw(&format!("{CLEAR}{text}\n{foot}"))?;
                 continue;
             }
             Ok(Ok(text)) => {

@@ -396,6 +396,7 @@ async fn request(port: u16, method: &str, path: &str, body: &str) -> std::io::Re
 
 /// Prints for the person at the terminal.
 fn say(text: &str) {
+    let text = tocsin_service::terminal::printable(text);
     let mut out = std::io::stdout().lock();
     let _closed_pipe = writeln!(out, "{text}").and_then(|()| out.flush());
 }

@@ -74,8 +74,8 @@ fn needs_quotes(c: char) -> bool {
 
 /// Control characters, and those that reorder or hide what a terminal shows.
 fn needs_escape(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\u{2028}' | '\u{2029}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
+    tocsin_service::terminal::is_control(c)
+        || matches!(c, '\u{2028}' | '\u{2029}' | '\u{200b}'..='\u{200f}' | '\u{feff}')
 }
 
 /// A quoted string that is both Go's and JSON's form.

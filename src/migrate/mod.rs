@@ -89,6 +89,7 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
 
 /// A line for the reader.
 fn say(text: &str) {
+    let text = tocsin_service::terminal::printable(text);
     let _closed_pipe = writeln!(std::io::stdout(), "{text}");
 }
 

@@ -17,6 +17,7 @@ pub mod sim;
 pub mod size;
 pub mod systemd;
 pub mod throttle;
+pub mod terminal;
 pub mod trust;
 pub mod web;
 pub mod wire;

@@ -121,7 +121,7 @@ pub(super) fn report(
         Output::Json => go_json(&good).map_err(Failure::why)?,
         output => table(&good, output == Output::Extended, context),
     };
-    context.console.print(&text)?;
+    context.console.print_table(&text)?;
     match count - good.len() {
         0 => Ok(()),
         failed => Err(Failure::Why(format!("couldn't {what} {failed} of {count} alerts"))),

@@ -162,7 +162,5 @@ fn text(preview: &NotificationPreview) -> String {
         lines.push(format!("and {} more groups: add matchers", preview.omitted_groups));
     }
 
-    // Texts of alerts must not control the terminal.
-    let is_unsafe = |letter: char| letter.is_control() && letter != '\t';
-    lines.iter().map(|line| line.replace(is_unsafe, "\u{fffd}") + "\n").collect()
+    lines.into_iter().map(|line| line + "\n").collect()
 }

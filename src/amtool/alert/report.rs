@@ -78,5 +78,5 @@ pub(in crate::amtool) async fn run(
         ];
         table.row(cells.map(|cell| (cell, Style::Plain)));
     }
-    context.console.print(&table.text(context.console.colour()))
+    context.console.print_table(&table.text(context.console.colour()))
 }

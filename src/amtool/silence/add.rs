@@ -27,7 +27,7 @@ pub(in crate::amtool) async fn run(
     }
     if flags.dry_run {
         let alerts = ask(&client, &States::ALL, None, &words, context).await?;
-        return context.console.print(&alerts);
+        return context.console.print_table(&alerts);
     }
     if terms.comment.is_empty() && !flags.no_require_comment {
         return Err("comment required by config: say why with -c".into());

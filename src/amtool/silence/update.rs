@@ -32,7 +32,7 @@ pub(in crate::amtool) async fn run(
     } else {
         super::query::table(updated, context)
     };
-    context.console.print(&text)
+    context.console.print_table(&text)
 }
 
 fn change(

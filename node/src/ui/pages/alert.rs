@@ -14,6 +14,7 @@ use super::history::{self, ShownAttempt};
 use crate::app::{App, HttpRequest};
 use crate::config::preview::NotificationPreview;
 use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
+use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::explanation::AlertFacts;
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
 use crate::ui::parts::group_state::{DueReceiver, GroupState, group_state, upcoming};
@@ -97,7 +98,6 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
         groups.iter().map(|group| Some(&*group.facts.muted.as_ref()?.0)).collect();
     row.held.extend(mutes.and_then(|all| all.first().copied()).map(labels::Held::muted));
     let filters: Vec<String> = matchers.iter().map(ToString::to_string).collect();
-    let amtool: Vec<String> = matchers.iter().map(word).collect();
     let query = link::query(filters.iter().map(|text| ("filter", text.as_str())));
     let json = format!("api/v2/alerts{query}");
     let mut lanes = vec![firing(times.starts_at, times.updated_at, request.now)];
@@ -122,8 +122,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             silence: format!("silences/new?alert={fingerprint}"),
             // The default finds active alerts alone.
             amtool: format!(
-                "amtool alert query --active --silenced --inhibited {}",
-                amtool.join(" ")
+                "amtool alert query --active --silenced --inhibited{}",
+                arguments(matchers.iter().map(word))
             ),
             curl: format!("curl {}", shell(&format!("{}/{json}", engine.external_url()))),
             json,
@@ -225,56 +225,4 @@ pub(super) fn sentence(rule: &tocsin_core::inhibit::Rule) -> String {
         _ => format!(" with the same {}", rule.equal.join(" and ")),
     };
     format!("While {} fires, {}{equal} is inhibited.", rule.source, rule.target)
-}
-
-/// A matcher quoted for a shell, and so that older versions of amtool read it correctly.
-pub(super) fn word(matcher: &Matcher) -> String {
-    let (name, value) = (matcher.name(), matcher.value());
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@%+".contains(&byte);
-    if !name.is_empty() && !value.is_empty() && name.bytes().chain(value.bytes()).all(plain) {
-        return shell(&format!("{name}{}{value}", matcher.op().as_str()));
-    }
-    shell(&matcher.to_string())
-}
-
-/// A text quoted for a shell.
-pub(super) fn shell(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:@%+,=".contains(&byte);
-    if !text.is_empty() && text.bytes().all(plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use tocsin_core::matcher::MatchOp;
-
-    use super::*;
-
-    #[test]
-    fn matchers_are_quoted_where_they_must_be() {
-        for (name, op, value, expected) in [
-            ("job", MatchOp::Equal, "api", "job=api"),
-            ("job", MatchOp::Regex, "a-b", "'job=~a-b'"),
-            ("job", MatchOp::Regex, "a|b\\.c", r#"'job=~"a|b\\.c"'"#),
-            ("job", MatchOp::NotEqual, "", r#"'job!=""'"#),
-            ("odd name", MatchOp::Equal, "x", r#"'"odd name"="x"'"#),
-        ] {
-            assert_eq!(word(&Matcher::new(name, op, value).unwrap()), expected);
-        }
-    }
-
-    #[test]
-    fn shell_words_are_one_word() {
-        for (text, expected) in [
-            ("a-b", "a-b"),
-            ("", "''"),
-            ("a b", "'a b'"),
-            ("it's", "'it'\\''s'"),
-            ("$(x)", "'$(x)'"),
-        ] {
-            assert_eq!(shell(text), expected);
-        }
-    }
 }

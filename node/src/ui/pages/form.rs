@@ -19,10 +19,10 @@ use tocsin_service::clock::time_zone;
 use tocsin_service::duration::format_duration;
 use tocsin_service::web::Body;
 
-use super::alert::{shell, word};
 use super::silences::form as read_form;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::SilenceError;
+use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage};
 use crate::ui::parts::frame::{Frame, page_with, see_other};
 use crate::ui::parts::params::AlertsParams;
@@ -547,12 +547,12 @@ fn amtool(form: &SilenceForm, replaced: Option<&str>) -> String {
     for (name, value) in &form.annotations {
         line += &format!(" --annotation={}", word(&Matcher::equal(name.as_str(), value.as_str())));
     }
-    for row in form.filled() {
+    line += &arguments(form.filled().map(|row| {
         let text = || shell(&format!("{}{}{}", row.name, row.op, row.value));
-        line += &format!(" {}", compile(row).as_ref().map_or_else(text, word));
-    }
+        compile(row).as_ref().map_or_else(text, word)
+    }));
     if let Some(id) = replaced {
-        line += &format!(" && amtool silence expire {}", shell(id));
+        line += &format!(" && amtool silence expire{}", arguments([shell(id)]));
     }
     line
 }

@@ -15,6 +15,7 @@ use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AlertQuery, SilenceError};
+use crate::ui::parts::command::{arguments, shell};
 use crate::ui::parts::frame::{Frame, error, page as answer, see_other};
 use crate::ui::parts::labels::{self, AlertRow};
 use crate::ui::parts::link;
@@ -304,7 +305,7 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
             s: shown(&silence, request.now, count),
             done: done(request.query),
             affected,
-            amtool: format!("amtool silence expire {id}"),
+            amtool: format!("amtool silence expire{}", arguments([shell(id)])),
         },
     )
 }

@@ -2,6 +2,7 @@
 
 pub(super) mod assets;
 pub(super) mod banners;
+pub(super) mod command;
 pub(super) mod cover;
 pub(super) mod explanation;
 pub(super) mod frame;
