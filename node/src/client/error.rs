@@ -227,6 +227,23 @@ impl SendError {
         Self::Invalid { what: what.into(), source: None }
     }
 
+    /// Applies `scrub` to the text and to the causes.
+    pub(crate) fn scrubbed(mut self, scrub: impl Fn(&str) -> String) -> Self {
+        let (what, source) = match &mut self {
+            Self::Unavailable { what, source, .. } | Self::Invalid { what, source } => {
+                (what, source.as_mut())
+            }
+            Self::Refused { what, .. } => (what, None),
+            Self::Waiting(_) => return self,
+        };
+
+        *what = scrub(what);
+        if let Some(source) = source {
+            *source = scrub(&report(&**source)).into();
+        }
+        self
+    }
+
     /// Puts `prefix` and a colon before the text.
     pub(crate) fn prefixed(mut self, prefix: &str) -> Self {
         if let Self::Unavailable { what, .. }

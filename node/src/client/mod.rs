@@ -8,6 +8,7 @@ mod message;
 mod oauth;
 mod proxy;
 mod redirect;
+pub(crate) mod scrub;
 pub(crate) mod tls;
 mod tunnel;
 mod wire;
@@ -132,6 +133,7 @@ impl Client {
         self.deny.check(&request.url).map_err(|error| SendError::invalid_by(what, error))?;
         self.authorize(&mut request).await?;
         self.add_headers(&mut request)?;
+        self.note_proxy_secrets();
 
         let mut may_renew_token = true;
         loop {
@@ -261,6 +263,17 @@ impl Client {
         Ok(())
     }
 
+    /// The proxy's credentials were read when the client was built, outside of any attempt.
+    fn note_proxy_secrets(&self) {
+        let proxy = &self.config.proxy;
+        if let Some(authorization) = proxy.url.as_ref().and_then(user_of) {
+            scrub::note(&authorization);
+        }
+        for value in proxy.connect_headers.iter().flat_map(|(_, values)| values) {
+            scrub::note(value.reveal());
+        }
+    }
+
     fn add_headers(&self, request: &mut Request) -> Result<(), SendError> {
         for (name, values) in &self.config.headers {
             let key = HeaderName::from_bytes(name.as_bytes())
@@ -307,12 +320,16 @@ fn user_of(url: &Url) -> Option<String> {
 
 fn basic(username: &str, password: &str) -> String {
     use base64::Engine as _;
+
+    scrub::note(password);
     let pair = format!("{username}:{password}");
     format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(pair))
 }
 
 /// A header's value that is never printed.
 pub(crate) fn secret_header(text: &str) -> Result<HeaderValue, http::header::InvalidHeaderValue> {
+    scrub::note(text);
+
     let mut value = HeaderValue::from_str(text)?;
     value.set_sensitive(true);
     Ok(value)
@@ -322,15 +339,18 @@ pub(crate) fn secret_header(text: &str) -> Result<HeaderValue, http::header::Inv
 /// # Errors
 /// When the file cannot be read: retryable, because it may come back.
 pub(crate) fn read_secret(source: &Source) -> Result<String, SendError> {
-    match source {
-        Source::None => Ok(String::new()),
-        Source::Inline(secret) => Ok(secret.reveal().to_owned()),
+    let secret = match source {
+        Source::None => String::new(),
+        Source::Inline(secret) => secret.reveal().to_owned(),
         Source::File(path) => {
             let text = std::fs::read_to_string(path)
                 .map_err(|error| SendError::network(&format!("read {}", path.display()), error))?;
-            Ok(text.trim().to_owned())
+            text.trim().to_owned()
         }
-    }
+    };
+
+    scrub::note(&secret);
+    Ok(secret)
 }
 
 #[cfg(test)]

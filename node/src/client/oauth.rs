@@ -22,7 +22,7 @@ use url::Url;
 use url::form_urlencoded::{Serializer, byte_serialize, parse};
 
 use super::{Answer, BuildError, Client, Deny, FailureReason, Request, SendError};
-use super::{basic, read_secret, report, secret_header};
+use super::{basic, read_secret, report, scrub, secret_header};
 use crate::block::http::{Auth, HttpConfig, OAuth2, Source};
 
 const JWT_GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -97,8 +97,14 @@ impl Tokens {
         let secret = secret.map_err(|error| retryable(&error))?;
 
         let fetch = self.current_fetch(&secret);
-        let token = fetch.get_or_init(|| self.fetch(secret)).await;
-        token.as_ref().map(|token| token.authorization.clone()).map_err(retryable)
+        // Other attempts share the error, but have not seen the credentials of this request.
+        let scrubbed =
+            async || self.fetch(secret).await.map_err(|error| error.scrubbed(scrub::text));
+        let token = fetch.get_or_init(scrubbed).await;
+        let authorization = &token.as_ref().map_err(retryable)?.authorization;
+
+        scrub::note(&String::from_utf8_lossy(authorization.as_bytes()));
+        Ok(authorization.clone())
     }
 
     /// Discards a token that was refused, unless another request has replaced it already.
@@ -178,9 +184,12 @@ impl Tokens {
     }
 
     async fn ask_with_assertion(&self, pem: &str, now: Timestamp) -> Result<Answer, SendError> {
+        let assertion = self.assertion(pem, now)?;
+        scrub::note(&assertion);
+
         let request = {
             let mut form = self.form(JWT_GRANT);
-            form.append_pair("assertion", &self.assertion(pem, now)?);
+            form.append_pair("assertion", &assertion);
             self.request(form)?
         };
         let answer = self.ask(request).await?;

@@ -77,7 +77,7 @@ pub struct Config {
     /// The entries of `--silences.files`.
     pub silences: Vec<Listed>,
     /// What variables of the environment have put in.
-    expanded: Arc<Expanded>,
+    pub(crate) expanded: Arc<Expanded>,
     /// Warnings for the log.
     pub warnings: Vec<Warning>,
 }

@@ -14,7 +14,7 @@ use tracing::{error, warn};
 use url::Url;
 
 use super::counts::EventCounts;
-use crate::client::{BuildError, Client, Request, read_secret, report};
+use crate::client::{BuildError, Client, Request, read_secret, report, scrub};
 use crate::config::{self, BatchBounds, EventOutput};
 use crate::notify::Parts;
 
@@ -156,6 +156,14 @@ impl WebhookTarget {
     }
 
     async fn try_once(&self, body: &Bytes) -> Result<(), String> {
+        let attempt = async {
+            scrub::note(self.url.as_str());
+            self.request(body).await.map_err(|failure| scrub::text(&failure))
+        };
+        scrub::scope(attempt).await
+    }
+
+    async fn request(&self, body: &Bytes) -> Result<(), String> {
         let request = Request::json(Method::POST, self.url.clone(), body.to_vec());
         let answer = tokio::time::timeout(self.timeout, self.client.send(request)).await;
         let answer = answer.map_err(|_| "no answer in time".to_owned())?;

@@ -26,6 +26,12 @@ pub fn dot(data: &Data) -> Value {
     })
 }
 
+/// The data of a value that [`dot`] has made.
+pub(super) fn data_of(value: &Value) -> Option<&Data> {
+    let Value::Object(object) = value else { return None };
+    object.as_any().downcast_ref().map(|object: &DataObject| &object.data)
+}
+
 #[derive(Debug)]
 struct DataObject {
     data: Data,

@@ -9,8 +9,8 @@ use jiff::tz::TimeZone;
 use tocsin_template::{Function, Functions, Limits, Type, Value, standard};
 use tracing::warn;
 
-use super::object::dot;
-use super::{Data, Kv};
+use super::object::{data_of, dot};
+use super::{ChatMarkup, Data, Kv};
 use crate::glob;
 
 /// The built-in templates; files may define the same names anew.
@@ -19,6 +19,9 @@ const BUILT_IN: [(&str, &str); 2] = [
     ("email.tmpl", include_str!("default/email.tmpl")),
 ];
 const ROUTE_LABELS: &str = "routeLabels";
+/// Functions for the built-in chat templates; see [`Templates::escaper`].
+const ESCAPERS: [(&str, ChatMarkup); 2] =
+    [("__forSlack", ChatMarkup::Slack), ("__forMarkdown", ChatMarkup::Markdown)];
 
 /// Named templates: the built-in ones and those of files.
 #[derive(Clone, Debug)]
@@ -49,7 +52,7 @@ pub enum TemplateError {
 /// Functions that templates may call.
 pub(crate) fn function_names() -> impl Iterator<Item = &'static str> {
     let standard = standard(Timestamp::UNIX_EPOCH, &TimeZone::UTC);
-    standard.into_keys().chain([ROUTE_LABELS])
+    standard.into_keys().chain([ROUTE_LABELS]).chain(ESCAPERS.map(|(name, _)| name))
 }
 
 /// Reads a file. Bytes that are no UTF-8 are replaced, because Go accepts them.
@@ -82,6 +85,19 @@ impl Templates {
             templates.add(&name, &text)?;
         }
         Ok(Self(templates))
+    }
+
+    /// A function of a helper's name and the dot. It returns the dot with the markup of alerts
+    /// escaped, unless a file has redefined that helper.
+    fn escaper(&self, markup: ChatMarkup) -> Function {
+        let templates = self.clone();
+        Function::new(&[Type::Text, Type::Any], move |arguments: &[Value]| {
+            let is_built_in = templates.is_built_in(arguments[0].as_text().unwrap_or(""));
+            Ok(match data_of(&arguments[1]) {
+                Some(data) if is_built_in => dot(&markup.escaped_data(data)),
+                _ => arguments[1].clone(),
+            })
+        })
     }
 
     /// Checks the syntax of a text.
@@ -127,7 +143,7 @@ impl Templates {
         limits.output_bytes = limits.output_bytes.min(max_bytes);
 
         let templates = self.0.clone().with_limits(limits);
-        Rendering { templates, dot: dot(data), functions: functions(data, now) }
+        Rendering { templates, dot: dot(data), functions: functions(self, data, now) }
     }
 
     /// Renders the labels of a route, whose templates may use each other by `routeLabels`. Returns
@@ -141,7 +157,7 @@ impl Templates {
     ) -> (Kv, Vec<(String, TemplateError)>) {
         let labels = labels.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned()));
         let route = Arc::new(RouteLabels {
-            templates: self.0.clone(),
+            templates: self.clone(),
             labels: labels.collect(),
             data: data.clone(),
             now,
@@ -196,21 +212,22 @@ impl Rendering {
 }
 
 /// Functions for the data of a notification, whose route labels are rendered.
-fn functions(data: &Data, now: Timestamp) -> Functions {
+fn functions(templates: &Templates, data: &Data, now: Timestamp) -> Functions {
     let labels = data.route_labels.clone();
     let get = move |a: &[Value]| Ok(Value::text(labels.get(a[0].as_text().unwrap_or(""))));
-    functions_with(Function::new(&[Type::Text], get), now)
+    functions_with(templates, Function::new(&[Type::Text], get), now)
 }
 
-fn functions_with(route_labels: Function, now: Timestamp) -> Functions {
+fn functions_with(templates: &Templates, route_labels: Function, now: Timestamp) -> Functions {
     let mut functions = standard(now, &TimeZone::system());
     functions.insert(ROUTE_LABELS, route_labels);
+    functions.extend(ESCAPERS.map(|(name, markup)| (name, templates.escaper(markup))));
     functions
 }
 
 /// Labels of a route while they are rendered.
 struct RouteLabels {
-    templates: tocsin_template::Templates,
+    templates: Templates,
     labels: BTreeMap<String, String>,
     data: Data,
     now: Timestamp,
@@ -237,8 +254,9 @@ impl RouteLabels {
             let text = own.render(a[0].as_text().unwrap_or(""));
             text.map(Value::from).map_err(|error| error.to_string())
         };
-        let functions = functions_with(Function::new(&[Type::Text], get), self.now);
-        let rendered = self.templates.text(template, &dot(&self.data), &functions);
+        let functions =
+            functions_with(&self.templates, Function::new(&[Type::Text], get), self.now);
+        let rendered = self.templates.0.text(template, &dot(&self.data), &functions);
         let mut state = self.state();
         state.open.pop();
         let text = rendered?;

@@ -18,6 +18,7 @@ use tocsin_core::label::Labels;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::nflog::DataValue;
 use tocsin_service::clock::Clock;
+use tocsin_service::yaml::Expanded;
 use tokio::time::Instant;
 use tracing::warn;
 use url::Url;
@@ -35,8 +36,10 @@ pub use support::warning::{SendWarning as Warning, WarningKind};
 pub(crate) use tests::testing;
 
 use crate::block::http::{HttpConfig, Source};
-use crate::client::{BuildError, Client, Deny, FailureReason, SendError, read_secret, report};
-use crate::message::{Alert, Kv, Templates};
+use crate::client::{
+    BuildError, Client, Deny, FailureReason, SendError, read_secret, report, scrub,
+};
+use crate::message::{Alert, ChatMarkup, Kv, Templates};
 use receivers::Sender;
 use support::call::Call;
 use support::preview::Previewer;
@@ -49,6 +52,8 @@ pub(crate) trait Notify: Sized {
     const SEND_RESOLVED: bool = true;
     /// The service opens an incident for a group, and `resolved` closes it.
     const KEEPS_INCIDENTS: bool = false;
+    /// The markup of a chat service, which built-in texts must not take from alerts.
+    const CHAT_MARKUP: Option<ChatMarkup> = None;
 
     /// Makes what all notifications share, such as the HTTP client.
     /// # Errors
@@ -105,6 +110,8 @@ pub struct Parts {
     pub smtp_accounts: Arc<SmtpAccounts>,
     /// How many connections mail servers take at once.
     pub smtp_limits: Arc<SmtpLimits>,
+    /// The values of environment variables in the configuration, which no error may show.
+    pub variables: Arc<Expanded>,
 }
 
 impl Parts {
@@ -126,7 +133,13 @@ impl Parts {
             waits: Arc::default(),
             smtp_accounts: Arc::default(),
             smtp_limits: Arc::default(),
+            variables: Arc::default(),
         }
+    }
+
+    /// An error text without the secrets of the current attempt.
+    fn scrub(&self, text: &str) -> String {
+        self.variables.without_values(scrub::text(text), None)
     }
 
     fn client(&self, config: &HttpConfig) -> Result<Client, BuildError> {
@@ -300,7 +313,8 @@ impl Notifier {
         let names = (self.receiver.as_str(), self.kind);
         let call = Call::new(names, context, &batch, alerts, &self.parts);
         let warnings = Arc::clone(&call.warnings);
-        let result = self.sender.send(call).await;
+        let scrubbed = |error: SendError| error.scrubbed(|text| self.parts.scrub(text));
+        let result = scrub::scope(self.sender.send(call).map_err(scrubbed)).await;
 
         let destination = context.destination.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Err(SendError::Unavailable {
@@ -382,6 +396,7 @@ mod tests {
     mod services;
     pub(crate) mod testing;
     mod texts;
+    mod untrusted;
 
     use super::testing::{context, firing, notifier};
 

@@ -105,8 +105,14 @@ pub(crate) async fn load(
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let smtp_accounts =
         Arc::new(accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default());
-    ActiveConfig::build(config, options, Parts { smtp_accounts, ..parts(templates) }, stop)
-        .map_err(ReloadError::Build)
+    let variables = Arc::clone(&config.expanded);
+    ActiveConfig::build(
+        config,
+        options,
+        Parts { smtp_accounts, variables, ..parts(templates) },
+        stop,
+    )
+    .map_err(ReloadError::Build)
 }
 
 fn templates(config: &Config) -> Result<Templates, ReloadError> {

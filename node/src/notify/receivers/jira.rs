@@ -388,7 +388,7 @@ impl Sender {
             *text = text_of(&document);
         }
 
-        let text = rendered.into_body(&call.data, TextFormat::Plain);
+        let text = rendered.into_body(call, TextFormat::Plain);
         if !self.is_v3() {
             return (!text.is_empty())
                 .then(|| json!(call.cut_body("description", &text, DESCRIPTION_MAX)));

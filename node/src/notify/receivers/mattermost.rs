@@ -8,6 +8,7 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::message::ChatMarkup;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, json_bytes};
 use crate::notify::support::json;
@@ -215,6 +216,7 @@ struct PriorityOut {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })

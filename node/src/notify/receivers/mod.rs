@@ -52,7 +52,12 @@ macro_rules! receivers {
             }
 
             pub(super) fn add_texts(&self, texts: &mut Previewer<'_>) {
-                match self { $(Self::$variant(config) => $module::Sender::preview(config, texts),)* }
+                match self {
+                    $(Self::$variant(config) => {
+                        texts.call.markup = $module::Sender::CHAT_MARKUP;
+                        $module::Sender::preview(config, texts);
+                    })*
+                }
             }
         }
 
@@ -84,9 +89,12 @@ macro_rules! receivers {
                 }
             }
 
-            pub(super) async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+            pub(super) async fn send(&self, mut call: Call<'_>) -> Result<Sent, SendError> {
                 match self {
-                    $(Self::$variant(sender) => Box::pin(sender.send(call)).await,)*
+                    $(Self::$variant(sender) => {
+                        call.markup = $module::Sender::CHAT_MARKUP;
+                        Box::pin(sender.send(call)).await
+                    })*
                 }
             }
 

@@ -6,6 +6,7 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::Client;
+use crate::message::ChatMarkup;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::is_blank;
 use crate::notify::support::preview::Previewer;
@@ -61,6 +62,7 @@ struct MessageCard {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })

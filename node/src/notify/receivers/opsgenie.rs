@@ -16,7 +16,7 @@ use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent, secret};
+use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
 
 /// Settings of an Opsgenie integration.
 #[derive(Clone, Debug)]
@@ -177,7 +177,7 @@ impl Notify for Sender {
 
     /// Creates, updates or closes the alert of the group; stops at the first failure.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let key = call.exact(&secret(&self.config.api_key)?)?;
+        let key = call.secret(&self.config.api_key)?;
         let authorization = format!("GenieKey {}", key.trim());
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
         for (method, path, body) in self.requests(&call)? {

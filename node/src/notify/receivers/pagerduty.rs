@@ -18,7 +18,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::{json, tree};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, WarningKind, parse_url, report,
-    secret, some_time, within,
+    some_time, within,
 };
 
 /// Settings of a PagerDuty integration.
@@ -371,7 +371,7 @@ fn severity(call: &Call<'_>, template: &str) -> &'static str {
 }
 
 fn key(call: &Call<'_>, source: &Source, what: &str) -> Result<String, SendError> {
-    let key = call.exact(&secret(source)?)?;
+    let key = call.secret(source)?;
     if key.is_empty() {
         return Err(SendError::invalid(format!("the {what} is empty")));
     }

@@ -17,7 +17,7 @@ use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
-use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
+use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent};
 
 /// Settings of a Pushover integration.
 #[derive(Clone, Debug)]
@@ -160,8 +160,8 @@ impl Sender {
                 _ => call.replaced("priority", call.exact(PRIORITY)?),
             };
         let mut parameters = BTreeMap::from([
-            ("token", call.exact(&secret(&config.token)?)?),
-            ("user", call.exact(&secret(&config.user_key)?)?),
+            ("token", call.secret(&config.token)?),
+            ("user", call.secret(&config.user_key)?),
             ("title", call.cut_title("title", &call.title("title", &config.title), TITLE_MAX)),
             ("message", message.to_owned()),
             ("url", call.cut_value("url", &call.optional("url", &config.url), LINK_MAX)),

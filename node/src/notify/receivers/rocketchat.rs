@@ -12,6 +12,7 @@ use crate::block::Block;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Answer, Client, Request};
+use crate::message::ChatMarkup;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
@@ -196,6 +197,7 @@ struct RocketChatReply {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const SEND_RESOLVED: bool = false;
 
     /// The token and the user's id are read once.

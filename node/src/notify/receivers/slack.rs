@@ -12,6 +12,7 @@ use crate::block::global::{Global, rebased};
 use crate::block::http::{Auth, HttpConfig, Link, Source, of_receiver, own_authorization};
 use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
+use crate::message::ChatMarkup;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
@@ -347,6 +348,7 @@ struct SlackReply {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Slack);
     const SEND_RESOLVED: bool = false;
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
@@ -411,7 +413,8 @@ impl Sender {
         if let Some(first) = first_message(&data) {
             match self.follow_up(call, url.clone(), first, message).await {
                 Err(SendError::Refused { what, .. }) => {
-                    warn!(group_key = %call.context.group_key, error = what, "first message cannot be followed up, a new one is posted");
+                    let error = call.parts.scrub(&what);
+                    warn!(group_key = %call.context.group_key, error, "first message cannot be followed up, a new one is posted");
                     message = self.message(call)?;
                 }
                 result => return result.map(|()| data),

@@ -13,6 +13,7 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request, read_secret};
+use crate::message::ChatMarkup;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
@@ -129,6 +130,7 @@ struct ReplyParameters {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -155,6 +157,7 @@ impl Notify for Sender {
         let post = async {
             match self.post(&call, &url, self.message(&call, &text, mode)?).await {
                 Err(error) if mode != ParseMode::Plain && is_bad_markup(&error) => {
+                    let error = call.parts.scrub(&error.to_string());
                     warn!(group_key = %call.context.group_key, %error, "markup refused, sent as plain text");
                     // Marks of Markdown stay: the wrong ones are usually part of a name.
                     let text = if mode == ParseMode::Html {
@@ -179,9 +182,9 @@ impl Sender {
 
         match call.readable("message", &self.config.message, format) {
             failed @ RenderedText::Failed { .. } => {
-                (failed.into_body(&call.data, TextFormat::Plain), ParseMode::Plain)
+                (failed.into_body(call, TextFormat::Plain), ParseMode::Plain)
             }
-            rendered => (rendered.into_body(&call.data, format), mode),
+            rendered => (rendered.into_body(call, format), mode),
         }
     }
 

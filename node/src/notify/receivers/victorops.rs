@@ -12,6 +12,7 @@ use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Client, Request};
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
+use crate::notify::support::directory;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
@@ -126,6 +127,8 @@ impl Sender {
             .pop_if_empty()
             .extend(key.split('/'))
             .extend(routing_key.split('/'));
+
+        directory::check("routing_key", &self.config.api_url, &url)?;
         Ok(url)
     }
 

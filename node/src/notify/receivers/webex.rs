@@ -8,6 +8,7 @@ use crate::block::Block;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, of_receiver, own_authorization};
 use crate::client::{Client, Request};
+use crate::message::ChatMarkup;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
@@ -57,6 +58,7 @@ struct WebexMessage {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })

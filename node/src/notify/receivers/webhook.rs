@@ -4,6 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use http::Method;
+use serde_json::Value;
 use tocsin_core::time;
 use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_service::secret::HIDDEN;
@@ -13,12 +14,12 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Link, Source, of_receiver};
 use crate::block::tree::Tree;
 use crate::block::{Block, Form};
-use crate::client::{Client, Request};
+use crate::client::{Client, Request, scrub};
 use crate::message::{Alert, Kv, NO_TIME};
 use crate::notify::support::bots::ChatBot;
 use crate::notify::support::call::Call;
-use crate::notify::support::json;
-use crate::notify::support::preview::Previewer;
+use crate::notify::support::preview::{Previewer, is_secret_name};
+use crate::notify::support::{directory, json};
 use crate::notify::{
     BuildError, Notify, Parts, SendError, Sent, parse_url, secret, some_time, within,
 };
@@ -103,18 +104,26 @@ impl Notify for Sender {
     /// Posts the document or the configured payload.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let (call, dropped) = call.first(self.config.max_alerts);
-        let url = call.exact(&secret(&self.config.url)?)?;
+        let template = secret(&self.config.url)?;
+        let url = call.exact(&template)?;
+        scrub::note(&url);
         if url.is_empty() {
             return Err(SendError::invalid("the webhook's URL is empty"));
         }
         let body = match &self.config.payload {
-            Some(payload) => json::body(&call.tree(payload)?)?,
+            Some(payload) => {
+                let payload = call.tree(payload)?;
+                note_credentials(&payload);
+                json::body(&payload)?
+            }
             None => {
                 let acknowledge_url = &call.data.acknowledge_url;
                 Document { acknowledge_url, ..Document::new(&call, dropped, "4") }.body()
             }
         };
         let url = self.address(url)?;
+        directory::check_template("url", &template, &url)?;
+
         call.check_wait(&self.client, &url)?;
         let bot = ChatBot::at(&url);
         let request = Request::json(Method::POST, url, body);
@@ -133,6 +142,18 @@ impl Sender {
         let url = parse_url(&text)?;
         *last = Some((text, url.clone()));
         Ok(url)
+    }
+}
+
+/// Some services take their credentials in the payload.
+fn note_credentials(payload: &Value) {
+    payload.as_array().into_iter().flatten().for_each(note_credentials);
+
+    for (name, value) in payload.as_object().into_iter().flatten() {
+        match value {
+            Value::String(text) if is_secret_name(name) => scrub::note(text),
+            _ => note_credentials(value),
+        }
     }
 }
 

@@ -13,13 +13,14 @@ use url::Url;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
-use crate::client::{Client, Request};
+use crate::client::{Client, Request, scrub};
+use crate::message::ChatMarkup;
 use crate::notify::support::bots::WECOM_BUSY;
 use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
-use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
+use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent};
 
 /// Settings of a WeChat integration.
 #[derive(Clone, Debug)]
@@ -129,6 +130,7 @@ impl WeChatReply {
 
 impl Notify for Sender {
     type Config = Config;
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const SEND_RESOLVED: bool = false;
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
@@ -146,6 +148,8 @@ impl Notify for Sender {
         let corp_id = call.exact(&self.config.corp_id)?;
         call.check_wait(&self.client, (&self.config.api_url, corp_id, &message.agentid))?;
         let token = self.token(&call).await?;
+        scrub::note(&token);
+
         let mut url = self.url("message/send");
         url.query_pairs_mut().append_pair("access_token", &token);
         let request = Request::json(Method::POST, url, json::body(&message)?);
@@ -210,7 +214,7 @@ impl Sender {
         let mut url = self.url("gettoken");
         url.query_pairs_mut()
             .append_pair("corpid", &call.exact(&self.config.corp_id)?)
-            .append_pair("corpsecret", &call.exact(&secret(&self.config.api_secret)?)?);
+            .append_pair("corpsecret", &call.secret(&self.config.api_secret)?);
         let answer = call.send(&self.client, Request::new(Method::GET, url)).await?;
         if answer.status == 429 {
             return Err(answer.failure(""));

@@ -14,7 +14,9 @@ use super::built_in::{headline, names};
 use super::cut::{TextLimit, is_blank};
 use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
-use crate::message::{Alert, AlertStatus, Data, Group, Kv, Rendering, most_severe_first};
+use crate::message::{
+    Alert, AlertStatus, ChatMarkup, Data, Group, Kv, Rendering, most_severe_first,
+};
 use crate::notify::{Batch, Context, Parts, SendError};
 
 /// One attempt of one integration.
@@ -28,6 +30,8 @@ pub(crate) struct Call<'a> {
     /// Start of the attempt.
     pub(crate) now: Timestamp,
     pub(crate) warnings: Arc<AttemptWarnings>,
+    /// Set if the receiver is a chat service.
+    pub(crate) markup: Option<ChatMarkup>,
     /// Made for the first template.
     rendering: OnceLock<Rendering>,
     receiver: &'a str,
@@ -63,6 +67,7 @@ impl<'a> Call<'a> {
             parts,
             now,
             warnings: Arc::default(),
+            markup: None,
             rendering,
             receiver,
             integration,
@@ -87,6 +92,7 @@ impl<'a> Call<'a> {
         let mut first = Self::new(names, self.context, self.batch, alerts, self.parts);
         first.data.acknowledge_url = self.data.acknowledge_url;
         first.warnings = self.warnings;
+        first.markup = self.markup;
         (first, dropped)
     }
 
@@ -113,7 +119,12 @@ impl<'a> Call<'a> {
 
     /// See [`headline`].
     pub(crate) fn headline(&self) -> String {
-        headline(&self.data)
+        self.inert(headline(&self.data))
+    }
+
+    /// A built-in text without mentions and disguised links.
+    pub(super) fn inert(&self, text: String) -> String {
+        self.markup.and_then(|markup| markup.escaped(&text)).unwrap_or(text)
     }
 
     /// Cuts the main text of a message; it then ends with [`Call::note_of_cut`].

@@ -4,6 +4,7 @@ pub(super) mod bots;
 pub(super) mod built_in;
 pub(super) mod call;
 pub(super) mod cut;
+pub(super) mod directory;
 pub(super) mod json;
 pub(super) mod markup;
 pub(super) mod preview;

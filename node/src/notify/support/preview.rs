@@ -97,9 +97,7 @@ impl Previewer<'_> {
             return;
         }
 
-        let lower = name.to_lowercase();
-        let is_secret =
-            SECRET_NAMES.iter().any(|word| lower.contains(word)) || (self.is_secret)(template);
+        let is_secret = is_secret_name(name) || (self.is_secret)(template);
         let text = if is_secret { HIDDEN.to_owned() } else { render(&self.call) };
         let warning = self.call.warnings.take().pop().map(|warning| warning.text);
 
@@ -108,4 +106,10 @@ impl Previewer<'_> {
             self.fields.push(FieldPreview { name: name.to_owned(), text, warning });
         }
     }
+}
+
+/// Whether the name of a field suggests a credential.
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    SECRET_NAMES.iter().any(|word| lower.contains(word))
 }

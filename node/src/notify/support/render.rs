@@ -10,8 +10,10 @@ use tocsin_template::{TemplateError, html_escaped};
 
 use super::built_in;
 use super::call::Call;
+use crate::block::http::Source;
+use crate::client::scrub;
 use crate::message::{Alert, Data, Rendering, most_severe_first};
-use crate::notify::{SendError, WarningKind};
+use crate::notify::{SendError, WarningKind, secret};
 
 /// How much is kept of a group that is too large to render.
 const KEPT_ALERTS_MAX: usize = 500;
@@ -35,11 +37,13 @@ pub(crate) enum RenderedText {
 
 impl RenderedText {
     /// The main text of a message.
-    pub(crate) fn into_body(self, data: &Data, format: TextFormat) -> String {
+    pub(crate) fn into_body(self, call: &Call<'_>, format: TextFormat) -> String {
         match self {
             Self::Whole(text) => text,
             Self::Truncated { notice, text } => format.prepend(&notice, &text),
-            Self::Failed { error } => format.prepend(&built_in::body(data, &error), ""),
+            Self::Failed { error } => {
+                format.prepend(&call.inert(built_in::body(&call.data, &error)), "")
+            }
         }
     }
 }
@@ -73,12 +77,19 @@ impl Call<'_> {
             .map_err(|error| SendError::invalid(error.to_string()))
     }
 
+    /// Reads and renders a credential.
+    /// # Errors
+    /// On an unreadable file or a template error.
+    pub(crate) fn secret(&self, source: &Source) -> Result<String, SendError> {
+        self.exact(&secret(source)?).inspect(|value| scrub::note(value))
+    }
+
     /// Renders a title or another short text for people.
     pub(crate) fn title(&self, field: &str, template: &str) -> String {
         match self.readable(field, template, TextFormat::Plain) {
             RenderedText::Whole(text) => text,
             RenderedText::Truncated { notice, text } => format!("{notice} | {text}"),
-            RenderedText::Failed { error } => built_in::title(&self.data, &error),
+            RenderedText::Failed { error } => self.inert(built_in::title(&self.data, &error)),
         }
     }
 
@@ -88,7 +99,7 @@ impl Call<'_> {
     }
 
     pub(crate) fn body_as(&self, field: &str, template: &str, format: TextFormat) -> String {
-        self.readable(field, template, format).into_body(&self.data, format)
+        self.readable(field, template, format).into_body(self, format)
     }
 
     /// Renders a value that the message can do without; empty if the template fails.

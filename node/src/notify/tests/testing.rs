@@ -76,6 +76,7 @@ pub(crate) fn parts() -> Parts {
         waits: Arc::default(),
         smtp_accounts: Arc::default(),
         smtp_limits: Arc::default(),
+        variables: Arc::default(),
     }
 }
 

@@ -8,7 +8,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::TlsConnector;
 
-use crate::client::Wire;
+use crate::client::{Wire, scrub};
 
 /// Longest line of a reply; RFC 5321 allows 512 bytes.
 const LINE_MAX_BYTES: usize = 8 << 10;
@@ -180,7 +180,7 @@ impl Dialogue {
             if reply.code != code || reply.lines.len() == LINES_MAX {
                 return Err(unreadable());
             }
-            reply.lines.push(text.to_owned());
+            reply.lines.push(if code >= 400 { scrub::text(text) } else { text.to_owned() });
             if last {
                 return Ok(reply.clone());
             }

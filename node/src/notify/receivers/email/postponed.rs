@@ -9,6 +9,7 @@ use tracing::{error, info, warn};
 
 use super::Sender;
 use super::smtp::Letter;
+use crate::client::scrub;
 use crate::notify::report;
 
 /// Waits double from the first to the longest.
@@ -32,7 +33,7 @@ impl PostponedMail {
     pub async fn deliver(mut self) -> bool {
         let slots = u32::try_from(self.letter.bytes.len().div_ceil(SLOT_BYTES)).unwrap_or(u32::MAX);
         let Ok(_room) = SLOTS.try_acquire_many(slots) else { return false };
-        tokio::time::timeout(GIVE_UP_AFTER, self.retry()).await.unwrap_or(false)
+        tokio::time::timeout(GIVE_UP_AFTER, scrub::scope(self.retry())).await.unwrap_or(false)
     }
 
     async fn retry(&mut self) -> bool {
@@ -50,7 +51,7 @@ impl PostponedMail {
                     letter.to = delivery.waiting();
                 }
                 Err(error) => {
-                    warn!(%group_key, error = %report(&error), "postponed mail failed, will retry");
+                    warn!(%group_key, error = scrub::text(&report(&error)), "postponed mail failed, will retry");
                 }
             }
         }

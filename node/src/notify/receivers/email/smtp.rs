@@ -17,7 +17,7 @@ use super::limits::SmtpLimits;
 use super::mail::{self, Address};
 use crate::block::http::TlsConfig;
 use crate::client::tls::{self, Material};
-use crate::client::{Tokens, Wire};
+use crate::client::{Tokens, Wire, scrub};
 use crate::md5;
 use crate::notify::{BuildError, Deny, FailureReason, SendError};
 
@@ -263,6 +263,7 @@ impl MailServer<'_> {
                 self.check_private("PLAIN")?;
                 let Login { identity, username, password, .. } = login;
                 let token = STANDARD.encode(format!("{identity}\0{username}\0{password}"));
+                scrub::note(&token);
                 ask(dialogue, "PLAIN auth", &format!("AUTH PLAIN {token}"), 235).await.map(drop)
             }
             Mechanism::Login => plain_login(dialogue, login).await,
@@ -386,9 +387,12 @@ async fn xoauth2(dialogue: &mut Dialogue, user: &str, tokens: &Tokens) -> Result
     let bearer = tokio::time::timeout(STEP_TIMEOUT, tokens.authorization()).await;
     let bearer = bearer.map_err(|late| SendError::network("oauth2 token", late))??;
     let answer = [b"user=", user.as_bytes(), b"\x01auth=", bearer.as_bytes(), b"\x01\x01"].concat();
+    let answer = STANDARD.encode(answer);
+    scrub::note(&answer);
+
     // On a line of its own: tokens are longer than a command may be (RFC 4954, section 4).
     ask(dialogue, what, "AUTH XOAUTH2", 334).await?;
-    let mut reply = step(what, STEP_TIMEOUT, dialogue.say(&STANDARD.encode(answer))).await?;
+    let mut reply = step(what, STEP_TIMEOUT, dialogue.say(&answer)).await?;
     if reply.code == 235 {
         return Ok(());
     }
@@ -405,6 +409,7 @@ async fn cram_md5(dialogue: &mut Dialogue, login: &Login) -> Result<(), SendErro
     let challenge = decoded(&challenge)?;
     let digest = crate::notify::support::call::hex(&hmac_md5(login.secret.as_bytes(), &challenge));
     let answer = STANDARD.encode(format!("{} {digest}", login.username));
+    scrub::note(&answer);
     ask(dialogue, "CRAM-MD5 auth", &answer, 235).await.map(drop)
 }
 

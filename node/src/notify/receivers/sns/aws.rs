@@ -21,7 +21,7 @@ use tokio::process::Command;
 use url::Url;
 use url::form_urlencoded::Serializer;
 
-use crate::client::{Answer, Client, Request};
+use crate::client::{Answer, Client, Request, scrub};
 use crate::notify::support::call::hex;
 use crate::notify::support::json;
 use crate::notify::{FailureReason, SendError};
@@ -325,6 +325,8 @@ impl Signer {
     ) -> Result<Credentials, SendError> {
         let token = std::fs::read_to_string(file)
             .map_err(|error| SendError::network("read the AWS web identity token", error))?;
+        scrub::note(&token);
+
         let form = [
             pair("Action", "AssumeRoleWithWebIdentity"),
             pair("Version", "2011-06-15"),

@@ -14,6 +14,7 @@ use crate::block::http::{Auth, HttpConfig, Source, of_receiver};
 use crate::client::Client;
 use crate::notify::support::call::{Call, hash};
 use crate::notify::support::cut::{TextLimit, is_blank, one_line};
+use crate::notify::support::directory;
 use crate::notify::support::preview::Previewer;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url};
 
@@ -162,6 +163,7 @@ impl Notify for Sender {
             url => url.to_owned(),
         };
         let mut url = parse_url(&url)?;
+        directory::check_template("api_url", &self.config.api_url, &url)?;
         if !url.path().ends_with('/') {
             url.set_path(&format!("{}/", url.path()));
         }

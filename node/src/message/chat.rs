@@ -1,0 +1,151 @@
+//! Keeps the texts of alerts from becoming mentions or disguised links in a chat message.
+//!
+//! Services disagree on backslash escapes, and most have none for mentions. A zero-width space
+//! breaks the markup in all of them, and readers see the original text.
+
+use std::sync::Arc;
+
+use super::{Alert, Data, Kv};
+
+/// Mentions of a whole channel, which some services also find in a URL.
+const BROADCASTS: [&str; 4] = ["all", "channel", "everyone", "here"];
+
+/// The markup language of a chat service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChatMarkup {
+    Slack,
+    /// Any dialect, with inline HTML.
+    Markdown,
+}
+
+impl ChatMarkup {
+    /// The text with its markup broken; `None` if it has no markup.
+    pub(crate) fn escaped(self, text: &str) -> Option<String> {
+        let mut escaped = String::new();
+        let mut done = 0;
+        let mut is_in_url = false;
+
+        for (at, c) in text.char_indices() {
+            let before = &text[..at];
+            let after = &text[at + c.len_utf8()..];
+            is_in_url &= !c.is_whitespace() && !"<>\"".contains(c);
+            is_in_url |= c == '/' && (before.ends_with("http:/") || before.ends_with("https:/"));
+
+            if let Some(replacement) = self.replacement(before, c, after, is_in_url) {
+                escaped.push_str(&text[done..at]);
+                escaped.push_str(replacement);
+                done = at + c.len_utf8();
+            }
+        }
+        (done > 0).then(|| escaped + &text[done..])
+    }
+
+    fn replacement(
+        self,
+        before: &str,
+        c: char,
+        after: &str,
+        is_in_url: bool,
+    ) -> Option<&'static str> {
+        let (is_markup, replacement) = match c {
+            // An e-mail address.
+            '@' if before.ends_with(|c: char| c.is_ascii_alphanumeric()) => return None,
+            '@' if is_in_url && before.ends_with(['/', '=']) => (is_broadcast(after), "%40"),
+            '@' => (after.starts_with(|c: char| !c.is_whitespace()), "@\u{200b}"),
+            '<' if self == Self::Slack => (true, "&lt;"),
+            _ if self == Self::Slack => return None,
+            '<' => (after.starts_with(opens_tag), "<\u{200b}"),
+            ']' => (begins_link_target(after), "]\u{200b}"),
+            // Entities can spell an at sign.
+            '&' => (after.starts_with('#') || after.starts_with("commat;"), "&\u{200b}"),
+            _ => return None,
+        };
+        is_markup.then_some(replacement)
+    }
+
+    /// The data with all texts of alerts escaped. Unchanged texts are shared.
+    pub(super) fn escaped_data(self, data: &Data) -> Data {
+        let has_markup = |alert: &Alert| {
+            self.is_in(&alert.labels)
+                || self.is_in(&alert.annotations)
+                || self.escaped(&alert.generator_url).is_some()
+        };
+
+        let mut escaped = Data {
+            group_labels: self.escaped_pairs(&data.group_labels),
+            common_labels: self.escaped_pairs(&data.common_labels),
+            common_annotations: self.escaped_pairs(&data.common_annotations),
+            ..data.clone()
+        };
+        if data.alerts.iter().any(has_markup) {
+            escaped.alerts = data.alerts.iter().map(|alert| self.escaped_alert(alert)).collect();
+        }
+        escaped
+    }
+
+    fn escaped_alert(self, alert: &Alert) -> Alert {
+        let url = &alert.generator_url;
+        Alert {
+            labels: self.escaped_pairs(&alert.labels),
+            annotations: self.escaped_pairs(&alert.annotations),
+            generator_url: self.escaped(url).unwrap_or_else(|| url.clone()),
+            fingerprint: alert.fingerprint.clone(),
+            ..*alert
+        }
+    }
+
+    fn escaped_pairs(self, pairs: &Kv) -> Kv {
+        if !self.is_in(pairs) {
+            return pairs.clone();
+        }
+
+        let escape =
+            |text: &Arc<str>| self.escaped(text).map_or_else(|| Arc::clone(text), Arc::from);
+        pairs.shared().iter().map(|(name, value)| (escape(name), escape(value))).collect()
+    }
+
+    fn is_in(self, pairs: &Kv) -> bool {
+        pairs.iter().flat_map(<[&str; 2]>::from).any(|text| self.escaped(text).is_some())
+    }
+}
+
+fn is_broadcast(text: &str) -> bool {
+    let word = text.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or("");
+    BROADCASTS.iter().any(|name| name.eq_ignore_ascii_case(word))
+}
+
+fn opens_tag(c: char) -> bool {
+    c.is_ascii_alphabetic() || "@!#/".contains(c)
+}
+
+/// `[text](target)` and `[text]: target`, but not the address `[::1]:9100`.
+fn begins_link_target(text: &str) -> bool {
+    let is_port = |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit());
+    text.starts_with('(') || text.strip_prefix(':').is_some_and(|rest| !is_port(rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ChatMarkup::{Markdown, Slack};
+
+    #[test]
+    fn mentions_and_disguised_links_are_broken() {
+        for (markup, text, expected) in [
+            (Slack, "<!here> <http://a|b> @ann", "&lt;!here> &lt;http://a|b> @·ann"),
+            (Markdown, "@all é(@ann) <@1> &#64;all", "@·all é(@·ann) <·@·1> &·#64;all"),
+            (Markdown, "![a](b) [c]\n\n[c]: d", "![a]·(b) [c]\n\n[c]·: d"),
+            (Markdown, "<a href=b>c</a>", "<·a href=b>c<·/a>"),
+            (Markdown, "http://a/@Channel /@ann", "http://a/%40Channel /@·ann"),
+        ] {
+            assert_eq!(markup.escaped(text).unwrap().replace('\u{200b}', "·"), expected);
+        }
+    }
+
+    #[test]
+    fn urls_addresses_and_expressions_stay() {
+        for text in ["https://a.example/@ann/x_y?a=1&b[]=2#c", "ann@example.org", "[::1]:9100"] {
+            assert_eq!((Slack.escaped(text), Markdown.escaped(text)), (None, None));
+        }
+        assert_eq!(Markdown.escaped("rate(x[5m] @ 1) < 1, <5%"), None);
+    }
+}
