@@ -34,6 +34,7 @@ fn main() -> ExitCode {
         Ok(Mode::Migrate(flags)) => migrate::run(&flags.0),
         Ok(Mode::Secret(cli::SecretCommand::New)) => secret::new(),
         Ok(Mode::Secret(cli::SecretCommand::Hash)) => secret::hash(),
+        Ok(Mode::Secret(cli::SecretCommand::HashToken)) => secret::hash_token(),
         Err(Refusal::Text(text)) => {
             let _closed_pipe = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS

@@ -1,10 +1,11 @@
-//! `tocsin secret`: makes a secret for `--cluster.secret-file`, and what files keep of passwords.
+//! `tocsin secret`: makes a secret for `--cluster.secret-file`, and what files keep of passwords and tokens.
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use tocsin_node::access::TokenHash;
 
 use crate::fail;
 
@@ -13,13 +14,24 @@ const SECRET_BYTES: usize = 32;
 
 /// Prints the hash of the password on the first line of standard input.
 pub(crate) fn hash() -> ExitCode {
+    hash_line(tocsin_service::web::hash, "a password has 1 to 72 bytes")
+}
+
+/// Prints the hash of the token on the first line of standard input.
+pub(crate) fn hash_token() -> ExitCode {
+    let least = TokenHash::TOKEN_MIN_BYTES;
+    let rule = format!("a token has at least {least} bytes; create one with: tocsin secret new");
+    hash_line(|token| Some(TokenHash::of(token.trim())?.to_string()), &rule)
+}
+
+fn hash_line(hash: fn(&str) -> Option<String>, rule: &str) -> ExitCode {
     let mut line = String::new();
     if let Err(error) = std::io::stdin().read_line(&mut line) {
         return fail(&format!("tocsin secret: error: {error}\n"));
     }
-    match tocsin_service::web::hash(line.trim_end_matches(['\r', '\n'])) {
+    match hash(line.trim_end_matches(['\r', '\n'])) {
         Some(hash) => print(&hash),
-        None => fail("tocsin secret: error: a password has 1 to 72 bytes\n"),
+        None => fail(&format!("tocsin secret: error: {rule}\n")),
     }
 }
 

@@ -111,6 +111,7 @@ const FLOORS: [(&str, Floors); 3] = [
             &["notify"],
             &["config"],
             &["events", "exporter"],
+            &["access"],
             &["engine"],
             &["metrics"],
             &["app"],

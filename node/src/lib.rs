@@ -11,6 +11,7 @@
 //! | `app` | what API and pages share: the state behind all answers, the request |
 //! | `metrics` | the names of all metrics |
 //! | `engine` | alerts, groups, silences; when to notify |
+//! | `access` | identities, the access file, the audit trail |
 //! | `events`, `exporter` | the event recorder; spans on their way to a collector |
 //! | `config` | `alertmanager.yml` as a whole |
 //! | `notify` | receivers, one file each |
@@ -20,6 +21,7 @@
 //! | `clock`, `glob`, `md5`, `options`, `version` | for all |
 //! | `budget` | the shares of `--memory.limit` |
 
+pub mod access;
 mod api;
 mod app;
 pub mod block;
@@ -98,6 +100,9 @@ pub enum NodeError {
     /// The web configuration or a listener.
     #[error("HTTP cannot be served")]
     Web(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// `--web.access-file`.
+    #[error("--web.access-file: {0}")]
+    Access(config::Mistakes),
     /// A thread.
     #[error("a thread cannot be started")]
     Thread(#[source] std::io::Error),
@@ -137,6 +142,7 @@ pub async fn run(
             ..Parts::new(templates, clock, external_url, deny)
         }
     };
+    let access = access::AccessFile::of(&options).map_err(NodeError::Access)?;
     let files = engine::watched_files(&options).await;
     let active =
         engine::load(&options, parts, deliveries.child_token()).await.map_err(NodeError::Config)?;
@@ -161,7 +167,8 @@ pub async fn run(
         let system = Arc::clone(&system);
         move || system.ready()
     };
-    let web = tokio::spawn(web::serve(handle.clone(), listeners, serving.clone(), on_ready));
+    let web =
+        tokio::spawn(web::serve(handle.clone(), access, listeners, serving.clone(), on_ready));
     let reloads = tokio::spawn(reload_on_signal(hangups, handle.clone()));
     let answering = tokio::spawn(handle.clone().answer_reloads());
     let web = async {
@@ -197,6 +204,7 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
         return Err(NodeError::Flags(mistakes));
     }
 
+    access::AccessFile::of(options).map_err(NodeError::Access)?;
     web::gate(options).map(drop).map_err(NodeError::Web)
 }
 

@@ -144,6 +144,9 @@ pub struct Options {
     /// `enable_feature`, taken apart by [`Options::with_features`].
     #[arg(skip)]
     pub features: Features,
+    /// File with roles, tokens and teams: access.yml
+    #[arg(help_heading = OWN_FLAGS, long = "web.access-file", value_name = "FILE")]
+    pub web_access_file: Option<PathBuf>,
     /// Host names under which the node answers, separated by commas; by default all
     #[arg(help_heading = OWN_FLAGS, long = "web.allowed-hosts", value_name = "LIST", default_value = "", value_parser = hosts)]
     pub web_allowed_hosts: std::vec::Vec<String>,

@@ -65,6 +65,8 @@ pub(crate) enum SecretCommand {
     New,
     /// Print the hash of the password on standard input, for the users in web.yml and lb.yml
     Hash,
+    /// Print the hash of the token or proxy secret on standard input, for --web.access-file
+    HashToken,
 }
 
 /// The flags of `tocsin demo`.

@@ -160,6 +160,7 @@ fn silences(alerts: &[(Fingerprint, Labels)]) {
             id: format!("{number:036}").into(),
             matcher_sets: vec![[host, Matcher::equal("job", "node")].into_iter().collect()],
             receiver_matcher_sets: Vec::new(),
+            logins: Default::default(),
             starts_at: now,
             ends_at: now + Duration::from_secs(300),
             updated_at: now,

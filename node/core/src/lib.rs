@@ -26,6 +26,7 @@ pub mod outage;
 pub mod ownership;
 pub mod quota;
 pub mod report;
+pub mod rights;
 pub mod route;
 pub mod silence;
 pub mod time;

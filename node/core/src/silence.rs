@@ -47,6 +47,17 @@ pub struct Silence {
     pub comment: Box<str>,
     /// Free texts.
     pub annotations: Labels,
+    /// Who really wrote it; `created_by` is whatever the client has sent.
+    pub logins: Logins,
+}
+
+/// Authenticated identities, such as `user:ann`. Empty for a write without a login.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Logins {
+    /// The login that created the silence.
+    pub created: Box<str>,
+    /// The login of the last write.
+    pub updated: Box<str>,
 }
 
 /// The state of a silence.
@@ -167,7 +178,8 @@ impl Silence {
             State::Pending => now,
         };
         let updated_at = self.next_update(now);
-        Some(Self { starts_at, ends_at: now, updated_at, ..self.clone() })
+        let logins = Logins { created: self.logins.created.clone(), ..Logins::default() };
+        Some(Self { starts_at, ends_at: now, updated_at, logins, ..self.clone() })
     }
 
     /// The moment of a change: later than that of the one before, whatever the clocks say.
@@ -310,6 +322,19 @@ pub enum Edit {
 }
 
 impl Edit {
+    /// Records the login that makes this edit.
+    pub fn sign(&mut self, login: &str) {
+        match self {
+            Self::Update(silence) => silence.logins.updated = login.into(),
+            Self::Create { silence, ended } => {
+                silence.logins = Logins { created: login.into(), updated: login.into() };
+                if let Some(ended) = ended {
+                    ended.logins.updated = login.into();
+                }
+            }
+        }
+    }
+
     /// The silence whose identity the answer carries.
     #[must_use]
     pub fn silence(&self) -> &Silence {
@@ -433,6 +458,9 @@ pub enum InvalidSilence {
     /// It breaks one of the [`rules::SilenceRules`].
     #[error("{0}")]
     Rule(rules::SilenceRule),
+    /// The silence is outside the scope of its writer; holds the explanation.
+    #[error("{0}")]
+    Forbidden(String),
     /// [`Limits::count`].
     #[error("exceeded maximum number of silences: {count} (limit: {limit})")]
     TooMany {
@@ -491,10 +519,12 @@ pub fn edit(
         created_by: input.created_by,
         comment: input.comment,
         annotations: input.annotations,
+        logins: Logins::default(),
     };
     Ok(match current {
         Some(old) if old.keeps_identity(&posted, now) => {
-            Edit::Update(Silence { updated_at: old.next_update(now), ..posted })
+            let logins = old.logins.clone();
+            Edit::Update(Silence { updated_at: old.next_update(now), logins, ..posted })
         }
         _ => {
             let starts_at = starts_at.max(now);

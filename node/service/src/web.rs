@@ -29,7 +29,7 @@ use connections::Connections;
 pub use body::{Body, BodyError, read_body};
 pub use body_budget::BodyBudget;
 pub use connections::client_network;
-pub use gate::{Gate, GateError, Visitor};
+pub use gate::{BasicLogin, Gate, GateError};
 pub use settings::{ClientAuth, RateLimit, TlsSettings, WebSettings};
 pub use tls::TlsError;
 pub use users::{Passwords, UserList, hash, is_hash, users};

@@ -20,7 +20,7 @@ use super::alerts::{mark_degraded, push_fingerprint};
 use super::error::ApiError;
 use super::filter::matchers;
 use super::list::array;
-use super::silences::refusal;
+use super::silences::{push_logins, refusal, status_of};
 use super::times::push_millis;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AckResults, AcknowledgedAlert, AlertQuery, Handle};
@@ -52,10 +52,13 @@ pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiEr
     Ok(listed(AckSelection::of_query(app, query)?.acknowledged(&app.engine)))
 }
 
-pub(super) async fn withdraw(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
-    let selection = AckSelection::of_query(app, query)?.required()?;
+pub(super) async fn withdraw(
+    app: &App,
+    request: &HttpRequest<'_>,
+) -> Result<Response<Body>, ApiError> {
+    let selection = AckSelection::of_query(app, request.query)?.required()?;
     let found = search(app, move |engine| selection.acknowledged(engine)).await?;
-    let written = app.engine.withdraw(&found).await.map_err(refusal)?;
+    let written = app.engine.withdraw(request.actor, &found).await.map_err(refusal)?;
 
     let mut answer = listed(found);
     mark_degraded(&mut answer, written.degraded);
@@ -70,7 +73,7 @@ pub(super) async fn post(
     let bytes =
         app.bodies.read(body, BODY_MAX_BYTES).await.map_err(|error| ApiError::body(&error))?;
     let posted: PostedAck = serde_json::from_slice(&bytes).map_err(|error| bad("body", error))?;
-    let ack = posted.request(request.vouched_creator(app), request.now)?;
+    let ack = posted.request(request.vouched_creator(), request.now)?;
 
     let filter = posted.filter.iter().map(String::as_str);
     let fingerprints = posted.fingerprints.iter().map(String::as_str);
@@ -83,7 +86,8 @@ pub(super) async fn post(
     let alerts = search(app, move |engine| {
         engine.listed_at(&selection.alerts(engine), &AlertQuery::default(), received_before)
     });
-    let results = app.engine.acknowledge(alerts.await?, &ack).await.map_err(refusal)?;
+    let results =
+        app.engine.acknowledge(request.actor, alerts.await?, &ack).await.map_err(refusal)?;
     results_response(results)
 }
 
@@ -180,8 +184,8 @@ fn bad(what: &str, error: impl std::fmt::Display) -> ApiError {
 }
 
 fn results_response(results: AckResults) -> Result<Response<Body>, ApiError> {
-    if let Some(text) = results.refusal() {
-        return Err(ApiError::bad(text));
+    if let Some((text, cause)) = results.refusal() {
+        return Err(ApiError::Said { status: status_of(&cause), text });
     }
 
     let AckResults { accepted, degraded, .. } = results;
@@ -217,6 +221,7 @@ fn push_fields(out: &mut Vec<u8>, labels: &Labels, silence: &Silence) {
 
     push(out, ",\"createdBy\":");
     push_string(out, &silence.created_by);
+    push_logins(out, silence);
     push(out, ",\"comment\":");
     push_string(out, silence.reason());
     push(out, ",\"startsAt\":");

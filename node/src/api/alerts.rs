@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
-use tocsin_core::{alert::AlertInput, label::Fingerprint};
+use tocsin_core::{alert::AlertInput, label::Fingerprint, rights::Role};
 use tocsin_go::json::{push, push_array, push_string};
 use tocsin_service::{
     web::{Body, Peer},
@@ -20,7 +20,8 @@ use super::{
     times,
     wire::read_alerts,
 };
-use crate::app::{App, Query, RecentStall};
+use crate::access::Actor;
+use crate::app::{App, HttpRequest, Query, RecentStall};
 use crate::engine::{AlertQuery, AlertView, ApiVersion, Posted, UpcomingNotification};
 
 /// Bodies above this are answered 413.
@@ -32,16 +33,23 @@ pub(super) const PART_ALERTS: usize = 16;
 /// Stores posted alerts. Valid ones are stored although invalid ones in the same post are refused.
 pub(super) async fn post(
     app: &App,
+    request: &HttpRequest<'_>,
     body: Incoming,
-    peer: &Peer,
 ) -> Result<Response<Body>, ApiError> {
     let bytes = read_body(app, body).await?;
-    refuse_abandoned(app, peer).await?;
+    refuse_abandoned(app, request.peer).await?;
     let mut inputs = read_alerts(&super::json::text(&bytes))?;
+    let denial = take_forbidden(request.actor, &mut inputs);
     let outdated = take_outdated(app, &mut inputs).await;
     let posted = app.engine.post_alerts(ApiVersion::V2, inputs).await;
     outdated?;
-    let mut answer = if posted.invalid.is_empty() {
+    let mut answer = if let Some(denial) = denial {
+        ApiError::Said {
+            status: StatusCode::FORBIDDEN,
+            text: [&[denial], &posted.invalid[..]].concat().join("\n"),
+        }
+        .response()
+    } else if posted.invalid.is_empty() {
         Response::new(Body::empty())
     } else {
         ApiError::bad(posted.invalid.join("\n")).response()
@@ -59,6 +67,16 @@ pub(super) fn mark_outcome(answer: &mut Response<Body>, posted: &Posted) {
     if posted.is_limited {
         answer.extensions_mut().insert(LimitReached);
     }
+}
+
+/// Removes the alerts outside the sender's scope. Returns the explanation if there were any.
+pub(super) fn take_forbidden(actor: &Actor, inputs: &mut Vec<AlertInput>) -> Option<String> {
+    let all = inputs.len();
+    inputs.retain(|input| actor.rights.covers_alert(Role::Sender, &input.labels));
+
+    let forbidden = all - inputs.len();
+    (forbidden > 0)
+        .then(|| format!("{forbidden} of {all} alerts refused: {}", actor.denial(Role::Sender)))
 }
 
 /// Reads a posted body, which counts against the memory budget until it is dropped.

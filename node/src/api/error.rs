@@ -36,6 +36,8 @@ pub(crate) enum ApiError {
     },
     /// API v1, `bad_data`.
     BadData(String),
+    /// API v1, `forbidden`.
+    Forbidden(String),
     /// API v1, `server_error`.
     Internal(String),
 }
@@ -99,6 +101,7 @@ impl ApiError {
             }
             Self::Plain { status, text } => plain_response(status, text),
             Self::BadData(text) => v1_response(StatusCode::BAD_REQUEST, "bad_data", &text),
+            Self::Forbidden(text) => v1_response(StatusCode::FORBIDDEN, "forbidden", &text),
             Self::Internal(text) => {
                 v1_response(StatusCode::INTERNAL_SERVER_ERROR, "server_error", &text)
             }
@@ -127,5 +130,12 @@ pub(crate) fn plain_response(status: StatusCode, text: impl Into<bytes::Bytes>) 
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}
+
+/// Asks for credentials of an authentication scheme.
+pub(crate) fn unauthorized(scheme: &'static str, text: String) -> Response<Body> {
+    let mut response = plain_response(StatusCode::UNAUTHORIZED, text);
+    response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
     response
 }

@@ -23,75 +23,87 @@ mod v1;
 mod wire;
 
 pub(crate) use alerts::LimitReached;
-pub(crate) use error::{ApiError, plain_response};
+pub(crate) use error::{ApiError, plain_response, unauthorized};
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};
+pub(crate) use silences::status_of;
 pub(crate) use status::clock_offset_ms;
 pub(crate) use v1::{finish as finish_v1, gone as v1_gone};
 
 routes! { |app, request, body|
-    "/api/v2/status": ["api", "v2", "status"] => { GET => Ok(status::v2(app)), }
-    "/api/v2/status/ha": ["api", "v2", "status", "ha"] => { GET => Ok(status::ha(app)), }
-    "/api/v2/openapi.json": ["api", "v2", "openapi.json"] => { GET => Ok(status::openapi()), }
-    "/api/v2/receivers": ["api", "v2", "receivers"] => { GET => receivers::list(app, request.query), }
+    "/api/v2/status": ["api", "v2", "status"] => { GET: Viewer => Ok(status::v2(app)), }
+    "/api/v2/status/ha": ["api", "v2", "status", "ha"] => { GET: Viewer => Ok(status::ha(app)), }
+    "/api/v2/openapi.json": ["api", "v2", "openapi.json"] => {
+        GET: Viewer => Ok(status::openapi()),
+    }
+    "/api/v2/receivers": ["api", "v2", "receivers"] => {
+        GET: Viewer => receivers::list(app, request.query),
+    }
     "/api/v2/receivers/test": ["api", "v2", "receivers", name, "test"] => {
-        POST => receivers::test(app, request, name).await,
+        POST: Admin => receivers::test(app, request, name).await,
     }
     "/api/v2/alerts": ["api", "v2", "alerts"] => {
-        GET => alerts::list(app, request.query),
-        POST => alerts::post(app, body, request.peer).await,
+        GET: Viewer => alerts::list(app, request.query),
+        POST: Sender => alerts::post(app, request, body).await,
     }
     "/api/v2/alerts/groups": ["api", "v2", "alerts", "groups"] => {
-        GET => groups::list(app, request.query).await,
+        GET: Viewer => groups::list(app, request.query).await,
     }
     "/api/v2/alerts/preview": ["api", "v2", "alerts", "preview"] => {
-        GET => preview::get(app, request.query),
+        GET: Viewer => preview::get(app, request.query),
     }
     "/api/v2/alerts/upcoming": ["api", "v2", "alerts", "upcoming"] => {
-        GET => alerts::upcoming(app, request.query),
+        GET: Viewer => alerts::upcoming(app, request.query),
     }
     "/api/v2/acknowledgements": ["api", "v2", "acknowledgements"] => {
-        DELETE => acknowledgements::withdraw(app, request.query).await,
-        GET => acknowledgements::list(app, request.query),
-        POST => acknowledgements::post(app, request, body).await,
+        DELETE: Responder => acknowledgements::withdraw(app, request).await,
+        GET: Viewer => acknowledgements::list(app, request.query),
+        POST: Responder => acknowledgements::post(app, request, body).await,
     }
-    "/api/v2/history": ["api", "v2", "history"] => { GET => history::list(app, request.query), }
+    "/api/v2/history": ["api", "v2", "history"] => {
+        GET: Viewer => history::list(app, request.query),
+    }
     "/api/v2/history/alerts": ["api", "v2", "history", "alerts"] => {
-        GET => history::alerts(app, request.query),
+        GET: Viewer => history::alerts(app, request.query),
     }
     "/api/v2/history/report": ["api", "v2", "history", "report"] => {
-        GET => history::report(app, request.query),
+        GET: Viewer => history::report(app, request.query),
     }
-    "/api/v2/reload": ["api", "v2", "reload"] => { POST => Ok(reload::all(app).await), }
+    "/api/v2/reload": ["api", "v2", "reload"] => {
+        POST: Admin => Ok(reload::all(app, request).await),
+    }
     "/api/v2/silences": ["api", "v2", "silences"] => {
-        GET => silences::list(app, request.query, request.now),
-        POST => silences::post(app, request, body).await,
+        GET: Viewer => silences::list(app, request.query, request.now),
+        POST: Responder => silences::post(app, request, body).await,
     }
     "/api/v2/silence/{silenceID}": ["api", "v2", "silence", id] => {
-        DELETE => silences::expire(app, id).await,
-        GET => silences::get(app, id, request.now),
+        DELETE: Responder => silences::expire(app, request, id).await,
+        GET: Viewer => silences::get(app, id, request.now),
     }
 
-    "/status": ["api", "v1", "status"] => { GET => Ok(v1::status(app)), }
-    "/receivers": ["api", "v1", "receivers"] => { GET => Ok(v1::receivers(app)), }
+    "/status": ["api", "v1", "status"] => { GET: Viewer => Ok(v1::status(app)), }
+    "/receivers": ["api", "v1", "receivers"] => { GET: Viewer => Ok(v1::receivers(app)), }
     "/alerts": ["api", "v1", "alerts"] => {
-        GET => v1::alerts(app, request.query),
-        POST => v1::post_alerts(app, body, request.peer).await,
+        GET: Viewer => v1::alerts(app, request.query),
+        POST: Sender => v1::post_alerts(app, request, body).await,
     }
     "/silences": ["api", "v1", "silences"] => {
-        GET => v1::silences(app, request.query, request.now),
-        POST => v1::post_silence(app, request, body).await,
+        GET: Viewer => v1::silences(app, request.query, request.now),
+        POST: Responder => v1::post_silence(app, request, body).await,
     }
     "/silence/:sid": ["api", "v1", "silence", id] => {
-        DELETE => v1::expire(app, id).await,
-        GET => v1::silence(app, id, request.now),
+        DELETE: Responder => v1::expire(app, request, id).await,
+        GET: Viewer => v1::silence(app, id, request.now),
     }
 
-    "/-/healthy": ["-", "healthy"] => { GET | HEAD => Ok(ops::healthy()), }
-    "/-/ready": ["-", "ready"] => { GET | HEAD => Ok(ops::ready(app)), }
-    "/-/reload": ["-", "reload"] => { POST => ops::reload(app).await, }
-    "/metrics": ["metrics"] => { GET => Ok(ops::metrics(app, request)), }
-    "/debug/*subpath": ["debug", "pprof"] => { GET | POST => Ok(ops::pprof()), }
+    "/-/healthy": ["-", "healthy"] => { GET | HEAD: Anybody => Ok(ops::healthy()), }
+    "/-/ready": ["-", "ready"] => { GET | HEAD: Anybody => Ok(ops::ready(app)), }
+    "/-/reload": ["-", "reload"] => { POST: Admin => ops::reload(app, request).await, }
+    "/metrics": ["metrics"] => { GET: Viewer => Ok(ops::metrics(app, request)), }
+    "/debug/*subpath": ["debug", "pprof"] => {
+        GET: Viewer => Ok(ops::pprof()),
+        POST: Admin => Ok(ops::pprof()),
+    }
 }
 
 #[cfg(test)]

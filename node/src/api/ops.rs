@@ -51,7 +51,12 @@ fn plain_response_ok(text: &'static str) -> Response<Body> {
 }
 
 /// Reloads the configuration; 200 when it is in effect.
-pub(super) async fn reload(app: &App) -> Result<Response<Body>, ApiError> {
+pub(super) async fn reload(
+    app: &App,
+    request: &HttpRequest<'_>,
+) -> Result<Response<Body>, ApiError> {
+    request.actor.audit("reload requested", "this node");
+
     match app.engine.reload().await {
         Ok(()) => Ok(Response::new(Body::empty())),
         Err(error) => Err(ApiError::Plain {

@@ -39,7 +39,8 @@ pub(super) async fn test(
     if !request.may_test_receivers(app) {
         return Err(ApiError::not_found());
     }
-    let trials = app.engine.test_receiver(name).await.ok_or_else(ApiError::not_found)?;
+    let trials =
+        app.engine.test_receiver(request.actor, name).await.ok_or_else(ApiError::not_found)?;
     let mut out = Vec::new();
     push_array(&mut out, trials, |out, trial| {
         push(out, "{\"integration\":");

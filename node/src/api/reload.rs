@@ -5,11 +5,13 @@ use serde_json::json;
 use tocsin_service::web::Body;
 
 use super::error::json_response;
-use crate::app::App;
+use crate::app::{App, HttpRequest};
 use crate::engine::{ClusterReload, NodeReload};
 
 /// Answers 200 also when nodes have refused: a balancer would repeat the request after a 5xx.
-pub(super) async fn all(app: &App) -> Response<Body> {
+pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> {
+    request.actor.audit("reload requested", "all nodes");
+
     let ClusterReload { is_checked, nodes, unreached } = app.engine.reload_all().await;
     let is_done =
         |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(..) | NodeReload::Down);

@@ -82,6 +82,7 @@ fn push_silence(out: &mut Vec<u8>, silence: &Silence, now: Timestamp) {
     push_string(out, &silence.comment);
     push(out, ",\"createdBy\":");
     push_string(out, &silence.created_by);
+    push_logins(out, silence);
     push(out, ",\"endsAt\":");
     times::push_millis(out, silence.ends_at);
     push(out, ",\"matchers\":");
@@ -90,6 +91,18 @@ fn push_silence(out: &mut Vec<u8>, silence: &Silence, now: Timestamp) {
     push(out, ",\"startsAt\":");
     times::push_millis(out, silence.starts_at);
     out.push(b'}');
+}
+
+/// Appends the fields for the logins that are known. Tocsin's own.
+pub(super) fn push_logins(out: &mut Vec<u8>, silence: &Silence) {
+    let fields = [
+        (",\"createdByLogin\":", &silence.logins.created),
+        (",\"updatedByLogin\":", &silence.logins.updated),
+    ];
+    for (key, login) in fields.into_iter().filter(|(_, login)| !login.is_empty()) {
+        push(out, key);
+        push_string(out, login);
+    }
 }
 
 fn push_matcher(out: &mut Vec<u8>, matcher: &Matcher) {
@@ -111,10 +124,10 @@ pub(super) async fn post(
     let bytes = read_body(app, body).await?;
     let mut input = read_silence(&super::json::text(&bytes))?;
     check_times(&input, request.now).map_err(ApiError::bad)?;
-    if let Some(name) = request.vouched_creator(app) {
+    if let Some(name) = request.vouched_creator() {
         input.created_by = name.into();
     }
-    let set = app.engine.set_silence(input).await.map_err(refusal)?;
+    let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;
     let body = format!("{{\"silenceID\":{}}}\n", tocsin_go::json::string(&set.id));
     let mut answer = json_response(StatusCode::OK, body);
     mark_degraded(&mut answer, set.degraded);
@@ -134,19 +147,28 @@ fn check_times(input: &SilenceInput, now: Timestamp) -> Result<(), &'static str>
 }
 
 pub(super) fn refusal(error: SilenceError) -> ApiError {
-    let (status, text) = match error {
-        SilenceError::NotFound => (StatusCode::NOT_FOUND, "silence not found".to_owned()),
-        SilenceError::Invalid(error) => (StatusCode::BAD_REQUEST, invalid(&error)),
-        SilenceError::Lost => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
+    let text = match &error {
+        SilenceError::Invalid(error) => invalid(error),
+        SilenceError::NotFound | SilenceError::Lost => error.to_string(),
     };
-    ApiError::Said { status, text }
+    ApiError::Said { status: status_of(&error), text }
+}
+
+/// The status of the answer when a silence could not be changed.
+pub(crate) fn status_of(error: &SilenceError) -> StatusCode {
+    match error {
+        _ if error.is_forbidden() => StatusCode::FORBIDDEN,
+        SilenceError::NotFound => StatusCode::NOT_FOUND,
+        SilenceError::Invalid(_) => StatusCode::BAD_REQUEST,
+        SilenceError::Lost => StatusCode::INTERNAL_SERVER_ERROR,
+    }
 }
 
 /// Upstream's message for a refused silence.
 pub(super) fn invalid(error: &tocsin_core::silence::InvalidSilence) -> String {
-    use tocsin_core::silence::InvalidSilence::{NotFound, TooLarge, TooMany};
+    use tocsin_core::silence::InvalidSilence::{Forbidden, NotFound, TooLarge, TooMany};
     match error {
-        NotFound | TooLarge { .. } | TooMany { .. } => error.to_string(),
+        Forbidden(_) | NotFound | TooLarge { .. } | TooMany { .. } => error.to_string(),
         _ => format!("invalid silence: {error}"),
     }
 }
@@ -161,9 +183,13 @@ pub(super) fn get(app: &App, id: &str, now: Timestamp) -> Result<Response<Body>,
 }
 
 /// Expires a silence; an expired one stays as it is.
-pub(super) async fn expire(app: &App, id: &str) -> Result<Response<Body>, ApiError> {
+pub(super) async fn expire(
+    app: &App,
+    request: &HttpRequest<'_>,
+    id: &str,
+) -> Result<Response<Body>, ApiError> {
     let id = check_id(id)?;
-    let written = match app.engine.expire_silence(&id).await {
+    let written = match app.engine.expire_silence_as(request.actor, &id).await {
         Ok(written) => written,
         Err(SilenceError::NotFound) => return Err(ApiError::Bare(StatusCode::NOT_FOUND)),
         Err(error) => return Err(refusal(error)),

@@ -16,18 +16,18 @@ use tocsin_core::{
 use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_go::quote::quoted;
 use tocsin_go::regex::Regex;
-use tocsin_service::web::{Body, Peer};
+use tocsin_service::web::Body;
 
 use super::{
     alerts::{
         listed, mark_degraded, mark_outcome, push_fingerprint, read_body, refuse_abandoned,
-        take_outdated,
+        take_forbidden, take_outdated,
     },
     error::{ApiError, json_response, plain_response},
     filter, json,
     json::{JsonError, JsonReader},
     original,
-    silences::{invalid, sort},
+    silences::{invalid, push_logins, sort},
     status::{push_field, push_peers, push_version},
     times,
     wire::{add, field, read_labels},
@@ -191,18 +191,21 @@ fn push_alert(out: &mut Vec<u8>, view: &AlertView<'_>) {
 /// Stores posted alerts. Valid ones are stored although invalid ones in the same post are refused.
 pub(super) async fn post_alerts(
     app: &App,
+    request: &HttpRequest<'_>,
     body: Incoming,
-    peer: &Peer,
 ) -> Result<Response<Body>, ApiError> {
     let bytes = read_body(app, body).await?;
     let text = text(&bytes)?;
-    refuse_abandoned(app, peer).await?;
+    refuse_abandoned(app, request.peer).await?;
     let names = app.engine.matcher_mode().names();
     let mut inputs = read_alerts(&text, names)?;
+    let denial = take_forbidden(request.actor, &mut inputs);
     let outdated = take_outdated(app, &mut inputs).await;
     let posted = app.engine.post_alerts(ApiVersion::V1, inputs).await;
     outdated?;
-    let mut answer = if posted.invalid.is_empty() {
+    let mut answer = if let Some(denial) = denial {
+        ApiError::Forbidden([&[denial], &posted.invalid[..]].concat().join("; ")).response()
+    } else if posted.invalid.is_empty() {
         success(None)
     } else {
         ApiError::BadData(posted.invalid.join("; ")).response()
@@ -350,6 +353,7 @@ fn push_silence(out: &mut Vec<u8>, silence: &Silence, now: Timestamp) {
     times::push_nanos(out, silence.updated_at);
     out.push(b',');
     push_field(out, "createdBy", &silence.created_by);
+    push_logins(out, silence);
     if !silence.comment.is_empty() {
         out.push(b',');
         push_field(out, "comment", &silence.comment);
@@ -373,10 +377,10 @@ pub(super) async fn post_silence(
     if input.ends_at.unwrap_or(Timestamp::MIN) < request.now {
         return Err(ApiError::BadData("end time can't be in the past".to_owned()));
     }
-    if let Some(name) = request.vouched_creator(app) {
+    if let Some(name) = request.vouched_creator() {
         input.created_by = name.into();
     }
-    let set = app.engine.set_silence(input).await.map_err(refusal)?;
+    let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;
     let mut answer =
         success(Some(format!("{{\"silenceId\":{}}}", tocsin_go::json::string(&set.id)).into()));
     mark_degraded(&mut answer, set.degraded);
@@ -385,6 +389,7 @@ pub(super) async fn post_silence(
 
 fn refusal(error: SilenceError) -> ApiError {
     match error {
+        _ if error.is_forbidden() => ApiError::Forbidden(error.to_string()),
         SilenceError::NotFound => ApiError::BadData(error.to_string()),
         SilenceError::Invalid(InvalidSilence::NoSets | InvalidSilence::EmptySet(_)) => {
             ApiError::BadData("silence invalid: at least one matcher required".to_owned())
@@ -450,8 +455,12 @@ pub(super) fn silence(app: &App, id: &str, now: Timestamp) -> Result<Response<Bo
     Ok(success(Some(out)))
 }
 
-pub(super) async fn expire(app: &App, id: &str) -> Result<Response<Body>, ApiError> {
-    let written = app.engine.expire_silence(id).await.map_err(refusal)?;
+pub(super) async fn expire(
+    app: &App,
+    request: &HttpRequest<'_>,
+    id: &str,
+) -> Result<Response<Body>, ApiError> {
+    let written = app.engine.expire_silence_as(request.actor, id).await.map_err(refusal)?;
     let mut answer = success(None);
     mark_degraded(&mut answer, written.degraded);
     Ok(answer)

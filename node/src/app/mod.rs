@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use http::Method;
 use jiff::Timestamp;
-use tocsin_service::web::{BodyBudget, Peer, Visitor};
+use tocsin_service::web::{BasicLogin, BodyBudget, Peer};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::{engine::Handle, metrics::Metrics};
+use crate::{access::Actor, engine::Handle, metrics::Metrics};
 pub(crate) use query::{Query, escapes_are_right, unescape};
 pub(crate) use stall::{RecentStall, Stalls};
 
@@ -75,24 +75,24 @@ pub(crate) struct HttpRequest<'a> {
     pub(crate) query: &'a Query<'a>,
     pub(crate) head: &'a http::request::Parts,
     pub(crate) peer: &'a Peer,
+    pub(crate) actor: &'a Actor,
     pub(crate) now: Timestamp,
 }
 
 impl HttpRequest<'_> {
-    /// The user, when the web configuration has users.
-    pub(crate) fn visitor(&self) -> Option<&Visitor> {
-        self.head.extensions.get()
+    /// Whether the request is anonymous although `web.yml` has users.
+    pub(crate) fn can_log_in(&self) -> bool {
+        self.actor.name().is_none()
+            && matches!(self.head.extensions.get(), Some(BasicLogin::Unverified(_)))
     }
 
     /// Whether test notifications are allowed. Without a login, anybody who reaches the node could page people.
     pub(crate) fn may_test_receivers(&self, app: &App) -> bool {
-        app.engine.options().web_enable_receiver_test.unwrap_or(self.visitor().is_some())
+        app.engine.options().web_enable_receiver_test.unwrap_or(self.actor.name().is_some())
     }
 
     /// The user name in the header of `--web.creator-header`, for which a proxy vouches: the creator of silences.
-    pub(crate) fn vouched_creator(&self, app: &App) -> Option<&str> {
-        let header = app.engine.options().web_creator_header.as_deref()?;
-        let name = self.head.headers.get(header)?.to_str().ok()?.trim();
-        Some(name).filter(|name| !name.is_empty())
+    pub(crate) fn vouched_creator(&self) -> Option<&str> {
+        self.actor.creator.as_deref()
     }
 }

@@ -12,6 +12,7 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Mode;
 use tocsin_core::ownership::AckRequest;
 use tocsin_core::report::Report;
+use tocsin_core::rights::Role;
 use tocsin_core::silence::{Silence, SilenceInput};
 use tocsin_go::regex::Regex;
 
@@ -33,6 +34,7 @@ use super::write::heartbeats;
 use super::write::ingest::{self, Posted};
 use super::write::ownership::AckResults;
 use super::write::silence_edits::{self, SilenceError, SilenceSet, SilenceWritten};
+use crate::access::Actor;
 use crate::config::Config;
 use crate::config::preview::NotificationPreview;
 use crate::options::Options;
@@ -148,11 +150,15 @@ impl Handle {
         self.shared.metrics.silence_query(find, |_| true).pop()
     }
 
-    /// Creates a silence or edits one.
+    /// Creates a silence or edits one, within the actor's scope.
     /// # Errors
     /// [`SilenceError`].
-    pub async fn set_silence(&self, input: SilenceInput) -> Result<SilenceSet, SilenceError> {
-        silence_edits::set(&self.shared, input).await
+    pub async fn set_silence_as(
+        &self,
+        actor: &Actor,
+        input: SilenceInput,
+    ) -> Result<SilenceSet, SilenceError> {
+        silence_edits::set(&self.shared, actor, input).await
     }
 
     /// The silences that are acknowledgements, by their identities; ended ones too.
@@ -185,23 +191,25 @@ impl Handle {
     /// [`SilenceError::Lost`]; some of the alerts may be acknowledged.
     pub async fn acknowledge(
         &self,
+        actor: &Actor,
         mut alerts: Vec<Fingerprint>,
         request: &AckRequest,
     ) -> Result<AckResults, SilenceError> {
         alerts.sort_unstable();
         alerts.dedup();
-        self.shared.acknowledge(&alerts, request).await
+        self.shared.acknowledge(actor, &alerts, request).await
     }
 
     /// Ends acknowledgements; those that have ended meanwhile are no error.
     /// # Errors
-    /// [`SilenceError::Lost`].
+    /// [`SilenceError::Lost`], or some are outside the actor's scope.
     pub async fn withdraw(
         &self,
+        actor: &Actor,
         alerts: &[AcknowledgedAlert],
     ) -> Result<SilenceWritten, SilenceError> {
         let ids = Vec::from_iter(alerts.iter().map(|one| &*one.silence.id));
-        match self.expire_silences(&ids).await {
+        match silence_edits::expire(&self.shared, actor, &ids).await {
             Err(SilenceError::NotFound) => Ok(SilenceWritten { degraded: false }),
             result => result,
         }
@@ -210,18 +218,20 @@ impl Handle {
     /// Ends a silence; one that has ended stays as it is.
     /// # Errors
     /// [`SilenceError`].
-    pub async fn expire_silence(&self, id: &str) -> Result<SilenceWritten, SilenceError> {
-        self.expire_silences(&[id]).await
+    pub async fn expire_silence_as(
+        &self,
+        actor: &Actor,
+        id: &str,
+    ) -> Result<SilenceWritten, SilenceError> {
+        silence_edits::expire(&self.shared, actor, &[id]).await
     }
 
-    /// The same for several.
-    /// # Errors
-    /// [`SilenceError`]; not found only if none of them is.
-    pub async fn expire_silences(
-        &self,
-        ids: &[impl AsRef<str>],
-    ) -> Result<SilenceWritten, SilenceError> {
-        silence_edits::expire(&self.shared, ids).await
+    /// Whether an alert is known to be outside the scope in which the actor responds.
+    #[must_use]
+    pub fn is_out_of_scope(&self, actor: &Actor, alert: Fingerprint) -> bool {
+        !actor.rights.has_everywhere(Role::Responder)
+            && self.shared.tables.alerts.with(alert, |alert| actor.responds_to(&alert))
+                == Some(false)
     }
 
     /// The sources of heartbeats that this node watches, forgotten ones too.
@@ -231,8 +241,8 @@ impl Handle {
     }
 
     /// Expects a heartbeat no longer, until it is posted again; false if it is not known.
-    pub async fn forget_heartbeat(&self, heartbeat: Fingerprint) -> bool {
-        heartbeats::forget(&self.shared, heartbeat).await
+    pub async fn forget_heartbeat(&self, actor: &Actor, heartbeat: Fingerprint) -> bool {
+        heartbeats::forget(&self.shared, actor, heartbeat).await
     }
 
     /// Notifications of these alerts that are still to come.
@@ -358,8 +368,8 @@ impl Handle {
 
     /// Sends a test notification to every integration of a receiver and answers the results; `None` if no route names
     /// the receiver.
-    pub async fn test_receiver(&self, receiver: &str) -> Option<Vec<Trial>> {
-        trial::test(&self.shared, receiver).await
+    pub async fn test_receiver(&self, actor: &Actor, receiver: &str) -> Option<Vec<Trial>> {
+        trial::test(&self.shared, actor, receiver).await
     }
 
     /// Has all live nodes check their files and, if all are good, load them.
@@ -415,5 +425,19 @@ impl Handle {
     #[must_use]
     pub fn totals(&self) -> Totals {
         self.shared.totals()
+    }
+}
+
+#[cfg(test)]
+impl Handle {
+    pub(crate) async fn set_silence(
+        &self,
+        input: SilenceInput,
+    ) -> Result<SilenceSet, SilenceError> {
+        self.set_silence_as(&Actor::node(), input).await
+    }
+
+    pub(crate) async fn expire_silence(&self, id: &str) -> Result<SilenceWritten, SilenceError> {
+        self.expire_silence_as(&Actor::node(), id).await
     }
 }

@@ -1,4 +1,4 @@
-//! Test notifications, which show whether a receiver can be reached. They are neither logged nor counted.
+//! Test notifications, which show whether a receiver can be reached. They are in neither history nor metrics.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tocsin_core::nflog::integration_name;
 
 use super::state::Shared;
 use super::state::integration::ActiveIntegration;
+use crate::access::Actor;
 use crate::client::report;
 use crate::message::{Alert, AlertStatus, Kv};
 use crate::notify::{Batch, Context};
@@ -28,13 +29,15 @@ pub struct Trial {
 }
 
 /// See [`crate::engine::Handle::test_receiver`].
-pub(super) async fn test(shared: &Shared, receiver: &str) -> Option<Vec<Trial>> {
+pub(super) async fn test(shared: &Shared, actor: &Actor, receiver: &str) -> Option<Vec<Trial>> {
     let active = shared.active.load_full();
     let integrations = active.own_integrations(receiver);
     let is_fallback = is_fallback(&shared.options.notify_fallbacks, receiver);
     if integrations.is_empty() || !(active.routes().leads_to(receiver) || is_fallback) {
         return None;
     }
+
+    actor.audit("test notification requested", receiver);
     let alert = alert(shared, receiver);
     Some(join_all(integrations.iter().map(|one| send(one, alert.clone()))).await)
 }

@@ -409,6 +409,7 @@ mod tests {
             id: "x".into(),
             matcher_sets: Vec::new(),
             receiver_matcher_sets: Vec::new(),
+            logins: Default::default(),
             starts_at: Timestamp::UNIX_EPOCH,
             ends_at: Timestamp::UNIX_EPOCH,
             updated_at: Timestamp::UNIX_EPOCH,

@@ -20,6 +20,7 @@ use tocsin_service::metrics::{
 };
 use tocsin_service::trust::RefusedHandshakes;
 
+use crate::access::LoginMethod;
 use crate::{
     engine::{Handle, Totals},
     options::Options,
@@ -39,6 +40,9 @@ pub(crate) struct Metrics {
     used: Mutex<Vec<Used>>,
     sizes: Arc<Family<Histogram>>,
     scrapes: Arc<Counter>,
+    /// In the order of [`LoginMethod::ALL`].
+    pub(crate) login_failures: [Arc<Counter>; LoginMethod::ALL.len()],
+    pub(crate) access_file_current: Arc<Gauge>,
     /// GETs that are being answered.
     pub(crate) gets_in_flight: Arc<Gauge>,
     /// GETs refused by the limit.
@@ -97,6 +101,15 @@ impl Metrics {
                 SIZES,
             ),
             scrapes: scrapes.with(&["200"]),
+            login_failures: {
+                let help = "Requests with invalid credentials.";
+                let family = registry.counters("tocsin_login_failures_total", help, &["method"]);
+                LoginMethod::ALL.map(|method| family.with(&[method.as_str()]))
+            },
+            access_file_current: registry.gauge(
+                "tocsin_access_file_last_reload_successful",
+                "0 while the access file is invalid and an earlier version is in effect.",
+            ),
             gets_in_flight: registry
                 .gauges(
                     "alertmanager_http_requests_in_flight",

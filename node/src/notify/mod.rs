@@ -27,7 +27,7 @@ pub use receiver::{Integration, Receiver};
 pub(crate) use receivers::email::converse_with;
 pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
-pub(crate) use support::call::hash as group_id;
+pub(crate) use support::call::{hash as group_id, hex};
 pub use support::preview::FieldPreview;
 pub(crate) use support::waits::WAIT_MAX;
 pub use support::waits::Waits;

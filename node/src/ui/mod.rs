@@ -6,71 +6,74 @@
 mod pages;
 mod parts;
 
-pub(crate) use parts::frame::not_found;
+pub(crate) use parts::frame::{forbidden, not_found};
 
 use crate::api::ApiError;
 use pages::{
     acknowledge, acknowledgements, alert, alerts, config, form, groups, heartbeats, history,
-    import, inhibitions, message, report, routes, settings, silences, status,
+    import, inhibitions, login, message, report, routes, settings, silences, status,
 };
 use parts::{assets, sse};
 
 crate::api::routes! { |app, request, body|
-    "/": [] => { GET => Ok(alerts::page(app, request)), }
-    "/ui/events": ["events"] => { GET => Ok(sse::stream(app, request.query.last("since"))), }
+    "/": [] => { GET: Viewer => Ok(alerts::page(app, request)), }
+    "/ui/events": ["events"] => {
+        GET: Viewer => Ok(sse::stream(app, request.query.last("since"))),
+    }
     "/ui/alerts": ["alerts"] => {
-        GET => Ok(alerts::page(app, request)),
-        POST => Ok(acknowledge::on_list(app, request, body).await),
+        GET: Viewer => Ok(alerts::page(app, request)),
+        POST: Responder => Ok(acknowledge::on_list(app, request, body).await),
     }
     "/ui/alerts/{fingerprint}": ["alerts", fingerprint] => {
-        GET => Ok(alert::page(app, request, fingerprint)),
-        POST => Ok(acknowledge::on_alert(app, request, fingerprint, body).await),
+        GET: Viewer => Ok(alert::page(app, request, fingerprint)),
+        POST: Responder => Ok(acknowledge::on_alert(app, request, fingerprint, body).await),
     }
     "/ui/ack/{message}": ["ack", id] => {
-        GET => Ok(message::page(app, request, id)),
-        POST => Ok(message::post(app, request, id, body).await),
+        GET: Viewer => Ok(message::page(app, request, id)),
+        POST: Responder => Ok(message::post(app, request, id, body).await),
     }
     "/ui/silences": ["silences"] => {
-        GET => Ok(silences::page(app, request)),
-        POST => Ok(silences::bulk(app, request, body).await),
+        GET: Viewer => Ok(silences::page(app, request)),
+        POST: Responder => Ok(silences::bulk(app, request, body).await),
     }
     "/ui/acknowledgements": ["acknowledgements"] => {
-        GET => Ok(acknowledgements::page(app, request)),
-        POST => Ok(acknowledgements::post(app, request, body).await),
+        GET: Viewer => Ok(acknowledgements::page(app, request)),
+        POST: Responder => Ok(acknowledgements::post(app, request, body).await),
     }
     "/ui/silences/new": ["silences", "new"] => {
-        GET => Ok(form::page(app, request, None)),
-        POST => Ok(form::post(app, request, None, body).await),
+        GET: Viewer => Ok(form::page(app, request, None)),
+        POST: Responder => Ok(form::post(app, request, None, body).await),
     }
     "/ui/silences/import": ["silences", "import"] => {
-        GET => Ok(import::page(app, request)),
-        POST => Ok(import::post(app, request, body).await),
+        GET: Viewer => Ok(import::page(app, request)),
+        POST: Responder => Ok(import::post(app, request, body).await),
     }
     "/ui/silences/{id}": ["silences", id] => {
-        GET => Ok(silences::one(app, request, id)),
-        POST => Ok(silences::act(app, request, id, body).await),
+        GET: Viewer => Ok(silences::one(app, request, id)),
+        POST: Responder => Ok(silences::act(app, request, id, body).await),
     }
     "/ui/silences/{id}/edit": ["silences", id, "edit"] => {
-        GET => Ok(form::page(app, request, Some(id))),
-        POST => Ok(form::post(app, request, Some(id), body).await),
+        GET: Viewer => Ok(form::page(app, request, Some(id))),
+        POST: Responder => Ok(form::post(app, request, Some(id), body).await),
     }
-    "/ui/groups": ["groups"] => { GET => Ok(groups::page(app, request)), }
-    "/ui/history": ["history"] => { GET => Ok(history::page(app, request)), }
-    "/ui/report": ["report"] => { GET => Ok(report::page(app, request)), }
+    "/ui/groups": ["groups"] => { GET: Viewer => Ok(groups::page(app, request)), }
+    "/ui/history": ["history"] => { GET: Viewer => Ok(history::page(app, request)), }
+    "/ui/report": ["report"] => { GET: Viewer => Ok(report::page(app, request)), }
     "/ui/routes": ["routes"] => {
-        GET => Ok(routes::page(app, request)),
-        POST => Ok(routes::test(app, request, body).await),
+        GET: Viewer => Ok(routes::page(app, request)),
+        POST: Admin => Ok(routes::test(app, request, body).await),
     }
-    "/ui/inhibitions": ["inhibitions"] => { GET => Ok(inhibitions::page(app, request)), }
+    "/ui/inhibitions": ["inhibitions"] => { GET: Viewer => Ok(inhibitions::page(app, request)), }
     "/ui/status": ["status"] => {
-        GET => Ok(status::page(app, request)),
-        POST => Ok(heartbeats::forget(app, request, body).await),
+        GET: Viewer => Ok(status::page(app, request)),
+        POST: Admin => Ok(heartbeats::forget(app, request, body).await),
     }
-    "/ui/config": ["config"] => { GET => Ok(config::page(app, request).await), }
-    "/ui/settings": ["settings"] => { GET => Ok(settings::page(app, request)), }
-    "/ui/help": ["help"] => { GET => Ok(settings::help(app, request)), }
-    "/favicon.ico": ["favicon.ico"] => { GET => Ok(assets::favicon()), }
+    "/ui/config": ["config"] => { GET: Viewer => Ok(config::page(app, request).await), }
+    "/ui/settings": ["settings"] => { GET: Viewer => Ok(settings::page(app, request)), }
+    "/ui/login": ["login"] => { GET: Viewer => Ok(login::page(request)), }
+    "/ui/help": ["help"] => { GET: Viewer => Ok(settings::help(app, request)), }
+    "/favicon.ico": ["favicon.ico"] => { GET: Viewer => Ok(assets::favicon()), }
     "/assets/*path": ["assets", name] => {
-        GET => assets::asset(name, request.head).ok_or_else(ApiError::not_found),
+        GET: Viewer => assets::asset(name, request.head).ok_or_else(ApiError::not_found),
     }
 }

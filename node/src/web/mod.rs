@@ -3,6 +3,7 @@
 
 mod apart;
 mod gets;
+mod guard;
 mod origin;
 mod redirect;
 mod refused;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::{Body as _, Incoming};
 use parking_lot::Mutex;
+use tocsin_core::rights::Role;
 use tocsin_go::duration::format_go_duration;
 use tocsin_go::quote::quoted;
 use tocsin_service::{
@@ -24,6 +26,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
+use crate::access::AccessFile;
 use crate::api::{self, ApiError, Endpoint, plain_response};
 use crate::app::{App, HttpRequest, Query, unescape};
 use crate::engine::Handle;
@@ -33,6 +36,7 @@ use crate::trace::Span;
 use crate::ui;
 use apart::Apart;
 use gets::GetLimit;
+use guard::AccessGuard;
 use refused::RefusedPosts;
 
 /// Larger bodies are not parsed on the thread that serves all posts.
@@ -44,6 +48,7 @@ pub(crate) type WebError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Clone)]
 struct Web {
     app: Arc<App>,
+    guard: Arc<AccessGuard>,
     /// The limit of concurrent GETs.
     gets: Arc<GetLimit>,
     apart: Arc<Apart>,
@@ -55,7 +60,7 @@ struct Web {
 }
 
 impl Web {
-    fn new(app: App) -> Self {
+    fn new(app: App, access: Option<AccessFile>) -> Self {
         let options = app.engine.options();
         let gets_max = match options.web_get_concurrency {
             0 => std::thread::available_parallelism().map_or(8, |count| count.get().max(8)),
@@ -65,6 +70,7 @@ impl Web {
         Self {
             refused_posts: Arc::new(RefusedPosts::new(app.engine.cluster().registry())),
             app: Arc::new(app),
+            guard: Arc::new(AccessGuard::new(access)),
             gets,
             apart,
             large_posts: Arc::new(Apart::new()),
@@ -106,7 +112,9 @@ fn is_probe(path: &[&str]) -> bool {
 impl web::Handler for Web {
     async fn answer(&self, request: Request<Incoming>, peer: Peer) -> Response<Body> {
         let mut answer = answer(self, request, &peer).await;
-        answer.headers_mut().insert(wire::CLUSTER, self.cluster_header());
+        if answer.status() != StatusCode::UNAUTHORIZED {
+            answer.headers_mut().insert(wire::CLUSTER, self.cluster_header());
+        }
         answer
     }
 
@@ -121,6 +129,12 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
     if head.method == Method::OPTIONS && head.uri == "*" {
         return Response::new(Body::empty());
     }
+
+    let (actor, failure) = web.guard.identify(app, &head, peer);
+    if let Some(refusal) = web.guard.refuse_any_path(&actor) {
+        return refusal;
+    }
+
     let Some(path) = unescape(head.uri.path(), false) else {
         return plain_response(StatusCode::BAD_REQUEST, "400 Bad Request");
     };
@@ -132,14 +146,6 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
         Err(answer) => return *answer,
     };
     let parts: Vec<&str> = below.split('/').filter(|part| !part.is_empty()).collect();
-    let Some(endpoint) = endpoint(&parts) else {
-        return unknown(web, below, &parts, &head, peer).await;
-    };
-    if let Some(answer) = redirect::to_canonical(&app.prefix, below, &parts, &endpoint, &head) {
-        return answer;
-    }
-    let begun = Instant::now();
-    let mut span = Span::server(app.engine.spans().as_ref(), &head);
     let query = Query::parse(head.uri.query().unwrap_or(""));
     let request = HttpRequest {
         method: &head.method,
@@ -147,14 +153,30 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
         query: &query,
         head: &head,
         peer,
+        actor: &actor,
         now: app.engine.now(),
     };
+    let refuse = |role| guard::refuse(app, &request, role, failure.as_ref());
+
+    let Some(endpoint) = endpoint(&parts) else {
+        return match refuse(Role::Viewer) {
+            Some(refusal) => refusal,
+            None => unknown(web, below, &request).await,
+        };
+    };
+    if let Some(answer) = redirect::to_canonical(&app.prefix, below, &parts, &endpoint, &head) {
+        return answer;
+    }
+    let begun = Instant::now();
+    let mut span = Span::server(app.engine.spans().as_ref(), &head);
     let is_long =
         !is_probe(&parts) && (head.method == Method::GET || ui::endpoint(&parts).is_some());
     let is_large = body.size_hint().upper().is_none_or(|bytes| bytes > INLINE_BODY_MAX_BYTES);
     let apart = if is_long { Some(&web.apart) } else { is_large.then_some(&web.large_posts) };
 
-    let mut answer = {
+    let mut answer = if let Some(refusal) = endpoint.role(&head.method).and_then(refuse) {
+        refusal
+    } else {
         // Pinned, or each future around it would hold a copy.
         let work = pin!(limited(web, &request, &endpoint, body));
         let work = span.scope(work);
@@ -178,13 +200,8 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
 }
 
 /// The answer for an unknown path; browsers get a page.
-async fn unknown(
-    web: &Web,
-    below: &str,
-    parts: &[&str],
-    head: &http::request::Parts,
-    peer: &Peer,
-) -> Response<Body> {
+async fn unknown(web: &Web, below: &str, request: &HttpRequest<'_>) -> Response<Body> {
+    let HttpRequest { path: parts, head, .. } = *request;
     let answer = redirect::unknown(web, below, parts, head);
     let accept = head.headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     let is_page = head.method == Method::GET
@@ -193,9 +210,7 @@ async fn unknown(
     if answer.status() != StatusCode::NOT_FOUND || !is_page {
         return answer;
     }
-    let (query, now) = (Query::default(), web.app.engine.now());
-    let request = HttpRequest { method: &head.method, path: parts, query: &query, head, peer, now };
-    web.apart.run(async { ui::not_found(&web.app, &request) }).await
+    web.apart.run(async { ui::not_found(&web.app, request) }).await
 }
 
 /// Answers within the limit of concurrent GETs and within `--web.timeout`.
@@ -373,14 +388,16 @@ fn finish(web: &Web, request: &HttpRequest<'_>, answer: &mut Response<Body>) {
 /// When a listener cannot be used.
 pub(crate) async fn serve(
     engine: Handle,
+    access: Option<AccessFile>,
     listeners: Vec<std::net::TcpListener>,
     stop: CancellationToken,
     on_ready: impl FnOnce(),
 ) -> Result<(), WebError> {
     let gate = gate(engine.options())?.map(Arc::new);
-    let listeners = listeners.into_iter().map(|listener| listen(listener, gate.as_deref()));
+    let listeners =
+        listeners.into_iter().map(|listener| listen(listener, gate.as_deref(), access.is_some()));
     let listeners = listeners.collect::<Result<_, _>>()?;
-    let web = Web::new(App::new(engine, stop.clone()));
+    let web = Web::new(App::new(engine, stop.clone()), access);
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
     let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
     on_ready();
@@ -397,12 +414,13 @@ pub(crate) fn gate(options: &Options) -> Result<Option<Gate>, WebError> {
 fn listen(
     listener: std::net::TcpListener,
     gate: Option<&Gate>,
+    has_roles: bool,
 ) -> Result<tokio::net::TcpListener, std::io::Error> {
     listener.set_nonblocking(true)?;
     let listener = tokio::net::TcpListener::from_std(listener)?;
     let address = listener.local_addr()?;
     info!(%address, "Listening on");
-    if gate.is_none() && !address.ip().is_loopback() {
+    if gate.is_none() && !has_roles && !address.ip().is_loopback() {
         warn!(
             %address,
             "whoever reaches this address can read and change alerts and silences: use --web.config.file"

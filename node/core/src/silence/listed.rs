@@ -81,6 +81,7 @@ impl Listed {
             id: id.into(),
             matcher_sets: vec![self.matchers.clone()],
             receiver_matcher_sets: Vec::new(),
+            logins: Default::default(),
             starts_at: occurrence.start.max(now),
             ends_at: occurrence.end,
             updated_at: now,

@@ -151,6 +151,7 @@ mod tests {
             id: "id".into(),
             matcher_sets: vec![parse_matchers(matchers, Mode::Fallback).unwrap().value],
             receiver_matcher_sets: Vec::new(),
+            logins: Default::default(),
             starts_at: time::sub(NOW, HOUR),
             ends_at: time::add(NOW, HOUR * hours),
             updated_at: NOW,

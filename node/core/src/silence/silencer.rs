@@ -245,6 +245,7 @@ mod tests {
                 .map(|set| parse_matchers(set, Mode::Utf8).unwrap().value)
                 .collect(),
             receiver_matcher_sets: Vec::new(),
+            logins: Default::default(),
             starts_at: at(start),
             ends_at: at(end),
             updated_at: at(0),

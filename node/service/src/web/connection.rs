@@ -202,10 +202,8 @@ impl<H: Handler> Server<H> {
             }
             Some(gate) => match gate.admit(&request).await {
                 Err(refusal) => *refusal,
-                Ok((headers, visitor)) => {
-                    if let Some(visitor) = visitor {
-                        request.extensions_mut().insert(visitor);
-                    }
+                Ok((headers, login)) => {
+                    request.extensions_mut().insert(login);
                     let mut answer = guarded(&self.handler, request, peer).await;
                     answer.headers_mut().extend(headers);
                     answer

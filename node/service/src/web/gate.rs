@@ -18,9 +18,9 @@ use super::{
     Body,
     settings::{self, RateLimit, WebSettings},
     tls::{self, TlsError},
-    users::Passwords,
+    users::{Passwords, credentials},
 };
-use crate::{mistake::Mistakes, secret::Secret};
+use crate::mistake::Mistakes;
 
 /// From a failed reading to the next.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -83,14 +83,15 @@ impl Gate {
         self.current().settings.http2
     }
 
-    /// Admits a request. Returns the headers that its answer must have, and its user if there are any.
+    /// Admits a request. Returns the headers that its answer must have, and its login.
+    /// The handler decides what a request without a valid login may do.
     ///
     /// # Errors
-    /// The answer to a request that is refused: 429, 401, or 403 for a write by a user who may only read.
+    /// The answer to a request that is refused: 429, or 403 for a write by a user who may only read.
     pub(super) async fn admit<B>(
         &self,
         request: &Request<B>,
-    ) -> Result<(HeaderMap, Option<Visitor>), Box<Response<Body>>> {
+    ) -> Result<(HeaderMap, BasicLogin), Box<Response<Body>>> {
         let now = Instant::now();
         if self.bucket.as_ref().is_some_and(|bucket| !lock(bucket).take(now)) {
             return Err(Box::new(refusal(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests\n")));
@@ -99,31 +100,32 @@ impl Gate {
         let headers: HeaderMap = loaded.settings.headers.iter().cloned().collect();
         let settings = &loaded.settings;
         if settings.users.is_empty() {
-            return Ok((headers, None));
+            return Ok((headers, BasicLogin::NoUsers));
         }
-        let mut answer = match self.who(&settings.users, request).await {
-            Some(name) if writes(request.method()) && settings.read_only.contains(name) => {
-                debug!(user = %name, path = request.uri().path(), "write refused, the user may only read");
-                forbidden(name)
-            }
-            Some(name) => {
-                let read_only = settings.read_only.contains(name);
-                return Ok((headers, Some(Visitor { name: name.to_owned(), read_only })));
-            }
-            None => unauthorized(),
-        };
-        answer.headers_mut().extend(headers);
-        Err(Box::new(answer))
+
+        let login = self.login(settings, request).await;
+        if let BasicLogin::User { name, read_only: true } = &login
+            && writes(request.method())
+        {
+            debug!(user = %name, path = request.uri().path(), "write refused, the user may only read");
+            let mut answer = forbidden(name);
+            answer.headers_mut().extend(headers);
+            return Err(Box::new(answer));
+        }
+        Ok((headers, login))
     }
 
-    /// The name in a request's credentials, if the password is right.
-    async fn who<'a, B>(
-        &self,
-        users: &'a [(String, Secret)],
-        request: &Request<B>,
-    ) -> Option<&'a str> {
-        let value = request.headers().get(header::AUTHORIZATION)?.to_str().ok()?;
-        self.passwords.who(users, value).await
+    async fn login<B>(&self, settings: &WebSettings, request: &Request<B>) -> BasicLogin {
+        let value = request.headers().get(header::AUTHORIZATION);
+        let value = value.and_then(|value| value.to_str().ok()).unwrap_or("");
+        if let Some(name) = self.passwords.who(&settings.users, value).await {
+            let read_only = settings.read_only.contains(name);
+            return BasicLogin::User { name: name.to_owned(), read_only };
+        }
+
+        // An unknown name may be a password that was typed into the wrong field.
+        let is_known = |name: &String| settings.users.iter().any(|(user, _)| user == name);
+        BasicLogin::Unverified(credentials(value).map(|(name, _)| name).filter(is_known))
     }
 
     fn current(&self) -> Arc<Loaded> {
@@ -172,24 +174,25 @@ fn stamps(files: &[PathBuf]) -> Vec<Stamp> {
     files.iter().map(stamp).collect()
 }
 
-/// Who sent a request, as its credentials say; an extension of the request.
+/// The result of checking a request against `basic_auth_users`; an extension of the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Visitor {
-    /// One of `basic_auth_users`.
-    pub name: String,
-    /// One of `read_only_users`: whatever would change something is refused.
-    pub read_only: bool,
+pub enum BasicLogin {
+    /// The file has no users.
+    NoUsers,
+    /// The password is missing or wrong. Holds the claimed name if such a user exists.
+    Unverified(Option<String>),
+    /// The password is right.
+    User {
+        /// One of `basic_auth_users`.
+        name: String,
+        /// One of `read_only_users`: whatever would change something is refused.
+        read_only: bool,
+    },
 }
 
 /// Whether a request may change something: every method that is not known to only read.
 fn writes(method: &Method) -> bool {
     !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
-}
-
-fn unauthorized() -> Response<Body> {
-    let mut answer = refusal(StatusCode::UNAUTHORIZED, "Unauthorized\n");
-    answer.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic"));
-    answer
 }
 
 fn forbidden(name: &str) -> Response<Body> {
@@ -257,14 +260,20 @@ mod tests {
         (folder, gate)
     }
 
+    /// The status from a handler that requires a login.
+    async fn status_of(gate: &Gate, request: &Request<()>) -> StatusCode {
+        match gate.admit(request).await {
+            Ok((_, BasicLogin::Unverified(_))) => StatusCode::UNAUTHORIZED,
+            Ok(_) => StatusCode::OK,
+            Err(answer) => answer.status(),
+        }
+    }
+
     #[tokio::test]
     async fn only_right_passwords_of_known_users_pass() {
         let hash = bcrypt::hash("secret", 4).unwrap();
         let (folder, gate) = gate(&format!("basic_auth_users:\n  ann: {hash}\n"));
-        let status = async |authorization| match gate.admit(&request(authorization)).await {
-            Ok(_) => StatusCode::OK,
-            Err(answer) => answer.status(),
-        };
+        let status = async |authorization| status_of(&gate, &request(authorization)).await;
         for _ in 0..2 {
             assert_eq!(status(Some("ann:secret")).await, StatusCode::OK);
             assert_eq!(status(Some("ann:other")).await, StatusCode::UNAUTHORIZED);
@@ -290,7 +299,7 @@ mod tests {
         let status = async |method: &str, authorization| {
             let mut request = request(authorization);
             *request.method_mut() = method.parse().unwrap();
-            gate.admit(&request).await.map_or_else(|answer| answer.status(), |_| StatusCode::OK)
+            status_of(&gate, &request).await
         };
         for method in ["GET", "HEAD", "OPTIONS"] {
             assert_eq!(status(method, Some("eve:secret")).await, StatusCode::OK, "{method}");

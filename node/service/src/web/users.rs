@@ -48,7 +48,7 @@ pub fn hash(password: &str) -> Option<String> {
 }
 
 /// Name and password of an `Authorization` header of the scheme `Basic`.
-fn credentials(value: &str) -> Option<(String, String)> {
+pub(super) fn credentials(value: &str) -> Option<(String, String)> {
     let (scheme, encoded) = value.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("basic") {
         return None;

@@ -29,6 +29,7 @@ use super::state::integration::ActiveIntegration;
 use super::state::ledgers::{self, LedgerView};
 use super::state::metrics::IntegrationMetrics;
 use super::write::silence_edits;
+use crate::access::Actor;
 use crate::client::report;
 use crate::trace::{Kind, Span};
 use evaluation::Findings;
@@ -125,7 +126,7 @@ impl Flush {
         let ids = self.found.acknowledgements_over.clone();
         let group_key = Arc::clone(&self.batch.key);
         self.shared.tasks.spawn(async move {
-            if let Err(error) = silence_edits::expire(&shared, &ids).await {
+            if let Err(error) = silence_edits::expire(&shared, &Actor::node(), &ids).await {
                 // The next flush tries again.
                 warn!(%group_key, error = %report(&error), "acknowledgement cannot be ended");
             }

@@ -568,6 +568,11 @@ pub(in crate::engine) struct SilenceBody {
     pub(in crate::engine) matcher_sets: Vec<MatcherSetBody>,
     #[prost(message, repeated, tag = "12")]
     pub(in crate::engine) receiver_matcher_sets: Vec<MatcherSetBody>,
+    /// Tocsin's own, as is the next field. Upstream and older releases ignore and drop both.
+    #[prost(string, tag = "1001")]
+    pub(in crate::engine) created_by_login: String,
+    #[prost(string, tag = "1002")]
+    pub(in crate::engine) updated_by_login: String,
 }
 
 /// Upstream's `silencepb.Comment`.

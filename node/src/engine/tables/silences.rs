@@ -9,7 +9,7 @@ use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
-use tocsin_core::silence::{RawMatcher, Silence, Silencer, State};
+use tocsin_core::silence::{Logins, RawMatcher, Silence, Silencer, State};
 use tocsin_service::metrics::Counter;
 use tokio::sync::Notify;
 
@@ -263,6 +263,8 @@ pub(in crate::engine) fn encode(silence: &Silence, expires_at: Timestamp) -> Mes
         comments: Vec::new(),
         created_by: silence.created_by.as_ref().to_owned(),
         comment: silence.comment.as_ref().to_owned(),
+        created_by_login: silence.logins.created.as_ref().to_owned(),
+        updated_by_login: silence.logins.updated.as_ref().to_owned(),
         annotations: owned(&silence.annotations),
         receiver_matcher_sets: receiver_matcher_sets.collect(),
         matcher_sets,
@@ -324,6 +326,10 @@ pub(in crate::engine) fn from_mesh(mesh: MeshSilence) -> Result<Silence, Unusabl
         created_by: created_by.into(),
         comment: comment.into(),
         annotations: Labels::new(silence.annotations),
+        logins: Logins {
+            created: silence.created_by_login.into(),
+            updated: silence.updated_by_login.into(),
+        },
     })
 }
 

@@ -193,6 +193,7 @@ mod tests {
                 matcher(MatchOp::NotRegex, "b.*"),
             ])],
             receiver_matcher_sets: Vec::new(),
+            logins: Default::default(),
             starts_at: at(0),
             ends_at: at(3600),
             updated_at: at(1),

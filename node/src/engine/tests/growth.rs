@@ -13,6 +13,7 @@ use tocsin_core::silence::{ACKNOWLEDGEMENT_LENGTH, SilenceInput};
 use tocsin_core::time;
 
 use super::world::{TestNode, World, epoch, hms, input};
+use crate::access::Actor;
 use crate::engine::{AlertQuery, ApiVersion};
 
 const CONFIG: &str = "
@@ -121,7 +122,8 @@ fn acknowledging_and_taking_over_all_alerts() {
             {
                 let request =
                     AckRequest { by: by.into(), reason: String::new(), ends_at, take_over: true };
-                let results = handle.acknowledge(alerts.clone(), &request).await.unwrap();
+                let results =
+                    handle.acknowledge(&Actor::node(), alerts.clone(), &request).await.unwrap();
 
                 assert!(results.accepted.iter().all(|(effect, _)| *effect == expected));
                 assert_eq!(handle.acknowledged().len(), alerts.len());

@@ -8,6 +8,7 @@ use tocsin_core::matcher::{Mode, parse_matchers};
 use tocsin_core::time;
 
 use super::world::{TestNode, World, epoch, hms, input};
+use crate::access::Actor;
 use crate::engine::{ApiVersion, LimitKind};
 use crate::options::Options;
 
@@ -50,7 +51,7 @@ async fn a_lost_heartbeat_is_one_alert_until_it_is_forgotten_and_is_watched_when
     let first = after(&world, &node, hms(0, 6, 0), &[Pulse::Lost]).await.remove(0);
     let later = after(&world, &node, hms(3, 0, 0), &[Pulse::Lost]).await.remove(0);
     assert_eq!(first.lost.unwrap().starts_at, later.lost.unwrap().starts_at);
-    assert!(node.handle.forget_heartbeat(first.labels.fingerprint()).await);
+    assert!(node.handle.forget_heartbeat(&Actor::node(), first.labels.fingerprint()).await);
     node.resolve(&["Beat/a"]).await;
     assert_eq!(after(&world, &node, hms(0, 0, 1), &[Pulse::Forgotten]).await[0].lost, None);
     beat(&node, "Beat/a").await;

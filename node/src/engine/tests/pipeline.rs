@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::receiver::HANGING;
 use super::world::{TestNode, World, epoch, hms, input};
+use crate::access::Actor;
 use crate::engine::reload::this_node;
 use crate::engine::tables::nflog;
 use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError};
@@ -796,14 +797,14 @@ async fn a_test_notification_reaches_the_receiver_and_leaves_no_trace() {
     world.configure(&format!("{PLAIN}  - url: URL/b\n"));
     let node = world.node().await;
     world.sink.answer([400]);
-    let trials = node.handle.test_receiver("hook").await.unwrap();
+    let trials = node.handle.test_receiver(&Actor::node(), "hook").await.unwrap();
     let names: Vec<_> = trials.iter().map(|trial| trial.integration.as_str()).collect();
     assert_eq!(names, ["hook/webhook[0]", "hook/webhook[1]"]);
     let errors: Vec<_> = trials.iter().filter_map(|trial| trial.error.clone()).collect();
     assert!(errors.len() == 1 && errors[0].contains("400"), "{errors:?}");
     let heard = world.heard();
     assert!(heard.len() == 1 && heard[0].ends_with("firing TestNotification"), "{heard:?}");
-    assert_eq!(node.handle.test_receiver("nobody").await, None);
+    assert_eq!(node.handle.test_receiver(&Actor::node(), "nobody").await, None);
     assert!(node.handle.log().is_empty() && node.handle.history().all().next().is_none());
 }
 

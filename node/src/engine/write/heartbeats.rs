@@ -16,6 +16,7 @@ use tocsin_core::time;
 use tracing::{error, info, warn};
 
 use super::ingest;
+use crate::access::Actor;
 use crate::engine::state::Shared;
 use crate::engine::state::limits::LimitKind;
 use crate::engine::tables::alerts::tombstone;
@@ -156,16 +157,17 @@ pub(in crate::engine) fn sources(shared: &Shared, now: Timestamp) -> Vec<Heartbe
 }
 
 /// See [`crate::engine::Handle::forget_heartbeat`].
-pub(in crate::engine) async fn forget(shared: &Shared, id: Fingerprint) -> bool {
+pub(in crate::engine) async fn forget(shared: &Shared, actor: &Actor, id: Fingerprint) -> bool {
     let now = shared.clock.now();
     let Some(source) = source(shared, id, &shared.evidence(), now) else { return false };
+    actor.audit("heartbeat forgotten", &source.labels.to_string());
+
     // The node that took the last post may have a clock that is ahead.
     let at = source.heartbeat.map_or(now, |beat| beat.updated_at.max(now));
     shared
         .cluster
         .write(Need::Silences, |writer| writer.put(draft(&source.labels, Some(at), now)))
         .await;
-    info!(source = %source.labels, "heartbeat forgotten");
     true
 }
 

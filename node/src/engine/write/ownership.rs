@@ -10,6 +10,7 @@ use tocsin_core::ownership::{AckEffect, AckRequest};
 use tocsin_core::silence::{Edit, InvalidSilence, Silence, State};
 
 use super::silence_edits::{self, SilenceError};
+use crate::access::{Actor, SilenceAudit};
 use crate::engine::state::Shared;
 
 /// Alerts in one write, for which posts wait.
@@ -27,13 +28,14 @@ pub struct AckResults {
 }
 
 impl AckResults {
-    /// How many alerts were refused and why, if any was.
+    /// How many alerts were refused, and the first cause, if any was.
     #[must_use]
-    pub fn refusal(&self) -> Option<String> {
+    pub fn refusal(&self) -> Option<(String, SilenceError)> {
         let first = self.refused.first()?;
         let refused = self.refused.len();
         let all = refused + self.accepted.len();
-        Some(format!("{refused} of {all} alerts could not be acknowledged: {first}"))
+        let text = format!("{refused} of {all} alerts could not be acknowledged: {first}");
+        Some((text, first.clone().into()))
     }
 }
 
@@ -41,6 +43,7 @@ impl Shared {
     /// See [`crate::engine::Handle::acknowledge`].
     pub(in crate::engine) async fn acknowledge(
         &self,
+        actor: &Actor,
         alerts: &[Fingerprint],
         request: &AckRequest,
     ) -> Result<AckResults, SilenceError> {
@@ -49,8 +52,16 @@ impl Shared {
         let mut results = AckResults::default();
         for chunk in alerts.chunks(WRITTEN_TOGETHER) {
             let evidence = self.evidence();
+            let mut audit = SilenceAudit::new(actor);
             let write = |writer: &mut Writer<'_>| {
-                self.store_acknowledgements(writer, chunk, request, &evidence, &mut results)
+                self.store_acknowledgements(
+                    writer,
+                    &mut audit,
+                    chunk,
+                    request,
+                    &evidence,
+                    &mut results,
+                )
             };
             let (edits, outcome) = self.cluster.write(Need::Silences, write).await;
 
@@ -65,6 +76,7 @@ impl Shared {
     fn store_acknowledgements(
         &self,
         writer: &mut Writer<'_>,
+        audit: &mut SilenceAudit<'_>,
         alerts: &[Fingerprint],
         request: &AckRequest,
         evidence: &ends::Evidence,
@@ -84,6 +96,11 @@ impl Shared {
         let mut edits = Vec::new();
         let mut count = None;
         for (labels, current) in targets {
+            if !audit.actor.responds_to(&labels) {
+                results.refused.push(audit.actor.out_of_scope());
+                continue;
+            }
+
             let effect =
                 request.effect(current.as_ref().map(|one| (&*one.created_by, one.ends_at)));
             if effect == AckEffect::Unchanged {
@@ -92,7 +109,7 @@ impl Shared {
             }
 
             let input = request.input(&labels, current.as_deref());
-            match silence_edits::store(self, writer, input, now, &mut count) {
+            match silence_edits::store(self, writer, audit, input, now, &mut count) {
                 Ok(edit) => {
                     results.accepted.push((effect, Arc::new(edit.silence().clone())));
                     edits.push(edit);

@@ -12,6 +12,7 @@ use tocsin_service::host;
 use tracing::info;
 
 use super::ingest::RECORD_MAX_BYTES;
+use crate::access::{Actor, SilenceAudit};
 use crate::engine::state::Shared;
 use crate::engine::tables::silences;
 use crate::events::EventData;
@@ -51,16 +52,26 @@ pub enum SilenceError {
     Lost,
 }
 
-/// See [`crate::engine::Handle::set_silence`].
+impl SilenceError {
+    /// Whether the actor lacks the rights for the change.
+    #[must_use]
+    pub fn is_forbidden(&self) -> bool {
+        matches!(self, Self::Invalid(InvalidSilence::Forbidden(_)))
+    }
+}
+
+/// See [`crate::engine::Handle::set_silence_as`].
 pub(in crate::engine) async fn set(
     shared: &Shared,
+    actor: &Actor,
     input: SilenceInput,
 ) -> Result<SilenceSet, SilenceError> {
     if !input.id.is_empty() {
         wait_ready(shared).await;
     }
     let now = shared.clock.now();
-    let write = |writer: &mut Writer<'_>| store(shared, writer, input, now, &mut None);
+    let mut audit = SilenceAudit::new(actor);
+    let write = |writer: &mut Writer<'_>| store(shared, writer, &mut audit, input, now, &mut None);
     let (edit, outcome): (Result<Edit, InvalidSilence>, _) =
         shared.cluster.write(Need::Silences, write).await;
     let edit = edit.map_err(|error| match error {
@@ -76,6 +87,7 @@ pub(in crate::engine) async fn set(
 pub(super) fn store(
     shared: &Shared,
     writer: &mut Writer<'_>,
+    audit: &mut SilenceAudit<'_>,
     input: SilenceInput,
     now: Timestamp,
     count: &mut Option<usize>,
@@ -97,6 +109,11 @@ pub(super) fn store(
         || uuid::Builder::from_random_bytes(host::random_id()).into_uuid().to_string().into();
     let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
 
+    let actor = audit.actor;
+    current.iter().try_for_each(|stored| actor.check(stored))?;
+    actor.check(edit.silence())?;
+    edit.sign(&actor.login());
+
     let rules = shared.options.silence_rules();
     rules.shorten(&mut edit, now);
     if let Some(rule) = rules.broken(&edit, current.as_deref(), now)
@@ -117,24 +134,38 @@ pub(super) fn store(
     if let (Edit::Create { .. }, Some(count)) = (&edit, count) {
         *count += 1;
     }
+
+    audit.edited(&edit, current.as_deref());
     Ok(edit)
 }
 
 /// Ends silences. [`SilenceError::NotFound`] only if none of them is known.
+/// A silence outside the actor's scope is an error, but the other silences still end.
 pub(in crate::engine) async fn expire(
     shared: &Shared,
+    actor: &Actor,
     ids: &[impl AsRef<str>],
 ) -> Result<SilenceWritten, SilenceError> {
     wait_ready(shared).await;
     let (mut is_any_known, mut written) = (false, SilenceWritten { degraded: false });
+    let mut forbidden = 0;
+
     for ids in ids.chunks(ENDED_TOGETHER) {
+        let mut audit = SilenceAudit::new(actor);
         let now = shared.clock.now();
         let (retention, since) = (shared.options.data_retention, shared.silences_since());
         let write = |writer: &mut Writer<'_>| {
             let expire = |id: &str| {
                 let current = shared.tables.silences.get(id, since)?;
                 is_any_known = true;
-                let ended = current.expired(now)?;
+                if !actor.rights.covers_silence(&current) {
+                    forbidden += 1;
+                    return None;
+                }
+
+                let mut ended = current.expired(now)?;
+                ended.logins.updated = actor.login().into();
+                audit.expired(&ended);
                 writer.put(silences::draft(&ended, ended.expires_at(retention), true));
                 Some(ended)
             };
@@ -143,6 +174,14 @@ pub(in crate::engine) async fn expire(
         let (ended, outcome) = shared.cluster.write(Need::Silences, write).await;
         ended.iter().for_each(|ended| report_end(shared, ended));
         written.degraded |= !ended.is_empty() && degraded(outcome)?;
+    }
+
+    if forbidden > 0 {
+        let text = match ids.len() {
+            1 => actor.out_of_scope().to_string(),
+            all => format!("{forbidden} of {all} were not ended: {}", actor.out_of_scope()),
+        };
+        return Err(InvalidSilence::Forbidden(text).into());
     }
     is_any_known.then_some(written).ok_or(SilenceError::NotFound)
 }

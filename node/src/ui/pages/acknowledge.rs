@@ -12,15 +12,17 @@ use hyper::body::Incoming;
 use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ownership::AckRequest;
+use tocsin_core::rights::Role;
 use tocsin_core::silence::ACKNOWLEDGEMENT_LENGTH;
 use tocsin_core::time;
 use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
-use super::silences::{form as read_form, status_of};
+use super::silences::form as read_form;
+use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
-use crate::ui::parts::frame::{Frame, error, not_found, page as answer, see_other};
+use crate::ui::parts::frame::{Frame, error, forbidden, not_found, page as answer, see_other};
 use crate::ui::parts::group_state::{DueReceiver, upcoming};
 use crate::ui::parts::labels::{self, AlertRow};
 use crate::ui::parts::owners::{LengthChoice, lengths};
@@ -75,6 +77,7 @@ pub(super) struct AcknowledgePage<'a> {
     button: AckButton,
     /// Only on the page of a message: unacknowledged alerts that have joined its group since.
     pub(super) joined: Option<usize>,
+    pub(super) may_acknowledge_joined: bool,
     /// The visitor; empty if not known.
     name: &'a str,
     rows: Vec<AlertRow>,
@@ -83,6 +86,8 @@ pub(super) struct AcknowledgePage<'a> {
     /// All alerts, and those that the button would change.
     count: usize,
     affected: usize,
+    /// Alerts that the button would also change, were they in the visitor's scope.
+    forbidden: usize,
     owners: String,
     lengths: Vec<LengthChoice>,
     upcoming: Vec<DueReceiver>,
@@ -98,7 +103,7 @@ impl<'a> AcknowledgePage<'a> {
     ) -> Self {
         let mut rows = Vec::new();
         app.engine.each_alert(&app.engine.in_order(alerts, ROWS_MAX), |view| {
-            rows.push(labels::row(&app.engine, view, "", request.now));
+            rows.push(labels::row(&app.engine, view, "", request));
         });
         labels::name_inhibitors(&app.engine, rows.iter_mut());
 
@@ -110,14 +115,18 @@ impl<'a> AcknowledgePage<'a> {
         let acknowledged = acknowledged(app, alerts);
         let owners = BTreeSet::from_iter(acknowledged.iter().map(|one| &*one.silence.created_by));
 
+        let (affected, forbidden) = affected(app, request, button.action, alerts.to_vec());
+
         Self {
             f,
             joined: None,
-            name: known_name(app, request).unwrap_or_default(),
+            may_acknowledge_joined: false,
+            name: known_name(request).unwrap_or_default(),
             rows,
             names,
             count: alerts.len(),
-            affected: affected(app, button.action, alerts.to_vec()).len(),
+            affected: affected.len(),
+            forbidden,
             owners: Vec::from_iter(owners.into_iter().take(OWNERS_MAX)).join(", "),
             lengths: lengths(app),
             upcoming: upcoming(app, app.engine.upcoming(alerts), request.now),
@@ -146,16 +155,35 @@ pub(crate) async fn on_list(
 ) -> Response<Body> {
     let params = AlertsParams::read(request.query, app.engine.matcher_mode());
     let select = |value: &str, seen| {
-        let mut params = params.clone();
-        if value != ALL {
-            params.of = value.strip_prefix("group-").filter(|id| !id.is_empty())?.to_owned();
-        } else if params.age == Age::Recent {
-            // Folded alerts match the filter too.
-            params.age = Age::Any;
+        if value == ALL {
+            return Some(all_listed(app, &params, seen));
         }
-        Some(listed(app, &params, seen))
+
+        let of = value.strip_prefix("group-").filter(|id| !id.is_empty())?.to_owned();
+        Some(listed(app, &AlertsParams { of, ..params.clone() }, seen))
     };
     act(app, request, params.link(), body, select).await
+}
+
+/// Whether the visitor may silence and acknowledge any of these alerts.
+pub(super) fn is_any_permitted(
+    app: &App,
+    request: &HttpRequest<'_>,
+    alerts: &[Fingerprint],
+) -> bool {
+    request.actor.rights.has(Role::Responder)
+        && alerts.iter().any(|alert| !app.engine.is_out_of_scope(request.actor, *alert))
+}
+
+/// How many alerts *Acknowledge all* would change for this visitor.
+pub(super) fn count_all(app: &App, request: &HttpRequest<'_>, params: &AlertsParams) -> usize {
+    affected(app, request, AckAction::Acknowledge, all_listed(app, params, request.now)).0.len()
+}
+
+/// As [`listed`], with folded alerts, which match the filter too.
+fn all_listed(app: &App, params: &AlertsParams, seen: Timestamp) -> Vec<Fingerprint> {
+    let age = if params.age == Age::Recent { Age::Any } else { params.age };
+    listed(app, &AlertsParams { age, ..params.clone() }, seen)
 }
 
 /// A button of an alert's page.
@@ -190,14 +218,18 @@ pub(super) async fn act(
     let button = AckButton::read(&form, to, request.now);
     let action = button.action;
     let alerts = select(&button.value, button.seen).unwrap_or_else(|| button.alerts(app));
-    let alerts = affected(app, action, alerts);
-    let name = known_name(app, request).unwrap_or(form.last("creator").trim());
+    let (alerts, out_of_scope) = affected(app, request, action, alerts);
+    if alerts.is_empty() && out_of_scope > 0 {
+        return forbidden(app, request, Role::Responder);
+    }
+
+    let name = known_name(request).unwrap_or(form.last("creator").trim());
 
     let result = if alerts.is_empty() {
         Ok(())
     } else if action == AckAction::Withdraw {
         app.engine
-            .withdraw(&acknowledged(app, &alerts))
+            .withdraw(request.actor, &acknowledged(app, &alerts))
             .await
             .map(drop)
             .map_err(|error| failure(&error))
@@ -206,7 +238,7 @@ pub(super) async fn act(
         page.preselect(form.last("duration"));
         return answer(request, &page);
     } else {
-        store(app, alerts, &read_request(&form, name, action, request.now), request.now).await
+        store(app, request, alerts, &read_request(&form, name, action, request.now)).await
     };
 
     match result {
@@ -265,14 +297,18 @@ fn read_request(form: &Query<'_>, name: &str, action: AckAction, now: Timestamp)
 
 async fn store(
     app: &App,
+    request: &HttpRequest<'_>,
     alerts: Vec<Fingerprint>,
-    request: &AckRequest,
-    now: Timestamp,
+    ack: &AckRequest,
 ) -> Result<(), (StatusCode, String)> {
-    request.check(now).map_err(|text| (StatusCode::BAD_REQUEST, text))?;
+    ack.check(request.now).map_err(|text| (StatusCode::BAD_REQUEST, text))?;
 
-    let results = app.engine.acknowledge(alerts, request).await.map_err(|error| failure(&error))?;
-    results.refusal().map_or(Ok(()), |text| Err((StatusCode::BAD_REQUEST, text)))
+    let results = app
+        .engine
+        .acknowledge(request.actor, alerts, ack)
+        .await
+        .map_err(|error| failure(&error))?;
+    results.refusal().map_or(Ok(()), |(text, cause)| Err((status_of(&cause), text)))
 }
 
 fn failure(error: &SilenceError) -> (StatusCode, String) {
@@ -280,9 +316,8 @@ fn failure(error: &SilenceError) -> (StatusCode, String) {
 }
 
 /// The name of the visitor, if a proxy or the login vouches for it.
-fn known_name<'a>(app: &App, request: &'a HttpRequest<'_>) -> Option<&'a str> {
-    let login = || request.visitor().map(|visitor| visitor.name.as_str());
-    request.vouched_creator(app).or_else(login)
+fn known_name<'a>(request: &'a HttpRequest<'_>) -> Option<&'a str> {
+    request.vouched_creator().or(request.actor.name())
 }
 
 /// The alerts that the alerts page lists now, and also did at `seen`.
@@ -307,10 +342,20 @@ fn acknowledged(app: &App, alerts: &[Fingerprint]) -> Vec<AcknowledgedAlert> {
 }
 
 /// The alerts that an action is about: acknowledging leaves alerts with an owner alone.
-fn affected(app: &App, action: AckAction, mut alerts: Vec<Fingerprint>) -> Vec<Fingerprint> {
+/// Alerts outside the visitor's scope are only counted.
+fn affected(
+    app: &App,
+    request: &HttpRequest<'_>,
+    action: AckAction,
+    mut alerts: Vec<Fingerprint>,
+) -> (Vec<Fingerprint>, usize) {
     if action == AckAction::Acknowledge {
         let owned = HashSet::<_>::from_iter(app.engine.acknowledged().iter().map(|one| one.alert));
         alerts.retain(|alert| !owned.contains(alert));
     }
-    alerts
+
+    let all = alerts.len();
+    alerts.retain(|alert| !app.engine.is_out_of_scope(request.actor, *alert));
+    let out_of_scope = all - alerts.len();
+    (alerts, out_of_scope)
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use askama::Template;
 use http::Response;
 use hyper::body::Incoming;
-use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_service::web::Body;
 
@@ -42,6 +41,7 @@ struct AckRow {
     name: String,
     chips: Vec<Chip>,
     ack: ShownAck,
+    is_permitted: bool,
     resolved: Option<When>,
 }
 
@@ -70,8 +70,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let page = AcknowledgementsPage {
         f,
         tabs: silences::tabs(&params, &silences, found.len(), None, now, tab_link),
-        owners: owners(&all, PATH, |name| names.contains(name)),
-        rows: found.iter().skip(first).take(SHOWN_MAX).map(|one| row(one, now)).collect(),
+        owners: owners(request.actor, &all, PATH, |name| names.contains(name)),
+        rows: found.iter().skip(first).take(SHOWN_MAX).map(|one| row(one, request)).collect(),
         here: link_to(&params, params.page),
         previous: if params.page > 0 { link_to(&params, params.page - 1) } else { String::new() },
         next: if has_next { link_to(&params, params.page + 1) } else { String::new() },
@@ -99,8 +99,10 @@ pub(super) fn link_to(params: &AlertsParams, page: usize) -> String {
     format!("{PATH}{}", link::query(pairs.filter(|(_, value)| !value.is_empty())))
 }
 
-fn row(one: &AcknowledgedAlert, now: Timestamp) -> AckRow {
+fn row(one: &AcknowledgedAlert, request: &HttpRequest<'_>) -> AckRow {
+    let now = request.now;
     AckRow {
+        is_permitted: request.actor.responds_to(&one.labels),
         fingerprint: one.alert,
         name: life::name(&one.labels, one.alert),
         chips: chips(one.labels.iter().filter(|(name, _)| *name != "alertname")),

@@ -61,7 +61,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let engine = &app.engine;
     let mut found = None;
     engine.each_alert(&[fingerprint], |view| {
-        let row = labels::row(engine, view, "", request.now);
+        let row = labels::row(engine, view, "", request);
         let set = Labels::new(view.alert.labels());
         found = Some((row, set, view.alert.times(), view.silenced_by.to_vec(), view.inhibited_by));
     });

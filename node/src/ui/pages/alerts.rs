@@ -8,10 +8,12 @@ use http::Response;
 use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::matcher::Matcher;
+use tocsin_core::rights::Role;
 use tocsin_core::route::Routes;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::web::Body;
 
+use super::acknowledge::{count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertView;
 use crate::message::severity_rank;
@@ -163,6 +165,8 @@ struct ShownGroup {
     acknowledged: usize,
     owners: String,
     key: String,
+    /// Whether the visitor may silence and acknowledge any of its alerts.
+    is_permitted: bool,
 }
 
 impl ShownGroup {
@@ -212,13 +216,20 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let resolved = acknowledged.iter().filter(|one| one.resolved_at.is_some());
     // A single group has its own button, and an invalid filter lists more than was meant.
     let offers_all = params.of.is_empty() && params.mistakes.is_empty();
+    let unacknowledged = match offers_all && f.may_write() {
+        false => 0,
+        true if request.actor.rights.has_everywhere(Role::Responder) => survey.unacknowledged,
+        true => count_all(app, request, &params),
+    };
 
     answer(
         request,
         &AlertsPage {
             total: survey.total,
-            unacknowledged: if offers_all { survey.unacknowledged } else { 0 },
-            owners: owners(&acknowledged, "alerts", |name| survey.owners.contains(name)),
+            unacknowledged,
+            owners: owners(request.actor, &acknowledged, "alerts", |name| {
+                survey.owners.contains(name)
+            }),
             resolved: resolved.filter(|one| params.passes_acknowledged(one)).count(),
             suppressed: survey.suppressed,
             states: toggles(&params, &survey),
@@ -245,7 +256,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             group_count,
             previous: if params.page > 0 { turned(params.page - 1) } else { String::new() },
             next: if has_next { turned(params.page + 1) } else { String::new() },
-            silence: if f.may_write() && group_count > 0 {
+            silence: if is_any_permitted(app, request, &survey.listed) {
                 silence_all(&params)
             } else {
                 String::new()
@@ -299,7 +310,7 @@ fn shown(
         let mut rows = Vec::with_capacity(wanted.len());
         app.engine.each_alert(wanted, |view: &AlertView<'_>| {
             let muted_by = group.muted_by(view.alert.fingerprint());
-            let row = labels::row(&app.engine, view, muted_by, request.now);
+            let row = labels::row(&app.engine, view, muted_by, request);
             rows.push(AlertRow { other_receivers: other_receivers(routes, group, view), ..row });
         });
         has_next |= is_alone && after != 0;
@@ -416,6 +427,7 @@ fn shown_group(
         acknowledged,
         owners: group_owners(group),
         key: group.id(),
+        is_permitted: is_any_permitted(app, request, &all),
     }
 }
 

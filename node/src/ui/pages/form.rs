@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::rules::SilenceRule;
 use tocsin_core::silence::{self, Edit, InvalidSilence, RawMatcher, Silence, SilenceInput, State};
 use tocsin_core::time::{self, natural, natural::Here};
@@ -24,7 +25,7 @@ use crate::app::{App, HttpRequest, Query};
 use crate::engine::SilenceError;
 use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage};
-use crate::ui::parts::frame::{Frame, page_with, see_other};
+use crate::ui::parts::frame::{Frame, forbidden, page_with, see_other};
 use crate::ui::parts::params::AlertsParams;
 
 const LENGTH: Duration = Duration::from_secs(2 * 3600);
@@ -99,6 +100,8 @@ struct SilenceForm {
     annotations: Vec<(String, String)>,
     /// See [`ChosenAlerts::query`].
     chosen: String,
+    /// The rows were pre-filled with nothing but the visitor's team.
+    has_only_team: bool,
 }
 
 #[derive(Default, Clone)]
@@ -136,7 +139,7 @@ impl SilenceForm {
         match FIELDS.into_iter().find(|field| !self.mistake(field).is_empty()) {
             Some(field) => field,
             None if !is_fresh => "",
-            None if self.filled().next().is_none() => "matchers",
+            None if self.has_only_team || self.filled().next().is_none() => "matchers",
             None if self.creator.is_empty() => "creator",
             None => "comment",
         }
@@ -174,14 +177,17 @@ fn zone(name: &str) -> TimeZone {
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: Option<&str>) -> Response<Body> {
     let query = request.query;
     let here = zone(query.last("zone"));
-    if let Some(reader) = request.visitor().filter(|visitor| visitor.read_only) {
-        return reading_only(app, request, &reader.name);
+    if let Some(answer) = refuse_viewer(app, request) {
+        return answer;
     }
     let mut form = SilenceForm { zone: query.last("zone").to_owned(), ..SilenceForm::default() };
     let from = id.or_else(|| Some(query.last("recreate")).filter(|id| !id.is_empty()));
     let known = from.and_then(|id| app.engine.silence(id));
     if id.is_some() && known.is_none() {
         return crate::ui::parts::frame::not_found(app, request);
+    }
+    if id.is_some() && known.as_ref().is_some_and(|one| !request.actor.rights.covers_silence(one)) {
+        return forbidden(app, request, Role::Responder);
     }
     if let Some(answer) = refuse_sets(app, request, known.as_deref()) {
         return answer;
@@ -202,8 +208,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: Option<&str>) 
     } else {
         prefill(app, query, &mut form);
     }
-    if let Some(visitor) = request.visitor().filter(|_| form.creator.is_empty()) {
-        form.creator.clone_from(&visitor.name);
+    add_team(&request.actor.rights, &mut form);
+    if let Some(name) = request.actor.name().filter(|_| form.creator.is_empty()) {
+        name.clone_into(&mut form.creator);
     }
     if !query.last("duration").is_empty() {
         (form.length, form.by) = (query.last("duration").to_owned(), "length");
@@ -212,15 +219,29 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: Option<&str>) 
     show(app, request, id, form, true, StatusCode::OK)
 }
 
-pub(super) fn reading_only(
-    app: &Arc<App>,
-    request: &HttpRequest<'_>,
-    name: &str,
-) -> Response<Body> {
-    let text = format!(
-        "{name} is one of read_only_users in the web configuration, so you can look but not change anything."
-    );
-    crate::ui::parts::frame::error(app, request, StatusCode::OK, "Read-only access", &text)
+/// The page in place of a form, for a visitor who may not write silences.
+pub(super) fn refuse_viewer(app: &App, request: &HttpRequest<'_>) -> Option<Response<Body>> {
+    (!request.actor.rights.has(Role::Responder)).then(|| {
+        let text = request.actor.denial(Role::Responder);
+        crate::ui::parts::frame::error(app, request, StatusCode::OK, "Read-only access", &text)
+    })
+}
+
+/// Adds the matchers of the visitor's first team that the other matchers do not contradict.
+fn add_team(rights: &Rights, form: &mut SilenceForm) {
+    let given: Matchers = form.filled().filter_map(compile).collect();
+    if rights.covers_matchers(&given) {
+        return;
+    }
+
+    let fits = |team: &&Labels| {
+        given.iter().all(|one| team.find(one.name()).is_none_or(|value| one.matches(value)))
+    };
+    let team = rights.scopes(Role::Responder).find(fits).into_iter().flatten();
+    let matchers = team.map(|(name, value)| Matcher::equal(name, value));
+
+    form.has_only_team = form.rows.is_empty();
+    form.rows.extend(matchers.filter(|one| !given.0.contains(one)).map(|one| row_of(&one)));
 }
 
 /// Computes `length` from `ends` or the reverse. Fields have no seconds: a time that a field shows as in `current` is that of
@@ -321,7 +342,7 @@ pub(crate) async fn post(
         return answer;
     }
     let mut form = read(&sent, current.as_deref(), request.now);
-    if let Some(name) = request.vouched_creator(app) {
+    if let Some(name) = request.vouched_creator() {
         name.clone_into(&mut form.creator);
     }
     // Enter stores only matchers that have been previewed.
@@ -333,20 +354,22 @@ pub(crate) async fn post(
     let Some(input) = input(&mut form, id, request.now) else {
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST);
     };
-    match app.engine.set_silence(input).await {
+    match app.engine.set_silence_as(request.actor, input).await {
         Ok(set) => {
             let up = if id.is_some() { "../../" } else { "../" };
             let done = if id.is_some() { "updated" } else { "created" };
             see_other(&format!("{up}silences/{}?done={done}", set.id))
         }
         Err(error) => {
+            let status =
+                if error.is_forbidden() { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST };
             form.mistakes.push(match error {
                 SilenceError::Invalid(InvalidSilence::Rule(rule)) => {
                     (field_of(&rule), format!("Not saved: {rule}"))
                 }
                 error => ("matchers", error.to_string()),
             });
-            show(app, request, id, form, false, StatusCode::BAD_REQUEST)
+            show(app, request, id, form, false, status)
         }
     }
 }
@@ -479,7 +502,7 @@ fn show(
     is_fresh: bool,
     status: StatusCode,
 ) -> Response<Body> {
-    let forced = request.vouched_creator(app);
+    let forced = request.vouched_creator();
     if let Some(name) = forced {
         name.clone_into(&mut form.creator);
     }

@@ -74,7 +74,7 @@ pub(crate) async fn forget(
         Err(answer) => return answer,
     };
     match id {
-        Some(id) if app.engine.forget_heartbeat(id).await => {
+        Some(id) if app.engine.forget_heartbeat(request.actor, id).await => {
             see_other(&format!("{}status", Frame::new(app, request, "status", "").root))
         }
         _ => not_found(app, request),

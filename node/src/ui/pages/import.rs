@@ -44,11 +44,12 @@ struct Ready {
     ends: When,
     matchers: Vec<String>,
     input: SilenceInput,
+    is_permitted: bool,
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
-    if let Some(reader) = request.visitor().filter(|visitor| visitor.read_only) {
-        return super::form::reading_only(app, request, &reader.name);
+    if let Some(answer) = super::form::refuse_viewer(app, request) {
+        return answer;
     }
     show(app, request, String::new(), None, StatusCode::OK)
 }
@@ -61,6 +62,8 @@ struct ImportedText {
     ended: usize,
     known: usize,
     wrong: Vec<(usize, String)>,
+    /// Whether any silence is wrong because it is outside the visitor's scope.
+    has_forbidden: bool,
 }
 
 /// Shows the silences of the text, and stores them if the button says so.
@@ -79,14 +82,14 @@ pub(crate) async fn post(
     let sent = Query::parse(&body);
     let text = sent.last("json").trim().to_owned();
     let mut found = look(app, request, &text);
-    if sent.last("do") != "save" || found.ready.is_empty() {
+    if sent.last("do") != "save" || (found.ready.is_empty() && !found.has_forbidden) {
         let status =
             if found.mistake.is_empty() { StatusCode::OK } else { StatusCode::BAD_REQUEST };
         return show(app, request, text, Some(found), status);
     }
     let mut count = 0;
     for one in std::mem::take(&mut found.ready) {
-        match app.engine.set_silence(one.input).await {
+        match app.engine.set_silence_as(request.actor, one.input).await {
             Ok(_) => count += 1,
             Err(mistake) => found.wrong.push((one.number, mistake.to_string())),
         }
@@ -96,7 +99,8 @@ pub(crate) async fn post(
     }
     found.wrong.sort_unstable();
     found.mistake = format!("{count} were imported, the ones below were refused.");
-    show(app, request, text, Some(found), StatusCode::BAD_REQUEST)
+    let status = if found.has_forbidden { StatusCode::FORBIDDEN } else { StatusCode::BAD_REQUEST };
+    show(app, request, text, Some(found), status)
 }
 
 /// The silences of one or more exports, each of which may have a byte order mark.
@@ -141,6 +145,10 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
             Err(why) => found.wrong.push((number, why)),
             Ok(one) if one.input.ends_at.is_none_or(|ends| ends <= request.now) => found.ended += 1,
             Ok(one) if here.contains(&one.said()) => found.known += 1,
+            Ok(one) if !one.is_permitted => {
+                found.has_forbidden = true;
+                found.wrong.push((number, request.actor.out_of_scope().to_string()));
+            }
             Ok(one) => found.ready.push(one),
         }
     }
@@ -155,7 +163,7 @@ fn read(
 ) -> Result<Ready, String> {
     let mut input = silence_input(&value.to_string())?;
     input.id = "".into();
-    if let Some(name) = request.vouched_creator(app) {
+    if let Some(name) = request.vouched_creator() {
         input.created_by = name.into();
     }
     let sets = silence::check_sets(&input.matcher_sets, app.engine.matcher_mode().names());
@@ -166,6 +174,7 @@ fn read(
         creator: input.created_by.to_string(),
         ends: When::distance(input.ends_at.unwrap_or(request.now), request.now),
         matchers: words(&sets),
+        is_permitted: sets.iter().all(|set| request.actor.rights.covers_matchers(set)),
         input,
     })
 }
@@ -196,7 +205,7 @@ fn show(
     status: StatusCode,
 ) -> Response<Body> {
     let looked = found.as_ref().is_some_and(|one| one.mistake.is_empty() || !one.wrong.is_empty());
-    let ImportedText { mistake, ready, ended, known, wrong } = found.unwrap_or_default();
+    let ImportedText { mistake, ready, ended, known, wrong, .. } = found.unwrap_or_default();
     let f = Frame::new(app, request, "form", "cluster");
     page_with(request, status, &ImportPage { f, text, mistake, looked, ready, ended, known, wrong })
 }

@@ -9,7 +9,7 @@ use tocsin_core::label::Fingerprint;
 use tocsin_core::message_id::MessageId;
 use tocsin_service::web::Body;
 
-use super::acknowledge::{ALL, AckAction, AckButton, AcknowledgePage, act};
+use super::acknowledge::{ALL, AckAction, AckButton, AcknowledgePage, act, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::{AlertQuery, GroupQuery};
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
@@ -38,6 +38,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respo
     };
     let mut page = AcknowledgePage::new(app, request, f, button, &alerts.listed);
     page.joined = Some(alerts.joined.len());
+    page.may_acknowledge_joined = is_any_permitted(app, request, &alerts.joined);
     answer(request, &page)
 }
 

@@ -11,6 +11,7 @@ pub(super) mod heartbeats;
 pub(super) mod history;
 pub(super) mod import;
 pub(super) mod inhibitions;
+pub(super) mod login;
 pub(super) mod message;
 pub(super) mod report;
 pub(super) mod routes;

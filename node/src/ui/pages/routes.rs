@@ -113,7 +113,7 @@ pub(crate) async fn test(
     };
     let sent = Query::parse(&text);
     let receiver = sent.last("receiver");
-    let trials = app.engine.test_receiver(receiver).await.unwrap_or_default();
+    let trials = app.engine.test_receiver(request.actor, receiver).await.unwrap_or_default();
     let trials = trials.into_iter().map(|one| (one.name, one.error.unwrap_or_default()));
     show(app, request, receiver.to_owned(), trials.collect())
 }
@@ -148,7 +148,7 @@ fn show(
     answer(
         request,
         &RoutesPage {
-            testable: request.may_test_receivers(app) && f.may_write(),
+            testable: request.may_test_receivers(app) && f.is_admin(),
             tested_receiver,
             trials,
             f,

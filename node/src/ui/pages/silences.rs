@@ -9,10 +9,11 @@ use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
 use tocsin_core::matcher::Matcher;
-use tocsin_core::silence::{Silence, SilenceInput, Silencer, State};
+use tocsin_core::silence::{Logins, Silence, SilenceInput, Silencer, State};
 use tocsin_core::time;
 use tocsin_service::web::Body;
 
+use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AlertQuery, SilenceError};
 use crate::ui::parts::command::{arguments, shell};
@@ -104,6 +105,9 @@ pub(super) struct ShownSilence {
     pub(super) sets: Vec<Vec<String>>,
     pub(super) comment: String,
     pub(super) creator: String,
+    logins: Logins,
+    /// Whether the visitor may change the silence.
+    is_permitted: bool,
     pub(super) starts: When,
     pub(super) ends: When,
     pub(super) starts_exact: When,
@@ -120,7 +124,8 @@ pub(super) struct ShownSilence {
     pub(super) to: String,
 }
 
-fn shown(silence: &Silence, now: Timestamp, affects: usize) -> ShownSilence {
+fn shown(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> ShownSilence {
+    let now = request.now;
     let length = time::since(silence.ends_at, silence.starts_at).as_secs().max(1);
     let passed = time::since(now, silence.starts_at).as_secs();
     let left = time::since(silence.ends_at, now);
@@ -139,6 +144,8 @@ fn shown(silence: &Silence, now: Timestamp, affects: usize) -> ShownSilence {
         sets: sets.collect(),
         comment: silence.comment.to_string(),
         creator: silence.created_by.to_string(),
+        logins: silence.logins.clone(),
+        is_permitted: request.actor.rights.covers_silence(silence),
         starts: When::distance(silence.starts_at, now),
         ends: When::distance(silence.ends_at, now),
         starts_exact: When::moment(silence.starts_at),
@@ -234,7 +241,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             silences: rows
                 .iter()
                 .zip(counts)
-                .map(|(one, count)| shown(one, request.now, count))
+                .map(|(one, count)| shown(one, request, count))
                 .collect(),
             previous: if params.page > 0 { turned(state, params.page - 1) } else { String::new() },
             next: if has_next { turned(state, params.page + 1) } else { String::new() },
@@ -297,12 +304,12 @@ struct SilencePage {
 pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Response<Body> {
     let f = Frame::new(app, request, "silences", "silences alerts");
     let Some(silence) = app.engine.silence(id) else { return gone(app, request) };
-    let (affected, count) = affected(app, request.now, |view| silence.matches(&view.alert));
+    let (affected, count) = affected(app, request, |view| silence.matches(&view.alert));
     answer(
         request,
         &SilencePage {
             f,
-            s: shown(&silence, request.now, count),
+            s: shown(&silence, request, count),
             done: done(request.query),
             affected,
             amtool: format!("amtool silence expire{}", arguments([shell(id)])),
@@ -313,7 +320,7 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
 /// The first alerts that pass `wanted`, and the number of all.
 fn affected(
     app: &App,
-    now: Timestamp,
+    request: &HttpRequest<'_>,
     wanted: impl Fn(&crate::engine::AlertView<'_>) -> bool,
 ) -> (Vec<AlertRow>, usize) {
     let (mut rows, mut count) = (Vec::new(), 0);
@@ -322,7 +329,7 @@ fn affected(
         if wanted(view) {
             count += 1;
             if rows.len() < AFFECTED_MAX {
-                rows.push(labels::row(&app.engine, view, "", now));
+                rows.push(labels::row(&app.engine, view, "", request));
             }
         }
     });
@@ -362,7 +369,7 @@ pub(crate) async fn act(
         Err(answer) => return answer,
     };
     let form = Query::parse(&text);
-    match change(app, id, &form).await {
+    match change(app, request, id, &form).await {
         Ok(done) => see_other(&format!("../silences/{id}?done={done}")),
         Err(SilenceError::NotFound) => gone(app, request),
         Err(mistake) => refused(app, request, &mistake),
@@ -381,14 +388,22 @@ pub(crate) async fn bulk(
     };
     let form = Query::parse(&text);
     let (mut count, mut did) = (0, "none");
+    let mut denial = None;
     for id in form.all("id") {
-        match change(app, id, &form).await {
+        match change(app, request, id, &form).await {
             Ok(done) => (count, did) = (count + 1, done),
             // Somebody else has ended it.
             Err(SilenceError::NotFound) => {}
+            Err(mistake) if mistake.is_forbidden() => denial = Some(mistake),
             Err(mistake) => return refused(app, request, &mistake),
         }
     }
+
+    if let Some(denial) = denial {
+        let title = format!("{count} of {} silences were changed", form.all("id").count());
+        return error(app, request, status_of(&denial), &title, &denial.to_string());
+    }
+
     let state =
         STATES.into_iter().find(|one| one.as_str() == form.last("state")).unwrap_or(State::Active);
     see_other(&format!("silences?state={}&done={did}&count={count}", state.as_str()))
@@ -399,19 +414,15 @@ fn refused(app: &Arc<App>, request: &HttpRequest<'_>, mistake: &SilenceError) ->
     error(app, request, status_of(mistake), title, &mistake.to_string())
 }
 
-/// The status of the answer when a silence could not be changed.
-pub(super) fn status_of(mistake: &SilenceError) -> StatusCode {
-    match mistake {
-        SilenceError::NotFound => StatusCode::NOT_FOUND,
-        SilenceError::Invalid(_) => StatusCode::BAD_REQUEST,
-        SilenceError::Lost => StatusCode::INTERNAL_SERVER_ERROR,
-    }
-}
-
 /// Ends or extends a silence, as the button of the form says; returns what was done.
-async fn change(app: &App, id: &str, form: &Query<'_>) -> Result<&'static str, SilenceError> {
+async fn change(
+    app: &App,
+    request: &HttpRequest<'_>,
+    id: &str,
+    form: &Query<'_>,
+) -> Result<&'static str, SilenceError> {
     if form.last("do") != "extend" {
-        app.engine.expire_silence(id).await?;
+        app.engine.expire_silence_as(request.actor, id).await?;
         return Ok("expired");
     }
     let silence = app.engine.silence(id).ok_or(SilenceError::NotFound)?;
@@ -420,6 +431,6 @@ async fn change(app: &App, id: &str, form: &Query<'_>) -> Result<&'static str, S
         ends_at: Some(time::add(silence.ends_at, by)),
         ..SilenceInput::from(&*silence)
     };
-    app.engine.set_silence(input).await?;
+    app.engine.set_silence_as(request.actor, input).await?;
     Ok("extended")
 }

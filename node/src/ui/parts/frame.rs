@@ -8,12 +8,14 @@ use bytes::Bytes;
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use tocsin_cluster::ClusterStatus;
+use tocsin_core::rights::Role;
 use tocsin_service::web::Body;
 
 use super::assets::{SCRIPT, STYLE};
 use super::banners::{Banner, banners, called};
 use super::sse::PageVersions;
 use super::when::When;
+use crate::access::Actor;
 use crate::app::{App, HttpRequest};
 
 /// The values that the layout of every page needs.
@@ -34,8 +36,8 @@ pub(crate) struct Frame {
     pub(crate) banners: Vec<Banner>,
     pub(crate) now: When,
     pub(crate) node: String,
-    /// The user, if he may only read; else empty.
-    pub(crate) reader: String,
+    pub(crate) actor: Actor,
+    pub(crate) can_log_in: bool,
     /// Whether only the main part is requested.
     pub(crate) brief: bool,
 }
@@ -70,17 +72,27 @@ impl Frame {
             banners: if brief { Vec::new() } else { banners(app, &view) },
             now: When::moment(request.now),
             node: called(&view, &view.name),
-            reader: match request.visitor() {
-                Some(visitor) if visitor.read_only => visitor.name.clone(),
-                _ => String::new(),
-            },
+            actor: request.actor.clone(),
+            can_log_in: request.can_log_in(),
             brief,
         }
     }
 
     /// Whether to show buttons that change something. Without the right, their requests are refused anyway.
     pub(crate) fn may_write(&self) -> bool {
-        self.reader.is_empty()
+        self.actor.rights.has(Role::Responder)
+    }
+
+    pub(crate) fn is_admin(&self) -> bool {
+        self.actor.rights.has(Role::Admin)
+    }
+
+    /// What keeps the visitor from silencing every alert; empty if nothing does.
+    pub(crate) fn restriction(&self) -> String {
+        if self.actor.rights.has_everywhere(Role::Responder) {
+            return String::new();
+        }
+        self.actor.denial(Role::Responder)
     }
 }
 
@@ -151,6 +163,11 @@ pub(crate) fn error(
 ) -> Response<Body> {
     let f = Frame::new(app, request, "", "");
     page_with(request, status, &ErrorPage { f, title: title.to_owned(), text: text.to_owned() })
+}
+
+/// The page for a visitor who lacks a role, or has left its scope.
+pub(crate) fn forbidden(app: &App, request: &HttpRequest<'_>, role: Role) -> Response<Body> {
+    error(app, request, StatusCode::FORBIDDEN, "Not permitted", &request.actor.denial(role))
 }
 
 /// The page for an unknown path.

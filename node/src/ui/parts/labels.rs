@@ -9,6 +9,7 @@ use tocsin_core::silence::Silence;
 
 use super::link;
 use super::when::{When, span};
+use crate::app::HttpRequest;
 use crate::engine::{AlertQuery, AlertView, Handle};
 use crate::message::severity_rank;
 
@@ -93,6 +94,8 @@ pub(crate) struct AlertRow {
     pub(crate) notes: Vec<Note>,
     pub(crate) links: Vec<AlertLink>,
     pub(crate) since: When,
+    /// Whether the visitor may silence and acknowledge the alert.
+    pub(crate) is_permitted: bool,
     pub(crate) acks: Vec<ShownAck>,
     pub(crate) held: Vec<Held>,
     /// Only in the alert list: receivers that the group does not name, and the next escalation.
@@ -115,7 +118,13 @@ impl AlertRow {
 }
 
 /// A row for an alert; `muted` is empty, or such as `during weekend`. [`name_inhibitors`] adds the names of inhibiting alerts later, since the table of alerts is locked here.
-pub(crate) fn row(engine: &Handle, view: &AlertView<'_>, muted: &str, now: Timestamp) -> AlertRow {
+pub(crate) fn row(
+    engine: &Handle,
+    view: &AlertView<'_>,
+    muted: &str,
+    request: &HttpRequest<'_>,
+) -> AlertRow {
+    let now = request.now;
     let name = match view.alert.label("alertname") {
         "" => view.alert.fingerprint().to_string(),
         name => name.to_owned(),
@@ -145,6 +154,7 @@ pub(crate) fn row(engine: &Handle, view: &AlertView<'_>, muted: &str, now: Times
         chips,
         links: links(&notes, view.alert.generator_url()),
         since: When::distance(view.alert.times().starts_at, now),
+        is_permitted: request.actor.responds_to(&view.alert),
         acks,
         held,
         other_receivers: Vec::new(),

@@ -8,6 +8,7 @@ use tocsin_core::silence::ACKNOWLEDGEMENT_LENGTH;
 
 use super::link;
 use super::when::span;
+use crate::access::Actor;
 use crate::app::App;
 use crate::engine::AcknowledgedAlert;
 
@@ -18,12 +19,15 @@ const LENGTHS_MINUTES: [u64; 9] = [15, 30, 60, 120, 240, 480, 720, 1440, 4320];
 pub(crate) struct AlertOwner {
     pub(crate) name: String,
     pub(crate) count: usize,
+    /// Whether the visitor may take over any of these alerts.
+    pub(crate) is_permitted: bool,
     /// Link to these alerts.
     pub(crate) to: String,
 }
 
 /// The wanted owners with most alerts, linked to the page at `path`.
 pub(crate) fn owners(
+    actor: &Actor,
     all: &[AcknowledgedAlert],
     path: &str,
     is_wanted: impl Fn(&str) -> bool,
@@ -40,6 +44,9 @@ pub(crate) fn owners(
     let owner = |(name, count): (&str, usize)| AlertOwner {
         name: name.to_owned(),
         count,
+        is_permitted: all
+            .iter()
+            .any(|one| *one.silence.created_by == *name && actor.responds_to(&one.labels)),
         to: format!("{path}{}", link::query([("owner", name)])),
     };
     counts.into_iter().take(OWNERS_MAX).map(owner).collect()

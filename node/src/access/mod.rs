@@ -1,0 +1,14 @@
+//! Who makes a request, with which rights, and the audit trail of changes. Knows no routes.
+
+mod actor;
+mod audit;
+mod file;
+mod hash;
+mod login;
+mod policy;
+
+pub use actor::Actor;
+pub(crate) use audit::SilenceAudit;
+pub(crate) use file::AccessFile;
+pub use hash::TokenHash;
+pub(crate) use login::{LoginFailure, LoginMethod, authenticate, header_text};
