@@ -5,6 +5,7 @@
     reason = "tests fail by panicking and say what they changed"
 )]
 
+mod access;
 mod acknowledge;
 mod amtool;
 mod bad_input;

@@ -39,6 +39,32 @@ pub(crate) fn request(
     headers: &[(&str, &str)],
     body: &str,
 ) -> std::io::Result<Answer> {
+    let mut bytes = Vec::new();
+    send(port, method, path, headers, body)?.read_to_end(&mut bytes)?;
+    parse(&bytes).ok_or_else(|| {
+        std::io::Error::other(format!(
+            "not a whole HTTP answer: {:?}",
+            String::from_utf8_lossy(&bytes)
+        ))
+    })
+}
+
+/// Reads only the status, so the body may be an endless stream.
+pub(crate) fn status(port: u16, method: &str, path: &str, headers: &[(&str, &str)]) -> u16 {
+    let mut start = *b"HTTP/1.1 000";
+    send(port, method, path, headers, "")
+        .and_then(|mut stream| stream.read_exact(&mut start))
+        .expect("answers");
+    String::from_utf8_lossy(&start[9..]).parse().expect("a status")
+}
+
+fn send(
+    port: u16,
+    method: &str,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &str,
+) -> std::io::Result<TcpStream> {
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], port));
     let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
     stream.set_read_timeout(Some(Duration::from_secs(20)))?;
@@ -54,16 +80,9 @@ pub(crate) fn request(
         head.push_str(&format!("Content-Length: {}\r\n", body.len()));
     }
     head.push_str("\r\n");
-    stream.write_all(head.as_bytes())?;
-    stream.write_all(body.as_bytes())?;
-    let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes)?;
-    parse(&bytes).ok_or_else(|| {
-        std::io::Error::other(format!(
-            "not a whole HTTP answer: {:?}",
-            String::from_utf8_lossy(&bytes)
-        ))
-    })
+    // In one write: a server that refuses the head may close before a second one.
+    stream.write_all((head + body).as_bytes())?;
+    Ok(stream)
 }
 
 fn parse(bytes: &[u8]) -> Option<Answer> {

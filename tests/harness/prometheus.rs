@@ -30,6 +30,19 @@ impl Prometheus {
 
     /// Scrapes the port `target` every second.
     pub(crate) fn scraping(target: u16, alertmanager: u16, rules: usize, flag: &str) -> Self {
+        Self::configured(config_file(alertmanager, target), rules, flag)
+    }
+
+    /// Posts `Rule0` with a bearer token.
+    pub(crate) fn with_token(alertmanager: u16, token: &str) -> Self {
+        let firing = Arc::new(AtomicBool::new(true));
+        let login = format!("authorization: {{credentials: '{token}'}}\n    api_version");
+        let config =
+            config_file(alertmanager, serve_metric(&firing)).replace("api_version", &login);
+        Self { firing, ..Self::configured(config, 1, "--rules.alert.resend-delay=1s") }
+    }
+
+    fn configured(config: String, rules: usize, flag: &str) -> Self {
         let port = free_port();
         let directory = TempDir::new().expect("a temporary directory");
         let write = |name: &str, text: String| {
@@ -38,7 +51,7 @@ impl Prometheus {
             path
         };
         write("rules.yml", rules_file(rules));
-        let config = write("prometheus.yml", config_file(alertmanager, target));
+        let config = write("prometheus.yml", config);
         let mut command = Command::new("prometheus");
         command
             .arg(format!("--config.file={}", config.display()))

@@ -92,6 +92,17 @@ impl Topology {
         node_flags: &[&str],
         check_interval: &str,
     ) -> Self {
+        Self::start_as(&[], count, config, node_flags, check_interval)
+    }
+
+    /// The same for nodes that show their status only to requests with these headers.
+    pub(crate) fn start_as(
+        login: &[(&str, &str)],
+        count: usize,
+        config: &str,
+        node_flags: &[&str],
+        check_interval: &str,
+    ) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
         let gossip: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let nodes: Vec<Node> = (0..count)
@@ -118,7 +129,8 @@ impl Topology {
         }
         for node in &nodes {
             eventually("every node lists all peers", Duration::from_secs(30), || {
-                let status = http::get(node.port, "/api/v2/status").ok()?.json();
+                let status =
+                    http::request(node.port, "GET", "/api/v2/status", login, "").ok()?.json();
                 (status["cluster"]["peers"].as_array()?.len() == count).then_some(())
             });
         }
