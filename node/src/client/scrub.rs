@@ -45,13 +45,20 @@ fn without(text: &str, secrets: &BTreeSet<String>) -> String {
     let needles: BTreeSet<String> = parts
         .filter(|part| part.len() >= SECRET_MIN_BYTES)
         .flat_map(|part| encodings(&part))
-        .map(|needle| needle.to_ascii_lowercase())
         // A text may be scrubbed twice.
         .chain([HIDDEN.to_owned()])
         .collect();
 
     let lower = text.to_ascii_lowercase();
-    let mut found = Vec::from_iter(needles.iter().flat_map(|needle| occurrences(&lower, needle)));
+    let mut found = Vec::new();
+    for needle in needles {
+        // Services change the case of percent escapes and hexadecimal keys.
+        if needle.len() >= PART_MIN_BYTES || needle.contains('%') {
+            found.extend(occurrences(&lower, &needle.to_ascii_lowercase()));
+        } else {
+            found.extend(occurrences(text, &needle));
+        }
+    }
     found.sort_unstable_by_key(|range| range.start);
 
     let mut scrubbed = String::new();

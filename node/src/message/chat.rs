@@ -13,6 +13,8 @@ const BROADCASTS: [&str; 4] = ["all", "channel", "everyone", "here"];
 /// The markup language of a chat service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChatMarkup {
+    /// Plain text, in which the service still finds mentions.
+    Plain,
     Slack,
     /// Any dialect, with inline HTML.
     Markdown,
@@ -53,7 +55,7 @@ impl ChatMarkup {
             '@' if is_in_url && before.ends_with(['/', '=']) => (is_broadcast(after), "%40"),
             '@' => (after.starts_with(|c: char| !c.is_whitespace()), "@\u{200b}"),
             '<' if self == Self::Slack => (true, "&lt;"),
-            _ if self == Self::Slack => return None,
+            _ if self != Self::Markdown => return None,
             '<' => (after.starts_with(opens_tag), "<\u{200b}"),
             ']' => (begins_link_target(after), "]\u{200b}"),
             // Entities can spell an at sign.

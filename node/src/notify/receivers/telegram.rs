@@ -130,7 +130,7 @@ struct ReplyParameters {
 
 impl Notify for Sender {
     type Config = Config;
-    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
+    const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Plain);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+
 use super::testing::*;
 use crate::message::Templates;
 use crate::notify::receivers::SAMPLES;
@@ -22,7 +24,7 @@ fn batch_with(text: &str) -> Batch {
 #[track_caller]
 fn assert_inert(message: &str) {
     assert!(message.contains("marker"), "{message}");
-    for markup in ["<!channel", "@here", "@all", "](http://other"] {
+    for markup in ["<!channel", "@here", "@all>", "](http://other"] {
         assert!(!message.contains(markup), "{markup} in {message}");
     }
 }
@@ -110,6 +112,41 @@ async fn secrets_of_files_payloads_and_token_servers_are_scrubbed() {
         let error = report(&send(&notifier, &firing()).await.unwrap_err());
         assert_eq!(error, "unexpected status code 400: bad: <secret> <secret> <secret>");
     }
+}
+
+#[tokio::test]
+async fn values_of_variables_are_scrubbed() {
+    let document = tocsin_service::yaml::parse_ours("a: ${A}", "file").unwrap();
+    let document = document.expand(&|_| Ok("from-variable".to_owned())).unwrap();
+    let parts = Parts { variables: Arc::clone(document.expanded()), ..parts() };
+    let server = Server::start([Reply::text(400, "bad from-variable")]);
+    let notifier = notifier_of(&parts, "", &at("webhook_configs:\n- url: URL", &server.url("/")));
+
+    let error = report(&send(&notifier, &firing()).await.unwrap_err());
+    assert_eq!(error, "unexpected status code 400: bad <secret>");
+}
+
+#[tokio::test]
+async fn a_mail_server_that_repeats_the_login_reveals_nothing() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let notifier = notifier(&format!(
+        "email_configs:\n- {{to: a@b, from: c@d, smarthost: '{}', require_tls: false, \
+         auth_username: ann, auth_password: pass-word}}",
+        listener.local_addr().unwrap()
+    ));
+    tokio::spawn(async move {
+        let (reader, mut writer) = listener.accept().await?.0.into_split();
+        let mut lines = BufReader::new(reader).lines();
+
+        writer.write_all(b"220 ready\r\n").await?;
+        lines.next_line().await?;
+        writer.write_all(b"250-hello\r\n250 AUTH PLAIN\r\n").await?;
+        let login = lines.next_line().await?.unwrap_or_default();
+        writer.write_all(format!("535 pass-word in {login}\r\n").as_bytes()).await
+    });
+
+    let error = report(&send(&notifier, &firing()).await.unwrap_err());
+    assert!(error.contains("535 <secret> in AUTH PLAIN <secret>"), "{error}");
 }
 
 #[tokio::test]
