@@ -2,9 +2,9 @@
 
 use serde_json::json;
 
-use super::site::{Client, LIMIT, Site, expect, silence, text};
-use crate::harness::eventually;
+use super::site::{Client, LIMIT, Site, expect, silence, text, token};
 use crate::harness::tocsin::tocsin;
+use crate::harness::{eventually, http};
 
 #[test]
 fn every_change_writes_one_line_with_identity_and_address() {
@@ -57,6 +57,25 @@ fn every_change_writes_one_line_with_identity_and_address() {
         let fields = ["identity", "address", "forwarded_for"].map(|key| text(&line[key]));
         assert_eq!(fields, ["user:jörg", "127.0.0.1", "192.0.2.1, 127.0.0.1"]);
     }
+}
+
+#[test]
+fn a_client_that_disconnects_during_its_write_leaves_a_line() {
+    let site = Site::start(2);
+    let port = site.topology.nodes[0].port;
+    let login = format!("Bearer {}", token("db"));
+    let headers = [("Authorization", &*login), ("Content-Type", "application/json")];
+
+    // The write waits for the frozen peer.
+    site.topology.nodes[1].process.as_ref().expect("runs").freeze();
+    let body = silence("", "db").to_string();
+    let connection = http::send(port, "POST", "/api/v2/silences", &headers, &body).expect("sent");
+    eventually("the silence is stored", LIMIT, || {
+        Client::at(port).with("Authorization", &login).get("/api/v2/silences").body.find("Later")
+    });
+    drop(connection);
+
+    assert_eq!(site.audit_until("silence created")[0]["identity"], "token:db");
 }
 
 #[test]

@@ -58,7 +58,8 @@ pub(crate) fn status(port: u16, method: &str, path: &str, headers: &[(&str, &str
     String::from_utf8_lossy(&start[9..]).parse().expect("a status")
 }
 
-fn send(
+/// Sends a request and leaves the answer unread.
+pub(crate) fn send(
     port: u16,
     method: &str,
     path: &str,

@@ -7,9 +7,9 @@ use tocsin_core::label::Lookup;
 use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::{InvalidSilence, Silence};
 
-/// Each kind has names of its own, so that a user of the proxy cannot pose as one of `web.yml`.
+/// An identity. Each kind has its own names, so a proxy user cannot pose as a user of `web.yml`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) enum Identity {
+pub(crate) enum Principal {
     #[default]
     Anonymous,
     User(String),
@@ -17,7 +17,7 @@ pub(crate) enum Identity {
     Proxy(String),
 }
 
-impl fmt::Display for Identity {
+impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Anonymous => f.write_str("anonymous"),
@@ -31,7 +31,7 @@ impl fmt::Display for Identity {
 /// Whoever asks for something. The default is anonymous and may do nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Actor {
-    pub(crate) identity: Identity,
+    pub(crate) identity: Principal,
     pub(crate) rights: Rights,
     /// Listed in `read_only_users`, which has reduced the rights.
     pub(crate) is_read_only: bool,
@@ -52,8 +52,8 @@ impl Actor {
     /// The authenticated name, without its kind.
     pub(crate) fn name(&self) -> Option<&str> {
         match &self.identity {
-            Identity::Anonymous => None,
-            Identity::User(name) | Identity::Token(name) | Identity::Proxy(name) => Some(name),
+            Principal::Anonymous => None,
+            Principal::User(name) | Principal::Token(name) | Principal::Proxy(name) => Some(name),
         }
     }
 

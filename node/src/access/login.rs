@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use tocsin_core::rights::{Rights, Role};
 use tocsin_service::web::BasicLogin;
 
-use super::actor::Identity;
+use super::actor::Principal;
 use super::policy::AccessPolicy;
 use super::{Actor, TokenHash};
 
@@ -60,7 +60,7 @@ pub(crate) fn authenticate(
     let identity = if scheme.eq_ignore_ascii_case("bearer") {
         let name = TokenHash::of(token.trim()).and_then(|hash| policy.tokens.get(&hash));
         let unknown = || LoginMethod::Token.failed("the token is not in --web.access-file");
-        Identity::Token(name.ok_or_else(unknown)?.clone())
+        Principal::Token(name.ok_or_else(unknown)?.clone())
     } else {
         basic_user(basic, !authorization.is_empty())?
     };
@@ -77,15 +77,15 @@ fn without_policy(basic: &BasicLogin, headers: &HeaderMap) -> Result<Actor, Logi
     Ok(actor(identity, rights, basic))
 }
 
-fn basic_user(basic: &BasicLogin, has_credentials: bool) -> Result<Identity, LoginFailure> {
+fn basic_user(basic: &BasicLogin, has_credentials: bool) -> Result<Principal, LoginFailure> {
     match basic {
-        BasicLogin::User { name, .. } => Ok(Identity::User(name.clone())),
+        BasicLogin::User { name, .. } => Ok(Principal::User(name.clone())),
         _ if has_credentials => Err(LoginMethod::Password.failed("wrong user or password")),
-        _ => Ok(Identity::Anonymous),
+        _ => Ok(Principal::Anonymous),
     }
 }
 
-fn actor(identity: Identity, rights: Rights, basic: &BasicLogin) -> Actor {
+fn actor(identity: Principal, rights: Rights, basic: &BasicLogin) -> Actor {
     let is_read_only = matches!(basic, BasicLogin::User { read_only: true, .. });
     let rights = if is_read_only { rights.read_only() } else { rights };
     Actor { identity, rights, is_read_only, ..Actor::default() }
@@ -112,7 +112,7 @@ fn proxy_user(policy: &AccessPolicy, headers: &HeaderMap) -> Result<Option<Actor
         return Err(method.failed(format!("the user name has more than {NAME_MAX_BYTES} bytes")));
     }
 
-    let identity = Identity::Proxy(user.to_owned());
+    let identity = Principal::Proxy(user.to_owned());
     let rights = policy.rights(&identity, &Vec::from_iter(groups.split(',').map(str::trim_ascii)));
     Ok(Some(Actor { identity, rights, ..Actor::default() }))
 }

@@ -11,7 +11,7 @@ use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{Field, Section};
 
 use super::TokenHash;
-use super::actor::Identity;
+use super::actor::Principal;
 use crate::config::own;
 
 /// Stands for all names in `users` and `proxy_users`.
@@ -54,7 +54,7 @@ impl AccessPolicy {
     }
 
     /// The union of all grants that apply.
-    pub(super) fn rights(&self, identity: &Identity, groups: &[&str]) -> Rights {
+    pub(super) fn rights(&self, identity: &Principal, groups: &[&str]) -> Rights {
         let grants = self.grants.iter().filter(|grant| grant.applies(identity, groups));
         grants
             .flat_map(|grant| grant.roles.iter().map(|role| (*role, grant.scope.clone())))
@@ -120,15 +120,15 @@ impl SsoProxy {
 
 impl AccessGrant {
     /// A grant for `anonymous` applies to everybody, who could also leave the credentials out.
-    fn applies(&self, identity: &Identity, groups: &[&str]) -> bool {
+    fn applies(&self, identity: &Principal, groups: &[&str]) -> bool {
         let lists =
             |users: &HashSet<String>, name| users.contains(name) || users.contains(EVERY_USER);
         self.anonymous
             || match identity {
-                Identity::Anonymous => false,
-                Identity::User(name) => lists(&self.users, name),
-                Identity::Token(name) => self.tokens.contains(name),
-                Identity::Proxy(name) => {
+                Principal::Anonymous => false,
+                Principal::User(name) => lists(&self.users, name),
+                Principal::Token(name) => self.tokens.contains(name),
+                Principal::Proxy(name) => {
                     lists(&self.proxy_users, name)
                         || groups.iter().any(|group| self.proxy_groups.contains(*group))
                 }
@@ -313,10 +313,10 @@ mod tests {
         .unwrap();
         let roles = |identity| Role::ALL.map(|role| policy.rights(&identity, &["ann"]).has(role));
 
-        assert_eq!(roles(Identity::User("ann".into())), [true; 4]);
-        assert_eq!(roles(Identity::User("bob".into())), [false, true, true, false]);
+        assert_eq!(roles(Principal::User("ann".into())), [true; 4]);
+        assert_eq!(roles(Principal::User("bob".into())), [false, true, true, false]);
         for other in
-            [Identity::Proxy("ann".into()), Identity::Token("ann".into()), Identity::Anonymous]
+            [Principal::Proxy("ann".into()), Principal::Token("ann".into()), Principal::Anonymous]
         {
             assert_eq!(roles(other), [false, true, false, false]);
         }
