@@ -1,4 +1,4 @@
-//! `tocsin secret`: makes a secret for `--cluster.secret-file`, and what files keep of passwords and tokens.
+//! `tocsin secret`: makes secrets, and the hashes that files keep of passwords and tokens.
 
 use std::io::Write as _;
 use std::process::ExitCode;

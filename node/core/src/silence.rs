@@ -309,6 +309,7 @@ impl From<&Silence> for SilenceInput {
 
 /// What a post changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "an edit lives for one write")]
 pub enum Edit {
     /// The same identity with new contents.
     Update(Silence),

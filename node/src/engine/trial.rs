@@ -1,4 +1,4 @@
-//! Test notifications, which show whether a receiver can be reached. They are in neither history nor metrics.
+//! Test notifications, which show whether a receiver can be reached. Only the audit trail has them.
 
 use std::time::Duration;
 

@@ -87,7 +87,7 @@ impl Gate {
     /// The handler decides what a request without a valid login may do.
     ///
     /// # Errors
-    /// The answer to a request that is refused: 429, or 403 for a write by a user who may only read.
+    /// The answer to a refused request: 429, or 403 for a write by a user who may only read.
     pub(super) async fn admit<B>(
         &self,
         request: &Request<B>,
