@@ -15,6 +15,7 @@ const BROADCASTS: [&str; 4] = ["all", "channel", "everyone", "here"];
 pub(crate) enum ChatMarkup {
     /// Plain text, in which the service still finds mentions.
     Plain,
+    /// Includes Markdown links, because Mattermost and Discord also take Slack's messages.
     Slack,
     /// Any dialect, with inline HTML.
     Markdown,
@@ -55,7 +56,7 @@ impl ChatMarkup {
             '@' if is_in_url && before.ends_with(['/', '=']) => (is_broadcast(after), "%40"),
             '@' => (after.starts_with(|c: char| !c.is_whitespace()), "@\u{200b}"),
             '<' if self == Self::Slack => (true, "&lt;"),
-            _ if self != Self::Markdown => return None,
+            _ if self == Self::Plain => return None,
             '<' => (after.starts_with(opens_tag), "<\u{200b}"),
             ']' => (begins_link_target(after), "]\u{200b}"),
             // Entities can spell an at sign.
