@@ -43,7 +43,7 @@ fn failed_logins_are_all_counted_and_rarely_logged() {
     for client in clients.iter().cycle().take(20) {
         assert_eq!(client.status("GET", STATUS), 401);
     }
-    let is_one_interval = now() - start < Duration::from_secs(10);
+    let is_one_interval = now() - start < Duration::from_secs(60);
 
     let admin = site.bearer("admin");
     let metrics = admin.get("/metrics").body;

@@ -1,33 +1,28 @@
 //! Authenticates each request, and refuses it unless it has the role that its route declares.
 
-use std::time::Duration;
-
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
-use parking_lot::Mutex;
 use tocsin_core::rights::Role;
+use tocsin_service::throttle::LogThrottle;
 use tocsin_service::web::{BasicLogin, Body, Peer};
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::access::{AccessFile, Actor, LoginFailure, LoginMethod, authenticate, header_text};
+use crate::access::{AccessFile, Actor, LoginFailure, authenticate, header_text};
 use crate::api::{ApiError, plain_response, unauthorized};
 use crate::app::{App, HttpRequest};
 use crate::ui;
 
-/// Between two log lines about failed logins of one method.
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Proxies append to `X-Forwarded-For`, so its end is kept.
 const FORWARDED_MAX_BYTES: usize = 256;
 
 pub(super) struct AccessGuard {
     file: Option<AccessFile>,
-    /// By method.
-    logged_at: Mutex<[Option<Instant>; LoginMethod::ALL.len()]>,
+    throttle: LogThrottle,
 }
 
 impl AccessGuard {
     pub(super) fn new(file: Option<AccessFile>) -> Self {
-        Self { file, logged_at: Mutex::default() }
+        Self { file, throttle: LogThrottle::default() }
     }
 
     /// The actor of a request. After a failed login, the actor has no rights.
@@ -67,16 +62,15 @@ impl AccessGuard {
         let failures = &app.metrics.login_failures[index];
         failures.inc();
 
-        let logged_at = &mut self.logged_at.lock()[index];
-        if logged_at.is_some_and(|at| at.elapsed() < LOG_INTERVAL) {
+        let user = if let BasicLogin::Unverified(name) = basic { name.as_deref() } else { None };
+        if !self.throttle.admits((index, user, actor.address), Instant::now()) {
             return;
         }
-        *logged_at = Some(Instant::now());
 
         warn!(
             component = "audit",
             method = failure.method.as_str(),
-            user = if let BasicLogin::Unverified(name) = basic { name.as_deref() } else { None },
+            user,
             address = actor.address.map(tracing::field::display),
             forwarded_for = actor.forwarded_for.as_deref(),
             error = failure.reason,
