@@ -143,7 +143,8 @@ fn certificate() -> (String, String) {
     (format!("cert: {}, key: {}", quoted(&cert), quoted(&key)), line)
 }
 
-/// The samples in the receivers' files: raw strings that begin with the receiver's key, see `node/src/notify/tests/testing.rs`.
+/// The samples in the receivers' files: raw strings that begin with the receiver's key, see
+/// `node/src/notify/tests/testing.rs`.
 fn samples() -> String {
     let mut text = String::new();
     for kind in tocsin_node::notify::KINDS {

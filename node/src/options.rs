@@ -81,10 +81,12 @@ pub struct Options {
     /// Highest number of alerts with the same alertname; 0: no limit
     #[arg(long = "alerts.per-alertname-limit", value_name = "N", default_value_t = 0, allow_hyphen_values = true, value_parser = count())]
     pub alerts_per_alertname_limit: usize,
-    /// Highest number of stored alerts, including recently resolved ones; the last tenth is reserved for rules with few alerts. 0: no limit
+    /// Highest number of stored alerts, including recently resolved ones; the last tenth is
+    /// reserved for rules with few alerts. 0: no limit
     #[arg(help_heading = OWN_FLAGS, long = "alerts.max-alerts", value_name = "N", default_value_t = 2_000_000)]
     pub alerts_max: usize,
-    /// Memory budget of the process, such as 1GiB; auto: 80% of the cgroup's limit or the machine's memory
+    /// Memory budget of the process, such as 1GiB; auto: 80% of the cgroup's limit or the machine's
+    /// memory
     #[arg(help_heading = OWN_FLAGS, long = "memory.limit", value_name = "SIZE", default_value = "auto")]
     pub memory: MemoryBudget,
     /// Matchers of alerts that always fire, such as alertname="Watchdog": when one ends, HeartbeatLost is raised (repeatable)
@@ -102,7 +104,8 @@ pub struct Options {
     /// How long after an alert has resolved its undelivered firing notification is still sent
     #[arg(help_heading = OWN_FLAGS, long = "notify.max-delay", value_name = "TIME", default_value = "1h", value_parser = duration)]
     pub notify_max_delay: Duration,
-    /// Notify OTHER when RECEIVER fails (repeatable). *=OTHER covers all other receivers; RECEIVER= opts one out
+    /// Notify OTHER when RECEIVER fails (repeatable). *=OTHER covers all other receivers; RECEIVER=
+    /// opts one out
     #[arg(help_heading = OWN_FLAGS, long = "notify.fallback", value_name = "RECEIVER=OTHER", action = ArgAction::Append)]
     pub notify_fallbacks: Vec<FallbackRule>,
     /// How long a firing notification may fail before the fallback receiver is notified

@@ -2,7 +2,8 @@
 //!
 //! A record has a kind, a key, a stamp and a body. Of two records with the same key the one with the greater stamp is kept, on every node and in
 //! any order, so that nodes with the same records have the same state. [`Cluster`] merges records, stores them and sends them to peers; the
-//! code that knows a kind supplies its [`Table`], which may also merge two versions: [`Table::join`].
+//! code that knows a kind supplies its [`Table`], which may also merge two versions:
+//! [`Table::join`].
 //!
 //! Each folder uses only those in lower rows of this table:
 //!

@@ -128,7 +128,8 @@ impl Group {
         self.members.iter().filter(|(_, mark)| !mark.is_moved)
     }
 
-    /// When new alerts are next due; `None` before it is armed, and while a due flush waits for the one that runs.
+    /// When new alerts are next due; `None` before it is armed, and while a due flush waits for the
+    /// one that runs.
     #[must_use]
     pub fn due(&self) -> Option<Timestamp> {
         self.timer.waits_until().or(self.timer.due()).map(Nanos::get)
@@ -365,8 +366,9 @@ impl Groups {
         self.retime(id, |timer, route| timer.arm(&first, former.as_ref(), last, route, now));
     }
 
-    /// Another node has notified this receiver of the groups with this key: those whose last tick is older flush for `flush_at`,
-    /// the earlier of the log entry's tick and the local time of its merge.
+    /// Another node has notified this receiver of the groups with this key: those whose last tick
+    /// is older flush for `flush_at`, the earlier of the log entry's tick and the local time of its
+    /// merge.
     pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp) {
         for id in Vec::from_iter(self.with_key(key).map(|group| group.id)) {
             self.retime(id, |timer, route| {

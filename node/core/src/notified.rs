@@ -45,8 +45,8 @@ impl Notified {
         Self { at, flushed_at, firing, unresolved }
     }
 
-    /// Adds attempts since that may have arrived although they failed: an alert is known to fire only if all of them say so, and has to be
-    /// resolved if one of them does.
+    /// Adds attempts since that may have arrived although they failed: an alert is known to fire
+    /// only if all of them say so, and has to be resolved if one of them does.
     #[must_use]
     pub fn with_unconfirmed(mut self, attempts: &[Entry]) -> Self {
         for attempt in attempts {
@@ -57,7 +57,8 @@ impl Notified {
         self
     }
 
-    /// Whether a flush since the last notification, which listed the alert as firing, found it over.
+    /// Whether a flush since the last notification, which listed the alert as firing, found it
+    /// over.
     #[must_use]
     pub fn knows_end(&self, hash: u64, alert: &Times) -> bool {
         !has(&self.firing, hash) && Some(alert.ends_at) <= self.flushed_at

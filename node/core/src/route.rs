@@ -83,7 +83,8 @@ pub struct Route {
     pub group_by: GroupBy,
     /// See [`Routes::set_escalation_receivers`].
     pub has_escalation_receiver: bool,
-    /// How long a new group waits for more alerts; on an escalation route, how long each alert waits.
+    /// How long a new group waits for more alerts; on an escalation route, how long each alert
+    /// waits.
     pub group_wait: Duration,
     /// Time between two flushes of a group; never zero.
     pub group_interval: Duration,

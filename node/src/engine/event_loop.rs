@@ -31,7 +31,8 @@ const INSERT_MAX: usize = 256;
 const FLUSH_INSERTS_MAX: usize = 100_000;
 /// Flushes that run before the attempts under way have a turn again.
 const FLUSHES_MAX: usize = 16;
-/// A peer's record of an attempt, and the release of its claim, arrive within this time of each other.
+/// A peer's record of an attempt, and the release of its claim, arrive within this time of each
+/// other.
 const PEER_DELAY: Duration = Duration::from_millis(100);
 /// How long requests already written may take when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(11);

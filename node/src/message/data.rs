@@ -52,7 +52,8 @@ pub struct Alert {
 }
 
 impl Alert {
-    /// A resolved alert as the firing one that its receiver has missed, with an annotation that says so.
+    /// A resolved alert as the firing one that its receiver has missed, with an annotation that
+    /// says so.
     #[must_use]
     pub fn into_catch_up(self) -> Self {
         let ended_at = self.ends_at.map(|end| end.at).unwrap_or_default();

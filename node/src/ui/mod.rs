@@ -1,7 +1,7 @@
 //! The pages: complete HTML from the server. A script adds comfort, but everything works without it.
 //!
-//! A page is a file in `pages/` and a template of the same name. All links are relative, so that any prefix and any proxy
-//! work. Forms are checked as posts to the API are, with the same rights.
+//! A page is a file in `pages/` and a template of the same name. All links are relative, so that
+//! any prefix and any proxy work. Forms are checked as posts to the API are, with the same rights.
 
 mod pages;
 mod parts;

@@ -47,7 +47,8 @@ pub(crate) struct Core {
     pub(crate) ready: watch::Sender<Ready>,
     /// False while this node may lack records and must not notify.
     pub(crate) caught_up: watch::Sender<bool>,
-    /// False until a starting node has compared its clock; no record is merged or expired until then.
+    /// False until a starting node has compared its clock; no record is merged or expired until
+    /// then.
     pub(crate) clock_checked: watch::Sender<bool>,
     /// Count of the ticks that detect stalls.
     pub(crate) ticks: watch::Sender<u64>,

@@ -112,7 +112,8 @@ impl Ledger {
         }
     }
 
-    /// Ends a streak whose alerts are no longer due, so that the next failure counts from its start.
+    /// Ends a streak whose alerts are no longer due, so that the next failure counts from its
+    /// start.
     pub(super) fn end_idle_streak(
         &mut self,
         group: &GroupState<'_>,

@@ -115,7 +115,8 @@ impl Deliveries {
         }
     }
 
-    /// Forgets all deliveries, at a reload or a stop. Attempts under way finish and keep their slots.
+    /// Forgets all deliveries, at a reload or a stop. Attempts under way finish and keep their
+    /// slots.
     pub(super) fn clear(&mut self) {
         for delivery in std::mem::take(&mut self.rows).into_values() {
             delivery.progress.cancel();

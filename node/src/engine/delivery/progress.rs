@@ -226,7 +226,8 @@ impl Progress {
         self.flush.note_lives(std::slice::from_ref(self.integration()), self.noted_from);
     }
 
-    /// 100 ms, doubling to 3.2 s, ± 25 %. The end of the other attempt usually ends the wait sooner.
+    /// 100 ms, doubling to 3.2 s, ± 25 %. The end of the other attempt usually ends the wait
+    /// sooner.
     fn wait_for_claim(&mut self) -> Next {
         let pause = Duration::from_millis(100 << self.refused_claims);
         self.refused_claims = (self.refused_claims + 1).min(5);

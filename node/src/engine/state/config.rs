@@ -105,7 +105,8 @@ impl ActiveConfig {
         self.receivers.contains_key(name)
     }
 
-    /// The name of a ledger's receiver or, if that is gone, of the only receiver with its destination.
+    /// The name of a ledger's receiver or, if that is gone, of the only receiver with its
+    /// destination.
     pub(in crate::engine) fn present_name(&self, addressee: &Addressee) -> Option<&str> {
         if let Some((name, _)) = self.receivers.get_key_value(&addressee.receiver) {
             return Some(name);

@@ -7,7 +7,8 @@ use hashbrown::HashSet;
 use super::{Shared, ledgers};
 
 impl Shared {
-    /// This node may have let an alert go that a peer, for example across a partition, has notified.
+    /// This node may have let an alert go that a peer, for example across a partition, has
+    /// notified.
     pub(in crate::engine) fn rejoin_needed(&self, group_keys: impl IntoIterator<Item = Arc<str>>) {
         let Self { tables, dispatch, .. } = self;
         let active = self.active.load();

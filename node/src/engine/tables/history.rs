@@ -83,8 +83,9 @@ impl HistoryTable {
         stored(&self.lock().get(key.text())?.value)
     }
 
-    /// Of older releases: attempts since the entry `last` that may have arrived although they failed: a request that timed out, a mail
-    /// that reached half of its addresses. Oldest first, each as the entry that the log would have.
+    /// Of older releases: attempts since the entry `last` that may have arrived although they
+    /// failed: a request that timed out, a mail that reached half of its addresses. Oldest first,
+    /// each as the entry that the log would have.
     pub(in crate::engine) fn unconfirmed(
         &self,
         key: &EntryKey,

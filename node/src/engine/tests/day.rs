@@ -360,7 +360,8 @@ impl DayModel {
         }
     }
 
-    /// A quiet group in which something begins to fire that is not muted, or whose mute ends, waits as a new one, until its next flush at most.
+    /// A quiet group in which something begins to fire that is not muted, or whose mute ends, waits
+    /// as a new one, until its next flush at most.
     fn wake(&mut self, key: &Key, now: i64) {
         let (route, group) = (&ROUTES[key.0], &self.groups[key]);
         let Some(inhibited) = &group.quiet else { return };

@@ -7,7 +7,8 @@ use super::receiver::HANGING;
 use super::world::{TestNode, World, epoch, hms, input};
 use crate::engine::ApiVersion;
 
-/// The receiver has one webhook for each of the paths. Groups are due at second 30, then each minute.
+/// The receiver has one webhook for each of the paths. Groups are due at second 30, then each
+/// minute.
 fn configure(world: &World, paths: &[&str]) {
     let webhooks = Vec::from_iter(paths.iter().map(|path| format!("url: 'URL/{path}'")));
     configure_with(world, &format!("webhook_configs: [{}]", webhooks.join(", ")));

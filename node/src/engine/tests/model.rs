@@ -156,7 +156,8 @@ impl ScriptModel {
         }
     }
 
-    /// A quiet group in which something begins to fire that is not muted, or whose silence ends, waits as a new one, until its next flush at most.
+    /// A quiet group in which something begins to fire that is not muted, or whose silence ends,
+    /// waits as a new one, until its next flush at most.
     fn wake(&mut self, name: &str, now: i64) {
         let group = &self.groups[name];
         let Some(inhibited) = &group.quiet else { return };

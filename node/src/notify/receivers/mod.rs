@@ -28,8 +28,9 @@ use super::{BuildError, Notify, Parts, SendError, Sent};
 use crate::block::Block;
 use crate::block::global::Global;
 
-/// Makes [`KINDS`], [`Settings`] and `Sender` from the list of receivers. Integrations of one receiver are notified in the order of
-/// the list; the number orders their keys where the configuration is shown.
+/// Makes [`KINDS`], [`Settings`] and `Sender` from the list of receivers. Integrations of one
+/// receiver are notified in the order of the list; the number orders their keys where the
+/// configuration is shown.
 macro_rules! receivers {
     ($($module:ident => $variant:ident, $place:literal;)*) => {
         /// Names of all kinds of integration, as in metric labels and log entries.

@@ -30,8 +30,8 @@ pub(super) struct AlertFacts {
     pub(super) starts_at: Ms,
     /// When acknowledgements began. After each, the alert has to be notified again.
     pub(super) acknowledged_at: Vec<Ms>,
-    /// Like `muted` and the opposite of `unmuted`, but only by silences, and before any blurring.
-    silenced: Spans,
+    /// When each silence certainly matched, before any blurring.
+    silences: Vec<Range<Ms>>,
     may_be_silenced: Spans,
 }
 
@@ -41,11 +41,14 @@ impl AlertFacts {
         let extend =
             |spans: Spans| Spans::from_iter(spans.iter().map(|span| span.start..span.end + wait));
         // The time before the first post is one of the gaps.
-        let certain = extend(self.silenced.or(&Spans::from_iter(Some(-NEVER..self.starts_at))));
+        let causes = self.silences.iter().cloned().chain(Some(-NEVER..self.starts_at));
+        // A node may know of only one of two silences that overlap.
+        let uncertain = causes.map(|span| faults.blur(&extend(Spans::from_iter(Some(span))).not()));
+        let certain = uncertain.fold(Spans::default(), |any, spans| any.or(&spans.not()));
         let possible = extend(self.may_be_silenced.or(&gaps(&self.firing.not()).collect()));
 
         Self {
-            muted: self.muted.or(&self.firing.without(&faults.blur(&certain.not()))),
+            muted: self.muted.or(&self.firing.without(&certain.not())),
             unmuted: self.unmuted.without(&faults.blur(&possible).without(&self.resolved)),
             ..self.clone()
         }
@@ -168,7 +171,7 @@ fn add_silences(
 
         let certain = Spans::from_iter(began_at.map(|at| at..earliest_end));
         facts.muted = facts.muted.or(&faults.blur(&certain.not()).not());
-        facts.silenced = facts.silenced.or(&certain);
+        facts.silences.extend(certain.iter());
     }
 }
 

@@ -66,7 +66,12 @@ impl ClusterFaults {
             |span: &Range<Ms>| scenario.nodes().len() > 1 && causes.touches(span.start, span.end);
         let divergent: Spans = incomplete.iter().filter(diverges).collect();
 
-        let skew = 2 * scenario.skews.iter().map(|skew| skew.abs()).max().unwrap();
+        // A node corrects a wrong clock only as exactly as the latency allows.
+        let has_wrong_clock = scenario.faults.iter().any(
+            |fault| matches!(fault.kind, FaultKind::Down { clock_error, .. } if clock_error != 0),
+        );
+        let residue = if has_wrong_clock { scenario.latency } else { 0 };
+        let skew = 2 * scenario.skews.iter().map(|skew| skew.abs()).max().unwrap() + residue;
         let margin = skew + 100 + 10 * scenario.latency;
         let nodes = Ms::try_from(scenario.nodes().len()).unwrap();
         let reloads = scenario.reloads.iter().map(|one| one.at..one.at + one.gap * nodes + margin);
@@ -207,10 +212,10 @@ impl DeliveryFaults {
         state.around(arrival).is_some_and(|span| span.start <= arrival - wait)
     }
 
-    /// Whether an attempt just before `at` may have waited for its connection during one of `events`.
-    pub(super) fn is_connecting_during(&self, events: &Spans, at: Ms) -> bool {
-        self.dropped_packets.touches(at - CONNECT_TIMEOUT - RESUME, at)
-            && events.touches(at - CONNECT_TIMEOUT - RESUME, at)
+    /// Whether an attempt in or just before `span` may have been connecting at one of `events`.
+    pub(super) fn is_connecting_during(&self, events: &Spans, span: Range<Ms>) -> bool {
+        let both = events.without(&self.dropped_packets.or(&self.slow_connects).not());
+        both.touches(span.start - CONNECT_TIMEOUT - RESUME, span.end)
     }
 
     /// Whether a fault may have delayed a request that arrived at this time.

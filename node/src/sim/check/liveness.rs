@@ -94,7 +94,13 @@ impl Stream<'_> {
         let repeat = self.route.repeat_interval;
 
         self.mentions(alert).filter(|(at, _)| span.contains(at)).find_map(|(at, _)| {
-            let last_quiet_flush = if repeat <= interval { at } else { at + repeat };
+            let last_quiet_flush = if repeat > interval {
+                at + repeat
+            } else if self.may_end_group_wait(at..at + interval / 2) {
+                at + interval / 2
+            } else {
+                at
+            };
             let deadline = self.delivery.deadline(self.flushed_by(last_quiet_flush, interval));
             let is_repeated = self.mentions(alert).any(|(next, _)| at < next && next <= deadline);
             (deadline < span.end && !is_repeated).then_some((Breach::MissedRepeat, deadline, alert))

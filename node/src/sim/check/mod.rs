@@ -12,6 +12,7 @@ mod safety;
 mod spans;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 pub(super) use report::report;
 
@@ -92,6 +93,16 @@ impl Stream<'_> {
         self.accepted()
             .filter(move |request| request.alerts().any(|listed| listed == alert))
             .map(move |request| (request.at, request.firing.contains(&alert)))
+    }
+
+    /// Whether a restarted `group_wait` may end within `span`, which shifts the group's flushes.
+    fn may_end_group_wait(&self, span: Range<Ms>) -> bool {
+        let wait = self.route.group_wait;
+        let was_active = |alert: &usize| {
+            let AlertFacts { firing, unmuted, .. } = &self.alerts[*alert];
+            !firing.not().or(&unmuted.not()).touches(span.start - wait, span.end - wait)
+        };
+        wait > self.route.group_interval && !self.members.iter().any(was_active)
     }
 
     fn last_mention(&self, alert: usize, before: Ms) -> Option<(Ms, bool)> {

@@ -88,6 +88,7 @@ impl Stream<'_> {
                 && other.at > since
                 && other.node == request.node
                 && other.firing == request.firing
+                && other.catch_up == request.catch_up
                 && other.resolved == request.resolved
         };
         earlier.iter().filter(is_same).count() > 1
@@ -122,7 +123,7 @@ impl Stream<'_> {
                 .touches(from, previous.closed_at.unwrap_or(self.end) + SECOND)
             || cluster.divergent.touches(from, request.at)
             // A reload may hide that an earlier attempt has got no connection.
-            || self.delivery.is_connecting_during(&cluster.reloads, previous.at)
+            || self.delivery.is_connecting_during(&cluster.reloads, previous.at..request.at)
     }
 
     fn may_be_new(&self, alert: usize, previous: &Request, request: &Request) -> bool {
@@ -134,21 +135,11 @@ impl Stream<'_> {
             || !(stayed(&facts.firing) || stayed(&facts.resolved))
     }
 
-    /// A restarted `group_wait` ends with a flush between the regular ones.
-    fn may_end_group_wait(&self, request: &Request) -> bool {
-        let began = request.at - self.route.group_wait;
-        let was_active = |alert: &usize| {
-            self.alerts[*alert].firing.contains(began)
-                && self.alerts[*alert].unmuted.contains(began)
-        };
-        self.route.group_wait > self.route.group_interval && !self.members.iter().any(was_active)
-    }
-
     /// Repeats count from the flush, which a delayed request follows by up to `group_interval`.
     fn earliest_repeat(&self, previous: &Request, request: &Request) -> Ms {
         let is_off_beat = previous.node != request.node
             || self.is_fallback
-            || self.may_end_group_wait(request)
+            || self.may_end_group_wait(request.at..request.at)
             || self.delivery.may_delay(previous.at)
             || self.cluster.reloads.touches(previous.at - SECOND, previous.at);
         let delay = if is_off_beat { self.route.group_interval } else { SECOND };

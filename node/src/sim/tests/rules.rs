@@ -56,7 +56,8 @@ fn an_incident_is_closed_although_its_sender_dies_during_the_request() {
         scenario.posts.push(post(23, 0..12, seconds(20, 23)));
         scenario.faults =
             vec![receiver(Behaviour::Hang, seconds(0, 23)), down(0, seconds(24, 30), 0)];
-        // No catch-up is sent for a muted alert, so only the recorded attempt leads to a resolution.
+        // No catch-up is sent for a muted alert, so only the recorded attempt leads to a
+        // resolution.
         let during = seconds(23, 120);
         scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
 

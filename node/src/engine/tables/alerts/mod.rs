@@ -284,8 +284,8 @@ impl AlertTable {
         self.slots.lock().hold(alert);
     }
 
-    /// Notes that a group has let an ended alert go, which settles its end. Refused if it no longer has that end
-    /// (`None`: the record is gone).
+    /// Notes that a group has let an ended alert go, which settles its end. Refused if it no longer
+    /// has that end (`None`: the record is gone).
     pub(in crate::engine) fn ungroup(
         &self,
         alert: Fingerprint,
