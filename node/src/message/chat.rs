@@ -24,14 +24,22 @@ pub(crate) enum ChatMarkup {
 impl ChatMarkup {
     /// The text with its markup broken; `None` if it has no markup.
     pub(crate) fn escaped(self, text: &str) -> Option<String> {
+        // A group may have many megabytes of text, and most texts have none of these characters.
+        let bytes = text.as_bytes();
+        memchr::memchr3(b'@', b'<', b']', bytes).or_else(|| memchr::memchr(b'&', bytes))?;
+
         let mut escaped = String::new();
         let mut done = 0;
         let mut is_in_url = false;
 
         for (at, c) in text.char_indices() {
+            if c.is_ascii_alphanumeric() {
+                continue;
+            }
+
             let before = &text[..at];
             let after = &text[at + c.len_utf8()..];
-            is_in_url &= !c.is_whitespace() && !"<>\"".contains(c);
+            is_in_url &= !c.is_whitespace() && !matches!(c, '<' | '>' | '"');
             is_in_url |= c == '/' && (before.ends_with("http:/") || before.ends_with("https:/"));
 
             if let Some(replacement) = self.replacement(before, c, after, is_in_url) {
