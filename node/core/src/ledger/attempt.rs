@@ -16,8 +16,12 @@ impl Ledger {
         at: Timestamp,
         moment: Moment,
     ) -> Option<Unconfirmed> {
-        for hash in content.resolved.iter().chain(&content.catch_up) {
+        for hash in &content.catch_up {
             self.update(*hash, moment, |row| row.end_episode(moment));
+        }
+        // The resolution also replaces firing that the other side of a partition has sent.
+        for hash in &content.resolved {
+            self.update(*hash, moment, |row| row.episode = row.episode.max(moment));
         }
 
         let catch_up = sorted(&content.catch_up);

@@ -79,6 +79,23 @@ fn what_each_side_of_a_partition_has_notified_is_resolved() {
 }
 
 #[test]
+fn a_new_outage_is_notified_again_after_a_late_resolution_from_across_a_partition() {
+    let mut scenario = firing(2, 1, 10 * SECOND);
+    let fires_again = Post { node: Some(0), ..post(55, 0..1, seconds(55, 3_600)) };
+    scenario.posts.extend([post(26, 0..1, seconds(20, 26)), fires_again]);
+    for (node, until) in [(0, 45), (1, 70)] {
+        let behaviour = Behaviour::RefuseConnections;
+        let kind = FaultKind::Receiver { endpoint: 0, only_node: Some(node), behaviour };
+        scenario.faults.push(Fault { during: seconds(25, until), kind });
+    }
+    let kind = FaultKind::Partition { side: vec![0], is_one_way: false };
+    scenario.faults.push(Fault { during: seconds(35, 85), kind });
+
+    let fires = Vec::from_iter(delivered(scenario).iter().map(|one| !one.firing.is_empty()));
+    assert_eq!(fires, [true, false, true, false, true]);
+}
+
+#[test]
 fn a_rolling_reload_during_requests_repeats_nothing() {
     for (is_reordered, is_renamed) in [(true, false), (false, true), (true, true)] {
         let mut scenario = firing(3, 6, 10 * SECOND);
