@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use jiff::Timestamp;
+use tocsin_core::nflog::Reason;
 use tocsin_service::mistake::Mistake;
 use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 
@@ -103,6 +104,9 @@ impl Finding {
 
         let hint = if has(NO_ALERTS) {
             "index .Alerts instead, or guard the list with `if`"
+        } else if has("invalid value") {
+            // A missing key or an unset variable, which other labels may fill.
+            return None;
         } else if has("error calling ") {
             TYPE_ERRORS
                 .into_iter()
@@ -152,12 +156,16 @@ fn sample(status: AlertStatus) -> Data {
         generator_url: "http://localhost/".to_owned(),
         fingerprint: "0000000000000000".to_owned(),
     };
+    let (acknowledge_url, reason) = match status {
+        AlertStatus::Firing => ("http://localhost/ack/0", Reason::First),
+        _ => ("", Reason::AllResolved),
+    };
     let group = Group {
         receiver: "sample".to_owned(),
         labels: [("alertname", "Sample")].into_iter().collect(),
         external_url: "http://localhost".to_owned(),
-        acknowledge_url: "http://localhost/ack/0".to_owned(),
+        acknowledge_url: acknowledge_url.to_owned(),
         ..Group::default()
     };
-    Data::new(&group, vec![alert("a:1"), alert("b:1")], "first notification")
+    Data::new(&group, vec![alert("a:1"), alert("b:1")], reason.as_str())
 }

@@ -68,6 +68,9 @@ fn templates_that_fail_whatever_the_labels_are() {
 fn templates_that_work_with_some_labels() {
     for template in [
         "{{ .CommonLabels.nosuch }}",
+        "{{ if .AcknowledgeURL }}{{ index .Alerts.Firing 0 }}{{ end }}",
+        r#"{{ if eq .NotificationReason "first notification" }}{{ index .Alerts.Firing 0 }}{{ end }}"#,
+        r#"{{ index (dict "prod" "x") .CommonLabels.env | toUpper }}"#,
         "{{ (index .Alerts 0).Labels.x }} {{ index .Alerts 2 }}",
         "{{ with .Alerts.Firing }}{{ index . 0 }}{{ end }}",
         r#"{{ index (.GroupLabels.Remove (stringSlice "alertname")).Values 0 }}"#,
