@@ -232,6 +232,23 @@ fn the_end_of_an_acknowledged_alert_is_shown_before_any_flush() {
 }
 
 #[test]
+fn amtool_takes_over_all_acknowledgements_of_an_alert() {
+    let (node, _sink) = start(CONFIG, &[]);
+    post(&node, &["Down/a"], 3600);
+    amtool(node.port, &["alert", "ack", "Down", "-a", "ann"]);
+
+    // As if the other side of a partition had accepted a second one.
+    let mut second = get(&node, "/api/v2/silences")[0].take();
+    second["id"] = json!("");
+    second["createdBy"] = json!("bob");
+    http::post_json(node.port, "/api/v2/silences", &second.to_string()).expect("an answer");
+    amtool(node.port, &["alert", "ack", "Down", "--take-over", "-a", "eve"]);
+
+    let silences = get(&node, "/api/v2/silences");
+    assert_eq!([&silences[0]["createdBy"], &silences[1]["createdBy"]], ["eve", "eve"]);
+}
+
+#[test]
 fn the_history_keeps_the_owner_from_before_a_takeover() {
     let (node, _sink) = start(&CONFIG.replace("1h", "1s"), &[]);
     post(&node, &["Down/a"], 3600);

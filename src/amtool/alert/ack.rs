@@ -72,13 +72,17 @@ async fn firing(
     }
     alerts.sort_by_key(|alert| alert.starts_at.at());
 
-    let mut silences: HashMap<_, _> =
-        acknowledged.into_iter().map(|one| (one.labels, one.silence)).collect();
-    let with_silence = |alert: Alert| {
-        let current = silences.remove(&alert.labels);
-        (alert.labels, current)
+    // Nodes may have accepted several acknowledgements of one alert at the same time.
+    let mut silences = HashMap::<_, Vec<_>>::new();
+    for one in acknowledged {
+        silences.entry(one.labels).or_default().push(Some(one.silence));
+    }
+
+    let with_silences = |alert: Alert| {
+        let current = silences.remove(&alert.labels).unwrap_or_else(|| vec![None]);
+        current.into_iter().map(move |silence| (alert.labels.clone(), silence))
     };
-    Ok(alerts.into_iter().map(with_silence).collect())
+    Ok(alerts.into_iter().flat_map(with_silences).collect())
 }
 
 /// A current acknowledgement is edited in place, so the alert is muted without a gap.
