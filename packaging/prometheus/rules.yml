@@ -93,6 +93,16 @@ groups:
           summary: Any host that reaches the cluster port can join and read all alerts.
           description: '{{ $labels.instance }} has neither --cluster.secret-file nor --cluster.tls-config.'
           runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinclusteropen
+      - alert: TocsinAccessFileInvalid
+        expr: >-
+          tocsin_access_file_last_reload_successful{job="tocsin"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node could not load its access file.
+          description: '{{ $labels.instance }} still grants the previous roles.'
+          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinaccessfileinvalid
       - alert: TocsinNotificationsDropped
         expr: >-
           sum without (cause) (increase(tocsin_notify_dropped_total{job="tocsin", cause=~"max_delay|retention"}[1h])) > 0

@@ -85,6 +85,7 @@ fn a_changed_access_file_applies_at_once_and_a_bad_one_never() {
 
     replace("grants:\n- {roles: [admin, root], anonymous: true}");
     assert!(!is_current(&anonymous));
+    assert!(anonymous.get("/alerts").body.contains("access file is invalid"));
     assert_eq!(anonymous.status("POST", "/-/reload"), 401);
     for flag in ["--config.check", "--web.listen-address=127.0.0.1:0"] {
         let mut command = tocsin();

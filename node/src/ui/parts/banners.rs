@@ -88,6 +88,10 @@ fn of_nodes(app: &App, view: &View) -> Vec<Banner> {
     if !mistakes.is_empty() {
         add("bad", "A flag has no effect.".to_owned(), &mistakes.join(". "));
     }
+    if app.metrics.access_file_current.get() < 1.0 {
+        let text = "Its last valid version stays in effect. The node's log names the mistake.";
+        add("bad", "This node's access file is invalid.".to_owned(), text);
+    }
     for limit in app.engine.limits().iter().filter(|limit| limit.usage.is_full) {
         add("bad", format!("{}: {limit}.", limit.kind.effect()), &limit.advice());
     }
