@@ -1,5 +1,7 @@
 //! One team's accident, as the other teams and the operator see it.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -64,9 +66,27 @@ fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
         process.output().concat().contains(named).then_some(())
     });
 
+    assert!(get(node, "/alerts").len() < 200_000, "lists cut long labels");
+
     let metrics = get(node, "/metrics");
     assert!(metrics.contains(r#"consumer="Crash{trace}""#));
     assert!(metrics.contains("tocsin_alerts_refused_total{limit=\"memory\"} 10\n"));
+}
+
+#[test]
+fn a_stalled_upload_returns_its_memory() {
+    let topology = start(&Sink::start(), "");
+    let node = &topology.nodes[0];
+    let mut stalled = TcpStream::connect(("127.0.0.1", node.port)).expect("a connection");
+    stalled.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+    let head = "POST /api/v2/alerts HTTP/1.1\r\nHost: localhost\r\n\
+                Content-Type: application/json\r\nContent-Length: 1000000\r\n\r\n";
+    stalled.write_all([head, &" ".repeat(100_000)].concat().as_bytes()).expect("sent");
+
+    let mut status = [0; 12];
+    stalled.read_exact(&mut status).expect("a response");
+    assert_eq!(&status, b"HTTP/1.1 408");
+    assert_eq!(post_traces(node, 0..2).status, 200);
 }
 
 /// Reading the receiver's URL from a pipe stands in for rendering that never ends.

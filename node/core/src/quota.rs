@@ -63,7 +63,12 @@ impl Quota {
     /// Whether this consumer may add `amount`.
     pub fn admits(&self, consumer: &impl Consumer, amount: usize) -> bool {
         let fits_reserve = self.used - self.overdraft + amount <= self.common + self.reserve;
-        self.has_room(amount) || (fits_reserve && !self.large_names.contains_key(&consumer.id()))
+        self.has_room(amount) || (fits_reserve && self.is_small(consumer))
+    }
+
+    /// Whether this consumer holds little enough to use the reserve.
+    pub fn is_small(&self, consumer: &impl Consumer) -> bool {
+        !self.large_names.contains_key(&consumer.id())
     }
 
     /// Counts an amount, also one that [`Quota::admits`] would refuse.
@@ -103,6 +108,14 @@ impl Quota {
         }
         if *held == 0 {
             self.held.remove(&id);
+        }
+    }
+
+    /// After amounts were counted in any order: an excess over the limit is the largest consumer's.
+    pub fn restore_reserve(&mut self) {
+        if self.used > self.common + self.reserve {
+            let largest = self.usage().large.first().map_or(0, |(_, held)| *held);
+            self.overdraft = self.overdraft.max(largest.min(self.used - self.common));
         }
     }
 
@@ -167,6 +180,16 @@ mod tests {
     fn an_overdraft_leaves_the_reserve_free() {
         let mut quota = Quota::new(1000);
         (0..5000).for_each(|_| quota.add(&0, 1));
+
+        assert_eq!((0..20).map(|consumer| fill(&mut quota, consumer)).sum::<usize>(), 100);
+    }
+
+    #[test]
+    fn small_consumers_that_load_after_a_runaway_leave_the_reserve_free() {
+        let mut quota = Quota::new(1000);
+        (0..1200).for_each(|_| quota.add(&0, 1));
+        (100..400).for_each(|consumer| quota.add(&consumer, 1));
+        quota.restore_reserve();
 
         assert_eq!((0..20).map(|consumer| fill(&mut quota, consumer)).sum::<usize>(), 100);
     }

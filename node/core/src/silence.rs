@@ -371,16 +371,24 @@ impl Limits {
     }
 
     /// Whether the expressions of a new silence fit beside `stored_bytes` of other expressions.
+    /// The last tenth is reserved for creators whose `own_bytes` are under 1 % of the limit.
     /// # Errors
     /// [`InvalidSilence::RegexMemory`].
-    pub fn check_compiled(&self, edit: &Edit, stored_bytes: usize) -> Result<(), InvalidSilence> {
+    pub fn check_compiled(
+        &self,
+        edit: &Edit,
+        stored_bytes: usize,
+        own_bytes: impl FnOnce() -> usize,
+    ) -> Result<(), InvalidSilence> {
         let (Edit::Create { silence, .. }, Some(limit)) = (edit, self.compiled_bytes) else {
             return Ok(());
         };
 
         let bytes = silence.compiled_bytes();
         let limit = if bytes > USUAL_REGEXES_MAX_BYTES { limit / 2 } else { limit };
-        if bytes > 0 && stored_bytes + bytes > limit {
+        let total = stored_bytes + bytes;
+        let needs_reserve = total > limit - limit / 10;
+        if bytes > 0 && (total > limit || (needs_reserve && own_bytes() >= limit / 100)) {
             return Err(InvalidSilence::RegexMemory);
         }
         Ok(())
@@ -755,6 +763,18 @@ mod tests {
         let text = limits.check_size(11).unwrap_err().to_string();
         assert_eq!(text, "silence exceeded maximum size: 11 bytes (limit: 10 bytes)");
         assert!(Limits::default().check_count(&create, || usize::MAX).is_ok());
+    }
+
+    #[test]
+    fn the_last_tenth_of_the_memory_for_expressions_is_for_creators_with_few() {
+        let matcher_sets = vec![vec![raw("a", MatchOp::Regex, "x[0-9]+")]];
+        let create = post(SilenceInput { matcher_sets, ..input("", (10, 20)) }, None, 0).unwrap();
+        let limits = Limits { compiled_bytes: Some(100 << 20), ..Limits::default() };
+
+        for (stored, own, fits) in [(80, 80, true), (90, 1, false), (90, 0, true), (100, 0, false)]
+        {
+            assert_eq!(limits.check_compiled(&create, stored << 20, || own << 20).is_ok(), fits);
+        }
     }
 
     fn refusal_of(pattern: &str, count: usize) -> Option<InvalidSilence> {

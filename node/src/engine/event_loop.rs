@@ -172,6 +172,10 @@ impl Engine {
     }
 
     fn make_groups(&self) {
+        self.shared.tables.alerts.with_quotas(|quotas| {
+            quotas.count.restore_reserve();
+            quotas.bytes.restore_reserve();
+        });
         self.shared.learn_when_up();
         self.shared.tables.log.list_changes();
         self.shared.tables.ledgers.take_changed();

@@ -163,6 +163,9 @@ pub enum BodyError {
     /// Other bodies fill the [`super::BodyBudget`].
     #[error("too many large requests at once, try again later")]
     Busy,
+    /// The client has stopped sending while its body held a part of the [`super::BodyBudget`].
+    #[error("no part of the request body arrived for {} s", STALL_TIMEOUT.as_secs())]
+    Stalled,
     /// The client has gone or framed its body wrongly: no answer will be read.
     #[error("request body ended early")]
     Broken {
@@ -178,6 +181,7 @@ impl BodyError {
         match self {
             Self::TooLarge { .. } => http::StatusCode::PAYLOAD_TOO_LARGE,
             Self::Busy => http::StatusCode::SERVICE_UNAVAILABLE,
+            Self::Stalled => http::StatusCode::REQUEST_TIMEOUT,
             Self::Broken { .. } => http::StatusCode::BAD_REQUEST,
         }
     }
@@ -207,7 +211,15 @@ pub(super) async fn read_within(
     let mut permit = None;
     let mut first: Option<Bytes> = None;
     let mut rest = Vec::new();
-    while let Some(frame) = body.frame().await {
+    loop {
+        let frame = if permit.is_some() {
+            let next = tokio::time::timeout(STALL_TIMEOUT, body.frame());
+            next.await.map_err(|_| BodyError::Stalled)?
+        } else {
+            body.frame().await
+        };
+        let Some(frame) = frame else { break };
+
         let frame = frame.map_err(|source| BodyError::Broken { source })?;
         let Ok(chunk) = frame.into_data() else { continue };
         let have = first.as_ref().map_or(rest.len(), Bytes::len);
@@ -262,6 +274,7 @@ impl AsRef<[u8]> for CountedBody {
 /// A body counts against its budget once more than this has arrived, so that neither ordinary
 /// requests nor idle clients take part.
 const UNCOUNTED_MAX_BYTES: usize = 64 << 10;
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const DISCARDED_MAX_BYTES: usize = 64 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 

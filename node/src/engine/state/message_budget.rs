@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tocsin_core::quota::{Consumer, Quota};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// A message that has waited this long gives up its request slot, and is tried again.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -14,6 +15,8 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(in crate::engine) struct MessageBudget {
     quota: Mutex<Quota>,
     released: Notify,
+    /// When a message last exceeded the budget.
+    exceeded_at: Mutex<Option<Instant>>,
     /// No message counts for more, so that any two fit: a hanging request and its fallback.
     charge_max_bytes: usize,
 }
@@ -34,6 +37,7 @@ impl MessageBudget {
         Self {
             quota: Mutex::new(Quota::with_reserve(half, half)),
             released: Notify::new(),
+            exceeded_at: Mutex::default(),
             charge_max_bytes: bytes / 5 * 2,
         }
     }
@@ -44,16 +48,33 @@ impl MessageBudget {
         lane: u64,
         bytes: usize,
     ) -> Option<MessagePermit<'_>> {
+        let bytes = bytes.min(self.charge_max_bytes);
         let wait = async {
             loop {
                 let released = self.released.notified();
-                match self.try_reserve(LaneConsumer(lane), bytes.min(self.charge_max_bytes)) {
+                match self.try_reserve(LaneConsumer(lane), bytes) {
                     Some(permit) => return permit,
                     None => released.await,
                 }
             }
         };
-        tokio::time::timeout(QUEUE_TIMEOUT, wait).await.ok()
+
+        let permit = tokio::time::timeout(QUEUE_TIMEOUT, wait).await;
+        permit.ok().or_else(|| self.exceed(LaneConsumer(lane), bytes))
+    }
+
+    /// Hanging requests must not block other integrations. One message at a time may exceed the
+    /// budget: those that hold it have been rendered by now, which needs the most memory.
+    fn exceed(&self, lane: LaneConsumer, bytes: usize) -> Option<MessagePermit<'_>> {
+        let mut quota = self.quota.lock();
+        let mut exceeded_at = self.exceeded_at.lock();
+        if !quota.is_small(&lane) || exceeded_at.is_some_and(|at| at.elapsed() < QUEUE_TIMEOUT) {
+            return None;
+        }
+
+        *exceeded_at = Some(Instant::now());
+        quota.add(&lane, bytes);
+        Some(MessagePermit { budget: self, lane, bytes })
     }
 
     fn try_reserve(&self, lane: LaneConsumer, bytes: usize) -> Option<MessagePermit<'_>> {
@@ -93,7 +114,8 @@ mod tests {
         assert!(budget.reserve(1, 5000).await.is_none());
 
         let _second = budget.reserve(2, 5000).await.unwrap();
-        assert!(budget.reserve(3, 5000).await.is_none());
+        let (third, fourth) = tokio::join!(budget.reserve(3, 5000), budget.reserve(4, 5000));
+        assert_eq!(third.into_iter().chain(fourth).count(), 1, "one exceeds after the wait");
         assert!(budget.reserve(3, 100).await.is_some());
 
         let (third, ()) = tokio::join!(budget.reserve(3, 5000), async { drop(first) });

@@ -93,6 +93,13 @@ impl SilenceTable {
         self.lock().compiled_bytes
     }
 
+    /// The same for the silences of one creator.
+    pub(in crate::engine) fn compiled_bytes_of(&self, creator: &str) -> usize {
+        let inner = self.lock();
+        let own = inner.rows.values().filter(|row| *row.silence.created_by == *creator);
+        own.map(|row| row.silence.compiled_bytes()).sum()
+    }
+
     /// How many are in the index of matchers.
     pub(in crate::engine) fn indexed(&self) -> usize {
         self.lock().silencer.len()

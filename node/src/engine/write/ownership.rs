@@ -15,6 +15,8 @@ use crate::engine::state::Shared;
 
 /// Alerts in one write, for which posts wait.
 const WRITTEN_TOGETHER: usize = 512;
+/// Fewer if they count as more than this many bytes.
+const WRITTEN_MAX_BYTES: usize = 8 << 20;
 
 /// The results of a request to acknowledge alerts.
 #[derive(Debug, Default)]
@@ -49,8 +51,13 @@ impl Shared {
     ) -> Result<AckResults, SilenceError> {
         silence_edits::wait_ready(self).await;
 
-        let mut results = AckResults::default();
+        let mut largest = 1;
         for chunk in alerts.chunks(WRITTEN_TOGETHER) {
+            self.tables.alerts.each(chunk, |alert| largest = alert.charged_bytes().max(largest));
+        }
+
+        let mut results = AckResults::default();
+        for chunk in alerts.chunks((WRITTEN_MAX_BYTES / largest).clamp(1, WRITTEN_TOGETHER)) {
             let evidence = self.evidence();
             let mut audit = SilenceAudit::new(actor);
             let write = |writer: &mut Writer<'_>| {

@@ -121,7 +121,8 @@ pub(super) fn store(
     {
         return Err(InvalidSilence::Rule(rule));
     }
-    limits.check_compiled(&edit, shared.tables.silences.compiled_bytes())?;
+    let own_bytes = || shared.tables.silences.compiled_bytes_of(&edit.silence().created_by);
+    limits.check_compiled(&edit, shared.tables.silences.compiled_bytes(), own_bytes)?;
     limits
         .check_count(&edit, || *count.get_or_insert_with(|| shared.tables.silences.len(since)))?;
     let expires_at = edit.silence().expires_at(retention);

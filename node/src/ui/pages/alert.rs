@@ -107,7 +107,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
         request,
         &AlertPage {
             f,
-            labels: labels::chips(set.iter()),
+            labels: set.iter().map(|(name, value)| Chip::whole(name, value)).collect(),
             starts: When::moment(times.starts_at),
             updated: When::distance(times.updated_at, request.now),
             ends: When::distance(times.ends_at, request.now),

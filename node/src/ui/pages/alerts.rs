@@ -502,7 +502,7 @@ fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<Common
         .take_while(|(.., share)| SHARE_MIN <= *share)
         .filter(|(name, value, _)| is_new(name, value));
     let chip = |(name, value, percent): (&str, &str, usize)| CommonLabel {
-        chip: Chip { name: name.to_owned(), value: value.to_owned() },
+        chip: Chip::short(name, value),
         percent,
         to: params.link_with(|params| {
             params.matchers.push(Matcher::equal(name, value));

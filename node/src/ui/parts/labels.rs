@@ -4,8 +4,9 @@ use std::collections::HashMap;
 
 use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
-use tocsin_core::matcher::Matcher;
+use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::silence::Silence;
+use tocsin_go::regex::quote_meta;
 
 use super::link;
 use super::when::{When, span};
@@ -13,23 +14,46 @@ use crate::app::HttpRequest;
 use crate::engine::{AlertQuery, AlertView, Handle};
 use crate::message::severity_rank;
 
+const CHIP_MAX_CHARS: usize = 500;
+
 /// A label that a click turns into a filter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Chip {
     pub(crate) name: String,
     pub(crate) value: String,
+    /// `value` is only the start of the label's value, followed by an ellipsis.
+    is_cut: bool,
 }
 
 impl Chip {
+    pub(crate) fn whole(name: &str, value: &str) -> Self {
+        Self { name: name.to_owned(), value: value.to_owned(), is_cut: false }
+    }
+
+    /// For lists, which would otherwise hold a stack trace for each row.
+    pub(crate) fn short(name: &str, value: &str) -> Self {
+        match value.char_indices().nth(CHIP_MAX_CHARS) {
+            Some((end, _)) => {
+                Self { name: name.to_owned(), value: format!("{}…", &value[..end]), is_cut: true }
+            }
+            None => Self::whole(name, value),
+        }
+    }
+
     /// The matcher that the button sends.
     pub(crate) fn matcher(&self) -> String {
-        Matcher::equal(self.name.as_str(), self.value.as_str()).to_string()
+        let name = self.name.as_str();
+        let start = self.value.strip_suffix('…').filter(|_| self.is_cut);
+        let by_start = start.and_then(|start| {
+            Matcher::new(name, MatchOp::Regex, format!("{}(?s:.*)", quote_meta(start))).ok()
+        });
+        by_start.unwrap_or_else(|| Matcher::equal(name, self.value.as_str())).to_string()
     }
 }
 
 /// Labels as chips, in order.
 pub(crate) fn chips<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<Chip> {
-    labels.map(|(name, value)| Chip { name: name.to_owned(), value: value.to_owned() }).collect()
+    labels.map(|(name, value)| Chip::short(name, value)).collect()
 }
 
 /// The CSS class of a rank.
