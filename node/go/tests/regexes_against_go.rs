@@ -11,20 +11,13 @@ const TEXTS: [&str; 16] =
 
 const TOO_LARGE: &str = "a short expression may take 1 MiB here, a search 10; Go has no such limit";
 
-/// What is known to differ, and why; the last takes less than 10 MiB.
-const DIFFERENCES: [(&str, &str); 3] = [
-    (r"\B&\p{^Lu}{1000}", TOO_LARGE),
-    (r"\_.{\pN\pL{1000}\08", TOO_LARGE),
-    (r"<\W{1000}\D", TOO_LARGE),
-];
+/// What is known to differ, and why.
+const DIFFERENCES: [(&str, &str); 2] =
+    [(r"\B&\p{^Lu}{1000}", TOO_LARGE), (r"\_.{\pN\pL{1000}\08", TOO_LARGE)];
 
 /// Compares the file with what Tocsin says: `compile` reads an expression, `is_match` tries it on a text.
 #[track_caller]
-fn check<T>(
-    differences: &[(&str, &str)],
-    compile: impl Fn(&str) -> Option<T>,
-    is_match: impl Fn(&T, &str) -> bool,
-) {
+fn check<T>(compile: impl Fn(&str) -> Option<T>, is_match: impl Fn(&T, &str) -> bool) {
     let verdict = |compiled: T| {
         let bit = |text| u16::from(is_match(&compiled, text));
         format!("{:04x}", TEXTS.into_iter().fold(0, |bits, text| bits << 1 | bit(text)))
@@ -34,7 +27,7 @@ fn check<T>(
     for line in RECORDED.lines() {
         let (recorded, expression) = line.split_once(' ').expect("a verdict and an expression");
         let ours = compile(expression).map_or("----".to_owned(), verdict);
-        let known = differences.iter().find(|(text, _)| *text == expression).map(|(_, why)| why);
+        let known = DIFFERENCES.iter().find(|(text, _)| *text == expression).map(|(_, why)| why);
         if (recorded != ours) != known.is_some() {
             let why = known.map_or("for no known reason", |why| why);
             differing.push(format!("{expression}: Go {recorded}, Tocsin {ours}; {why}"));
@@ -47,14 +40,10 @@ fn check<T>(
 
 #[test]
 fn verdicts_on_whole_texts_are_those_of_go() {
-    check(&DIFFERENCES, |expression| Regex::anchored(expression).ok(), Regex::is_match);
+    check(|expression| Regex::anchored(expression).ok(), Regex::is_match);
 }
 
 #[test]
 fn verdicts_of_searches_are_those_of_go() {
-    check(
-        &DIFFERENCES[..2],
-        |expression| Search::new(&format!("^(?:{expression})$")).ok(),
-        Search::is_match,
-    );
+    check(|expression| Search::new(&format!("^(?:{expression})$")).ok(), Search::is_match);
 }
