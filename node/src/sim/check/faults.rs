@@ -17,6 +17,8 @@ const RESUME: Ms = 10 * SECOND;
 /// `--cluster.peer-timeout`.
 const PEER_TIMEOUT: Ms = 15 * SECOND;
 const CONNECT_TIMEOUT: Ms = 15 * SECOND;
+/// A node whose claim was refused asks again within this time.
+const CLAIM_PAUSE: Ms = 4 * SECOND;
 /// Concurrent requests of a node to one integration.
 const REQUESTS_MAX: usize = 64;
 
@@ -36,16 +38,21 @@ pub(super) struct ClusterFaults {
     pub(super) exits: Vec<Spans>,
     pub(super) any_exit: Spans,
     pub(super) reloads: Spans,
+    /// A node starts with a clock that it has yet to correct.
+    pub(super) wrong_clocks: Spans,
 }
 
 impl ClusterFaults {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let mut down = vec![Vec::new(); scenario.nodes().len()];
         let mut exits = down.clone();
+        let mut wrong_clocks = Vec::new();
         let mut partitions = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             match *kind {
-                FaultKind::Down { node, exit, .. } => {
+                FaultKind::Down { node, exit, clock_error } => {
+                    wrong_clocks
+                        .extend((clock_error != 0).then_some(during.end..during.end + REJOIN));
                     let takes = if exit == Exit::Terminate { SHUTDOWN } else { FAILOVER };
                     exits[node].push(during.start..during.start + takes);
                     down[node].push(during.start..during.end + REJOIN);
@@ -67,10 +74,7 @@ impl ClusterFaults {
         let divergent: Spans = incomplete.iter().filter(diverges).collect();
 
         // A node corrects a wrong clock only as exactly as the latency allows.
-        let has_wrong_clock = scenario.faults.iter().any(
-            |fault| matches!(fault.kind, FaultKind::Down { clock_error, .. } if clock_error != 0),
-        );
-        let residue = if has_wrong_clock { scenario.latency } else { 0 };
+        let residue = if wrong_clocks.is_empty() { 0 } else { scenario.latency };
         let skew = 2 * scenario.skews.iter().map(|skew| skew.abs()).max().unwrap() + residue;
         let margin = skew + 100 + 10 * scenario.latency;
         let nodes = Ms::try_from(scenario.nodes().len()).unwrap();
@@ -84,6 +88,7 @@ impl ClusterFaults {
             any_exit: exits.concat().into_iter().collect(),
             exits: exits.into_iter().map(Spans::from_iter).collect(),
             reloads: reloads.collect(),
+            wrong_clocks: wrong_clocks.into_iter().collect(),
         }
     }
 
@@ -156,7 +161,7 @@ impl DeliveryFaults {
             }
             let recovery = match behaviour {
                 Behaviour::Slow(delay) => {
-                    delays.push((during.start..during.end + delay, rounds * delay));
+                    delays.push((during.start..during.end + delay + CLAIM_PAUSE, rounds * delay));
                     continue;
                 }
                 Behaviour::Reject => route.group_interval.max(route.group_wait),
@@ -208,8 +213,12 @@ impl DeliveryFaults {
 
     /// Whether something held from when a request may have been rendered until it arrived.
     pub(super) fn held_throughout(&self, state: &Spans, arrival: Ms) -> bool {
-        let wait = if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 };
-        state.around(arrival).is_some_and(|span| span.start <= arrival - wait)
+        state.around(arrival).is_some_and(|span| span.start <= self.rendered_from(arrival))
+    }
+
+    /// The earliest time at which a request was rendered.
+    pub(super) fn rendered_from(&self, arrival: Ms) -> Ms {
+        arrival - if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 }
     }
 
     /// Whether an attempt in or just before `span` may have been connecting at one of `events`.

@@ -31,7 +31,7 @@ impl Stream<'_> {
 
     /// The time by which a timer of `interval` that runs at `from` has caused a flush.
     pub(super) fn flushed_by(&self, from: Ms, interval: Ms) -> Ms {
-        self.cluster.stalled.gap_end(from, interval + self.cluster.margin)
+        self.cluster.stalled.gap_end(from, interval + self.cluster.margin + self.tick_spread(from))
     }
 
     /// `span`: the alert fires and is not muted.

@@ -11,6 +11,7 @@ mod report;
 mod safety;
 mod spans;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -21,6 +22,7 @@ use super::scenario::{Ms, Scenario};
 use super::trace::{Request, Trace};
 use alerts::AlertFacts;
 use faults::{ClusterFaults, DeliveryFaults};
+use spans::Spans;
 
 /// The ways in which a promise can be broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +83,7 @@ struct Stream<'a> {
     delivery: &'a DeliveryFaults,
     /// The end of the run.
     end: Ms,
+    raced_at: OnceCell<Option<Ms>>,
 }
 
 impl Stream<'_> {
@@ -103,6 +106,31 @@ impl Stream<'_> {
             !firing.not().or(&unmuted.not()).touches(span.start - wait, span.end - wait)
         };
         wait > self.route.group_interval && !self.members.iter().any(was_active)
+    }
+
+    /// How far the nodes' flushes may be apart. If an alert fires just as a flush empties its
+    /// group, some nodes keep the group's timer and others start a new `group_wait`.
+    fn tick_spread(&self, at: Ms) -> Ms {
+        let since = self.raced_at.get_or_init(|| self.first_race_with_flush());
+        let spread = self.route.group_wait.min(self.route.group_interval / 2);
+        if self.cluster.exits.len() > 1 && since.is_some_and(|since| since <= at) {
+            spread
+        } else {
+            0
+        }
+    }
+
+    fn first_race_with_flush(&self) -> Option<Ms> {
+        let interval = self.route.group_interval;
+        let near = 3 * self.cluster.margin;
+        let is_at_flush = |start: Ms| {
+            let previous = self.requests.iter().rfind(|request| request.at + near < start);
+            previous.is_some_and(|request| (start + near - request.at) % interval <= 2 * near)
+        };
+
+        let firing = self.members.iter().map(|member| &self.alerts[*member].firing);
+        let any_fires = firing.fold(Spans::default(), |any, spans| any.or(spans));
+        any_fires.iter().map(|span| span.start).find(|start| is_at_flush(*start))
     }
 
     fn last_mention(&self, alert: usize, before: Ms) -> Option<(Ms, bool)> {
@@ -147,6 +175,7 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
                     cluster: &cluster,
                     delivery: &delivery,
                     end: scenario.length,
+                    raced_at: OnceCell::new(),
                 };
                 let findings = [stream.safety(), stream.liveness(), stream.fallback(&originals)];
                 for (breach, at, alert) in findings.concat() {

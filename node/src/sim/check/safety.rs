@@ -45,6 +45,7 @@ impl Stream<'_> {
     fn is_early(&self, request: &Request) -> bool {
         let starts_at = self.members.iter().map(|member| self.alerts[*member].starts_at).min();
         request.at + self.cluster.margin < starts_at.unwrap() + self.route.group_wait
+            && !self.cluster.wrong_clocks.touches(starts_at.unwrap(), request.at)
     }
 
     fn is_cut_off(&self, request: &Request) -> bool {
@@ -85,7 +86,7 @@ impl Stream<'_> {
         let since = request.at - self.route.group_interval / 2;
         let is_same = |other: &&&Request| {
             other.status == 400
-                && other.at > since
+                && self.delivery.rendered_from(other.at) > since
                 && other.node == request.node
                 && other.firing == request.firing
                 && other.catch_up == request.catch_up
@@ -122,13 +123,16 @@ impl Stream<'_> {
             || cluster.exits[previous.node]
                 .touches(from, previous.closed_at.unwrap_or(self.end) + SECOND)
             || cluster.divergent.touches(from, request.at)
+            // A node that starts runs the last flush again, and may owe a catch-up anew.
+            || (!request.catch_up.is_empty() && cluster.exits[request.node].touches(from, request.at))
             // A reload may hide that an earlier attempt has got no connection.
             || self.delivery.is_connecting_during(&cluster.reloads, previous.at..request.at)
     }
 
     fn may_be_new(&self, alert: usize, previous: &Request, request: &Request) -> bool {
         let facts = &self.alerts[alert];
-        let stayed = |state: &Spans| !state.not().touches(previous.at, request.at);
+        let since = self.delivery.rendered_from(previous.at);
+        let stayed = |state: &Spans| !state.not().touches(since, request.at);
 
         !previous.firing.contains(&alert)
             || !stayed(&facts.unmuted)
@@ -139,10 +143,14 @@ impl Stream<'_> {
     fn earliest_repeat(&self, previous: &Request, request: &Request) -> Ms {
         let is_off_beat = previous.node != request.node
             || self.is_fallback
+            || self.tick_spread(previous.at) > 0
+            || self.cluster.incomplete.contains(previous.at)
             || self.may_end_group_wait(request.at..request.at)
             || self.delivery.may_delay(previous.at)
             || self.cluster.reloads.touches(previous.at - SECOND, previous.at);
         let delay = if is_off_beat { self.route.group_interval } else { SECOND };
-        previous.at + self.route.repeat_interval - delay - self.cluster.margin
+        self.delivery.rendered_from(previous.at) + self.route.repeat_interval
+            - delay
+            - self.cluster.margin
     }
 }
