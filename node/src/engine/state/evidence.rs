@@ -110,9 +110,14 @@ impl Shared {
             None => self.tables.alerts.scan(collect),
         }
 
-        for few in expired.chunks(STORED_TOGETHER) {
+        self.store_settled(&expired, has_expired);
+    }
+
+    /// Settles the alerts for which `is_settled` holds inside the write, and stores all of them.
+    fn store_settled(&self, alerts: &[Fingerprint], is_settled: impl Fn(&AlertRef<'_>) -> bool) {
+        for few in alerts.chunks(STORED_TOGETHER) {
             self.cluster.put(|writer| {
-                self.tables.alerts.settle_ends(few, has_expired);
+                self.tables.alerts.settle_ends(few, &is_settled);
                 for alert in few {
                     writer.rewrite(kind::ALERT, &alert.0.to_be_bytes(), i64::MIN);
                 }
@@ -131,12 +136,18 @@ impl Shared {
             return;
         }
         let (keys, mut notified) = (LazyCell::new(keys), self.tables.notified.reader());
+        let mut expired = Vec::new();
         self.tables.alerts.settle_ends(members, |alert| {
             let times = alert.times();
-            times.is_past_end(now) && !times.settled && {
+            let is_settled = times.is_past_end(now) && !times.settled && {
                 let hash = alert.hash_xx();
                 keys.iter().any(|key| notified.settles(key, hash, &times, &evidence))
-            }
+            };
+            expired.extend((is_settled && !times.explicit_end).then(|| alert.fingerprint()));
+            is_settled
         });
+
+        // The entries of the log may expire before the next start.
+        self.store_settled(&expired, |_| false);
     }
 }

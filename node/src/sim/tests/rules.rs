@@ -123,6 +123,21 @@ fn an_alert_that_expired_in_a_silence_does_not_fire_after_a_restart() {
 }
 
 #[test]
+fn a_notified_expiry_outlasts_its_entry_in_the_notification_log() {
+    let mut scenario = firing(1, 2, 10 * SECOND);
+    scenario.length = 5 * MINUTE;
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].repeat_interval = 10 * SECOND;
+    scenario.posts = vec![post(20, 0..1, seconds(20, 40)), post(20, 1..2, seconds(20, 3_600))];
+    let during = seconds(25, 68);
+    scenario.silences.push(Silence { target: Target::Acknowledge(0), during, expired_at: None });
+    scenario.faults =
+        [seconds(35, 45), seconds(65, 70), seconds(90, 240)].map(|span| down(0, span, 0)).into();
+
+    assert_eq!(delivered(scenario).last().unwrap().firing, [1]);
+}
+
+#[test]
 fn a_node_that_starts_with_a_wrong_clock_resolves_nothing() {
     for clock_error in [-10 * MINUTE, 10 * MINUTE, 180 * MINUTE] {
         let mut scenario = plain(3, 12, &[seconds(20, 120)], true);
