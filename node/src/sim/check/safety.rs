@@ -124,7 +124,7 @@ impl Stream<'_> {
                 .touches(from, previous.closed_at.unwrap_or(self.end) + SECOND)
             || cluster.divergent.touches(from, request.at)
             // A node that starts runs the last flush again, and may owe a catch-up anew.
-            || (!request.catch_up.is_empty() && cluster.exits[request.node].touches(from, request.at))
+            || (!request.catch_up.is_empty() && cluster.any_exit.touches(from, request.at))
             // A reload may hide that an earlier attempt has got no connection.
             || self.delivery.is_connecting_during(&cluster.reloads, previous.at..request.at)
     }
