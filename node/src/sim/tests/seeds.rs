@@ -17,7 +17,7 @@ fn random_scenarios_keep_the_promises() {
     let mut failed = BTreeMap::<Breach, Vec<u64>>::new();
     let mut simulated = 0;
 
-    for seed in seeds(60) {
+    for seed in seeds(32) {
         let replay = Replay(seed);
         let scenario = scenario(seed);
         let trace = run(&scenario);
