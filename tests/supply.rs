@@ -17,13 +17,11 @@ fn text(path: impl AsRef<Path>) -> String {
 }
 
 /// Where unsafe code is, how often, and why nothing else does.
-const UNSAFE: [(&str, usize); 3] = [
+const UNSAFE: [(&str, usize); 2] = [
     // A descriptor that another process has passed has no owner yet either.
     ("lb/src/sockets/inherit.rs", 1),
     // A descriptor that systemd passes has no owner yet, and only this makes it a socket.
     ("node/service/src/systemd.rs", 1),
-    // The allocator: the four functions of its trait, each a call into mimalloc, one that gives memory back, a constructor, and tests.
-    ("node/service/src/memory.rs", 19),
 ];
 
 #[test]
@@ -83,33 +81,24 @@ fn supply_chain_is_the_registry_and_locked() {
 }
 
 /// Libraries that are there in two versions, with what keeps the old one. A new pair needs a line here.
-const TWICE: [&str; 26] = [
-    "asn1-rs",             // pingora-core 0.9 (x509-parser 0.16) and rcgen
-    "asn1-rs-derive",      // the same
-    "base64",              // rsasl through rskafka, sfv through pingora-core
-    "core-foundation",     // not on Linux
-    "cpufeatures",         // rsasl through rskafka
-    "crypto-common",       // the same
-    "der-parser",          // pingora-core
-    "getrandom",           // ring, uuid and ourselves
-    "hashbrown",           // petgraph through pingora-core
-    "heck",                // strum_macros through pingora-core
-    "nom",                 // x509-parser and lettre
-    "oid-registry",        // pingora-core
-    "openssl-probe",       // rustls-native-certs; no OpenSSL
-    "r-efi",               // not on Linux
-    "rand",                // pingora-core and chitchat
-    "rand_core",           // the same
-    "rustls-native-certs", // pingora-rustls
-    "security-framework",  // not on Linux
-    "syn",                 // derive macros at build time
-    "synstructure",        // the same
-    "thiserror",           // pingora-core's tree
-    "thiserror-impl",      // the same
-    "windows-sys",         // not on Linux
-    "x509-parser",         // pingora-core and rcgen
-    "zstd",                // pingora-core and chitchat
-    "zstd-safe",           // the same
+const TWICE: [&str; 17] = [
+    "base64",         // rsasl through rskafka, sfv through pingora-core
+    "cpufeatures",    // rsasl through rskafka
+    "crypto-common",  // the same
+    "getrandom",      // ring, uuid and ourselves
+    "hashbrown",      // petgraph through pingora-core
+    "nom",            // x509-parser and lettre
+    "openssl-probe",  // rustls-native-certs; no OpenSSL
+    "r-efi",          // not on Linux
+    "rand",           // pingora-core and chitchat
+    "rand_core",      // the same
+    "syn",            // derive macros at build time
+    "synstructure",   // the same
+    "thiserror",      // pingora-core's tree
+    "thiserror-impl", // the same
+    "windows-sys",    // not on Linux
+    "zstd",           // pingora-core and chitchat
+    "zstd-safe",      // the same
 ];
 
 #[test]
