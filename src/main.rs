@@ -27,11 +27,11 @@ fn main() -> ExitCode {
         return amtool::run(words.to_vec());
     }
     match cli::parse(words) {
-        Ok(Mode::Node(flags)) => node::run(&flags.0),
-        Ok(Mode::Lb(flags)) => lb(*flags.0),
+        Ok(Mode::Node(flags)) => node::run(&flags),
+        Ok(Mode::Lb(flags)) => lb(*flags),
         Ok(Mode::Amtool { words }) => amtool::run(words),
         Ok(Mode::Demo(flags)) => demo::run(flags),
-        Ok(Mode::Migrate(flags)) => migrate::run(&flags.0),
+        Ok(Mode::Migrate(flags)) => migrate::run(&flags),
         Ok(Mode::Secret(cli::SecretCommand::New)) => secret::new(),
         Ok(Mode::Secret(cli::SecretCommand::Hash)) => secret::hash(),
         Ok(Mode::Secret(cli::SecretCommand::HashToken)) => secret::hash_token(),

@@ -2,7 +2,6 @@
 //! Turns words into values; starts nothing.
 
 mod arguments;
-mod deferred;
 mod ignored;
 mod node;
 
@@ -14,7 +13,6 @@ use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::complete::{self, Shell};
 use crate::man;
 
-pub(crate) use deferred::Deferred;
 pub(crate) use node::NodeFlags;
 
 /// Everything `tocsin` can be.
@@ -39,9 +37,9 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Mode {
     /// An alert node: a drop-in for Prometheus Alertmanager that shares alerts with its peers
-    Node(Deferred<NodeFlags>),
+    Node(Box<NodeFlags>),
     /// The balancer in front of the nodes, with health checks, retries and a stats page
-    Lb(Deferred<tocsin_lb::Flags>),
+    Lb(Box<tocsin_lb::Flags>),
     /// Alertmanager's command line tool: ask servers, silence alerts, check files
     #[command(disable_help_flag = true)]
     Amtool {
@@ -52,7 +50,7 @@ pub(crate) enum Mode {
     /// Run a test cluster on this machine: three nodes and a balancer
     Demo(DemoFlags),
     /// Take over an installed Alertmanager and HAProxy: their files, flags, silences and log
-    Migrate(Deferred<crate::migrate::Flags>),
+    Migrate(Box<crate::migrate::Flags>),
     /// Create cluster secrets and password hashes
     #[command(subcommand)]
     Secret(SecretCommand),
@@ -270,7 +268,7 @@ mod tests {
     #[track_caller]
     fn node(line: &str) -> NodeFlags {
         match parse(words(line)) {
-            Ok(Mode::Node(flags)) => *flags.0,
+            Ok(Mode::Node(flags)) => *flags,
             other => panic!("{other:?}"),
         }
     }

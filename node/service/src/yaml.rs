@@ -3,13 +3,13 @@
 //! Two readers share the work. `saphyr-parser` gives events with places, of which the tree is built.
 //! `serde_yaml`, whose parser is libyaml as go-yaml's is, must accept the same document: what only the
 //! first one takes, upstream refuses. Only the first document of a text counts.
+//! libyaml is unsafe and unmaintained, so it reads only the operator's files.
 
 mod file;
 mod repair;
 mod scalar;
 mod section;
 mod show;
-mod simple;
 mod variables;
 
 use std::collections::HashMap;
@@ -153,45 +153,50 @@ impl Document {
 /// # Errors
 /// What is not YAML in upstream's dialect: the first such place, or all duplicate keys.
 pub fn parse(text: &str, file: &str) -> Result<Document, Mistakes> {
-    parse_within(text, file, usize::MAX, false)
+    parse_file(text, file, false)
 }
 
 /// The same for a format of our own, where `<<` means what YAML says: a mapping's own keys win, and nothing is united.
 /// # Errors
 /// As [`parse`].
 pub fn parse_ours(text: &str, file: &str) -> Result<Document, Mistakes> {
-    parse_within(text, file, usize::MAX, true)
+    parse_file(text, file, true)
 }
 
-/// The same for a text from outside: it is repaired only as long as that is quick.
+/// Parses text that may come from alerts. libyaml never sees the text, and repairs are limited.
 /// # Errors
-/// As [`parse`], and on a long text with many tabs that the parser here does not take for blanks.
+/// On invalid YAML, and on a long text with many tabs in place of spaces.
 pub fn parse_untrusted(text: &str) -> Result<Document, Mistakes> {
     /// Takes some hundredths of a second.
     const REPAIRS_MAX_BYTES: usize = 1 << 20;
-    parse_within(text, "", REPAIRS_MAX_BYTES, false)
+
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let report = Report::new("", text);
+    let built = build(&report, text, REPAIRS_MAX_BYTES, false);
+    document(report, built)
 }
 
-fn parse_within(
-    text: &str,
-    file: &str,
-    repairs_bytes: usize,
-    ours: bool,
-) -> Result<Document, Mistakes> {
+fn parse_file(text: &str, file: &str, ours: bool) -> Result<Document, Mistakes> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let report = Report::new(file, text);
-    let built = build(&report, text, repairs_bytes, ours);
-    // A bomb must not reach the other reader.
-    if let Err(stop @ (Stop::Deep(_) | Stop::Bomb(_) | Stop::Expansion(_))) = built {
-        return Err(stop.mistake(&report).into());
-    }
-    let asks_libyaml = match built {
-        Ok(_) => !simple::is_simple(text),
+    let built = build(&report, text, usize::MAX, ours);
+
+    let is_bounded = match built {
+        Ok(_) => true,
+        Err(Stop::Deep(_) | Stop::Bomb(_) | Stop::Expansion(_)) => false,
         Err(_) => bracket_depth(text) <= LIBYAML_BRACKETS_MAX,
     };
-    if asks_libyaml {
+    if is_bounded {
         check_by_libyaml(text).map_err(|(place, message)| report.broken(place, message))?;
     }
+
+    document(report, built)
+}
+
+/// The root of a tree and its duplicate keys.
+type Built = Result<(Option<Node>, Vec<Mistake>), Stop>;
+
+fn document(report: Report, built: Built) -> Result<Document, Mistakes> {
     match built {
         Err(stop) => Err(stop.mistake(&report).into()),
         Ok((root, duplicates)) if duplicates.is_empty() => Ok(Document { report, root }),
@@ -212,22 +217,8 @@ fn bracket_depth(text: &str) -> usize {
     depths.max().unwrap_or(0)
 }
 
-/// Whether the two parsers agree on a text that one alone would have read: for the fuzzer.
-#[doc(hidden)]
-#[must_use]
-pub fn is_agreed(text: &str) -> bool {
-    let report = Report::new("", text);
-    !simple::is_simple(text)
-        || (check_by_libyaml(text).is_ok() && build(&report, text, usize::MAX, false).is_ok())
-}
-
 /// Builds the tree, also of what only libyaml takes. Each repair reads the text again: `repairs_bytes` of it in all.
-fn build(
-    report: &Report,
-    text: &str,
-    repairs_bytes: usize,
-    ours: bool,
-) -> Result<(Option<Node>, Vec<Mistake>), Stop> {
+fn build(report: &Report, text: &str, repairs_bytes: usize, ours: bool) -> Built {
     let mut repaired = Repaired::new(text, repairs_bytes);
     loop {
         let built = Builder::new(report, &repaired, ours).build();
@@ -339,7 +330,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn build(mut self) -> Result<(Option<Node>, Vec<Mistake>), Stop> {
+    fn build(mut self) -> Built {
         let text = self.text;
         let mut parser: Parser<'_, StrInput<'_>> = Parser::new_from_str(text.text());
         while let Some(event) = parser.next_event() {
@@ -720,6 +711,16 @@ mod tests {
         assert!(parse(&lines(500), "").is_ok());
         assert!(parse_untrusted(&lines(100)).is_ok());
         assert!(parse_untrusted(&lines(500)).is_err());
+    }
+
+    #[test]
+    fn untrusted_text_does_not_reach_libyaml() {
+        // Only libyaml refuses an empty key.
+        let text = ": value";
+
+        assert!(check_by_libyaml(text).is_err());
+        assert!(parse(text, "").is_err());
+        assert!(parse_untrusted(text).is_ok());
     }
 
     #[test]
