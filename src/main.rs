@@ -22,6 +22,8 @@ use cli::{Mode, Refusal};
 static ALLOCATOR: Allocator = Allocator;
 
 fn main() -> ExitCode {
+    tocsin_service::revision::set(env!("TOCSIN_REVISION"));
+
     let words: Vec<OsString> = std::env::args_os().collect();
     if let Some(words) = cli::amtool_words(&words) {
         return amtool::run(words.to_vec());

@@ -18,7 +18,6 @@ pub(crate) struct Build {
     pub(crate) date: &'static str,
     pub(crate) user: &'static str,
     pub(crate) go_version: &'static str,
-    pub(crate) revision: &'static str,
     pub(crate) version: &'static str,
 }
 
@@ -31,9 +30,5 @@ pub(crate) const BUILD: Build = Build {
     },
     user: "tocsin",
     go_version: "",
-    revision: match option_env!("TOCSIN_REVISION") {
-        Some(revision) => revision,
-        None => "",
-    },
     version: VERSION,
 };

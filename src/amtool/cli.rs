@@ -627,10 +627,11 @@ fn first_line(error: &clap::Error) -> String {
 /// The form in which scripts read the version, then our own.
 pub(super) fn version() -> String {
     let ours = env!("CARGO_PKG_VERSION");
+    let revision = crate::cli::revision();
     let (os, arch) = (std::env::consts::OS, std::env::consts::ARCH);
     let arch = if arch == "x86_64" { "amd64" } else { arch };
     format!(
-        "amtool, version {COMPATIBLE} (branch: main, revision: {ours})\n  build user:       tocsin\n  \
+        "amtool, version {COMPATIBLE} (branch: main, revision: {revision})\n  build user:       tocsin\n  \
          platform:         {os}/{arch}\n  tocsin version:   {ours}\n"
     )
 }

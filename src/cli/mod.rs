@@ -19,7 +19,7 @@ pub(crate) use node::NodeFlags;
 #[derive(Debug, Parser)]
 #[command(
     name = "tocsin",
-    version,
+    version = version(),
     propagate_version = true,
     about,
     disable_help_subcommand = true,
@@ -193,12 +193,28 @@ fn manual(command: Command, called: Called, words: &[OsString]) -> String {
     man::page(called.program(), root, &names)
 }
 
+fn version() -> String {
+    let version = env!("CARGO_PKG_VERSION");
+    match tocsin_service::revision::get() {
+        "" => version.to_owned(),
+        commit => format!("{version} (commit {commit})"),
+    }
+}
+
+/// The commit as Alertmanager's programs print it.
+pub(crate) fn revision() -> &'static str {
+    match tocsin_service::revision::get() {
+        "" => "unknown",
+        commit => commit,
+    }
+}
+
 /// The form in which tools read a version out of Alertmanager's programs.
 fn upstream_version(program: &str) -> String {
     format!(
         "{program}, version {} (branch: main, revision: {})\n  build user:       tocsin\n  platform:         {}/{}\n",
         tocsin_node::VERSION,
-        env!("CARGO_PKG_VERSION"),
+        revision(),
         std::env::consts::OS,
         std::env::consts::ARCH,
     )

@@ -11,6 +11,7 @@ pub mod metrics;
 pub mod mistake;
 pub mod network;
 pub mod pem;
+pub mod revision;
 pub mod secret;
 #[cfg(feature = "sim")]
 pub mod sim;

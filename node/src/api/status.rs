@@ -71,7 +71,7 @@ pub(super) fn push_version(out: &mut Vec<u8>) {
         ("buildDate", BUILD.date),
         ("buildUser", BUILD.user),
         ("goVersion", BUILD.go_version),
-        ("revision", BUILD.revision),
+        ("revision", tocsin_service::revision::get()),
         ("version", BUILD.version),
     ];
     out.push(b'{');

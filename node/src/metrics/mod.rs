@@ -267,7 +267,7 @@ fn build_info(registry: &Registry) {
         arch,
         std::env::consts::OS,
         BUILD.go_version,
-        BUILD.revision,
+        tocsin_service::revision::get(),
         "",
         BUILD.version,
     ];

@@ -191,7 +191,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             facts: vec![
                 ("Version", env!("CARGO_PKG_VERSION").to_owned()),
                 ("Compatible with", BUILD.version.to_owned()),
-                ("Revision", BUILD.revision.to_owned()),
+                ("Revision", tocsin_service::revision::get().to_owned()),
                 ("Built", BUILD.date.to_owned()),
                 ("Configuration hash", format!("{:016x}", config.cfg_hash)),
                 ("Not ready", cluster.ready().borrow().reason().to_owned()),
