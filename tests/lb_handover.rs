@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http, pause, under_load};
-use tocsin_testkit::Process;
+use tocsin_testkit::{Message, Process};
 
 /// A server that answers every request with 200 as long as the test runs.
 fn server() -> u16 {
@@ -30,24 +30,10 @@ fn server() -> u16 {
 
 fn answer_all(mut stream: TcpStream) {
     let mut bytes = Vec::new();
-    while read_head(&mut stream, &mut bytes).is_some() {
+    while Message::read(&mut stream, &mut bytes).is_some() {
         if stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").is_err() {
             return;
         }
-    }
-}
-
-/// The next header, without its end; nothing when the connection ends.
-fn read_head(stream: &mut TcpStream, bytes: &mut Vec<u8>) -> Option<String> {
-    loop {
-        if let Some(end) = bytes.windows(4).position(|w| w == b"\r\n\r\n") {
-            let rest = bytes.split_off(end + 4);
-            let head = std::mem::replace(bytes, rest);
-            return Some(String::from_utf8_lossy(&head).into_owned());
-        }
-        let mut space = [0; 4096];
-        let n = stream.read(&mut space).ok().filter(|n| *n > 0)?;
-        bytes.extend_from_slice(&space[..n]);
     }
 }
 
@@ -172,20 +158,12 @@ fn client(port: u16, stop: &AtomicBool, asked: &AtomicU64, failed: &AtomicU64, p
             let last = if n == per { "Connection: close\r\n" } else { "" };
             let request = format!("GET / HTTP/1.1\r\nHost: t\r\n{last}\r\n");
             let sent = stream.write_all(request.as_bytes());
-            let head = sent.ok().and_then(|()| read_head(&mut stream, &mut bytes));
-            let Some(head) = head.filter(|h| h.starts_with("HTTP/1.1 200")) else {
+            let response = sent.ok().and_then(|()| Message::read(&mut stream, &mut bytes));
+            let Some(response) = response.filter(|response| response.status() == 200) else {
                 failed.fetch_add(1, SeqCst);
                 break;
             };
-            while bytes.len() < 2 {
-                let mut space = [0; 2];
-                match stream.read(&mut space) {
-                    Ok(n @ 1..) => bytes.extend_from_slice(&space[..n]),
-                    _ => break,
-                }
-            }
-            bytes.clear();
-            if head.to_ascii_lowercase().contains("connection: close") || stop.load(SeqCst) {
+            if response.header("connection") == Some("close") || stop.load(SeqCst) {
                 break;
             }
         }

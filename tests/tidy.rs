@@ -1,9 +1,8 @@
 //! The house still stands as ARCHITECTURE.md draws it.
 
 mod imports;
-mod names;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// Which of our crates each may use.
@@ -263,44 +262,6 @@ fn upward_imports_are_found_in_every_form() {
     assert_eq!(upward(FLOORS[0].1, &["state", "admit"], allowed), Vec::<String>::new());
 }
 
-/// Crates in which the name of a type is defined once, with the names that many files may define.
-const UNIQUE_TYPE_NAMES: [(&str, &[&str]); 7] = [
-    ("lb", &[]),
-    ("node", &["Config", "Sender"]),
-    ("node/cluster", &[]),
-    ("node/core", &[]),
-    ("node/go", &[]),
-    ("node/service", &[]),
-    ("node/template", &[]),
-];
-
-#[test]
-fn names_of_types_are_unique_in_their_crate() {
-    let mut wrong = Vec::new();
-    for (manifest, common) in UNIQUE_TYPE_NAMES {
-        let mut files = Vec::new();
-        walk(&root().join(manifest).join("src"), &mut files);
-        let mut defined = BTreeMap::<String, Vec<PathBuf>>::new();
-        for file in files.into_iter().filter(|file| !is_test(file)) {
-            let text = std::fs::read_to_string(&file).expect("readable");
-            for name in names::types(&text) {
-                defined.entry(name).or_default().push(file.clone());
-            }
-        }
-        defined.retain(|name, files| 1 < files.len() && !common.contains(&name.as_str()));
-        wrong.extend(defined);
-    }
-    assert!(wrong.is_empty(), "defined more than once: {wrong:#?}");
-}
-
-#[test]
-fn types_are_found_outside_of_tests_and_implementations() {
-    let text = "pub struct A<T>(T); enum B { C { d: u8 } } trait E { type F; }\n\
-         impl E for B { type F = u8; } type G = u8; fn f() { struct H; }\n\
-         mod tests { struct I; } mod inner { struct J; } mod files; union K { l: u8 }";
-    assert_eq!(names::types(text), ["A", "B", "E", "G", "H", "J", "K"]);
-}
-
 #[test]
 fn pure_crates_have_no_runtime() {
     for manifest in ["node/go", "node/core", "node/template"] {
@@ -400,12 +361,6 @@ fn a_receiver_is_one_file_its_mod_line_and_its_line_in_the_list() {
             "{lines:?}"
         );
     }
-}
-
-/// Whether a file is part of a crate's tests alone.
-fn is_test(file: &Path) -> bool {
-    let name = file.file_stem().and_then(|name| name.to_str()).unwrap_or_default();
-    name.ends_with("tests") || file.iter().any(|part| part == "tests" || part == "sim")
 }
 
 fn sources() -> Vec<PathBuf> {

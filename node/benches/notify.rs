@@ -88,27 +88,11 @@ fn sink(heard: &Arc<AtomicUsize>) -> u16 {
 
 fn serve(mut stream: TcpStream, heard: &AtomicUsize) -> std::io::Result<()> {
     let mut buffer = Vec::new();
-    let mut chunk = [0; 16 << 10];
-    loop {
-        let end = buffer.windows(4).position(|four| four == b"\r\n\r\n").map(|at| at + 4);
-        let length = end.and_then(|end| {
-            let head = String::from_utf8_lossy(&buffer[..end]).to_lowercase();
-            head.lines()
-                .find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok())
-        });
-        if let (Some(end), Some(length)) = (end, length)
-            && end + length <= buffer.len()
-        {
-            buffer.drain(..end + length);
-            heard.fetch_add(1, Ordering::Relaxed);
-            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")?;
-            continue;
-        }
-        match stream.read(&mut chunk)? {
-            0 => return Ok(()),
-            read => buffer.extend_from_slice(&chunk[..read]),
-        }
+    while tocsin_testkit::Message::read(&mut stream, &mut buffer).is_some() {
+        heard.fetch_add(1, Ordering::Relaxed);
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")?;
     }
+    Ok(())
 }
 
 fn alerts(from: usize, count: usize) -> String {

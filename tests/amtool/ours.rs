@@ -1,6 +1,6 @@
 //! What our amtool has and upstream's has not, and that mistakes are one clear line.
 
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -12,7 +12,7 @@ use super::{Kind, Server, files};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http};
-use tocsin_testkit::Process;
+use tocsin_testkit::{Message, Process};
 
 fn run(server: &Server, words: &[&str]) -> Output {
     tocsin()
@@ -493,25 +493,20 @@ fn credentials_of_a_file_or_an_address_are_sent() {
         assert_eq!(String::from_utf8_lossy(&output.stdout), "[]\n");
     }
     for head in heads.join().expect("two requests came") {
-        assert!(head.to_lowercase().contains("authorization: basic dtpw"), "{head}");
+        assert_eq!(head.header("authorization"), Some("Basic dTpw"));
     }
 }
 
-/// Reads a request without body, answers it, and gives its head.
-fn answer(mut stream: TcpStream, status: &str, header: &str, body: &str) -> String {
-    let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") {
-        let mut byte = [0];
-        stream.read_exact(&mut byte).expect("a whole request");
-        head.extend(byte);
-    }
+/// Reads a request, responds, and returns the request.
+fn answer(mut stream: TcpStream, status: &str, header: &str, body: &str) -> Message {
+    let request = Message::read(&mut stream, &mut Vec::new()).expect("a complete request");
     let length = body.len();
     write!(
         stream,
         "HTTP/1.1 {status}\r\nConnection: close\r\n{header}Content-Length: {length}\r\n\r\n{body}"
     )
     .expect("the tool reads the answer");
-    String::from_utf8(head).expect("ASCII")
+    request
 }
 
 #[test]

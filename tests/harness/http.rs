@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use serde_json::Value;
+use tocsin_testkit::Message;
 
 /// What came back.
 #[derive(Debug)]
@@ -41,12 +42,12 @@ pub(crate) fn request(
 ) -> std::io::Result<Answer> {
     let mut bytes = Vec::new();
     send(port, method, path, headers, body)?.read_to_end(&mut bytes)?;
-    parse(&bytes).ok_or_else(|| {
-        std::io::Error::other(format!(
-            "not a whole HTTP answer: {:?}",
-            String::from_utf8_lossy(&bytes)
-        ))
-    })
+
+    let response = Message::response(&bytes, method).ok_or_else(|| {
+        let text = String::from_utf8_lossy(&bytes);
+        std::io::Error::other(format!("not a complete HTTP response: {text:?}"))
+    })?;
+    Ok(Answer { status: response.status(), body: response.text(), headers: response.headers })
 }
 
 /// Reads only the status, so the body may be an endless stream.
@@ -84,40 +85,4 @@ pub(crate) fn send(
     // In one write: a server that refuses the head may close before a second one.
     stream.write_all((head + body).as_bytes())?;
     Ok(stream)
-}
-
-fn parse(bytes: &[u8]) -> Option<Answer> {
-    let end = bytes.windows(4).position(|w| w == b"\r\n\r\n")?;
-    let head = std::str::from_utf8(&bytes[..end]).ok()?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
-    let headers: Vec<(String, String)> = lines
-        .filter_map(|line| line.split_once(':'))
-        .map(|(name, value)| (name.to_owned(), value.trim().to_owned()))
-        .collect();
-    let rest = &bytes[end + 4..];
-    let find = |name: &str| {
-        headers.iter().find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, v)| v.as_str())
-    };
-    let body = match (find("transfer-encoding"), find("content-length")) {
-        (Some("chunked"), _) => unchunked(rest)?,
-        (_, Some(length)) if !rest.is_empty() => rest.get(..length.parse().ok()?)?.to_vec(),
-        _ => rest.to_vec(),
-    };
-    Some(Answer { status, headers, body: String::from_utf8_lossy(&body).into_owned() })
-}
-
-fn unchunked(mut rest: &[u8]) -> Option<Vec<u8>> {
-    let mut body = Vec::new();
-    loop {
-        let line = rest.windows(2).position(|w| w == b"\r\n")?;
-        let size =
-            usize::from_str_radix(std::str::from_utf8(&rest[..line]).ok()?.trim(), 16).ok()?;
-        rest = &rest[line + 2..];
-        if size == 0 {
-            return Some(body);
-        }
-        body.extend_from_slice(rest.get(..size)?);
-        rest = rest.get(size + 2..)?;
-    }
 }

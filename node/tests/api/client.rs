@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use serde_json::Value;
+use tocsin_testkit::Message;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -121,35 +122,16 @@ async fn exchange(server: SocketAddr, request: &[u8], half_close: bool) -> Vec<u
 }
 
 fn parse(bytes: &[u8], method: &str) -> Option<Answer> {
-    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n")?;
-    let head = std::str::from_utf8(&bytes[..end]).ok()?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
+    let response = Message::response(bytes, method)?;
+
     let mut headers: BTreeMap<String, String> = BTreeMap::new();
-    for line in lines {
-        let (name, value) = line.split_once(':')?;
+    for (name, value) in &response.headers {
         let known = headers.entry(name.to_ascii_lowercase()).or_default();
         if !known.is_empty() {
             known.push_str(", ");
         }
-        known.push_str(value.trim());
+        known.push_str(value);
     }
-    let rest = &bytes[end + 4..];
-    let chunked = headers.get("transfer-encoding").is_some_and(|coding| coding == "chunked");
-    let body = if chunked && method != "HEAD" { unchunk(rest)? } else { rest.to_vec() };
-    let body = String::from_utf8_lossy(&body).into_owned();
-    Some(Answer { status, headers, body })
-}
 
-fn unchunk(mut bytes: &[u8]) -> Option<Vec<u8>> {
-    let mut body = Vec::new();
-    loop {
-        let end = bytes.windows(2).position(|window| window == b"\r\n")?;
-        let size = usize::from_str_radix(std::str::from_utf8(&bytes[..end]).ok()?, 16).ok()?;
-        if size == 0 {
-            return Some(body);
-        }
-        body.extend_from_slice(bytes.get(end + 2..end + 2 + size)?);
-        bytes = bytes.get(end + 4 + size..)?;
-    }
+    Some(Answer { status: response.status(), headers, body: response.text() })
 }

@@ -412,12 +412,11 @@ async fn metrics_are_zipped_when_asked_for() {
     let request = "GET /metrics HTTP/1.1\r\nHost: x\r\nAccept-Encoding: gzip\r\n\
         Accept: application/openmetrics-text;version=1.0.0\r\nConnection: close\r\n\r\n";
     let bytes = talk(node.address, request.as_bytes()).await;
-    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n").unwrap();
-    let head = String::from_utf8_lossy(&bytes[..end]).to_ascii_lowercase();
-    assert!(head.contains("content-encoding: gzip"), "{head}");
-    assert!(head.contains("content-type: application/openmetrics-text"), "{head}");
+    let response = tocsin_testkit::Message::response(&bytes, "GET").unwrap();
+    assert_eq!(response.header("content-encoding"), Some("gzip"));
+    assert!(response.header("content-type").unwrap().starts_with("application/openmetrics-text"));
     let mut text = String::new();
-    let mut zipped = flate2::read::GzDecoder::new(&bytes[end + 4..]);
+    let mut zipped = flate2::read::GzDecoder::new(&response.body[..]);
     std::io::Read::read_to_string(&mut zipped, &mut text).unwrap();
     assert!(text.ends_with("# EOF\n"), "{text}");
     node.stop().await;

@@ -17,6 +17,8 @@ use tokio::runtime::Runtime;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 
+use crate::Message;
+
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.worker_threads(1).enable_all().build().unwrap()
@@ -361,29 +363,15 @@ pub async fn read_request(
     stream: &mut (impl AsyncRead + Unpin),
     buffer: &mut Vec<u8>,
 ) -> Option<Seen> {
-    let end = loop {
-        if let Some(at) = buffer.windows(4).position(|four| four == b"\r\n\r\n") {
-            break at + 4;
+    loop {
+        if let Some(request) = Message::take(buffer) {
+            let body = request.text();
+            let Message { line, headers, .. } = request;
+            return Some(Seen { at: crate::now(), line, headers, body });
         }
-        if stream.read_buf(buffer).await.ok()? == 0 {
-            return None;
-        }
-    };
-    let head = String::from_utf8_lossy(&buffer[..end]).into_owned();
-    let mut lines = head.trim_end().split("\r\n");
-    let line = lines.next()?.to_owned();
-    let headers: Vec<(String, String)> = lines
-        .filter_map(|line| line.split_once(": "))
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect();
-    let mut seen = Seen { at: crate::now(), line, headers, body: String::new() };
-    let length: usize = seen.header("content-length").parse().unwrap_or(0);
-    while buffer.len() < end + length {
+
         if stream.read_buf(buffer).await.ok()? == 0 {
             return None;
         }
     }
-    seen.body = String::from_utf8_lossy(&buffer[end..end + length]).into_owned();
-    buffer.drain(..end + length);
-    Some(seen)
 }

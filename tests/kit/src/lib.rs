@@ -10,6 +10,7 @@
 
 mod certificate;
 mod http;
+mod message;
 mod port;
 mod process;
 mod smtp;
@@ -20,6 +21,7 @@ use std::time::{Duration, Instant};
 
 pub use certificate::Issued;
 pub use http::{Authority, Reply, Seen, Server, Tunnel, authority, read_request};
+pub use message::Message;
 pub use port::Port;
 pub use process::{Alertmanager, Process};
 pub use smtp::Smtp;

@@ -55,16 +55,11 @@ impl Site {
              Content-Type: {content_type}\r\nContent-Length: {length}\r\n\r\n{body}"
         );
         stream.write_all(head.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        let body = if head.to_lowercase().contains("transfer-encoding: chunked") {
-            let chunks = body.split("\r\n").skip(1).step_by(2);
-            chunks.collect()
-        } else {
-            body.to_owned()
-        };
-        (head[9..12].parse().unwrap(), body.trim_end().to_owned())
+
+        let mut bytes = Vec::new();
+        stream.read_to_end(&mut bytes).await.unwrap();
+        let response = tocsin_testkit::Message::response(&bytes, method).unwrap();
+        (response.status(), response.text())
     }
 
     async fn get(&self, path: &str) -> (u16, Value) {
