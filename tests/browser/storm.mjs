@@ -1,5 +1,5 @@
 // A storm: its cause is on the first screen, nothing moves under the pointer, and a silence covers what its button says.
-// With `shift`, that shift acknowledges or takes over the 2,000 alerts that tests/on_call.rs has posted.
+// With `shift`, that shift acknowledges or takes over the 2,000 alerts that tests/e2e/cluster/on_call.rs has posted.
 // With `into`, pictures of what people see go there.
 import { assert, eventually, given, test, violations } from './driver.mjs';
 import { expire, post, storm } from './seed.mjs';

@@ -1,6 +1,6 @@
 //! The engine: stores alerts and silences, groups the alerts, and notifies when a group is due.
 //!
-//! Each module imports only modules in lower rows; `tests/tidy.rs` checks that.
+//! Each module imports only modules in lower rows; `tests/repo/tidy.rs` checks that.
 //!
 //! | Module | Holds |
 //! |---|---|

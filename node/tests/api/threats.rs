@@ -1,5 +1,5 @@
 //! The threats that a node must stand, each by its name. Those that are tested beside their code have the name there;
-//! `tests/tidy.rs` holds the list.
+//! `tests/repo/tidy.rs` holds the list.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use crate::notify::{
 };
 use crate::options::Features;
 
-/// A configuration of a receiver, for the tests in `every.rs` that all receivers share, and for `tests/secrets.rs`, which reads it
+/// A configuration of a receiver, for the tests in `every.rs` that all receivers share, and for `tests/e2e/security/secrets.rs`, which reads it
 /// from the source.
 pub(crate) struct Sample {
     /// In the recordings.

@@ -1,7 +1,7 @@
 //! Checks a run against docs/promises.md.
 //!
 //! The checker sees the scenario and the trace. It imports nothing from the product, so that a
-//! mistake there cannot hide itself; `tests/tidy.rs` checks that.
+//! mistake there cannot hide itself; `tests/repo/tidy.rs` checks that.
 
 mod alerts;
 mod fallback;

@@ -1,4 +1,4 @@
-//! What several pages share. No part imports a page; `tests/tidy.rs` checks that.
+//! What several pages share. No part imports a page; `tests/repo/tidy.rs` checks that.
 
 pub(super) mod assets;
 pub(super) mod banners;

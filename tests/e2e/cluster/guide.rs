@@ -8,7 +8,7 @@ use crate::harness::{eventually, throughout};
 use tocsin_testkit::Smtp;
 
 /// The guide's alertmanager.yml, byte for byte.
-pub(crate) const GUIDE: &str = include_str!("golden/guide_alertmanager.yml");
+pub(crate) const GUIDE: &str = include_str!("../../golden/guide_alertmanager.yml");
 
 /// The guide's file with the changes given, each of which must change something; prints them.
 #[track_caller]

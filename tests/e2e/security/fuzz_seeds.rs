@@ -1,7 +1,7 @@
 //! What the fuzzer began with and what it has found, again: nothing of it ends a process, and every promise of
 //! `fuzz/targets.rs` holds. The fuzzer itself is behind a command of its own, see docs/dev/testing.md.
 
-#[path = "fuzz/targets.rs"]
+#[path = "../../fuzz/targets.rs"]
 mod targets;
 
 use std::collections::BTreeSet;

@@ -148,8 +148,9 @@ fn certificate() -> (String, String) {
 fn samples() -> String {
     let mut text = String::new();
     for kind in tocsin_node::notify::KINDS {
-        let file = crate::tidy::receiver_file(kind);
-        let source = std::fs::read_to_string(file).expect("a receiver is one file");
+        let module = format!("{}/node/src/notify/receivers/{kind}", env!("CARGO_MANIFEST_DIR"));
+        let read = |ending| std::fs::read_to_string(format!("{module}{ending}"));
+        let source = read(".rs").or_else(|_| read("/mod.rs")).expect("a receiver is one file");
         let key = format!("{kind}_configs:\n");
         let start = format!("#\"{key}");
         let mut samples = source.split(&start).skip(1).peekable();

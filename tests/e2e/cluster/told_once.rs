@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::guide::guide_with;
+use super::guide::guide_with;
 use crate::harness::prometheus::Prometheus;
 use crate::harness::sink::{Sink, Told};
 use crate::harness::tocsin::Topology;

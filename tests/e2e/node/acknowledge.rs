@@ -5,10 +5,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::ui::Solo;
+use crate::cluster::on_call::amtool;
 use crate::harness::sink::Sink;
 use crate::harness::{eventually, from_now, http};
-use crate::on_call::amtool;
-use crate::ui::Solo;
 
 const PATH: &str = "/api/v2/acknowledgements";
 const SOON: Duration = Duration::from_secs(60);

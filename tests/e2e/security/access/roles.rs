@@ -6,8 +6,10 @@ use super::site::{LIMIT, Site, expect, token};
 use crate::harness::eventually;
 use crate::harness::prometheus::Prometheus;
 
-const TABLES: [&str; 2] =
-    [include_str!("../../node/src/api/mod.rs"), include_str!("../../node/src/ui/mod.rs")];
+const TABLES: [&str; 2] = [
+    include_str!("../../../../node/src/api/mod.rs"),
+    include_str!("../../../../node/src/ui/mod.rs"),
+];
 
 /// Methods and paths of both route tables, with `x` for variable parts.
 fn routes() -> Vec<(&'static str, String)> {

@@ -1,5 +1,5 @@
 # `promtool test rules`: alerts that are made of several series fire when they should.
-rule_files: [../packaging/prometheus/rules.yml]
+rule_files: [../../packaging/prometheus/rules.yml]
 evaluation_interval: 1m
 tests:
   # One of two nodes tells, and never succeeds; a class of errors that does not occur hides nothing.

@@ -97,7 +97,8 @@ fn routing_tests_pass_or_say_what_differs() {
     assert!(code == Some(0) && said.ends_with("2 passed, 0 failed\n"), "{said}");
     let (code, said) = run(&tests.replace("01-05", "01-07"));
     assert!(
-        code == Some(1) && include_str!("../../docs/git.md").contains(&format!("text\n{said}```")),
+        code == Some(1)
+            && include_str!("../../../../docs/git.md").contains(&format!("text\n{said}```")),
         "{said}"
     );
     for (old, new, expected) in [

@@ -177,7 +177,7 @@ echo 'nginx.service loaded active running A web server'
 #[test]
 fn scripts_do_not_end_silently() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    for directory in ["packaging", "tests", "tests/bench"] {
+    for directory in ["packaging", "tests", "tests/bench", "tests/packages"] {
         for file in std::fs::read_dir(root.join(directory)).expect("it is there") {
             let path = file.expect("readable").path();
             let text =

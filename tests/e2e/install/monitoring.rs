@@ -72,7 +72,7 @@ fn every_metric_that_is_watched_exists() {
 #[test]
 fn rules_are_accepted_and_every_alert_has_a_page() {
     let rules = repository("packaging/prometheus/rules.yml");
-    for (what, file) in [("check", rules), ("test", repository("tests/rules.yml"))] {
+    for (what, file) in [("check", rules), ("test", repository("tests/golden/rules.yml"))] {
         let checked = Command::new("promtool").args([what, "rules"]).arg(&file).output();
         let checked = checked.expect("promtool of Debian's prometheus");
         assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));

@@ -1,9 +1,9 @@
 //! The house still stands as ARCHITECTURE.md draws it.
 
-mod imports;
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+
+use crate::imports;
 
 /// Which of our crates each may use.
 const ALLOWED: [(&str, &[&str]); 9] = [
@@ -278,7 +278,7 @@ fn pure_crates_have_no_runtime() {
 fn deprecated_yaml_crate_stays_behind_one_file() {
     let users: Vec<PathBuf> = sources()
         .into_iter()
-        .filter(|path| !path.ends_with("tests/tidy.rs"))
+        .filter(|path| !path.ends_with("tests/repo/tidy.rs"))
         .filter(|path| std::fs::read_to_string(path).expect("readable").contains("serde_yaml::"))
         .map(|path| path.strip_prefix(root()).expect("below").to_owned())
         .collect();
@@ -300,7 +300,7 @@ fn every_file_says_what_it_holds() {
 const RECEIVERS: &str = "node/src/notify/receivers";
 
 /// The file with a receiver's settings and samples.
-pub(crate) fn receiver_file(kind: &str) -> PathBuf {
+fn receiver_file(kind: &str) -> PathBuf {
     let module = root().join(RECEIVERS).join(kind);
     if module.is_dir() { module.join("mod.rs") } else { module.with_extension("rs") }
 }

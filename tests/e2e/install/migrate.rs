@@ -17,7 +17,7 @@ receivers: [{name: a, webhook_configs: [{url: 'http://127.0.0.1:9/'}]}]
 templates: ['mine/*.tmpl']
 ";
 
-const HAPROXY: &str = include_str!("golden/guide_haproxy.cfg");
+const HAPROXY: &str = include_str!("../../golden/guide_haproxy.cfg");
 
 /// A host with both installed, as a directory.
 struct Host {

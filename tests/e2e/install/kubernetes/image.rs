@@ -50,7 +50,7 @@ fn inside(pod: &Pod, program: &str) -> Command {
 }
 
 fn entry_point() -> &'static str {
-    let file = include_str!("../../packaging/container/Dockerfile");
+    let file = include_str!("../../../../packaging/container/Dockerfile");
     let found =
         file.lines().find_map(|line| line.strip_prefix("ENTRYPOINT [\"")?.strip_suffix("\"]"));
     found.expect("the image has one")

@@ -1,0 +1,12 @@
+//! Three nodes behind the balancer: notifications through outages, restarts and failing receivers.
+
+mod escalation;
+mod fallback;
+mod guide;
+mod jira;
+mod mail;
+mod node_death;
+pub(crate) mod on_call;
+mod outages;
+mod promises;
+mod told_once;

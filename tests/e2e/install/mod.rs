@@ -1,0 +1,9 @@
+//! What gets Tocsin onto a host: demo, packages, setup, migration, Kubernetes and monitoring.
+
+mod demo;
+mod kubernetes;
+mod migrate;
+mod migrate_corpus;
+mod monitoring;
+mod packaging;
+mod setup;

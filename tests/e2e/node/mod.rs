@@ -1,0 +1,10 @@
+//! One node: flags, reloads, bad input, limits, clients and the web UI.
+
+mod acknowledge;
+mod bad_input;
+mod certificates;
+mod clients;
+mod flags_and_reload;
+mod limits;
+mod mistakes;
+mod ui;

@@ -1,0 +1,6 @@
+//! Roles, secrets and hostile input.
+
+mod access;
+mod fuzz_seeds;
+mod rights;
+mod secrets;
