@@ -1,5 +1,5 @@
 # Tocsin in a container: docker build -f packaging/container/Dockerfile -t tocsin . (after packaging/build)
-# docs/containers.md says how to run it.
+# docs/getting-started/containers.md says how to run it.
 FROM --platform=$BUILDPLATFORM debian:12-slim AS files
 ARG TARGETARCH
 COPY target/packages/tocsin_*_${TARGETARCH}.deb /tmp/tocsin.deb

@@ -1,5 +1,5 @@
 # Alerts about Tocsin itself, for Prometheus: nodes are scraped as job "tocsin" (port 9093), balancers as job "tocsin-lb" (port 8404).
-# Alerts that Alertmanager's mixin also has mean the same here. What to do for each: docs/runbooks.md.
+# Alerts that Alertmanager's mixin also has mean the same here. What to do for each: docs/guides/runbooks.md.
 groups:
   - name: tocsin
     rules:
@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: A node could not load its configuration.
           description: '{{ $labels.instance }} still runs with the previous configuration.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagerfailedreload
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerfailedreload
       - alert: AlertmanagerMembersInconsistent
         expr: >-
           max_over_time(alertmanager_cluster_members{job="tocsin"}[5m]) < on (job) group_left () count by (job) (max_over_time(alertmanager_cluster_members{job="tocsin"}[5m]))
@@ -22,7 +22,7 @@ groups:
         annotations:
           summary: A node is not connected to all others.
           description: '{{ $labels.instance }} sees {{ $value }} members, fewer than there are nodes.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagermembersinconsistent
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagermembersinconsistent
       - alert: AlertmanagerFailedToSendAlerts
         expr: >-
           rate(alertmanager_notifications_failed_total{job="tocsin"}[15m]) / ignoring (reason) group_left () rate(alertmanager_notifications_total{job="tocsin"}[15m]) > 0.01
@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: A node cannot send notifications to a receiver.
           description: '{{ $labels.instance }} fails to send {{ $value | humanizePercentage }} of the notifications to {{ $labels.integration }}.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagerfailedtosendalerts
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerfailedtosendalerts
       - alert: AlertmanagerClusterFailedToSendAlerts
         expr: >-
           min by (job, integration) (sum without (reason) (rate(alertmanager_notifications_failed_total{job="tocsin"}[15m])) / rate(alertmanager_notifications_total{job="tocsin"}[15m])) > 0.01
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: No node can send notifications to a receiver.
           description: 'At least {{ $value | humanizePercentage }} of the notifications to {{ $labels.integration }} fail on every node.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagerclusterfailedtosendalerts
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerclusterfailedtosendalerts
       - alert: AlertmanagerConfigInconsistent
         expr: >-
           count by (job) (count_values by (job) ("config_hash", alertmanager_config_hash{job="tocsin"})) != 1
@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: The nodes run different configurations.
           description: '{{ $value }} different configurations are loaded.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagerconfiginconsistent
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerconfiginconsistent
       - alert: AlertmanagerClusterDown
         expr: >-
           count by (job) (avg_over_time(up{job="tocsin"}[5m]) < 0.5) / count by (job) (up{job="tocsin"}) >= 0.5
@@ -62,7 +62,7 @@ groups:
         annotations:
           summary: Half of the nodes or more are down.
           description: '{{ $value | humanizePercentage }} of the nodes were up for less than half of the last five minutes.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagerclusterdown
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerclusterdown
       - alert: AlertmanagerClusterCrashlooping
         expr: >-
           count by (job) (changes(process_start_time_seconds{job="tocsin"}[10m]) > 4) / count by (job) (up{job="tocsin"}) >= 0.5
@@ -72,7 +72,7 @@ groups:
         annotations:
           summary: Half of the nodes or more restart again and again.
           description: '{{ $value | humanizePercentage }} of the nodes started at least five times in ten minutes.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#alertmanagerclustercrashlooping
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerclustercrashlooping
       - alert: TocsinClusterSplit
         expr: >-
           tocsin_cluster_split{job="tocsin"} == 1
@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: A cluster member is unreachable.
           description: '{{ $labels.instance }} cannot reach another node. It keeps notifying; some notifications may arrive twice.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinclustersplit
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinclustersplit
       - alert: TocsinClusterOpen
         expr: >-
           tocsin_cluster_authenticated{job="tocsin"} == 0 and alertmanager_cluster_enabled{job="tocsin"} == 1
@@ -92,7 +92,7 @@ groups:
         annotations:
           summary: Any host that reaches the cluster port can join and read all alerts.
           description: '{{ $labels.instance }} has neither --cluster.secret-file nor --cluster.tls-config.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinclusteropen
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinclusteropen
       - alert: TocsinAccessFileInvalid
         expr: >-
           tocsin_access_file_last_reload_successful{job="tocsin"} == 0
@@ -102,7 +102,7 @@ groups:
         annotations:
           summary: A node could not load its access file.
           description: '{{ $labels.instance }} still grants the previous roles.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinaccessfileinvalid
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinaccessfileinvalid
       - alert: TocsinNotificationsDropped
         expr: >-
           sum without (cause) (increase(tocsin_notify_dropped_total{job="tocsin", cause=~"max_delay|retention"}[1h])) > 0
@@ -112,7 +112,7 @@ groups:
         annotations:
           summary: Notifications were given up because their receiver failed for too long.
           description: '{{ $labels.instance }} dropped notifications about {{ $value | humanize }} alerts in the last hour.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinnotificationsdropped
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinnotificationsdropped
       - alert: TocsinWritesDegraded
         expr: >-
           sum without (why) (increase(tocsin_write_degraded_total{job="tocsin"}[10m])) > 0
@@ -122,7 +122,7 @@ groups:
         annotations:
           summary: Alerts were accepted without confirmation from the disk or a second node.
           description: '{{ $labels.instance }}: {{ $value | humanize }} writes in ten minutes. Another failure could lose them.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinwritesdegraded
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinwritesdegraded
       - alert: TocsinStorageUnhealthy
         expr: >-
           tocsin_storage_healthy{job="tocsin"} == 0
@@ -132,7 +132,7 @@ groups:
         annotations:
           summary: A node cannot write to its disk.
           description: '{{ $labels.instance }} is running from memory. A restart loses data that no other node has.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinstorageunhealthy
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinstorageunhealthy
       - alert: TocsinTooManyAlerts
         expr: >-
           tocsin_alerts_stored{job="tocsin"} / (tocsin_alerts_max{job="tocsin"} > 0) > 0.75
@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: New alerts will soon be refused, because there are too many.
           description: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the alerts that --alerts.max-alerts or --memory.limit allows.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsintoomanyalerts
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsintoomanyalerts
       - alert: TocsinConfigMinority
         expr: >-
           tocsin_cluster_config_leads{job="tocsin"} == 0
@@ -153,7 +153,7 @@ groups:
         annotations:
           summary: A node runs a different configuration than most.
           description: '{{ $labels.instance }} notifies only if the other nodes do not.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinconfigminority
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinconfigminority
       - alert: TocsinClockOffset
         expr: >-
           max without (peer) (abs(tocsin_cluster_clock_offset_seconds{job="tocsin"})) > 5
@@ -163,7 +163,7 @@ groups:
         annotations:
           summary: The clocks of two nodes differ.
           description: 'The clocks of {{ $labels.instance }} and another node differ by {{ $value | humanizeDuration }}.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinclockoffset
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinclockoffset
       - alert: TocsinPeerLag
         expr: >-
           max without (peer) (tocsin_cluster_peer_lag_seconds{job="tocsin"}) > 30
@@ -173,7 +173,7 @@ groups:
         annotations:
           summary: A node does not confirm what other nodes send it.
           description: '{{ $labels.instance }} has waited {{ $value | humanizeDuration }} for confirmation from another node.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinpeerlag
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinpeerlag
       - alert: TocsinBalancerServerDown
         expr: >-
           haproxy_server_status{job="tocsin-lb",state="DOWN"} == 1
@@ -183,7 +183,7 @@ groups:
         annotations:
           summary: A node fails the balancer's health check.
           description: '{{ $labels.instance }} sends nothing to {{ $labels.server }}.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinbalancerserverdown
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinbalancerserverdown
       - alert: TocsinBalancerNoServers
         expr: >-
           haproxy_backend_status{job="tocsin-lb",state="UP"} == 0
@@ -193,7 +193,7 @@ groups:
         annotations:
           summary: All nodes fail the balancer's health check.
           description: '{{ $labels.instance }} refuses alerts for {{ $labels.proxy }} with 503. New alerts notify nobody.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinbalancernoservers
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinbalancernoservers
       - alert: TocsinBalancerFailedReload
         expr: >-
           tocsin_lb_config_last_reload_successful{job="tocsin-lb"} == 0
@@ -203,7 +203,7 @@ groups:
         annotations:
           summary: The balancer could not load its configuration.
           description: '{{ $labels.instance }} still runs with the previous configuration.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinbalancerfailedreload
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinbalancerfailedreload
       - alert: TocsinBalancerDown
         expr: >-
           up{job="tocsin-lb"} == 0
@@ -213,7 +213,7 @@ groups:
         annotations:
           summary: A balancer is down.
           description: '{{ $labels.instance }} does not answer.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinbalancerdown
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinbalancerdown
       - alert: TocsinNoAlertsArrive
         expr: >-
           sum by (job) (rate(alertmanager_alerts_received_total{job="tocsin"}[15m])) == 0
@@ -223,7 +223,7 @@ groups:
         annotations:
           summary: No node receives alerts.
           description: 'For half an hour no alert has arrived. Check whether Prometheus can reach the balancer.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsinnoalertsarrive
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinnoalertsarrive
       - alert: TocsinCertificateExpires
         expr: >-
           tocsin_certificate_expiry_timestamp_seconds{job=~"tocsin|tocsin-lb"} - time() < 14 * 86400
@@ -233,4 +233,4 @@ groups:
         annotations:
           summary: A certificate expires within two weeks.
           description: '{{ $labels.file }} on {{ $labels.instance }}: {{ $value | humanizeDuration }} left.'
-          runbook: /usr/share/doc/tocsin/manual/runbooks.md#tocsincertificateexpires
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsincertificateexpires

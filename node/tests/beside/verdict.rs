@@ -39,7 +39,7 @@ enum Known {
     /// In 0.25 a child that groups by nothing, `group_by: []`, groups as its parent does. Since 0.27, and here, it means what
     /// it says.
     EmptyGroupBy,
-    /// Alertmanager forgets what ends while it is muted, or if its ends are not sent. Here it does not, see `docs/differences.md`.
+    /// Alertmanager forgets what ends while it is muted, or if its ends are not sent. Here it does not, see `docs/reference/differences.md`.
     Mutes,
     /// Alertmanager lists an end in each message as long as it is posted, also to those who never heard of the alert. Here it is listed once. A
     /// message for such an end alone moves the time of the next repetition; what is told before is alike.

@@ -55,7 +55,10 @@ fn every_metric_that_is_watched_exists() {
     let causes: Vec<_> = degraded.filter_map(|rest| rest.split('"').next()).collect();
     assert!(!causes.is_empty(), "{metrics}");
     for cause in causes {
-        assert!(read("docs/runbooks.md").contains(&format!("`{cause}`")), "no cause {cause}");
+        assert!(
+            read("docs/guides/runbooks.md").contains(&format!("`{cause}`")),
+            "no cause {cause}"
+        );
     }
     // Only with TLS; below.
     there.insert(EXPIRY.to_owned());
@@ -77,23 +80,29 @@ fn rules_are_accepted_and_every_alert_has_a_page() {
         let checked = checked.expect("promtool of Debian's prometheus");
         assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
     }
-    let pages = read("docs/runbooks.md");
+    let pages = read("docs/guides/runbooks.md");
     let rules = read("packaging/prometheus/rules.yml");
     let alerts: Vec<_> = rules.lines().filter_map(|l| l.trim().strip_prefix("- alert: ")).collect();
     let severities: Vec<_> =
         rules.lines().filter_map(|l| l.trim().strip_prefix("severity: ")).collect();
     assert!(alerts.len() > 15 && alerts.len() == severities.len(), "{alerts:?}, {severities:?}");
     for (alert, severity) in alerts.into_iter().zip(severities) {
-        assert!(pages.contains(&format!("\n## {alert}\n")), "docs/runbooks.md has no {alert}");
+        assert!(
+            pages.contains(&format!("\n## {alert}\n")),
+            "docs/guides/runbooks.md has no {alert}"
+        );
         let link = format!("| [{alert}](#{}) |", alert.to_lowercase());
         let listed = match severity {
             "critical" => format!("\n{link}"),
             _ => format!("{link}\n"),
         };
-        assert!(pages.contains(&listed), "docs/runbooks.md does not list {alert} as {severity}");
+        assert!(
+            pages.contains(&listed),
+            "docs/guides/runbooks.md does not list {alert} as {severity}"
+        );
     }
     // | `metric` | on | when | alert |
-    let table = read("docs/metrics.md");
+    let table = read("docs/reference/metrics.md");
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `")?.strip_suffix(" |"));
     let rows: Vec<_> = rows.filter(|row| row.matches(" | ").count() == 3).collect();
     assert!(rows.len() > 10, "{rows:?}");
@@ -102,7 +111,7 @@ fn rules_are_accepted_and_every_alert_has_a_page() {
         let alert = row.rsplit(" | ").next().unwrap_or_default();
         let mut rules = rules.split("- alert: ").skip(1);
         let watched = rules.any(|rule| rule.starts_with(alert) && rule.contains(metric));
-        assert!(watched, "docs/metrics.md: {alert} does not watch {metric}");
+        assert!(watched, "docs/reference/metrics.md: {alert} does not watch {metric}");
     }
 }
 

@@ -17,7 +17,9 @@ fn page(name: &str) -> String {
 fn pages() -> BTreeMap<String, String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut pages = BTreeMap::new();
-    for folder in ["", "docs/", "docs/dev/"] {
+    let sections = ["", "getting-started/", "guides/", "reference/", "design/", "dev/"];
+    let folders = sections.map(|section| format!("docs/{section}"));
+    for folder in folders.iter().map(String::as_str).chain([""]) {
         for file in std::fs::read_dir(root.join(folder)).expect("the folder is there") {
             let name = file.expect("readable").file_name().to_string_lossy().into_owned();
             if name.ends_with(".md") {
@@ -55,7 +57,7 @@ fn flags_of(role: &str) -> BTreeSet<String> {
 
 /// The flags that a section of the manual has a row for.
 fn flags_told(section: &str) -> BTreeSet<String> {
-    let text = page("flags.md");
+    let text = page("reference/flags.md");
     let start = text.find(&format!("## {section}\n")).expect("the section is there") + 3;
     let end = text[start..].find("\n## ").map_or(text.len(), |at| start + at);
     text[start..end]
@@ -74,10 +76,13 @@ fn manual_has_every_flag_and_no_other() {
 fn manual_has_every_receiver() {
     for kind in tocsin_node::notify::KINDS {
         let key = format!("{kind}_configs:");
-        assert!(page("notifications.md").contains(&key), "docs/notifications.md lacks {key}");
         assert!(
-            page("receivers.md").contains(&format!("`{kind}`")),
-            "docs/receivers.md lacks {kind}"
+            page("guides/notifications.md").contains(&key),
+            "docs/guides/notifications.md lacks {key}"
+        );
+        assert!(
+            page("reference/receivers.md").contains(&format!("`{kind}`")),
+            "docs/reference/receivers.md lacks {kind}"
         );
     }
 }
@@ -91,7 +96,10 @@ fn manual_has_every_path_of_the_api() {
         .collect();
     assert!(paths.len() > 10, "{paths:?}");
     for path in paths {
-        assert!(page("api.md").contains(&format!("/api/v2/{path}`")), "docs/api.md lacks {path}");
+        assert!(
+            page("reference/api.md").contains(&format!("/api/v2/{path}`")),
+            "docs/reference/api.md lacks {path}"
+        );
     }
 }
 
@@ -114,13 +122,13 @@ fn keys_read() -> BTreeSet<String> {
 
 #[test]
 fn manual_has_every_key_of_the_balancer() {
-    let text = page("lb.md");
+    let text = page("reference/lb.md");
     let told: BTreeSet<String> = text
         .split(|c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == ':'))
         .filter_map(|word| word.strip_suffix(':').map(str::to_owned))
         .collect();
     let missing: Vec<String> = keys_read().difference(&told).cloned().collect();
-    assert!(missing.is_empty(), "docs/lb.md does not have {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/lb.md does not have {missing:?}");
 }
 
 /// The fenced blocks of a page, in one language.

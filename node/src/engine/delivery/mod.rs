@@ -1,4 +1,4 @@
-//! Sends what the ledgers call for. docs/dev/delivery.md describes the steps.
+//! Sends what the ledgers call for. docs/design/delivery.md describes the steps.
 //!
 //! A delivery is a row of a table while it waits for a peer, a request slot or a retry, and a task
 //! only during an attempt. This file has the table; `progress` decides what each row does next.

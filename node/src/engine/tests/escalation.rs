@@ -129,7 +129,7 @@ async fn the_clock_restarts_when_the_hours_of_the_route_begin() {
 
 #[tokio::test(start_paused = true)]
 async fn the_example_of_the_manual_escalates_to_the_lead_of_each_team() {
-    let manual = include_str!("../../../../docs/escalate.md");
+    let manual = include_str!("../../../../docs/guides/escalation.md");
     let (routes, _) = manual.split("```yaml\n").nth(1).unwrap().split_once("receivers:").unwrap();
     let receivers = ["ops", "db", "db-lead", "web", "web-lead"]
         .map(|name| format!("{{name: {name}, webhook_configs: [url: URL/{name}]}}"));

@@ -1,4 +1,4 @@
-//! The blocks of `docs/recipes.md`, as they stand there, against `golden/recipes.txt`.
+//! The blocks of `docs/guides/recipes.md`, as they stand there, against `golden/recipes.txt`.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::notify::Parts;
 use crate::notify::testing::*;
 
 fn blocks(language: &str) -> impl Iterator<Item = &str> {
-    let page = include_str!("../../../../docs/recipes.md");
+    let page = include_str!("../../../../docs/guides/recipes.md");
     page.split("```").filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
 }
 

@@ -1,4 +1,4 @@
-//! Checks a run against docs/promises.md.
+//! Checks a run against docs/design/guarantees.md.
 //!
 //! The checker sees the scenario and the trace. It imports nothing from the product, so that a
 //! mistake there cannot hide itself; `tests/repo/tidy.rs` checks that.

@@ -1,4 +1,4 @@
-//! What `docs/git.md` says.
+//! What `docs/guides/git.md` says.
 
 use serde_json::json;
 
@@ -41,7 +41,7 @@ receivers:
   email_configs: [{to: '${SMTP_HOST}', from: a@b, text: '{{ ${SMTP_HOST} }}'}]
   telegram_configs: [{bot_token: t, chat_id: '${ID}', api_url: 'http://${SMTP_HOST}'}]
 ";
-    let (sink, config) = (Sink::start(), example("git.md", "SMTP_HOST") + REST);
+    let (sink, config) = (Sink::start(), example("guides/git.md", "SMTP_HOST") + REST);
     let variables = [
         ("SMTP_PASSWORD", "hunter2,]'"),
         ("SMTP_HOST", "hunter2.invalid"),
@@ -87,8 +87,8 @@ receivers:
 
 #[test]
 fn routing_tests_pass_or_say_what_differs() {
-    let pod = Pod::new(&[("am.yml", &example("git.md", "inhibit_rules:"))]);
-    let tests = example("git.md", "tests:");
+    let pod = Pod::new(&[("am.yml", &example("guides/git.md", "inhibit_rules:"))]);
+    let tests = example("guides/git.md", "tests:");
     let run = |tests: &str| {
         pod.write("routing-tests.yml", tests);
         pod.amtool("config routes test --config.file=am.yml --test-file routing-tests.yml")
@@ -98,7 +98,7 @@ fn routing_tests_pass_or_say_what_differs() {
     let (code, said) = run(&tests.replace("01-05", "01-07"));
     assert!(
         code == Some(1)
-            && include_str!("../../../../docs/git.md").contains(&format!("text\n{said}```")),
+            && include_str!("../../../../docs/guides/git.md").contains(&format!("text\n{said}```")),
         "{said}"
     );
     for (old, new, expected) in [

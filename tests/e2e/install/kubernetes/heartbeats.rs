@@ -1,4 +1,4 @@
-//! What `docs/heartbeats.md` says.
+//! What `docs/guides/heartbeats.md` says.
 
 use serde_json::json;
 

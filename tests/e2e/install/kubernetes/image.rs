@@ -136,7 +136,7 @@ fn flags_of_the_manuals_resources_are_taken() {
     unpack(&pod);
     pod.write("etc/tocsin/alertmanager.yml", QUIET.1);
     for kind in ["kind: Alertmanager", "kind: StatefulSet"] {
-        let text = example("kubernetes.md", kind);
+        let text = example("getting-started/kubernetes.md", kind);
         for resource in text.split("\n---\n") {
             tocsin_service::yaml::parse(resource, kind).expect("YAML");
         }

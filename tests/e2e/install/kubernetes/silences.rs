@@ -1,4 +1,4 @@
-//! What `docs/silences.md` says.
+//! What `docs/guides/silences.md` says.
 
 use serde_json::{Value, json};
 use tocsin_testkit::Process;
@@ -34,7 +34,7 @@ fn silences_follow_the_files_of_all_live_nodes() {
     let files = [
         QUIET,
         (FILE, &file(&["ended", "old"])),
-        ("silences.d/manual.yml", &example("silences.md", "silences:")),
+        ("silences.d/manual.yml", &example("guides/silences.md", "silences:")),
     ];
     let mut pods = cluster(&files, |node| node.arg(FLAG));
     let have = |pods: &[Pod], comments: &[&str], differ: bool| {
