@@ -59,7 +59,7 @@ impl Site {
         let mut bytes = Vec::new();
         stream.read_to_end(&mut bytes).await.unwrap();
         let response = tocsin_testkit::Message::response(&bytes, method).unwrap();
-        (response.status(), response.text())
+        (response.status(), response.text().trim_end().to_owned())
     }
 
     async fn get(&self, path: &str) -> (u16, Value) {
