@@ -1,6 +1,6 @@
 # Who is notified of which alert. The format is Alertmanager's. After a change:
 #   sudo -u tocsin tocsin amtool check-config /etc/tocsin/alertmanager.yml && sudo systemctl reload tocsin-node
-# All keys: https://prometheus.io/docs/alerting/latest/configuration/
+# All keys: /usr/share/doc/tocsin/manual/reference/configuration.md
 
 # global:
 #   # The mail server.
