@@ -1,5 +1,10 @@
 //! The manual says what the program does: its flags and keys are the program's, its examples load, its links lead somewhere.
 
+mod amtool;
+mod configuration;
+mod reference;
+mod templates;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
