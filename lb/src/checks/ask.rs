@@ -5,16 +5,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::HeaderMap;
+use pingora_core::protocols::http::v1::client::HttpSession;
+use pingora_core::{BError, InvalidHTTPHeader};
 use tocsin_service::trust::refusal;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::backend::health::CheckStatus;
 use crate::http::tls::TlsClient;
-
-/// Longest header of an answer, in bytes.
-const HEADER_MAX: usize = 16 << 10;
+use crate::http::wire::Wire;
 
 /// Where it failed, and what else is known.
 pub(super) type AskError = (CheckStatus, String);
@@ -24,35 +24,20 @@ pub(super) type AskError = (CheckStatus, String);
 pub(super) struct Reply {
     pub status: u16,
     pub phrase: String,
-    fields: Vec<(String, String)>,
+    fields: HeaderMap,
     pub body: Vec<u8>,
 }
 
 impl Reply {
     /// The first value of a header field.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
-        let mut fields = self.fields.iter();
-        fields.find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
-    }
-
-    fn parse(header: &[u8]) -> Option<Self> {
-        let text = String::from_utf8_lossy(header);
-        let mut lines = text.split("\r\n");
-        let rest = lines.next()?.strip_prefix("HTTP/1.")?;
-        let status = rest.get(2..5)?.parse().ok().filter(|s| (100..600).contains(s))?;
-        let phrase = rest.get(6..).unwrap_or_default().trim().to_owned();
-        let fields = lines.filter_map(|line| line.split_once(':'));
-        let fields = fields.map(|(name, value)| (name.to_owned(), value.trim().to_owned()));
-        Some(Reply { status, phrase, fields: fields.collect(), body: Vec::new() })
+        std::str::from_utf8(self.fields.get(name)?.as_bytes()).ok()
     }
 }
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
-
 /// A connection for one request.
 pub(super) struct Connection {
-    stream: Box<dyn Stream>,
+    wire: Wire,
     /// Result of a check that only connects.
     pub status: CheckStatus,
     /// Longest wait for the answer.
@@ -73,7 +58,8 @@ impl Connection {
             Ok(Ok(stream)) => stream,
         };
         let Some(tls) = tls else {
-            return Ok(Connection { stream: Box::new(stream), status: CheckStatus::L4Ok, limit });
+            let wire = Wire::tcp(stream, Arc::default());
+            return Ok(Connection { wire, status: CheckStatus::L4Ok, limit });
         };
         match timeout(limit, tls.connector.connect(tls.name.clone(), stream)).await {
             Err(_) => Err((CheckStatus::L6Timeout, String::new())),
@@ -82,43 +68,48 @@ impl Connection {
                 Err((CheckStatus::L6Response, why))
             }
             Ok(Ok(stream)) => {
-                Ok(Connection { stream: Box::new(stream), status: CheckStatus::L6Ok, limit })
+                let wire = Wire::other(stream, Arc::default());
+                Ok(Connection { wire, status: CheckStatus::L6Ok, limit })
             }
         }
     }
 
     /// Sends a request and reads the answer, of its body at most `body_max` bytes; 0: only the header.
     pub(super) async fn ask(self, request: &str, body_max: usize) -> Result<Reply, AskError> {
-        let answer = timeout(self.limit, exchange(self.stream, request, body_max)).await;
+        let answer = timeout(self.limit, exchange(self.wire, request, body_max)).await;
         answer.unwrap_or(Err((CheckStatus::L7Timeout, String::new())))
     }
 }
 
-async fn exchange(
-    mut stream: Box<dyn Stream>,
-    request: &str,
-    body_max: usize,
-) -> Result<Reply, AskError> {
-    let failed = |error: io::Error| (CheckStatus::L7Response, os_text(&error));
-    stream.write_all(request.as_bytes()).await.map_err(failed)?;
-    let mut bytes = Vec::with_capacity(1024);
-    let (mut reply, end) = loop {
-        let n = stream.read_buf(&mut bytes).await.map_err(failed)?;
-        if let Some(end) = memchr::memmem::find(&bytes, b"\r\n\r\n") {
-            let junk = || (CheckStatus::L7Response, "not an HTTP answer".to_owned());
-            break (Reply::parse(&bytes[..end]).ok_or_else(junk)?, end + 4);
-        }
-        if n == 0 || bytes.len() > HEADER_MAX {
-            let info = "answer ends within its header".to_owned();
-            return Err((CheckStatus::L7Response, info));
-        }
-    };
-    let length = reply.field("content-length").and_then(|n| n.parse().ok());
-    let wanted = body_max.min(length.unwrap_or(usize::MAX));
-    reply.body = bytes.split_off(end);
-    while reply.body.len() < wanted && stream.read_buf(&mut reply.body).await.map_err(failed)? > 0 {
+async fn exchange(wire: Wire, request: &str, body_max: usize) -> Result<Reply, AskError> {
+    let sent = wire.send::<&[u8]>(request.as_bytes(), &[]).await;
+    sent.map_err(|error| (CheckStatus::L7Response, os_text(&error)))?;
+
+    let mut session = Box::new(HttpSession::new(Box::new(wire)));
+    let header = session.read_resp_header_parts().await.map_err(read_failed)?;
+
+    let mut body = Vec::new();
+    while body.len() < body_max
+        && let Some(piece) = session.read_body_ref().await.map_err(read_failed)?
+    {
+        body.extend_from_slice(piece);
     }
-    Ok(reply)
+
+    Ok(Reply {
+        status: header.status.as_u16(),
+        phrase: header.get_reason_phrase().unwrap_or_default().trim().to_owned(),
+        fields: header.headers.clone(),
+        body,
+    })
+}
+
+fn read_failed(error: BError) -> AskError {
+    let info = match error.root_cause().downcast_ref() {
+        Some(cause) => os_text(cause),
+        None if error.etype() == &InvalidHTTPHeader => "not an HTTP answer".to_owned(),
+        None => "answer ends within its header".to_owned(),
+    };
+    (CheckStatus::L7Response, info)
 }
 
 fn connect_failed(error: &io::Error) -> AskError {
@@ -139,17 +130,43 @@ fn os_text(error: &io::Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt;
+
     use super::*;
 
-    #[test]
-    fn headers_of_answers_are_read() {
-        let parse = |text: &str| Reply::parse(text.as_bytes());
-        let reply = parse("HTTP/1.1 200 All OK\r\nTocsin-Cluster: live=2 known=3").unwrap();
+    async fn read(response: &str) -> Result<Reply, AskError> {
+        let (mut server, client) = tokio::io::duplex(1024);
+        server.write_all(response.as_bytes()).await.unwrap();
+        server.shutdown().await.unwrap();
+
+        exchange(Wire::other(client, Arc::default()), "GET / HTTP/1.1\r\n\r\n", 100).await
+    }
+
+    #[tokio::test]
+    async fn status_and_headers_are_read() {
+        let response = "HTTP/1.1 200 All OK\r\nTocsin-Cluster: live=2 known=3\r\n\r\n";
+        let reply = read(response).await.unwrap();
+
         assert_eq!((reply.status, reply.phrase.as_str()), (200, "All OK"));
         assert_eq!(reply.field("tocsin-cluster"), Some("live=2 known=3"));
-        assert_eq!(parse("HTTP/1.0 503 No\r\nX: y").unwrap().field("y"), None);
-        for junk in ["HTTP/1.1 abc", "HTTP/1.1 20", "SSH-2.0-x"] {
-            assert_eq!(parse(junk), None, "{junk}");
+        assert_eq!(read("HTTP/1.0 503 No\r\nX: y\r\n\r\n").await.unwrap().field("y"), None);
+    }
+
+    #[tokio::test]
+    async fn a_chunked_body_is_decoded() {
+        let response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n";
+        assert_eq!(read(response).await.unwrap().body, b"{}");
+    }
+
+    #[tokio::test]
+    async fn invalid_responses_fail_at_layer_7() {
+        for (response, info) in [
+            ("HTTP/1.1 abc\r\n\r\n", "not an HTTP answer"),
+            ("HTTP/1.1 20\r\n\r\n", "not an HTTP answer"),
+            ("SSH-2.0-x\r\n\r\n", "not an HTTP answer"),
+            ("HTTP/1.1 200 OK\r\n", "answer ends within its header"),
+        ] {
+            assert_eq!(read(response).await, Err((CheckStatus::L7Response, info.to_owned())));
         }
     }
 }

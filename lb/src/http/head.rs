@@ -1,5 +1,5 @@
-//! Request and response headers as bytes: strict checks after the parser, and what is forwarded of them. Pure.
-//! The parser decides framing; nothing that it refuses is accepted here.
+//! Strict checks of headers that pingora has parsed, and the headers to forward. Pure.
+//! pingora decides framing; these checks can only refuse more.
 
 use std::net::IpAddr;
 
@@ -177,25 +177,11 @@ impl Head {
         if raw.len() - start > limits.header_bytes {
             return Err(Refusal::HeaderTooLarge);
         }
-        self.request(raw, start, limits).map(drop)
-    }
 
-    /// Reads the request header at the start of `bytes`. Returns the start and the length of the body; `None` if the header is
-    /// incomplete or would be refused, or the body is chunked.
-    pub(crate) fn read_first(&mut self, bytes: &[u8], limits: &Limits) -> Option<(usize, u64)> {
-        self.clear();
-        let end = self.request(bytes, 0, limits).ok()?;
-        let is_known = !self.chunked && end <= limits.header_bytes;
-        is_known.then(|| (end, self.content_length.unwrap_or(0)))
-    }
-
-    /// Reads the request header that begins at `start` and returns its end.
-    fn request(&mut self, raw: &[u8], start: usize, limits: &Limits) -> Result<usize, Refusal> {
         let end = self.line(raw, start, true)?;
         self.request_line(raw, start, end, limits)?;
-        let end = self.fields(raw, end + 2, true, limits.headers)?;
-        self.request_rules(raw)?;
-        Ok(end)
+        self.fields(raw, end + 2, true, limits.headers)?;
+        self.request_rules(raw)
     }
 
     /// End of the line that begins at `start`, before its line break. `strict` refuses a bare LF.
@@ -256,18 +242,18 @@ impl Head {
         Ok(())
     }
 
-    /// Reads the fields from `start` on and returns the end of the header.
+    /// Reads the fields from `start` on.
     fn fields(
         &mut self,
         raw: &[u8],
         mut start: usize,
         strict: bool,
         most: usize,
-    ) -> Result<usize, Refusal> {
+    ) -> Result<(), Refusal> {
         loop {
             let end = self.line(raw, start, strict)?;
             if end == start {
-                return Ok(end + if raw[end] == b'\r' { 2 } else { 1 });
+                return Ok(());
             }
             let line = &raw[start..end];
             let colon = memchr::memchr(b':', line).ok_or(Refusal::Bad("header without colon"))?;
@@ -446,31 +432,14 @@ impl Head {
 
     /// Reads a response header: as strict as framing needs, bare LF allowed.
     pub(crate) fn read_response(&mut self, raw: &[u8]) -> Result<(), Refusal> {
-        self.response(raw, false).map(drop)
-    }
-
-    /// Reads `bytes` if they are exactly one complete response with a `Content-Length`. Returns its status and the start of
-    /// its body; `None` for every other response.
-    pub(crate) fn read_whole(&mut self, bytes: &[u8]) -> Option<(u16, usize)> {
-        let code = bytes.strip_prefix(b"HTTP/1.1 ")?.get(..4)?;
-        let status = std::str::from_utf8(code.strip_suffix(b" ")?).ok()?.parse().ok()?;
-        if !matches!(status, 200..=599) || matches!(status, 204 | 205 | 304) {
-            return None;
-        }
-        let end = self.response(bytes, true).ok()?;
-        let length = self.content_length.filter(|_| !self.chunked)?;
-        ((bytes.len() - end) as u64 == length).then_some((status, end))
-    }
-
-    fn response(&mut self, raw: &[u8], strict: bool) -> Result<usize, Refusal> {
         self.clear();
-        let end = self.line(raw, 0, strict)?;
+        let end = self.line(raw, 0, false)?;
         self.method = (0, 0);
         self.line_end = end;
         self.is_11 = raw.starts_with(b"HTTP/1.1");
         self.keep_alive = self.is_11;
         let next = end + if raw[end] == b'\r' { 2 } else { 1 };
-        self.fields(raw, next, strict, 256)
+        self.fields(raw, next, false, 256)
     }
 
     /// Writes the response header for the client into `out`, as HTTP/1.1 and without hop-by-hop fields.
@@ -709,33 +678,6 @@ mod tests {
         assert_eq!(read(&long).err(), Some(Refusal::TargetTooLong));
         assert_eq!(read(&with(&"X: 1\r\n".repeat(100))).err(), Some(Refusal::HeaderTooLarge));
         assert!(read(&with(&"X: 1\r\n".repeat(99))).is_ok());
-    }
-
-    #[test]
-    fn only_a_complete_response_is_read_at_once() {
-        let whole = |text: &str| Head::default().read_whole(text.as_bytes());
-        let text = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nab";
-        assert_eq!(whole(text), Some((200, text.len() - 2)));
-        for end in 0..text.len() {
-            assert_eq!(whole(&text[..end]), None, "{end}");
-        }
-        for other in [
-            "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nabc",
-            "HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nab",
-            "HTTP/1.1 +20 OK\r\nContent-Length: 2\r\n\r\nab",
-            "HTTP/1.1 2000 OK\r\nContent-Length: 2\r\n\r\nab",
-            "HTTP/1.1 100 Continue\r\nContent-Length: 0\r\n\r\n",
-            "HTTP/1.1 204 No\r\nContent-Length: 0\r\n\r\n",
-            "HTTP/1.1 304 Not\r\nContent-Length: 2\r\n\r\nab",
-            "HTTP/1.1 200 OK\r\n\r\n",
-            "HTTP/1.1 200 OK\nContent-Length: 2\n\nab",
-            "HTTP/1.1 200 OK\r\nContent-Length: 2\n\nx: y\r\n\r\nab",
-            "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nab",
-            "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\nab",
-            "HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\nContent-Length: 2\r\n\r\nab",
-        ] {
-            assert_eq!(whole(other), None, "{other:?}");
-        }
     }
 
     #[test]

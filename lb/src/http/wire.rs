@@ -16,7 +16,7 @@ use pingora_core::protocols::{
     GetProxyDigest, GetSocketDigest, GetTimingDigest, Peek, Shutdown, SocketDigest, Ssl,
     TimingDigest, UniqueID, UniqueIDType,
 };
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -175,14 +175,6 @@ impl Wire {
         .await
     }
 
-    /// Reads what comes next into `space`, at least `room` bytes if they are there. `None` at an end or an error. The space is used again
-    /// once nobody has a part of it.
-    pub(crate) async fn read_some(&self, space: &mut BytesMut, room: usize) -> Option<BytesMut> {
-        space.reserve(room);
-        let n = self.clone().read_buf(space).await.ok()?;
-        (n > 0).then(|| space.split())
-    }
-
     /// Whether an idle connection can be used again: open, and nothing received.
     pub(crate) fn is_reusable(&self) -> bool {
         let mut byte = [0];
@@ -200,18 +192,6 @@ impl Wire {
             Ok(count) => count == 0,
             Err(error) => error.kind() != io::ErrorKind::WouldBlock,
         }
-    }
-
-    /// Waits until the peer closes its side or the watch fires. Bytes that arrive before that are kept for the next read.
-    pub(crate) async fn ended(&self) {
-        poll_fn(|cx| self.lock().poll_ended(cx)).await;
-    }
-
-    /// Puts bytes back, which the next read returns first.
-    pub(crate) fn unread(&self, mut bytes: BytesMut) {
-        let rest = &mut self.lock().head.rest;
-        bytes.extend_from_slice(rest);
-        *rest = bytes;
     }
 
     /// Closes the sending side.
@@ -245,24 +225,6 @@ impl WireState {
         match &mut self.io {
             Io::Tcp(io) => Pin::new(io).poll_read(cx, buffer),
             Io::Other(io) => Pin::new(io).poll_read(cx, buffer),
-        }
-    }
-
-    fn poll_ended(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        // A peer that has sent another request still waits for the answer.
-        if !self.head.rest.is_empty() {
-            return Poll::Pending;
-        }
-        let mut space = [0; 1024];
-        let mut buffer = ReadBuf::new(&mut space);
-        match self.poll_io(cx, &mut buffer) {
-            Poll::Pending => self.wait::<()>(cx).map(drop),
-            Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
-                self.read_bytes += buffer.filled().len() as u64;
-                self.head.rest.extend_from_slice(buffer.filled());
-                Poll::Pending
-            }
-            Poll::Ready(_) => Poll::Ready(()),
         }
     }
 

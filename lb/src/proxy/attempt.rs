@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use pingora_core::protocols::http::v1::client::HttpSession as ServerSide;
 use pingora_core::{BError, InvalidHTTPHeader};
 use tokio::time::Instant;
 
-use super::body::{Rest, at_hand, is_malformed};
-use super::client::{FIRST_READ, Keep};
+use super::body::{Rest, is_malformed};
+use super::client::Keep;
 use super::poll_once;
 use super::request::Request;
 use super::upstream::{Upstream, Visit};
@@ -40,15 +40,7 @@ pub(super) struct Plan<'a> {
 struct Answered {
     status: u16,
     raw: Bytes,
-    body: AnswerBody,
-}
-
-/// The body of an answer.
-enum AnswerBody {
-    /// It came with the header.
-    Whole(Bytes),
-    /// pingora's session reads it.
-    Session(Box<ServerSide>),
+    session: Box<ServerSide>,
 }
 
 /// An answer that was passed on, as far as both sides allowed.
@@ -56,7 +48,7 @@ struct Passed {
     keep: Keep,
     result: Result<(), Broken>,
     /// The server's side, if its connection can be used again.
-    reusable: Option<AnswerBody>,
+    reusable: Option<Box<ServerSide>>,
 }
 
 /// Which side ended a transfer.
@@ -93,13 +85,10 @@ impl Request<'_> {
             self.note_cut(visit.server(), broken);
             return Ok(Keep::Close);
         }
-        let (worker, server, wire) = (&self.client.worker, visit.server(), upstream.wire);
-        match reusable {
-            Some(AnswerBody::Whole(_)) => worker.keep(self.backend, server, wire),
-            Some(AnswerBody::Session(session)) => {
-                worker.give_back(self.backend, server, wire, *session).await;
-            }
-            None => {}
+
+        if let Some(session) = reusable {
+            let worker = &self.client.worker;
+            worker.give_back(self.backend, visit.server(), upstream.wire, *session).await;
         }
         Ok(keep)
     }
@@ -118,7 +107,6 @@ impl Request<'_> {
         let is_head = client.head.method(&self.raw) == "HEAD";
         let upload = Upload {
             to: &upstream.wire,
-            from: &client.wire,
             watch: &client.watch,
             client: timeouts.client,
             server: plan.limit,
@@ -126,24 +114,16 @@ impl Request<'_> {
             chunked: client.head.chunked && plan.length.is_none(),
         };
         let uploading = pin!(upload.run(head, &self.body, &mut self.rest));
-        let mut uploading = Uploading::begin(uploading);
-        // Most requests are sent in one go, and most answers come in one piece.
-        let whole = match uploading.has_succeeded() && !is_head {
-            true => read_whole(&upstream.wire, &mut client.space, &mut client.answer).await,
-            false => None,
-        };
-        let answered = match whole {
-            Some(answered) => Ok(answered),
-            None => tokio::select! {
-                biased;
-                failure = uploading.run() => return Err(failure),
-                answered = read_header(
-                    &upstream.wire,
-                    &client.wire,
-                    &mut client.answer,
-                    client.head.is_11,
-                ) => answered,
-            },
+        let mut uploading = Uploading { future: uploading, result: None };
+        let answered = tokio::select! {
+            biased;
+            failure = uploading.run() => return Err(failure),
+            answered = read_header(
+                &upstream.wire,
+                &client.wire,
+                &mut client.answer,
+                client.head.is_11,
+            ) => answered,
         };
         let answered = answered.map_err(|error| {
             let some = upstream.wire.has_read();
@@ -155,7 +135,7 @@ impl Request<'_> {
         });
         let status = answered.as_ref().map(|answered| answered.status).map_err(|f| *f);
         client.worker.observe_answer(self.backend, server, status, upstream.reused);
-        let Answered { status, raw, mut body } = answered?;
+        let Answered { status, raw, mut session } = answered?;
         self.record.response_us = Some(us(began.elapsed()));
         if plan.repeated.contains(&status) {
             return Err(Failure::RetryStatus);
@@ -177,18 +157,12 @@ impl Request<'_> {
             server: self.backend.options.timeouts.server,
             chunked: framing == Framing::Chunked,
         };
-        let result = match &mut body {
-            AnswerBody::Whole(body) => {
-                out.extend_from_slice(body);
-                download.flush(&mut out).await
-            }
-            AnswerBody::Session(session) => {
-                let mut copying = pin!(download.run(session, &mut out, has_body));
-                tokio::select! {
-                    biased;
-                    copied = &mut copying => copied,
-                    _ = uploading.run() => copying.await,
-                }
+        let result = {
+            let mut copying = pin!(download.run(&mut session, &mut out, has_body));
+            tokio::select! {
+                biased;
+                copied = &mut copying => copied,
+                _ = uploading.run() => copying.await,
             }
         };
         client.back = out;
@@ -199,7 +173,7 @@ impl Request<'_> {
             (false, true) => Keep::Close,
             (false, false) => Keep::Linger,
         };
-        let reusable = (is_whole && client.answer.keep_alive).then_some(body);
+        let reusable = (is_whole && client.answer.keep_alive).then_some(session);
         Ok(Passed { keep, result, reusable })
     }
 
@@ -279,18 +253,6 @@ fn framing(answer: &Head, status: u16, is_head: bool, is_11: bool) -> Framing {
     }
 }
 
-/// Reads an answer that comes in one piece, as most do: status, header, body. Any other is left to be read by a session.
-async fn read_whole(wire: &Wire, space: &mut BytesMut, head: &mut Head) -> Option<Answered> {
-    // At an end or an error the session will meet the same.
-    let mut bytes = wire.read_some(space, FIRST_READ).await?;
-    let Some((status, end)) = head.read_whole(&bytes) else {
-        wire.unread(bytes);
-        return None;
-    };
-    let body = bytes.split_off(end);
-    Some(Answered { status, raw: bytes.freeze(), body: AnswerBody::Whole(body.freeze()) })
-}
-
 /// Reads the final header of an answer, passing on what comes before it. An error of none is an answer that cannot be passed.
 async fn read_header(
     server: &Wire,
@@ -312,7 +274,7 @@ async fn read_header(
                 client.send::<&[u8]>(&out, &[]).await.map_err(|_| None)?;
             }
             100..=199 => {}
-            _ => return Ok(Answered { status, raw, body: AnswerBody::Session(session) }),
+            _ => return Ok(Answered { status, raw, session }),
         }
     }
 }
@@ -323,16 +285,7 @@ struct Uploading<'f, F> {
     result: Option<Result<(), Broken>>,
 }
 
-impl<'f, F: Future<Output = Result<(), Broken>>> Uploading<'f, F> {
-    /// Sends what can be sent without waiting.
-    fn begin(mut future: Pin<&'f mut F>) -> Self {
-        let result = match poll_once(future.as_mut()) {
-            Poll::Ready(result) => Some(result),
-            Poll::Pending => None,
-        };
-        Uploading { future, result }
-    }
-
+impl<F: Future<Output = Result<(), Broken>>> Uploading<'_, F> {
     fn has_succeeded(&self) -> bool {
         matches!(self.result, Some(Ok(())))
     }
@@ -352,7 +305,6 @@ impl<'f, F: Future<Output = Result<(), Broken>>> Uploading<'f, F> {
 /// A request on its way to a server.
 struct Upload<'a> {
     to: &'a Wire,
-    from: &'a Wire,
     watch: &'a Watch,
     client: Duration,
     server: Duration,
@@ -375,12 +327,12 @@ impl Upload<'_> {
         }
         loop {
             // What is at hand goes out before more is waited for.
-            let piece = match at_hand(rest, self.from, self.watch) {
+            let piece = match poll_once(rest.next(self.watch)) {
                 Poll::Ready(piece) => piece,
                 Poll::Pending => {
                     self.flush(&mut out).await?;
                     self.watch.enter(Phase::Body, self.client);
-                    rest.next(self.from, self.watch).await
+                    rest.next(self.watch).await
                 }
             };
             let Some(piece) = piece.map_err(Broken::Body)? else { break };

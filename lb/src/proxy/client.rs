@@ -9,7 +9,7 @@ use pingora_core::protocols::http::v1::server::HttpSession;
 use tokio::time::Instant;
 
 use super::Worker;
-use super::body::{self, PIECE_MAX, Rest};
+use super::body::Rest;
 use super::connection::Origin;
 use super::request::Request;
 use crate::backend::{Backend, Server};
@@ -19,8 +19,6 @@ use crate::http::watch::{ConnectionInfo, Fired, Phase, Registered, Watch};
 use crate::http::wire::Wire;
 use crate::state::proxies::Frontend;
 
-/// Bytes of a request or an answer that are read at first: most are no longer.
-pub(super) const FIRST_READ: usize = 4 << 10;
 /// How long a client whose request was refused midway may go on sending.
 pub(super) const LINGER: Duration = Duration::from_secs(2);
 
@@ -50,14 +48,10 @@ pub(super) struct Client {
     pub served: u32,
     /// Whether its frontend is no more, so that no further request is served.
     pub is_last: bool,
-    /// Whether the body of the last request was large: then the next is probably, too, and is read in one go.
-    posts_much: bool,
     /// The header of the request.
     pub head: Head,
     /// The header of the answer.
     pub answer: Head,
-    /// Space for what is read first of a request and of its answer. It is used again once both are done.
-    pub space: BytesMut,
     /// Space for bytes to a server, or for an answer made here.
     pub out: Vec<u8>,
     /// Space for bytes to the client.
@@ -69,9 +63,6 @@ pub(super) struct Arrived {
     pub first_byte: Instant,
     /// The header as it came; empty where it could not be read.
     pub raw: Bytes,
-    /// What came with the header of the body.
-    pub body: Bytes,
-    /// What is still to come of it.
     pub rest: Rest,
     /// Why it is refused, if it is.
     pub judged: Result<(), Refusal>,
@@ -101,10 +92,8 @@ impl Client {
             id,
             served: 0,
             is_last: false,
-            posts_much: false,
             head: Head::default(),
             answer: Head::default(),
-            space: BytesMut::with_capacity(2 * FIRST_READ),
             out: Vec::with_capacity(2048),
             back: Vec::with_capacity(2048),
             worker,
@@ -121,14 +110,13 @@ impl Client {
             let mut request = Request::new(&mut self, &frontend, arrived);
             let keep = request.serve().await;
             request.finish();
-            let Request { raw, body, rest, .. } = request;
-            drop(raw);
-            self.posts_much = FIRST_READ < body.iter().map(Bytes::len).sum();
-            body::spare(body);
+            let rest = std::mem::take(&mut request.rest);
+            drop(request);
+
             match keep {
-                Keep::Open => match rest.finish(&self.wire, &self.watch).await {
-                    Ok(behind) => read = behind,
-                    Err(()) => return,
+                Keep::Open => match rest.finish().await {
+                    Some(pipelined) => read = pipelined,
+                    None => return,
                 },
                 Keep::Close => return self.wire.close().await,
                 Keep::Linger => return self.linger().await,
@@ -137,7 +125,7 @@ impl Client {
     }
 
     /// Reads the next request's header, of which `read` was read with the last request. Answers what cannot be read, and ends.
-    async fn next(&mut self, read: BytesMut) -> Option<Arrived> {
+    async fn next(&mut self, mut read: BytesMut) -> Option<Arrived> {
         let timeouts = self.frontend.options.timeouts;
         match self.served {
             0 => self.watch.enter(Phase::Head, timeouts.http_request),
@@ -149,65 +137,29 @@ impl Client {
             return None;
         }
         let accepted = Instant::now();
-        let mut read = Some(read).filter(|read| !read.is_empty());
         let limit = self.frontend.options.limits.header_bytes;
-        self.wire.begin_head(limit, timeouts.http_request, read.as_mut());
-        read.into_iter().for_each(|read| self.wire.unread(read));
-        if let Some(arrived) = self.read_first(accepted).await {
-            return Some(arrived);
-        }
-        let mut session = HttpSession::new(Box::new(self.wire.clone()));
+        self.wire.begin_head(limit, timeouts.http_request, Some(&mut read));
+
+        let mut session = Box::new(HttpSession::new(Box::new(self.wire.clone())));
         session.set_read_timeout(None);
         session.set_pipelining_enabled(true);
+        session.set_pipelined_prefix(read);
+
         let read = session.read_request().await;
+        self.follow();
+
         let illegal = self.wire.head_illegal();
         if let (Ok(Some(_)), false) = (&read, illegal) {
             let first_byte = self.wire.end_head().unwrap_or(accepted);
-            self.follow();
             let raw = session.get_headers_raw_bytes();
             let judged = self.judge(&session, &raw);
-            let rest = Rest::Session(Box::new(session));
-            return Some(Arrived { first_byte, raw, body: Bytes::new(), rest, judged });
+            let rest = Rest::new(session);
+            return Some(Arrived { first_byte, raw, rest, judged });
         }
         let parsed = |e: pingora_core::BError| e.etype() == &pingora_core::InvalidHTTPHeader;
         let malformed = illegal || read.is_err_and(parsed);
         self.unreadable(malformed, accepted).await;
         None
-    }
-
-    /// Reads a request whose header comes in one piece, as most do. Any other, and what is doubtful, is left to pingora's session.
-    async fn read_first(&mut self, accepted: Instant) -> Option<Arrived> {
-        // At an end or an error the session will meet the same.
-        let mut bytes = match self.posts_much {
-            true => {
-                Some(body::read_piece(&self.wire, PIECE_MAX).await).filter(|b| !b.is_empty())?
-            }
-            false => self.wire.read_some(&mut self.space, FIRST_READ).await?,
-        };
-        self.follow();
-        let limits = &self.frontend.options.limits;
-        let read = match self.wire.head_illegal() {
-            true => None,
-            false => self.head.read_first(&bytes, limits),
-        };
-        let Some((end, length)) = read else {
-            self.wire.unread(bytes);
-            return None;
-        };
-        let first_byte = self.wire.end_head().unwrap_or(accepted);
-        let here = length.min((bytes.len() - end) as u64);
-        // What follows the body is the next request.
-        if let Some(behind) = split(&mut bytes, end + usize::try_from(here).unwrap_or(0)) {
-            self.wire.unread(behind);
-        }
-        let body = split(&mut bytes, end).unwrap_or_default();
-        Some(Arrived {
-            first_byte,
-            raw: bytes.freeze(),
-            body: body.freeze(),
-            rest: Rest::Length(length - here),
-            judged: Ok(()),
-        })
     }
 
     /// Refuses what is doubtful, and what we and pingora's parser read differently.
@@ -314,11 +266,6 @@ impl Client {
         self.wire.close().await;
         let _ = tokio::time::timeout(LINGER, self.wire.discard()).await;
     }
-}
-
-/// Takes what is behind `at`, if there is anything: most often there is not, and a split costs an allocation.
-fn split(bytes: &mut BytesMut, at: usize) -> Option<BytesMut> {
-    (at < bytes.len()).then(|| bytes.split_off(at))
 }
 
 #[cfg(test)]

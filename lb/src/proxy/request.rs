@@ -68,7 +68,6 @@ impl<'c> Request<'c> {
         let mut request = Request::unread(client, frontend, arrived.first_byte);
         request.record.header_us = Some(us(arrived.first_byte.elapsed()));
         request.raw = arrived.raw;
-        request.body = Some(arrived.body).filter(|body| !body.is_empty()).into_iter().collect();
         request.rest = arrived.rest;
         request.judged = arrived.judged;
         request
@@ -86,7 +85,7 @@ impl<'c> Request<'c> {
             backend: &frontend.backend,
             raw: Bytes::new(),
             body: Vec::new(),
-            rest: Rest::Length(0),
+            rest: Rest::default(),
             record: Record::new(first_byte),
             continued: false,
             judged: Ok(()),
@@ -155,7 +154,7 @@ impl<'c> Request<'c> {
     /// Asks the client to authenticate.
     async fn challenge(&mut self, users: &Users) -> Keep {
         self.record.term = *b"PR";
-        let keep = self.body.is_empty() && self.rest.is_done();
+        let keep = self.rest.is_done();
         let field = format!("WWW-Authenticate: {}\r\n", users.challenge());
         self.answer(401, "unauthorized", keep, &field).await
     }
@@ -195,7 +194,7 @@ impl<'c> Request<'c> {
         let method = self.client.head.method(&self.raw);
         let keeps =
             self.backend.options.retry_on.keeps_requests() && failure::is_idempotent(method);
-        let mut replayable = self.body.is_empty() && self.rest.is_done();
+        let mut replayable = self.rest.is_done();
         if keeps && !replayable {
             let mut left = KEPT_MAX;
             let take = |n| left.checked_sub(n).map(|rest| left = rest).is_some();
@@ -219,15 +218,11 @@ impl<'c> Request<'c> {
         }
         let mut pieces = Pieces::default();
         let mut size = 0;
-        let mut here = std::mem::take(&mut self.body).into_iter();
         let read = loop {
-            let piece = match here.next() {
-                Some(piece) => piece,
-                None => match self.rest.next(wire, watch).await {
-                    Ok(Some(piece)) => piece,
-                    Ok(None) => break Ok(true),
-                    Err(failure) => break Err(failure),
-                },
+            let piece = match self.rest.next(watch).await {
+                Ok(Some(piece)) => piece,
+                Ok(None) => break Ok(true),
+                Err(failure) => break Err(failure),
             };
             let n = piece.len() as u64;
             size += n;
@@ -385,7 +380,7 @@ impl<'c> Request<'c> {
             chosen = Some(tokio::select! {
                 biased;
                 turn = waiting => turn.unwrap_or(Err((503, *b"sQ"))),
-                () = self.rest.client_end(&self.client.wire) => Err((400, *b"CQ")),
+                () = self.rest.client_end() => Err((400, *b"CQ")),
             });
             waited = began.elapsed();
         }

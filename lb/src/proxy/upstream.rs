@@ -135,13 +135,6 @@ impl Worker {
     ) {
         session.respect_keepalive();
         if backend.options.keep_alive && session.reuse().await.is_some() {
-            self.keep(backend, server, wire);
-        }
-    }
-
-    /// Puts a connection that the server keeps open into the pool, unless each request is to have its own.
-    pub(super) fn keep(&self, backend: &Backend, server: &Arc<Server>, wire: Wire) {
-        if backend.options.keep_alive {
             let size = backend.options.pool_size;
             self.pool().put(server, wire, self.lb.clock.about_now_ms(), size);
         }
