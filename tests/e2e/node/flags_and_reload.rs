@@ -354,3 +354,21 @@ fn version_has_upstreams_form_under_upstreams_name() {
         "alertmanager: error: unknown long flag '--nope', try --help\n"
     );
 }
+
+#[test]
+fn every_version_output_names_the_commit() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let version = |name| {
+        let output = call_as(directory.path(), name, &["--version"]);
+        String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
+    };
+    let (suffix, revision) = match env!("TOCSIN_REVISION") {
+        "" => (String::new(), "unknown"),
+        commit => (format!(" (commit {commit})"), commit),
+    };
+
+    assert_eq!(version("tocsin"), format!("tocsin {}{suffix}\n", env!("CARGO_PKG_VERSION")));
+    for name in ["alertmanager", "amtool"] {
+        assert!(version(name).contains(&format!("revision: {revision})")), "{name}");
+    }
+}

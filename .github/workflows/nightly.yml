@@ -1,0 +1,30 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    strategy:
+      fail-fast: false
+      matrix:
+        check: [seeds, faults, deny, msrv]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: rust:1.95-bookworm
+      # tests/faults creates network namespaces and mounts file systems.
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/nightly ${{ matrix.check }}
+      - if: failure() && matrix.check == 'faults'
+        uses: actions/upload-artifact@v4
+        with:
+          name: fault-logs
+          path: target/faults
