@@ -366,8 +366,9 @@ static START: Mutex<()> = Mutex::new(());
 fn haproxy(path: &Path, text: &str) -> (SocketAddr, SocketAddr, Running) {
     let bind = || TcpListener::bind("127.0.0.1:0").unwrap();
     let (front, stats) = (bind(), bind());
+    // HAProxy drops a log line when another of its threads is writing to standard output.
     let text = text
-        .replace("bind *:9093", &format!("bind fd@{}", front.as_raw_fd()))
+        .replace("bind *:9093", &format!("bind fd@{} thread 1", front.as_raw_fd()))
         .replace("bind *:8404", &format!("bind fd@{}", stats.as_raw_fd()));
     std::fs::write(path, text).unwrap();
     let mut command = Command::new("/usr/sbin/haproxy");
