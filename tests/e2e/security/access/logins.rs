@@ -120,7 +120,9 @@ fn the_example_of_the_manual_loads_with_hashes_of_the_command() {
     assert_eq!(hash("short\n"), "");
 
     let mut blocks = include_str!("../../../../docs/guides/access.md").split("```");
-    let example = blocks.find_map(|block| block.strip_prefix("yaml")).expect("an example");
+    let example = blocks
+        .find_map(|block| block.strip_prefix("yaml").filter(|yaml| yaml.contains("proxy:")))
+        .expect("an example");
     write("access.yml", &example.replace("sha256:…", &known));
     write("alertmanager.yml", "route: {receiver: a}\nreceivers: [{name: a}]");
     let check = ["node", "--config.check", "--web.access-file=access.yml"];
