@@ -29,6 +29,7 @@ pub mod budget;
 pub mod client;
 mod clock;
 pub mod config;
+mod credentials;
 pub mod engine;
 pub mod events;
 mod exporter;
@@ -51,7 +52,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode, Trust};
+use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode};
 use tocsin_service::clock::Clock;
 use tocsin_service::memory;
 use tocsin_service::systemd::Notifier;
@@ -61,9 +62,11 @@ use tracing::info;
 
 use client::{BadNetwork, Deny};
 use clock::ClusterClock;
+pub use credentials::trust;
 use engine::{Engine, Handle, ReloadError, Tables};
 use notify::Parts;
 pub use options::Options;
+pub use tocsin_cluster::backup;
 pub use version::VERSION;
 
 /// Why a node cannot start or go on.
@@ -160,6 +163,7 @@ pub async fn run(
         let external_url = Arc::clone(&external_url);
         tokio::spawn(async move { show_status(&system, &cluster, &external_url).await })
     };
+    let rotating = tokio::spawn(credentials::watch(options.cluster.clone(), Arc::clone(&cluster)));
     let (engine, handle) = Engine::new(options, tables, Arc::clone(&cluster), active, deliveries);
     let watching = files.map(|files| tokio::spawn(handle.clone().watch_files(files)));
     let serving = CancellationToken::new();
@@ -183,6 +187,7 @@ pub async fn run(
     watching.inspect(|task| task.abort());
     following.abort();
     showing.abort();
+    rotating.abort();
     serving.cancel();
     cluster.leave().await;
     if let Some(spans) = handle.spans() {
@@ -332,33 +337,4 @@ fn cluster_options(options: &Options) -> Result<tocsin_cluster::Options, NodeErr
         version: VERSION.to_owned(),
         ..options.cluster.clone()
     })
-}
-
-/// Reads the secret or the certificates by which the nodes of the cluster trust each other.
-/// # Errors
-/// [`NodeError::Trust`] when a file cannot be used.
-pub fn trust(options: &Options) -> Result<Trust, NodeError> {
-    let flags = &options.cluster;
-    if flags.secret_file.is_some() && flags.tls_config.is_some() {
-        let why = "--cluster.secret-file and --cluster.tls-config exclude each other: nodes trust either a secret or certificates";
-        return Err(NodeError::Trust(why.to_owned()));
-    }
-    if let Some(path) = &flags.secret_file {
-        let text = read("--cluster.secret-file", path)?;
-        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        return Ok(Trust::Secrets(lines.map(str::to_owned).collect()));
-    }
-    match &flags.tls_config {
-        Some(path) => {
-            let certificates = config::cluster_tls(path)
-                .map_err(|mistakes| NodeError::Trust(mistakes.to_string()))?;
-            Ok(Trust::Certificates(Box::new(certificates)))
-        }
-        None => Ok(Trust::Anyone),
-    }
-}
-
-fn read(flag: &str, path: &std::path::Path) -> Result<String, NodeError> {
-    std::fs::read_to_string(path)
-        .map_err(|error| NodeError::Trust(format!("{flag}: open {}: {error}", path.display())))
 }

@@ -115,7 +115,7 @@ pub(super) enum Command {
     },
     /// Check configuration files and their templates
     CheckConfig(CheckConfigFlags),
-    /// Show the cluster
+    /// Show the cluster, or remove a dead member
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
@@ -456,6 +456,13 @@ pub(super) struct CheckConfigFlags {
 pub(super) enum ClusterCommand {
     /// Show the state of the cluster, and with `-o extended` its members
     Show(WatchFlags),
+    /// Show which cluster secret or certificate authority each member uses; fails while they differ
+    Credentials,
+    /// Make all nodes forget a member that has been gone for five minutes; it may join again
+    Forget {
+        /// The member's name or cluster address, as on the status page
+        name: String,
+    },
 }
 
 /// What can be done with configurations.

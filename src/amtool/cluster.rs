@@ -1,5 +1,8 @@
 //! `amtool cluster show`: the members as one of them sees them.
 
+pub(super) mod credentials;
+pub(super) mod forget;
+
 use std::net::IpAddr;
 
 use super::cli::{Output, WatchFlags};

@@ -124,9 +124,11 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure>
             SilenceCommand::Update(flags) => silence::update::run(&flags, context).await,
         },
         Command::CheckConfig(flags) => check_config::run(&flags, context),
-        Command::Cluster { command: ClusterCommand::Show(flags) } => {
-            cluster::run(&flags, context).await
-        }
+        Command::Cluster { command } => match command {
+            ClusterCommand::Show(flags) => cluster::run(&flags, context).await,
+            ClusterCommand::Credentials => cluster::credentials::run(context).await,
+            ClusterCommand::Forget { name } => cluster::forget::run(&name, context).await,
+        },
         Command::Config { command } => match command {
             ConfigCommand::Show => config::show::run(context).await,
             ConfigCommand::Reload => config::reload::run(context).await,

@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
-use tocsin_service::certificate;
+use tocsin_service::certificate::{self, Expiry};
 use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::trust::{Clients, RefusedHandshakes, Servers};
 use tokio::net::TcpStream;
@@ -30,7 +30,7 @@ const BESIDE: [&str; 4] = ["issuer", "key", "ocsp", "sctl"];
 /// Certificate files of an address, each with the file of its key. A directory stands for all certificates in it.
 /// # Errors
 /// [`TlsError::Directory`] when one cannot be read.
-pub(crate) fn files(options: &TlsBind) -> Result<Vec<(PathBuf, PathBuf)>, TlsError> {
+fn files(options: &TlsBind) -> Result<Vec<(PathBuf, PathBuf)>, TlsError> {
     let first = (options.certificate.clone(), options.key.clone());
     let mut files = Vec::new();
     for (certificate, key) in std::iter::once(first).chain(options.more.iter().cloned()) {
@@ -67,6 +67,7 @@ pub(crate) struct TlsListener {
     pub acceptor: TlsAcceptor,
     /// Header that sends the identity of the client certificate to the server.
     pub client_header: Option<String>,
+    pub expiries: Arc<[Expiry]>,
 }
 
 struct Certificate {
@@ -74,6 +75,7 @@ struct Certificate {
     leaf: CertificateDer<'static>,
     /// The common name of an X.509 v1 certificate, which has no other names.
     v1_name: Option<String>,
+    expiry: Option<Expiry>,
 }
 
 impl Certificate {
@@ -84,7 +86,7 @@ impl Certificate {
 
         let leaf = key.end_entity_cert()?.clone().into_owned();
         let v1_name = certificate::common_name(&leaf).filter(|_| certificate::is_v1(&leaf));
-        Ok(Certificate { key: Arc::new(key), leaf, v1_name })
+        Ok(Certificate { key: Arc::new(key), leaf, v1_name, expiry: pem.expiry() })
     }
 
     fn fits(&self, name: &ServerName<'_>) -> bool {
@@ -139,13 +141,14 @@ pub(crate) fn listener(options: &TlsBind, http2: bool) -> Result<TlsListener, Tl
     if all.is_empty() {
         return Err(rustls::Error::NoCertificatesPresented.into());
     }
+    let expiries = all.iter().filter_map(|certificate| certificate.expiry.clone()).collect();
     let mut config = builder.with_cert_resolver(Arc::new(ByName(all)));
     config.alpn_protocols = match http2 {
         true => vec![b"h2".to_vec(), b"http/1.1".to_vec()],
         false => vec![b"http/1.1".to_vec()],
     };
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    Ok(TlsListener { acceptor, client_header: options.client_header.clone() })
+    Ok(TlsListener { acceptor, client_header: options.client_header.clone(), expiries })
 }
 
 /// Accepts a TLS connection.
@@ -174,6 +177,8 @@ pub(crate) struct TlsClient {
     pub connector: TlsConnector,
     /// Name that its certificate must have.
     pub name: ServerName<'static>,
+    /// The expiry of the balancer's client certificate.
+    pub expiry: Option<Expiry>,
 }
 
 impl std::fmt::Debug for TlsClient {
@@ -199,12 +204,14 @@ pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, Tl
         (None, true) => Servers::known_to_system(provider()),
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(servers));
+    let mut expiry = None;
     let config = match (&options.certificate, &options.key) {
         (Some(certificate), Some(path)) => {
             let own = Pem::read(certificate)?.with_key(&Pem::read(path)?)?;
+            expiry = Expiry::of(&certificate.to_string_lossy(), &own.cert);
             builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
         }
         _ => builder.with_no_client_auth(),
     };
-    Ok(TlsClient { connector: TlsConnector::from(Arc::new(config)), name })
+    Ok(TlsClient { connector: TlsConnector::from(Arc::new(config)), name, expiry })
 }

@@ -4,6 +4,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
+use tocsin_service::certificate::Expiry;
+
 use crate::backend::Backend;
 use crate::backend::stats::Counters;
 use crate::config::{BasicAuth, BindOptions, Config, FrontendOptions, TlsBind};
@@ -219,6 +221,17 @@ impl Topology {
             added.extend(names.map(|name| format!("{}/{name}", backend.options.name)));
         }
         added
+    }
+
+    /// The certificates in use: on frontends, on the stats listener and towards servers.
+    pub(crate) fn certificate_expiries(&self) -> Vec<Expiry> {
+        let binds = self.frontends.iter().flat_map(|frontend| frontend.binds.iter());
+        let listeners = binds.chain(self.stats_binds.iter()).filter_map(|bind| bind.tls.as_ref());
+        let served = listeners.flat_map(|listener| listener.expiries.iter().cloned());
+
+        let servers = self.backends.iter().flat_map(|backend| &backend.servers);
+        let presented = servers.filter_map(|server| server.tls().ok()??.expiry.clone());
+        Expiry::by_file(served.chain(presented).collect())
     }
 
     /// What a frontend has become, as the state they share tells; None if it is no more.

@@ -1,50 +1,41 @@
 //! Fields of certificates that rustls does not show: validity, names and key. Verifies nothing.
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
-use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use rustls::server::ParsedCertificate;
 use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_NIST_EC_P521, OID_SIG_ED25519};
 use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 use x509_parser::public_key::PublicKey;
 
-use crate::yaml::{self, Kind, Node};
-
 /// Name of the metric; its label is `file`, its value seconds since 1970.
 pub const EXPIRY_METRIC: &str = "tocsin_certificate_expiry_timestamp_seconds";
 
-/// The files that a `web.yml` or a cluster's TLS file names by `cert_file`, from the folder it is in.
-#[must_use]
-pub fn named_in(config: &Path) -> Vec<PathBuf> {
-    let text = std::fs::read_to_string(config).unwrap_or_default();
-    let mut names = Vec::new();
-    if let Ok(document) = yaml::parse(&text, "") {
-        document.root().into_iter().for_each(|root| collect(root, &mut names));
-    }
-    let folder = config.parent().unwrap_or(Path::new(""));
-    names.iter().map(|name| folder.join(name)).collect()
+/// When a loaded certificate expires.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Expiry {
+    /// The file, or the setting, that the certificate was loaded from.
+    pub file: String,
+    /// The end of its validity.
+    pub at: Timestamp,
 }
 
-fn collect(node: &Node, names: &mut Vec<String>) {
-    let Kind::Map(entries) = node.kind() else { return };
-    for entry in entries.iter() {
-        match entry.value.kind() {
-            Kind::Scalar(name) if entry.key.text() == "cert_file" => {
-                names.push(name.text().to_owned());
-            }
-            _ => collect(&entry.value, names),
-        }
+impl Expiry {
+    /// The earliest expiry in a chain.
+    #[must_use]
+    pub fn of(file: &str, chain: &[CertificateDer<'_>]) -> Option<Self> {
+        let at = chain.iter().filter_map(|certificate| Some(validity(certificate)?.1)).min()?;
+        Some(Self { file: file.to_owned(), at })
     }
-}
 
-/// The earliest end of the certificates in a PEM file; `None` if there is none that can be read.
-#[must_use]
-pub fn expiry(file: &Path) -> Option<Timestamp> {
-    let certificates = CertificateDer::pem_file_iter(file).ok()?;
-    certificates.filter_map(|certificate| Some(validity(&certificate.ok()?)?.1)).min()
+    /// Sorts by file and keeps the earliest expiry of each.
+    #[must_use]
+    pub fn by_file(mut all: Vec<Self>) -> Vec<Self> {
+        all.sort();
+        all.dedup_by(|later, first| later.file == first.file);
+        all
+    }
 }
 
 /// The key types that work for every purpose.
@@ -147,16 +138,11 @@ mod tests {
 
     #[track_caller]
     fn check(year: i32, expected: &str) {
-        let folder = tempfile::tempdir().unwrap();
         let mut params = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(year, 3, 4);
         let key = rcgen::KeyPair::generate().unwrap();
-        let pem = params.self_signed(&key).unwrap().pem();
-        std::fs::write(folder.path().join("c.pem"), pem).unwrap();
-        let config = folder.path().join("web.yml");
-        std::fs::write(&config, "tls_server_config: {cert_file: c.pem, key_file: k}\n").unwrap();
-        let [file] = &named_in(&config)[..] else { panic!("one file") };
-        assert_eq!(expiry(file).unwrap().to_string(), expected);
+        let chain = [params.self_signed(&key).unwrap().into()];
+        assert_eq!(Expiry::of("c.pem", &chain).unwrap().at.to_string(), expected);
     }
 
     #[test]
@@ -169,7 +155,7 @@ mod tests {
     fn other_bytes_have_no_validity() {
         assert_eq!(validity(b""), None);
         assert_eq!(validity(&[0x30, 0x84, 0xff, 0xff, 0xff, 0xff, 1]), None);
-        assert_eq!(expiry(Path::new("/nowhere")), None);
+        assert_eq!(Expiry::of("c.pem", &[]), None);
     }
 
     fn certificate(name: &str) -> Vec<u8> {

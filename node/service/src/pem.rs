@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
-use crate::certificate::{self, SUPPORTED_KEYS};
+use crate::certificate::{self, Expiry, SUPPORTED_KEYS};
 use crate::secret::Secret;
 
 /// A text in PEM form.
@@ -99,6 +99,12 @@ impl Pem {
         let all = all.collect::<Result<Vec<_>, _>>();
         let all = all.map_err(|source| self.format("certificate", source))?;
         if all.is_empty() { Err(PemError::Empty(self.place.clone())) } else { Ok(all) }
+    }
+
+    /// The earliest expiry of the certificates.
+    #[must_use]
+    pub fn expiry(&self) -> Option<Expiry> {
+        Expiry::of(&self.place, &self.certificates().ok()?)
     }
 
     /// All certificates, each checked to be usable as a trust anchor.

@@ -2,6 +2,7 @@
 
 mod acknowledgements;
 mod alerts;
+mod cluster;
 mod error;
 mod filter;
 mod groups;
@@ -72,6 +73,12 @@ routes! { |app, request, body|
     "/api/v2/reload": ["api", "v2", "reload"] => {
         POST: Admin => Ok(reload::all(app, request).await),
     }
+    "/api/v2/cluster/credentials": ["api", "v2", "cluster", "credentials"] => {
+        GET: Viewer => Ok(cluster::credentials(app)),
+    }
+    "/api/v2/cluster/forget": ["api", "v2", "cluster", "forget"] => {
+        POST: Admin => cluster::forget(app, request).await,
+    }
     "/api/v2/silences": ["api", "v2", "silences"] => {
         GET: Viewer => silences::list(app, request.query, request.now),
         POST: Responder => silences::post(app, request, body).await,
@@ -129,7 +136,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 16);
+        assert_eq!(paths.len(), 18);
     }
 
     #[test]

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use http::Method;
 use jiff::Timestamp;
-use tocsin_service::web::{BasicLogin, BodyBudget, Peer};
+use tocsin_service::certificate::Expiry;
+use tocsin_service::web::{BasicLogin, BodyBudget, Gate, Peer};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -26,11 +27,13 @@ pub(crate) struct App {
     pub(crate) bodies: BodyBudget,
     /// Open event streams of pages.
     pub(crate) streams: Streams,
+    /// TLS and users of `web.yml`.
+    pub(crate) gate: Option<Arc<Gate>>,
 }
 
 impl App {
     /// The prefix is that of the external URL unless given. `stop` ends the streams of events.
-    pub(crate) fn new(engine: Handle, stop: CancellationToken) -> Self {
+    pub(crate) fn new(engine: Handle, gate: Option<Arc<Gate>>, stop: CancellationToken) -> Self {
         let prefix = match &engine.options().web_route_prefix {
             Some(prefix) => prefix.clone(),
             None => url::Url::parse(engine.external_url())
@@ -47,8 +50,16 @@ impl App {
             stalls: Stalls::default(),
             bodies: BodyBudget::new(engine.options().memory.bodies()),
             streams: Streams::new(stop),
+            gate,
             engine,
         }
+    }
+
+    /// The certificates in use on the web port and the cluster port, and the cluster's authorities.
+    pub(crate) fn certificate_expiries(&self) -> Vec<Expiry> {
+        let mut expiries = self.engine.cluster().credentials().expiries;
+        expiries.extend(self.gate.as_ref().and_then(|gate| gate.expiry()));
+        Expiry::by_file(expiries)
     }
 }
 

@@ -23,9 +23,11 @@ fn parts(root: &Section<'_>, directory: &Path) -> Certificates {
     match root.section("tls_server_config") {
         None => root.mistake("missing 'tls_server_config' entry in the TLS configuration"),
         Some(server) => {
-            certificates.server_cert = pem(&server, "cert", "cert_file", directory);
-            certificates.server_key = pem(&server, "key", "key_file", directory);
-            certificates.server_client_ca = pem(&server, "client_ca", "client_ca_file", directory);
+            (certificates.server_cert, certificates.files.server_cert) =
+                pem(&server, "cert", "cert_file", directory);
+            certificates.server_key = pem(&server, "key", "key_file", directory).0;
+            (certificates.server_client_ca, certificates.files.server_client_ca) =
+                pem(&server, "client_ca", "client_ca_file", directory);
             needed(&server, &certificates.server_cert, "cert", "cert_file");
             needed(&server, &certificates.server_key, "key", "key_file");
             certificates.client_allowed_sans = server.texts("client_allowed_sans");
@@ -35,9 +37,11 @@ fn parts(root: &Section<'_>, directory: &Path) -> Certificates {
     match root.section("tls_client_config") {
         None => root.mistake("missing 'tls_client_config' entry in the TLS configuration"),
         Some(client) => {
-            certificates.client_ca = pem(&client, "ca", "ca_file", directory);
-            certificates.client_cert = pem(&client, "cert", "cert_file", directory);
-            certificates.client_key = pem(&client, "key", "key_file", directory);
+            (certificates.client_ca, certificates.files.client_ca) =
+                pem(&client, "ca", "ca_file", directory);
+            (certificates.client_cert, certificates.files.client_cert) =
+                pem(&client, "cert", "cert_file", directory);
+            certificates.client_key = pem(&client, "key", "key_file", directory).0;
             certificates.client_server_name = client.text_or("server_name", "");
             certificates.client_skip_verify = client.bool_or("insecure_skip_verify", false);
             versions(&client);
@@ -49,23 +53,29 @@ fn parts(root: &Section<'_>, directory: &Path) -> Certificates {
     certificates
 }
 
-/// Reads a PEM text, inline or from a file.
-fn pem(section: &Section<'_>, key: &'static str, file_key: &'static str, home: &Path) -> String {
+/// Reads a PEM text, inline or from a file. Also returns the name of the file or the key.
+fn pem(
+    section: &Section<'_>,
+    key: &'static str,
+    file_key: &'static str,
+    home: &Path,
+) -> (String, String) {
     let inline = section.text_or(key, "");
-    let Some(field) = section.given(file_key) else { return inline };
+    let Some(field) = section.given(file_key) else { return (inline, format!("cluster {key}")) };
     let name = field.text().unwrap_or_default();
     if name.is_empty() {
-        return inline;
+        return (inline, format!("cluster {key}"));
     }
     if !inline.is_empty() {
         field.mistake(format!("at most one of {key} & {file_key} must be configured"));
-        return inline;
+        return (inline, format!("cluster {key}"));
     }
     let path = rebase(home, &name);
-    std::fs::read_to_string(&path).unwrap_or_else(|error| {
+    let text = std::fs::read_to_string(&path).unwrap_or_else(|error| {
         field.mistake(format!("open {}: {}", path.display(), reason(&error)));
         "unreadable".to_owned()
-    })
+    });
+    (text, path.display().to_string())
 }
 
 fn needed(section: &Section<'_>, text: &str, key: &'static str, file_key: &'static str) {

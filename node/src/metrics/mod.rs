@@ -6,7 +6,6 @@ mod engine;
 mod process;
 
 use std::{
-    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -14,7 +13,7 @@ use std::{
 use http::{Method, StatusCode};
 use jiff::Timestamp;
 use tocsin_cluster::{ClusterFacts, View};
-use tocsin_service::certificate;
+use tocsin_service::certificate::{self, Expiry};
 use tocsin_service::metrics::{
     Counter, DEFAULT_SECONDS, Family, Format, Gauge, Histogram, Registry,
 };
@@ -52,8 +51,6 @@ pub(crate) struct Metrics {
     cluster: ClusterMetrics,
     process: ProcessMetrics,
     certificates: Arc<Family<Gauge>>,
-    /// The files that may name certificates.
-    tls_files: Vec<PathBuf>,
 }
 
 /// The histogram of a handler, a method and a status.
@@ -133,14 +130,9 @@ impl Metrics {
             process: ProcessMetrics::new(&registry),
             certificates: registry.gauges(
                 certificate::EXPIRY_METRIC,
-                "When the certificate of a file ends, in seconds since 1970.",
+                "When a certificate in use expires, in seconds since 1970.",
                 &["file"],
             ),
-            tls_files: [&options.web_config_file, &options.cluster.tls_config]
-                .into_iter()
-                .flatten()
-                .cloned()
-                .collect(),
             registry,
         }
     }
@@ -182,11 +174,18 @@ impl Metrics {
     }
 
     /// A scrape, as of now: the metrics with these names, or all if there are none.
-    pub(crate) fn render(&self, format: Format, names: &[&str], engine: &Handle) -> Vec<u8> {
+    pub(crate) fn render(
+        &self,
+        format: Format,
+        names: &[&str],
+        engine: &Handle,
+        expiries: Vec<Expiry>,
+    ) -> Vec<u8> {
         let cluster = engine.cluster();
         let config = engine.config();
         let snapshot = || Snapshot {
             totals: engine.totals(),
+            expiries,
             facts: cluster.facts(),
             view: cluster.view(),
             config_hash: config.file_hash,
@@ -213,17 +212,13 @@ impl Metrics {
         self.engine.show(snapshot);
         self.cluster.show(&snapshot.facts, &snapshot.view);
         self.process.show(snapshot.started_at);
-        self.show_certificates();
+        self.show_certificates(&snapshot.expiries);
     }
 
-    /// Reads the files at each scrape, since they may be replaced at any time.
-    fn show_certificates(&self) {
+    fn show_certificates(&self, expiries: &[Expiry]) {
         self.certificates.clear();
-        for file in self.tls_files.iter().flat_map(|config| certificate::named_in(config)) {
-            if let Some(end) = certificate::expiry(&file) {
-                #[expect(clippy::cast_precision_loss, reason = "seconds fit")]
-                self.certificates.with(&[&file.to_string_lossy()]).set(end.as_second() as f64);
-            }
+        for Expiry { file, at } in expiries {
+            self.certificates.with(&[file]).set(at.as_duration().as_secs_f64());
         }
     }
 }
@@ -231,6 +226,7 @@ impl Metrics {
 /// The state of all parts of the node at one time.
 struct Snapshot {
     totals: Totals,
+    expiries: Vec<Expiry>,
     facts: ClusterFacts,
     view: Arc<View>,
     /// Hash of the text of the file.

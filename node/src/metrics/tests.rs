@@ -20,6 +20,7 @@ fn snapshot() -> Snapshot {
     };
     Snapshot {
         totals,
+        expiries: Vec::new(),
         facts: ClusterFacts { peers: vec![peer()], ..ClusterFacts::default() },
         view: Arc::new(view),
         config_hash: 7,

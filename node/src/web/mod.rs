@@ -397,7 +397,7 @@ pub(crate) async fn serve(
     let listeners =
         listeners.into_iter().map(|listener| listen(listener, gate.as_deref(), access.is_some()));
     let listeners = listeners.collect::<Result<_, _>>()?;
-    let web = Web::new(App::new(engine, stop.clone()), access);
+    let web = Web::new(App::new(engine, gate.clone(), stop.clone()), access);
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
     let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
     on_ready();

@@ -20,7 +20,7 @@ pub enum SyncMode {
 }
 
 /// Whom a node trusts on its cluster port.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub enum Trust {
     /// Everybody who can reach the port: encrypted, not authenticated.
     #[default]
@@ -43,7 +43,7 @@ impl fmt::Debug for Trust {
 }
 
 /// The parts of a `--cluster.tls-config` file, as PEM texts.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Certificates {
     /// Certificate chain for incoming connections.
     pub server_cert: String,
@@ -63,6 +63,18 @@ pub struct Certificates {
     pub client_server_name: String,
     /// Whether dialled nodes may have any certificate.
     pub client_skip_verify: bool,
+    /// Where the certificates were read from.
+    pub files: CertificateFiles,
+}
+
+/// The file, or the setting, behind each field of [`Certificates`] with the same name.
+#[derive(Clone, Default, PartialEq, Eq)]
+#[expect(missing_docs, reason = "described in `Certificates`")]
+pub struct CertificateFiles {
+    pub server_cert: String,
+    pub server_client_ca: String,
+    pub client_cert: String,
+    pub client_ca: String,
 }
 
 /// Heading in `--help` for the flags that Alertmanager does not have.
@@ -78,7 +90,7 @@ pub struct Options {
     /// When a write counts as on disk.
     #[arg(skip)]
     pub sync: SyncMode,
-    /// What `tls_config` and `secret_file` name, read.
+    /// What `tls_config` and `secret_file` held at the start.
     #[arg(skip)]
     pub trust: Trust,
     /// Limit of the wait until all live peers have acknowledged a silence.

@@ -1,5 +1,7 @@
 //! State that all parts of a node's cluster share. Runs no loop and opens no socket.
 
+pub(crate) mod forget;
+mod keyring;
 pub(crate) mod net;
 mod refusals;
 mod rounds;

@@ -6,15 +6,16 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::keyring::Keyring;
 use super::refusals::Refusals;
 use super::rounds::Rounds;
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::wire::bridge::Bridge;
-use crate::wire::message::{ClaimAnswer, Message};
+use crate::wire::message::{ClaimAnswer, ForgetResponse, Message};
 use crate::wire::network::Network;
 use crate::wire::tls::Tls;
 
@@ -37,6 +38,10 @@ pub(crate) struct Net {
     /// Receivers of the answers to a claim, by the claim's id.
     pub(crate) answers: Mutex<HashMap<u64, mpsc::Sender<(String, ClaimAnswer)>>>,
     pub(crate) next_claim: AtomicU64,
+    /// Responses to requests to forget a member, with the name of the responding node.
+    pub(crate) forget_responses: broadcast::Sender<(String, ForgetResponse)>,
+    /// Addresses of forgotten members, until their dialers have ended.
+    pub(crate) forgotten: Mutex<HashSet<SocketAddr>>,
     /// Peers that did not answer a claim in time, and until when they count as slow.
     slow: Mutex<HashMap<String, Duration>>,
     /// Ends listening and dialling before this node leaves.
@@ -45,7 +50,7 @@ pub(crate) struct Net {
     /// This node has another address: gossip must say so.
     pub(crate) moved: Notify,
     pub(crate) bridge: OnceLock<Arc<Bridge>>,
-    tls: OnceLock<Tls>,
+    pub(super) keyring: Mutex<Keyring>,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) runtime: OnceLock<tokio::runtime::Handle>,
     /// Since when peers refuse this node because its name is in use.
@@ -67,12 +72,14 @@ impl Net {
             refusals: Mutex::default(),
             answers: Mutex::default(),
             next_claim: AtomicU64::new(1),
+            forget_responses: broadcast::Sender::new(64),
+            forgotten: Mutex::default(),
             slow: Mutex::default(),
             closing: CancellationToken::new(),
             leave_acks: Notify::new(),
             moved: Notify::new(),
             bridge: OnceLock::new(),
-            tls: OnceLock::new(),
+            keyring: Mutex::default(),
             runtime: OnceLock::new(),
             name_in_use: Mutex::default(),
             fatal: watch::Sender::new(false),
@@ -112,15 +119,9 @@ impl Net {
         lock(&self.own).contains(&address)
     }
 
-    /// Set once, before anything is dialled or accepted.
-    pub(crate) fn set_tls(&self, tls: Tls) {
-        // A second call changes nothing.
-        let _ = self.tls.set(tls);
-    }
-
     /// `None` on a simulated network, which needs no TLS.
-    pub(crate) fn tls(&self) -> std::io::Result<Option<&Tls>> {
-        match self.tls.get() {
+    pub(crate) fn tls(&self) -> std::io::Result<Option<Arc<Tls>>> {
+        match lock(&self.keyring).tls.clone() {
             None if self.network.is_open() => Err(std::io::ErrorKind::NotConnected.into()),
             tls => Ok(tls),
         }

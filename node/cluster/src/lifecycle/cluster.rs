@@ -1,5 +1,6 @@
 //! The handle that the rest of the node uses: records, members, claims.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +12,11 @@ use tracing::warn;
 use crate::base::clocks::Clocks;
 use crate::base::error::ClusterError;
 use crate::base::mono;
-use crate::base::options::Options;
+use crate::base::options::{Options, Trust};
 use crate::base::record::{Kind, Record};
+use crate::core::forget::{ForgetError, ForgetResult};
 use crate::core::{Core, Replica};
+use crate::members::credentials::Credentials;
 use crate::members::metrics::ClusterFacts;
 use crate::members::owner::{self, Rank};
 use crate::members::view::{ConfigHash, Ready, View};
@@ -237,6 +240,25 @@ impl Cluster {
     #[must_use]
     pub fn facts(&self) -> ClusterFacts {
         self.core.facts()
+    }
+
+    /// Takes the current content of the credential files, or why they cannot be read. Invalid
+    /// credentials are reported in [`Credentials::error`], and the previous ones stay in use.
+    pub fn update_trust(&self, read: Result<Trust, String>) {
+        self.core.update_trust(read);
+    }
+
+    /// The credentials in use on the cluster port.
+    #[must_use]
+    pub fn credentials(&self) -> Credentials {
+        self.core.credentials()
+    }
+
+    /// Makes all nodes forget a dead member, given by name or address. Returns each node's result.
+    /// # Errors
+    /// When the member is unknown, or any node has heard it in the last five minutes.
+    pub async fn forget(&self, name: &str) -> Result<BTreeMap<String, ForgetResult>, ForgetError> {
+        self.core.forget_everywhere(name).await
     }
 
     /// This node's id.

@@ -7,3 +7,4 @@ pub(crate) mod facts;
 mod own_address;
 pub(crate) mod ready;
 pub(crate) mod start;
+mod stored_peers;

@@ -8,17 +8,16 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
-use super::{clock_check, own_address};
+use super::{clock_check, own_address, stored_peers};
 use crate::base::error::ClusterError;
 use crate::base::lock::lock;
 use crate::base::options::Trust;
 use crate::base::{address, mono};
 use crate::core::{Core, Replica};
-use crate::members::view::{Member, MemberState, Ready};
+use crate::members::view::{MemberState, Ready};
 use crate::mesh::{self, gossip};
 use crate::wire::bridge::Bridge;
 use crate::wire::network::Listener;
-use crate::wire::tls::Tls;
 
 /// A node without an answer of a configured peer becomes ready alone after this time.
 const ALONE_AFTER: Duration = Duration::from_secs(10);
@@ -55,7 +54,8 @@ pub(crate) async fn run(core: &Arc<Core>, started: oneshot::Sender<Result<(), Cl
     } else {
         None
     };
-    let stored = load_peers(core);
+    let stored = stored_peers::load(core);
+    lock(&core.members).stored.clone_from(&stored);
     let nobody = core.options.peers.is_empty() && stored.is_empty();
     if !network || nobody || core.options.settle_timeout.is_zero() {
         core.clock_checked.send_replace(true);
@@ -82,7 +82,7 @@ async fn listen(core: &Arc<Core>) -> Result<Box<dyn Listener>, ClusterError> {
         .ok_or_else(|| bad("--cluster.listen-address", &options.listen))?;
     let failed = |source| ClusterError::Listen { address: options.listen.clone(), source };
     if core.net.network.is_open() {
-        core.net.set_tls(Tls::new(&options.trust, &options.label)?);
+        core.load_trust(&options.trust)?;
     }
     let listener = core.net.network.listen(host, port).await.map_err(failed)?;
     let bound = listener.address().map_err(failed)?;
@@ -139,7 +139,7 @@ async fn join(
         () = resolve(core) => {}
         () = become_ready(core, begun) => {}
         () = sync_periodically(core) => {}
-        () = store_peers(core, stored) => {}
+        () = stored_peers::keep(core) => {}
     }
     accept.abort();
 }
@@ -433,52 +433,5 @@ async fn tick(core: &Core) {
         live.iter().for_each(|id| core.net.rounds.set_due(id));
         core.counts.ticked(now);
         core.ticks.send_modify(|ticks| *ticks += 1);
-    }
-}
-
-fn peers_file(core: &Core) -> Option<std::path::PathBuf> {
-    core.options.storage.as_deref().map(|path| path.join("tocsin").join("peers"))
-}
-
-/// Members and addresses that the previous run stored.
-fn load_peers(core: &Core) -> Vec<(String, SocketAddr)> {
-    let text = peers_file(core).and_then(|path| std::fs::read_to_string(path).ok());
-    let read = |line: &str| {
-        let (address, id) = line.split_once(' ')?;
-        Some((id.to_owned(), address.parse().ok()?)).filter(|(id, _)| *id != core.identity.id)
-    };
-    text.iter().flat_map(|text| text.lines()).filter_map(read).collect()
-}
-
-/// Stores the addresses of members for the next start, and of `former` ones until they are connected or forgotten.
-async fn store_peers(core: &Core, mut former: Vec<(String, SocketAddr)>) {
-    let mut view = core.view.subscribe();
-    let mut written = None;
-    let forget = core.started_at + core.options.reconnect_timeout;
-    loop {
-        if forget <= mono::now() {
-            former.clear();
-        }
-        let text: String = {
-            let view = view.borrow_and_update();
-            former.retain(|(id, _)| view.members.iter().all(|member| member.name != *id));
-            let there = |member: &&Member| !member.me && member.state != MemberState::Left;
-            let met = view.members.iter().filter(there);
-            let met = met.map(|member| format!("{} {}\n", member.address, member.name));
-            met.chain(former.iter().map(|(id, address)| format!("{address} {id}\n"))).collect()
-        };
-        if written.as_ref() != Some(&text)
-            && let Some(path) = peers_file(core)
-        {
-            written = Some(text.clone());
-            // On another thread: a hanging disk must not delay heartbeats. Without the file the next start knows only configured peers.
-            let replace = move || crate::store::replace(&path, text.as_bytes());
-            let _ = tocsin_service::host::spawn_blocking(replace).await;
-        }
-        tokio::select! {
-            changed = view.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(forget.saturating_sub(mono::now())), if !former.is_empty() => {}
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::credentials::CredentialDigests;
 use super::outage::Outage;
 use super::owner;
 use super::view::{ClusterStatus, ConfigHash, Member, MemberState, View};
@@ -24,6 +25,7 @@ pub(crate) struct Status {
     pub(crate) version: u64,
     pub(crate) ready: bool,
     pub(crate) leaving: bool,
+    pub(crate) credentials: Option<CredentialDigests>,
     pub(crate) config: Option<ConfigHash>,
     pub(crate) disk_failed: bool,
     pub(crate) outage: Outage,
@@ -80,7 +82,7 @@ pub(crate) struct Peer {
 
 /// An address that was configured or stored and belongs to no known member yet.
 #[derive(Clone, Debug, Default)]
-struct ExpectedAddress {
+pub(super) struct ExpectedAddress {
     /// The member that had it during the previous run.
     id: Option<String>,
     since: Duration,
@@ -103,9 +105,11 @@ pub(crate) struct Members {
     unreachable_after: Duration,
     forget_after: Duration,
     pub(crate) peers: BTreeMap<String, Peer>,
-    expected: BTreeMap<SocketAddr, ExpectedAddress>,
+    /// Members that the previous run stored and that have not connected since.
+    pub(crate) stored: Vec<(String, SocketAddr)>,
+    pub(super) expected: BTreeMap<SocketAddr, ExpectedAddress>,
     /// Configured names that have never resolved, with the time of the start.
-    unresolved: BTreeMap<String, Duration>,
+    pub(super) unresolved: BTreeMap<String, Duration>,
     next_line: u64,
     /// Ends of members that have restarted, for the next tick.
     restarted: Vec<StatusChange>,
@@ -120,6 +124,7 @@ impl Members {
             unreachable_after: unreachable,
             forget_after: forget,
             peers: BTreeMap::new(),
+            stored: Vec::new(),
             expected: BTreeMap::new(),
             unresolved: BTreeMap::new(),
             next_line: 0,
@@ -408,6 +413,14 @@ impl Peer {
             return wait * CLAIM_WAITS_MAX;
         }
         (self.worst_round_trip * 3).clamp(wait, wait * CLAIM_WAITS_MAX)
+    }
+
+    /// How long ago it was last heard; zero while it is connected.
+    pub(super) fn silent_for(&self, now: Duration) -> Duration {
+        if !self.lines.is_empty() {
+            return Duration::ZERO;
+        }
+        now.saturating_sub(self.last_ping.max(self.last_pong).unwrap_or(self.last_live))
     }
 
     fn has(&self, line: Line) -> bool {

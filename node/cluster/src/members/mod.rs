@@ -1,5 +1,7 @@
 //! Members of the cluster, their ranks and the cluster's counters. Opens no connection.
 
+pub(crate) mod credentials;
+pub(crate) mod forget;
 pub(crate) mod member;
 pub(crate) mod metrics;
 pub(crate) mod outage;

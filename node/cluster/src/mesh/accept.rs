@@ -106,7 +106,7 @@ struct Session {
 }
 
 async fn handshake(core: &Arc<Core>, io: Io, from: SocketAddr) -> io::Result<Option<Session>> {
-    let secured = network::secure_incoming(core.net.tls()?, io).await;
+    let secured = network::secure_incoming(core.net.tls()?.as_deref(), io).await;
     let Some(io) = secured.inspect_err(|error| note_untrusted(core, from, error))? else {
         reject(core, RejectCode::Unauthorised, &from.to_string());
         report_refusal(

@@ -70,6 +70,9 @@ fn take_answer(core: &Core, message: Message, peer: &member::PeerInfo) {
                 let _ = waiting.try_send((peer.id.clone(), answer));
             }
         }
+        Message::ForgetResponse(response) => {
+            let _timed_out = core.net.forget_responses.send((peer.id.clone(), response));
+        }
         Message::LeaveAck(_) => core.net.leave_acks.notify_one(),
         _ => core.counts.unknown_frames.inc(),
     }
@@ -100,6 +103,9 @@ pub(crate) async fn serve_incoming(
                 tx.send(Message::ClaimAnswer(answer)).await.map_err(closed)?;
             }
             Message::Release(release) => released(core, release, peer),
+            Message::Forget(request) => {
+                tx.send(Message::ForgetResponse(core.forget(&request))).await.map_err(closed)?;
+            }
             Message::Leave(_) => {
                 core.with_members(|members, _| members.left(&peer.id));
                 let ack = Message::LeaveAck(Leave::default());

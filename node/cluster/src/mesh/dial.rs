@@ -51,6 +51,7 @@ pub(crate) fn ensure(core: &Arc<Core>, address: SocketAddr, retry_now: bool) {
     if core.net.closing.is_cancelled() || core.net.is_own(address) {
         return;
     }
+    lock(&core.net.forgotten).remove(&address);
     let mut dialers = lock(&core.net.dialers);
     if let Some(dialer) = dialers.get(&address) {
         if retry_now {
@@ -143,6 +144,10 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
 
 /// Whether the address is obsolete: no longer configured or resolved, and its member is gone for too long or has moved.
 fn is_given_up(core: &Core, address: SocketAddr, known: Option<&String>, idle: Duration) -> bool {
+    if lock(&core.net.forgotten).remove(&address) {
+        return true;
+    }
+
     let seen = lock(&core.net.configured).get(&address).copied();
     let idle = seen.map_or(idle, |seen| idle.min(mono::now().saturating_sub(seen)));
     let text = address.to_string();
@@ -230,7 +235,7 @@ async fn handshake(
     io: Io,
     data: bool,
 ) -> Result<Opened, DialError> {
-    let secured = network::secure_outgoing(core.net.tls()?, io, address).await;
+    let secured = network::secure_outgoing(core.net.tls()?.as_deref(), io, address).await;
     let io = secured.inspect_err(|error| note_untrusted(core, address, error))?;
     let (read, mut writer) = tokio::io::split(io);
     let mut reader = FrameReader::new(read, HELLO_MAX);

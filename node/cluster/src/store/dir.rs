@@ -10,6 +10,9 @@ use tracing::warn;
 use super::snapshot::release_spare;
 use crate::base::error::StoreError;
 
+/// The members' addresses, which belong to the stored identity.
+pub(crate) const PEERS_FILE: &str = "peers";
+
 /// Holds the directory against a second process until dropped.
 #[derive(Debug)]
 pub(crate) struct Lock {
@@ -47,6 +50,8 @@ pub(crate) struct Identity {
     pub(crate) id: String,
     /// Rises with every start.
     pub(crate) generation: u64,
+    /// The directory was last used under another name, so it may be a copy from another cluster.
+    pub(crate) is_renamed: bool,
 }
 
 impl Identity {
@@ -63,7 +68,14 @@ impl Identity {
         let identity = Self {
             id: name.or(id).map_or_else(|| random_id(now_ms), str::to_owned),
             generation: now_ms.max(generation.saturating_add(1)),
+            is_renamed: name.zip(id).is_some_and(|(name, id)| name != id),
         };
+
+        // Before the new name is stored, or the start after a crash would adopt the peers.
+        if identity.is_renamed && fs::remove_file(dir.join(PEERS_FILE)).is_ok() {
+            warn!(stored = id, name, "the peer name has changed, discarding the stored peers");
+        }
+
         let text = format!("{}\n{}\n", identity.id, identity.generation);
         let stored = replace(&path, text.as_bytes()).or_else(|error| {
             if !cannot_grow(&error) {
@@ -84,7 +96,7 @@ impl Identity {
     /// An identity for this run only.
     pub(crate) fn unstored(name: Option<&str>, now_ms: u64) -> Self {
         let id = name.map_or_else(|| random_id(now_ms), str::to_owned);
-        Self { id, generation: now_ms.max(1) }
+        Self { id, generation: now_ms.max(1), is_renamed: false }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Storage for restarts: all records are in memory, and the disk is read only at start.
 
+pub mod backup;
 mod dir;
 mod load;
 mod log;
@@ -15,7 +16,7 @@ use tocsin_service::metrics::{Counter, Histogram, Registry};
 use crate::base::change::Change;
 use crate::base::record::Record;
 
-pub(crate) use dir::{Identity, Lock, replace};
+pub(crate) use dir::{Identity, Lock, PEERS_FILE, replace};
 pub(crate) use log::Log;
 
 /// When a notice is given.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 /// First bytes of every file. Format 2 has those of format 1, whose reader can open it: see `short.rs`.
 pub(crate) const MAGIC: &[u8; 8] = b"tocsin01";
 /// Bytes before an entry's batch.
-const HEAD: usize = 8;
+pub(super) const HEAD: usize = 8;
 /// No entry is longer; a greater length is damage.
 pub(super) const ENTRY_MAX: usize = 64 * 1024 * 1024;
 

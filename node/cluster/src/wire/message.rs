@@ -5,6 +5,7 @@ use prost::Message as _;
 
 use super::frame::Frame;
 use crate::base::record::{self, Kind, Record, Stamp};
+use crate::members::credentials::CredentialDigests;
 use crate::members::member::Status;
 use crate::members::outage::Outage;
 use crate::members::view::ConfigHash;
@@ -38,6 +39,8 @@ pub(crate) struct WireStatus {
     hold_first_start_ms: i64,
     #[prost(uint64, tag = "11")]
     ready_members: u64,
+    #[prost(message, optional, tag = "40")]
+    credentials: Option<CredentialDigests>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -274,6 +277,35 @@ pub(crate) struct Leave {
     pub(crate) reason: String,
 }
 
+/// Asks what a node knows of a member and, with `commit`, to forget the member.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Forget {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    /// The member's addresses, for nodes that never learned its name.
+    #[prost(string, repeated, tag = "3")]
+    pub(crate) addresses: Vec<String>,
+    #[prost(bool, tag = "4")]
+    pub(crate) commit: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct ForgetResponse {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    /// Empty if the member is unknown.
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) addresses: Vec<String>,
+    /// Set if the node refuses because it has heard the member recently.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) heard_seconds_ago: Option<u64>,
+    /// Whether `--cluster.peer` lists the member.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_configured: bool,
+}
+
 macro_rules! messages {
     ($($kind:literal => $name:ident($payload:ty)),+ $(,)?) => {
         /// Everything that is sent on a connection.
@@ -332,6 +364,8 @@ messages! {
     20 => SyncFingerprints(SyncFingerprints),
     21 => Want(Want),
     // 22 is reserved: release 36facf8 reads it as a response to a short record.
+    40 => Forget(Forget),
+    41 => ForgetResponse(ForgetResponse),
 }
 
 impl Message {
@@ -365,6 +399,7 @@ impl From<&Status> for WireStatus {
             version: status.version,
             ready: status.ready,
             leaving: status.leaving,
+            credentials: status.credentials.clone(),
             config: status.config.map(|config| config.hash),
             config_hlc: status.config.map_or(0, |config| config.loaded_hlc),
             disk_failed: status.disk_failed,
@@ -384,6 +419,7 @@ impl From<WireStatus> for Status {
             version: wire.version,
             ready: wire.ready,
             leaving: wire.leaving,
+            credentials: wire.credentials,
             config: wire.config.map(|hash| ConfigHash { hash, loaded_hlc }),
             disk_failed: wire.disk_failed,
             outage: Outage {

@@ -4,4 +4,6 @@ pub(crate) mod bridge;
 pub(crate) mod frame;
 pub(crate) mod message;
 pub(crate) mod network;
+mod revocable;
 pub(crate) mod tls;
+pub(crate) mod tls_summary;

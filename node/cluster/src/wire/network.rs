@@ -9,6 +9,7 @@ use tocsin_service::listen::listen_everywhere;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
+use super::revocable::Revocable;
 use super::tls::Tls;
 
 /// TCP ends a connection whose bytes stay unacknowledged for this long.
@@ -89,7 +90,7 @@ pub(crate) async fn secure_incoming(tls: Option<&Tls>, io: Io) -> io::Result<Opt
     let Some(tls) = tls else { return Ok(Some(io)) };
     let io = tls.acceptor.accept(io).await.map_err(explained)?;
     let allowed = tls.allows(io.get_ref().1.peer_certificates());
-    Ok(allowed.then(|| Box::new(io) as Io))
+    Ok(allowed.then(|| Box::new(Revocable::new(io, tls.replaced.clone())) as Io))
 }
 
 /// TLS on an outgoing stream.
@@ -100,7 +101,7 @@ pub(crate) async fn secure_outgoing(
 ) -> io::Result<Io> {
     let Some(tls) = tls else { return Ok(io) };
     let io = tls.connector.connect(tls.name_for(address.ip()), io).await;
-    Ok(Box::new(io.map_err(explained)?))
+    Ok(Box::new(Revocable::new(io.map_err(explained)?, tls.replaced.clone())))
 }
 
 /// One side has refused the certificate of the other.

@@ -15,7 +15,9 @@ use tocsin_service::certificate;
 use tocsin_service::pem::Pem;
 use tocsin_service::trust::{self, Peers, Servers};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_util::sync::CancellationToken;
 
+use super::tls_summary::TlsSummary;
 use crate::base::error::ClusterError;
 use crate::base::options::{Certificates, Trust};
 
@@ -25,6 +27,8 @@ const NODE_NAME: &str = "node.tocsin";
 const PUBLIC: &str = "tocsin public cluster key: encrypted, not authenticated";
 /// A shorter secret could be guessed from a certificate that anybody can fetch.
 const SECRET_BYTES_MIN: usize = 32;
+/// The byte order mark that some editors put before the first line of a file.
+const BOM: &[u8] = "\u{feff}".as_bytes();
 /// DER before the 32 bytes of an Ed25519 seed, PKCS #8 version 1 (RFC 8410).
 const ED25519_PKCS8: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
@@ -39,6 +43,9 @@ pub(crate) struct Tls {
     name: Option<ServerName<'static>>,
     /// Names, one of which certificates of dialling nodes must have; empty: any.
     allowed: Arc<Vec<ServerName<'static>>>,
+    pub(crate) summary: TlsSummary,
+    /// Cancelled when other credentials take over.
+    pub(crate) replaced: CancellationToken,
 }
 
 fn trust_error(error: impl std::fmt::Display) -> ClusterError {
@@ -55,7 +62,9 @@ impl Tls {
             Trust::Secrets(secrets) => {
                 let short = |secret: &String| secret.trim().len() < SECRET_BYTES_MIN;
                 if secrets.is_empty() || secrets.iter().any(short) {
-                    return Err(trust_error("a secret needs at least 32 bytes"));
+                    return Err(trust_error(
+                        "a secret needs at least 32 bytes: each line of --cluster.secret-file must hold one, from `tocsin secret new`",
+                    ));
                 }
                 let secrets: Vec<_> = secrets.iter().map(|text| text.trim().as_bytes()).collect();
                 Self::from_secrets(&secrets, label)
@@ -66,15 +75,20 @@ impl Tls {
 
     fn from_secrets(secrets: &[&[u8]], label: &str) -> Result<Self, ClusterError> {
         let mut roots = Vec::new();
-        let mut issuer = None;
+        let mut public_keys = Vec::new();
         for secret in secrets {
-            let key = ca_key(secret, label)?;
-            let params = ca_params();
-            let root = params.self_signed(&key).map_err(trust_error)?;
-            roots.push(root.der().clone());
-            issuer.get_or_insert_with(|| Issuer::new(params, key));
+            // Earlier releases take a byte order mark as part of the secret. A node therefore
+            // signs with the secret as written, and accepts both forms.
+            let bare = secret.strip_prefix(BOM).unwrap_or(secret);
+            let keys = [ca_key(bare, label)?, ca_key(&[BOM, bare].concat(), label)?];
+            for key in &keys {
+                roots.push(ca_params().self_signed(key).map_err(trust_error)?.into());
+            }
+            public_keys.push(keys[0].public_key_raw().to_vec());
         }
-        let issuer = issuer.ok_or_else(|| trust_error("no secret"))?;
+
+        let first = secrets.first().ok_or_else(|| trust_error("no secret"))?;
+        let issuer = Issuer::new(ca_params(), ca_key(first, label)?);
         let key = KeyPair::generate_for(&PKCS_ED25519).map_err(trust_error)?;
         let leaf = CertificateParams::new(vec![NODE_NAME.to_owned()]).map_err(trust_error)?;
         let leaf = leaf.signed_by(&key, &issuer).map_err(trust_error)?;
@@ -83,7 +97,7 @@ impl Tls {
         let name = ServerName::try_from(NODE_NAME).map_err(trust_error)?;
         let server = server(roots.clone(), chain.clone(), key())?;
         let client = client(signed_by(roots)?, chain, key())?;
-        Ok(Self::build(server, client, Some(name)))
+        Ok(Self::build(server, client, Some(name), TlsSummary::of_secrets(&public_keys)))
     }
 
     fn from_certificates(given: &Certificates) -> Result<Self, ClusterError> {
@@ -123,19 +137,23 @@ impl Tls {
         let allowed: Result<Vec<_>, _> =
             given.client_allowed_sans.iter().cloned().map(ServerName::try_from).collect();
         let allowed = allowed.map_err(trust_error)?;
-        Ok(Self { allowed: Arc::new(allowed), ..Self::build(server, client, name) })
+        let summary = TlsSummary::of_certificates(given);
+        Ok(Self { allowed: Arc::new(allowed), ..Self::build(server, client, name, summary) })
     }
 
     fn build(
         server: ServerConfig,
         client: ClientConfig,
         name: Option<ServerName<'static>>,
+        summary: TlsSummary,
     ) -> Self {
         Self {
             acceptor: TlsAcceptor::from(Arc::new(server)),
             connector: TlsConnector::from(Arc::new(client)),
             name,
             allowed: Arc::default(),
+            summary,
+            replaced: CancellationToken::new(),
         }
     }
 
@@ -171,7 +189,7 @@ fn check_own(section: &str, chain: &str, key: &str) -> Result<(), ClusterError> 
     Ok(())
 }
 
-fn provider() -> Arc<CryptoProvider> {
+pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
@@ -298,6 +316,12 @@ mod tests {
         assert!(!agree((&old, ""), (&new, "")).await);
     }
 
+    #[tokio::test]
+    async fn a_byte_order_mark_does_not_make_another_secret() {
+        let marked = secrets(&[&format!("\u{feff}{A}")]);
+        assert!(agree((&marked, ""), (&secrets(&[A]), "")).await);
+    }
+
     /// Certificates for `name` under one authority, as the two sections of a file would give them.
     fn certificates(name: &str, allowed: &[&str]) -> Trust {
         let authority = ca_key(b"authority of a test", "").unwrap();
@@ -315,7 +339,7 @@ mod tests {
             client_key: key.serialize_pem(),
             client_ca: root.pem(),
             client_server_name: "b.example".into(),
-            client_skip_verify: false,
+            ..Certificates::default()
         }))
     }
 

@@ -20,6 +20,7 @@ use super::{
     tls::{self, TlsError},
     users::{Passwords, credentials},
 };
+use crate::certificate::Expiry;
 use crate::mistake::Mistakes;
 
 /// From a failed reading to the next.
@@ -75,6 +76,18 @@ impl Gate {
     #[must_use]
     pub fn tls(&self) -> Option<Arc<ServerConfig>> {
         self.current().tls.clone()
+    }
+
+    /// The expiry of the certificate that the next handshake presents.
+    #[must_use]
+    pub fn expiry(&self) -> Option<Expiry> {
+        self.current().settings.tls.as_ref()?.certificate.expiry()
+    }
+
+    /// Whether the files have changed and are invalid, so that the previous ones stay in use.
+    #[must_use]
+    pub fn has_invalid_files(&self) -> bool {
+        self.current().failed.is_some()
     }
 
     /// Whether HTTP/2 is offered over TLS.

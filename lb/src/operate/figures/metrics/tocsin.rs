@@ -4,15 +4,13 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use tocsin_service::certificate;
+use tocsin_service::certificate::{EXPIRY_METRIC, Expiry};
 use tocsin_service::trust::RefusedHandshakes;
 
 use super::{escape_label, family, server_labels};
 use crate::backend::stats::{Time, Totals, bucket_end_us};
 use crate::backend::{Backend, Server};
-use crate::http::tls;
 use crate::state::Balancer;
-use crate::state::proxies::Frontend;
 
 /// The last label of a sample, empty for none, and its value.
 type Count = (&'static str, fn(&Totals) -> u64);
@@ -63,7 +61,7 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
     counters(out, &topology.backends);
     histograms(out, &topology.backends);
     peers(out, &topology.backends);
-    certificates(out, &topology.frontends);
+    certificates(out, &topology.certificate_expiries());
     family(out, RefusedHandshakes::METRIC, "counter", RefusedHandshakes::HELP);
     let _ = writeln!(out, "{} {}", RefusedHandshakes::METRIC, lb.admission.handshakes.count());
     for (name, kind, value, help) in [
@@ -119,25 +117,15 @@ fn counters(out: &mut String, backends: &[Arc<Backend>]) {
     }
 }
 
-/// When the certificates of the frontends end. They are read at each scrape, since a file may be replaced at any time.
-fn certificates(out: &mut String, frontends: &[Arc<Frontend>]) {
-    let offers = frontends.iter().flat_map(|f| {
-        f.options.bind.iter().filter_map(|b| b.tls.as_ref().or(f.options.tls.as_ref()))
-    });
-    let files = offers.flat_map(|options| tls::files(options).unwrap_or_default());
-    let mut seen = Vec::new();
-    for (file, _) in files {
-        let Some(end) = certificate::expiry(&file).filter(|_| !seen.contains(&file)) else {
-            continue;
-        };
-        if seen.is_empty() {
-            let help = "When the certificate ends, in seconds since 1970.";
-            family(out, certificate::EXPIRY_METRIC, "gauge", help);
-        }
-        let name = escape_label(&file.to_string_lossy());
+fn certificates(out: &mut String, expiries: &[Expiry]) {
+    if !expiries.is_empty() {
+        let help = "When a certificate in use expires, in seconds since 1970.";
+        family(out, EXPIRY_METRIC, "gauge", help);
+    }
+
+    for Expiry { file, at } in expiries {
         let _ =
-            writeln!(out, "{}{{file=\"{name}\"}} {}", certificate::EXPIRY_METRIC, end.as_second());
-        seen.push(file);
+            writeln!(out, "{EXPIRY_METRIC}{{file=\"{}\"}} {}", escape_label(file), at.as_second());
     }
 }
 
