@@ -58,6 +58,9 @@ pub enum LbError {
     /// The running balancer did not hand over.
     #[error("{0}")]
     Handover(String),
+    /// Why `tocsin-setup` cannot make its changes.
+    #[error("{0}")]
+    Setup(String),
     /// Why the admin token cannot be printed.
     #[error("no token: {0}")]
     NoToken(String),

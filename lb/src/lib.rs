@@ -11,7 +11,7 @@
 //! | `state` | what all threads share, and what operators change in it |
 //! | `sockets`, `log` | listening sockets; the access log |
 //! | `backend` | servers: who is up, whose turn it is, idle connections, counts |
-//! | `http`, `convert` | connections, headers, TLS; `haproxy.cfg` into `lb.yml` |
+//! | `http`, `convert`, `setup` | connections, headers, TLS; `haproxy.cfg` into `lb.yml`; edits of `lb.yml` |
 //! | `config` | `lb.yml` and the flags |
 //! | `error`, `text` | for all |
 
@@ -27,6 +27,7 @@ mod log;
 mod operate;
 mod process;
 mod proxy;
+mod setup;
 mod sockets;
 mod state;
 mod text;
@@ -53,6 +54,14 @@ pub fn run(flags: Flags) -> Result<(), LbError> {
             let admin_socket = admin_socket.or(flags.admin_socket);
             let config = read(&Flags { config_file, admin_socket, ..Flags::default() })?;
             return print(&mut std::io::stdout(), &format!("{}\n", running::token(&config)?));
+        }
+        Some(Action::State) => {
+            return print(&mut std::io::stdout(), &running::server_state(&read(&flags)?)?);
+        }
+        Some(Action::Setup(wanted)) => {
+            let (text, changes) = setup::run(&wanted)?;
+            print(&mut std::io::stderr(), &changes)?;
+            return print(&mut std::io::stdout(), &text);
         }
         None => {}
     }

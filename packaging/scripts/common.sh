@@ -3,12 +3,22 @@
 # Whether there is a systemd to talk to: not in a chroot, not while an image is built.
 manager() { [ -d /run/systemd/system ]; }
 
+# A balancer of a release without a state file has its drained servers only in memory.
+save_server_state() {
+    [ ! -e /var/lib/tocsin-lb ] || return 0
+    servers=$(tocsin lb --config.file=/etc/tocsin/lb.yml state) &&
+        mkdir -m 750 /var/lib/tocsin-lb &&
+        printf '%s\n' "$servers" >/var/lib/tocsin-lb/servers.state &&
+        chown tocsin:tocsin /var/lib/tocsin-lb/servers.state /var/lib/tocsin-lb
+}
+
 # After an upgrade: what ran runs the new program, unless that would end it. To reload, a unit has its files checked first.
 restart_what_ran() {
     manager || return 0
     systemctl daemon-reload || true
     for unit in tocsin-node tocsin-lb; do
         systemctl is-active --quiet "$unit.service" || continue
+        [ "$unit" != tocsin-lb ] || save_server_state || echo "warning: drained servers will be in use again" >&2
         if systemctl reload "$unit.service"; then
             systemctl restart "$unit.service" || echo "warning: $unit did not restart: journalctl -u $unit" >&2
         else

@@ -77,7 +77,7 @@ const FLOORS: [(&str, Floors); 3] = [
         &[
             &["error", "text"],
             &["config"],
-            &["http", "convert"],
+            &["http", "convert", "setup"],
             &["backend"],
             &["sockets", "log"],
             &["state"],

@@ -101,6 +101,9 @@ pub fn from_flags(mut config: Config, flags: &Flags) -> Result<Config, Mistakes>
     config.global.threads = flags.threads.unwrap_or(config.global.threads);
     config.global.daemon |= flags.daemon;
     config.global.pid_file = flags.pid_file.clone().or(config.global.pid_file);
+    if let Some(path) = &flags.server_state_file {
+        config.global.server_state_file = (!path.is_empty()).then(|| path.into());
+    }
     let mistakes = mistakes(&config, flags);
     if mistakes.is_empty() { Ok(config) } else { Err(Mistakes::new(mistakes)) }
 }

@@ -21,6 +21,40 @@ pub enum Action {
         #[arg(long = "admin.socket", value_name = "PATH")]
         admin_socket: Option<String>,
     },
+    /// Print `show servers state` of the running balancer; used by package upgrades
+    #[command(hide = true)]
+    State,
+    /// Print a lb.yml with other servers or addresses; used by tocsin-setup
+    #[command(hide = true)]
+    Setup(SetupFlags),
+}
+
+/// Flags of `tocsin lb setup`. Settings that they do not name stay as they are.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct SetupFlags {
+    /// The present lb.yml, which may be missing
+    pub file: PathBuf,
+    /// Only print the file's addresses and stats users, as KEY=VALUE lines
+    #[arg(long)]
+    pub describe: bool,
+    /// A node to balance over (repeatable)
+    #[arg(long = "peer", value_name = "HOST:PORT")]
+    pub peers: Vec<String>,
+    /// The host in the frontend's first address
+    #[arg(long, value_name = "IP")]
+    pub listen_address: Option<String>,
+    /// The port in the frontend's first address
+    #[arg(long, value_name = "N")]
+    pub listen_port: Option<u16>,
+    /// The host in the stats page's first address
+    #[arg(long, value_name = "IP")]
+    pub stats_listen: Option<String>,
+    /// The port in the stats page's first address
+    #[arg(long, value_name = "N")]
+    pub stats_port: Option<u16>,
+    /// A user to add to the stats page, with the password on standard input
+    #[arg(long, value_name = "NAME")]
+    pub stats_user: Option<String>,
 }
 
 /// Flags of `tocsin lb`; `--backend` alone is a complete start.
@@ -71,6 +105,9 @@ pub struct Flags {
     /// File for the process id
     #[arg(long = "pid-file", value_name = "FILE")]
     pub pid_file: Option<PathBuf>,
+    /// File that keeps drain, maintenance and weights across restarts; empty: none
+    #[arg(long, value_name = "FILE", env = "TOCSIN_LB_SERVER_STATE_FILE")]
+    pub server_state_file: Option<String>,
 }
 
 impl Flags {

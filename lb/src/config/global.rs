@@ -16,6 +16,8 @@ pub struct Global {
     pub daemon: bool,
     /// File for the process id.
     pub pid_file: Option<PathBuf>,
+    /// File that keeps drain, maintenance and weights across restarts.
+    pub server_state_file: Option<PathBuf>,
     /// Who the process becomes once its sockets are bound, if it was started as root: a name or a number.
     pub user: Option<String>,
     /// Its group likewise.
@@ -37,6 +39,7 @@ impl Default for Global {
             threads: 0,
             daemon: false,
             pid_file: None,
+            server_state_file: None,
             user: None,
             group: None,
             chroot: None,
@@ -53,6 +56,7 @@ impl Global {
         keys.number("threads", &mut self.threads);
         keys.flag("daemon", &mut self.daemon);
         keys.path_or_none("pid_file", &mut self.pid_file);
+        keys.path_or_none("server_state_file", &mut self.server_state_file);
         keys.word_or_none("user", &mut self.user);
         keys.word_or_none("group", &mut self.group);
         keys.path_or_none("chroot", &mut self.chroot);

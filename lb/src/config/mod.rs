@@ -21,7 +21,7 @@ use keys::Keys;
 pub use back::{AlertMode, AlertOptions, BackendOptions, Balance, RetryOn};
 pub use check::{CheckMode, CheckOptions, InitialHealth, Observe, ObserveMode, OnError};
 pub use flag::{BadServer, ServerFlag, from_flags};
-pub use flags::{Action, Flags};
+pub use flags::{Action, Flags, SetupFlags};
 pub use front::{
     BasicAuth, BindOptions, ClientVerify, ForwardFor, FrontendOptions, Limits, TlsBind,
 };

@@ -80,6 +80,12 @@ pub enum AdminMode {
 const REALM: &str = "tocsin lb";
 
 impl StatsOptions {
+    /// Restricts the page to its users, and returns them.
+    pub(crate) fn require_login(&mut self) -> &mut BasicAuth {
+        self.users_only = true;
+        self.users.get_or_insert_with(|| BasicAuth::nobody(REALM))
+    }
+
     pub(super) fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.list("bind", &mut self.bind, BindOptions::read, BindOptions::show);
         keys.text("uri", &mut self.uri);

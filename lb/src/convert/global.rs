@@ -16,6 +16,8 @@ pub(super) struct GlobalSection {
     pub(super) tag: Option<String>,
     /// Where certificates without a directory are, and those of authorities.
     bases: [Option<String>; 2],
+    state_base: Option<String>,
+    state_file: Option<String>,
     /// Whether servers that do not say otherwise may have any certificate.
     pub(super) believes_servers: bool,
     /// Whether addresses that do not say otherwise offer TLS 1.3 alone.
@@ -24,7 +26,7 @@ pub(super) struct GlobalSection {
 }
 
 /// Settings for which there is no need here.
-const UNNEEDED: [&str; 38] = [
+const UNNEEDED: [&str; 36] = [
     "busy-polling",
     "close-spread-time",
     "cpu-map",
@@ -52,8 +54,6 @@ const UNNEEDED: [&str; 38] = [
     "profiling.tasks",
     "quiet",
     "resetenv",
-    "server-state-base",
-    "server-state-file",
     "set-dumpable",
     "setenv",
     "spread-checks",
@@ -86,6 +86,18 @@ impl GlobalSection {
             }
             ["log", target, rest @ ..] => self.logs.push(log(target, rest)?),
             ["log-tag", tag] => self.tag = Some((*tag).to_owned()),
+            ["server-state-base", base] => {
+                self.state_base = Some((*base).to_owned());
+                self.set_state_file();
+            }
+            ["server-state-file", file] => {
+                self.state_file = Some((*file).to_owned());
+                self.set_state_file();
+                return adapted(
+                    "the balancer writes the file itself; the packaged service uses \
+                     /var/lib/tocsin-lb/servers.state instead, so copy the file there",
+                );
+            }
             ["crt-base", base] => self.bases[0] = Some((*base).to_owned()),
             ["ca-base", base] => self.bases[1] = Some((*base).to_owned()),
             ["ssl-server-verify", word] => self.believes_servers = *word == "none",
@@ -119,6 +131,15 @@ impl GlobalSection {
             _ => return traffic("there is no such setting here"),
         }
         Ok(())
+    }
+
+    /// The base and the file may come in either order.
+    fn set_state_file(&mut self) {
+        const KEY: &str = "server_state_file";
+
+        let Some(file) = &self.state_file else { return };
+        self.values.retain(|(key, _)| *key != KEY);
+        self.values.push((KEY, below(self.state_base.as_deref(), file)));
     }
 
     /// The file of a certificate, as YAML.

@@ -138,7 +138,7 @@ pub(super) enum Admin {
 }
 
 /// Settings of a proxy for which there is no need here.
-const UNNEEDED: [&str; 24] = [
+const UNNEEDED: [&str; 23] = [
     "backlog",
     "capture",
     "clitcpka-cnt",
@@ -154,7 +154,6 @@ const UNNEEDED: [&str; 24] = [
     "hash-type",
     "id",
     "ignore-persist",
-    "load-server-state-from-file",
     "log-format",
     "log-format-sd",
     "log-tag",
@@ -220,6 +219,10 @@ impl Proxy {
         match words {
             ["disabled"] => self.is_disabled = true,
             ["enabled"] => self.is_disabled = false,
+            ["load-server-state-from-file", "global"] => {}
+            ["load-server-state-from-file" | "server-state-file-name", ..] => {
+                return harmless("global.server_state_file keeps the state of all backends");
+            }
             ["log", "global"] => self.logs_globally = true,
             ["log", target, rest @ ..] => self.logs.push(global::log(target, rest)?),
             ["no", "log"] => {

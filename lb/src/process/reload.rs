@@ -92,6 +92,7 @@ fn swap(lb: &Arc<Balancer>, config: Config, who: &str) -> Result<Vec<String>, Lb
     switch_socket(lb, &old.config, &topology.config, socket);
     lb.admission.freed.notify_waiters();
     lb.changed.notify_one();
+    lb.save_server_state();
     Ok(lb.warn_of_dropped(&old.added_servers(), who))
 }
 

@@ -97,10 +97,15 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
     let process = Process::new(flags, is_service, commands);
     let lb = Balancer::new(topology, process, workers, started, log, token);
     let lb = Arc::new(lb);
-    if let Some(known) = inherited.state() {
-        saved::restore(&lb, &known);
+    let handed_over = inherited.state();
+    if let Some(known) = &handed_over {
+        saved::restore(&lb, known);
     }
     resolve::all(lb.topology.load().backends.iter().map(|b| &*b.servers));
+    match handed_over {
+        Some(_) => lb.save_server_state(),
+        None => lb.load_server_state(),
+    }
     // Not earlier, so that a start that hangs can be ended; not later, since clients are served from here on.
     let stops = if is_service { signals::STOP } else { &[] };
     let signals = Signals { reload, hand_over, stop: Watched::new(stops, &control)? };

@@ -1,4 +1,4 @@
-//! Commands that ask the running balancer on its admin socket: `tocsin lb --upgrade` and `tocsin lb token`.
+//! Commands that ask the running balancer on its admin socket: `--upgrade`, `token` and `state`.
 
 use std::io::{ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -54,6 +54,15 @@ pub(crate) fn token(config: &Config) -> Result<String, LbError> {
         },
     };
     Err(LbError::NoToken(why))
+}
+
+/// The output of `show servers state`; empty without an admin socket.
+/// # Errors
+/// [`LbError::File`] when the balancer does not respond.
+pub(crate) fn server_state(config: &Config) -> Result<String, LbError> {
+    let Some(socket) = &config.admin_socket else { return Ok(String::new()) };
+    exchange(&socket.path, "show servers state")
+        .map_err(|source| LbError::File { path: socket.path.clone(), source })
 }
 
 fn exchange(path: &std::path::Path, command: &str) -> std::io::Result<String> {

@@ -119,6 +119,7 @@ impl Balancer {
             let text = format!("backend {} has no server available!", backend.options.name);
             self.event(Severity::Emergency, who, text);
         }
+        self.save_server_state();
         Ok(true)
     }
 
@@ -143,6 +144,7 @@ impl Balancer {
         let old = server.weight();
         server.set_weight(weight);
         backend.refresh(self.clock.now_ms());
+        self.save_server_state();
         let path = format!("{}/{}", backend.options.name, server.name());
         self.event(
             Severity::Notice,

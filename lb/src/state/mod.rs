@@ -9,6 +9,8 @@ pub(crate) mod load;
 pub(crate) mod process;
 pub(crate) mod proxies;
 pub(crate) mod saved;
+pub(crate) mod server_state;
+mod state_file;
 pub(crate) mod token;
 
 use std::collections::VecDeque;
@@ -38,6 +40,8 @@ pub(crate) struct Balancer {
     /// Frontends and backends.
     pub topology: ArcSwap<Topology>,
     changing: Mutex<()>,
+    /// Held while the server state file is written.
+    saving: Mutex<()>,
     /// Servers came or went: checks must follow.
     pub changed: Notify,
     pub clock: Clock,
@@ -99,6 +103,7 @@ impl Balancer {
             admission: Admission::new(topology.config.global.maxconn),
             topology: ArcSwap::from_pointee(topology),
             changing: Mutex::default(),
+            saving: Mutex::default(),
             changed: Notify::new(),
             clock: Clock::new(started),
             process,

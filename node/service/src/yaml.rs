@@ -1,10 +1,11 @@
-//! YAML with places, in the dialect of go-yaml v2 in strict mode. This file alone names the YAML crates.
+//! YAML with places, in the dialect of go-yaml v2 in strict mode. This module alone names the YAML crates.
 //!
 //! Two readers share the work. `saphyr-parser` gives events with places, of which the tree is built.
 //! `serde_yaml`, whose parser is libyaml as go-yaml's is, must accept the same document: what only the
 //! first one takes, upstream refuses. Only the first document of a text counts.
 //! libyaml is unsafe and unmaintained, so it reads only the operator's files.
 
+pub mod edit;
 mod file;
 mod repair;
 mod scalar;

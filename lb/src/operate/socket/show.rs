@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::commands::{session_id, unknown};
-use crate::backend::{AdminState, Backend};
+use crate::backend::Backend;
 use crate::config::{Level, word};
 use crate::operate::figures::export::{SCHEMA, csv, json, typed};
 use crate::operate::figures::info;
 use crate::operate::figures::rows::{all, hide};
-use crate::state::Balancer;
+use crate::state::{Balancer, server_state};
 
 /// Carries out `show` and returns its answer; `words` follow it.
 pub(super) fn show(lb: &Balancer, level: Level, words: &[&str]) -> String {
@@ -89,60 +89,9 @@ fn named_or_all(lb: &Balancer, name: Option<&str>) -> Option<Vec<Arc<Backend>>> 
     }
 }
 
-/// `show servers state`, version 1 of its format.
 fn servers_state(lb: &Balancer, name: Option<&str>) -> String {
     let Some(backends) = named_or_all(lb, name) else { return "Can't find backend.\n".to_owned() };
-    let mut out =
-        "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight \
-                   srv_iweight srv_time_since_last_change srv_check_status srv_check_result \
-                   srv_check_health srv_check_state srv_agent_state bk_f_forced_id srv_f_forced_id \
-                   srv_fqdn srv_port srvrecord srv_use_ssl srv_check_port srv_check_addr \
-                   srv_agent_addr srv_agent_port\n"
-            .to_owned();
-    let now_ms = lb.clock.now_ms();
-    for backend in &backends {
-        for server in &backend.servers {
-            let now = server.snapshot(now_ms);
-            let target = server.target();
-            let (host, port) = target.text.rsplit_once(':').unwrap_or((&target.text, "0"));
-            let address = target.address.map_or("-".to_owned(), |a| a.ip().to_string());
-            let op = match (now.up, now.throttle) {
-                _ if now.admin == AdminState::Maint => 0,
-                (false, _) => 0,
-                (true, Some(_)) => 1,
-                (true, None) => 2,
-            };
-            let admin = match (now.admin, server.options.disabled) {
-                (AdminState::Ready, _) => 0,
-                (AdminState::Maint, true) => 5,
-                (AdminState::Maint, false) => 1,
-                (AdminState::Drain, _) => 8,
-            };
-            let result = match now.result.status.passed() {
-                true => 3,
-                false if now.result.status.number() < 2 => 0,
-                false => 2,
-            };
-            let bits = [(now.checked, 2), (now.checks_on, 4), (now.admin == AdminState::Maint, 8)];
-            let state: u32 = bits.iter().filter(|(on, _)| *on).map(|(_, bit)| bit).sum();
-            let fqdn = if target.text.parse::<std::net::SocketAddr>().is_ok() { "-" } else { host };
-            let _ = writeln!(
-                out,
-                "{} {} {} {} {address} {op} {admin} {} {} {} {} {result} {} {state} 0 0 0 {fqdn} {port} - 0 \
-                 0 - - 0",
-                backend.id,
-                backend.options.name,
-                server.id,
-                server.name(),
-                server.weight(),
-                server.options.weight,
-                now.since_change_s,
-                now.result.status.number(),
-                now.health.value(),
-            );
-        }
-    }
-    out
+    server_state::text(&backends, lb.clock.now_ms())
 }
 
 fn servers_conn(lb: &Balancer, name: Option<&str>) -> String {

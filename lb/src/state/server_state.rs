@@ -1,0 +1,126 @@
+//! The text of `show servers state`, in version 1 of HAProxy's format.
+
+use std::sync::Arc;
+
+use crate::backend::{AdminState, Backend, Server};
+
+const HEADER: &str = "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state \
+    srv_uweight srv_iweight srv_time_since_last_change srv_check_status srv_check_result \
+    srv_check_health srv_check_state srv_agent_state bk_f_forced_id srv_f_forced_id srv_fqdn \
+    srv_port srvrecord srv_use_ssl srv_check_port srv_check_addr srv_agent_addr srv_agent_port\n";
+/// Later HAProxy releases appended columns to these.
+const COLUMNS_MIN: usize = 17;
+
+// Bits of `srv_admin_state`.
+const FORCED_MAINT: u32 = 1;
+const CONFIGURED_MAINT: u32 = 4;
+const FORCED_DRAIN: u32 = 8;
+
+pub(crate) fn text(backends: &[Arc<Backend>], now_ms: u64) -> String {
+    let mut text = HEADER.to_owned();
+    for backend in backends {
+        text.extend(backend.servers.iter().map(|server| line(backend, server, now_ms)));
+    }
+    text
+}
+
+fn line(backend: &Backend, server: &Server, now_ms: u64) -> String {
+    let target = server.target();
+    let (host, port) = target.text.rsplit_once(':').unwrap_or((&target.text, "0"));
+    let address = target.address.map_or("-".to_owned(), |address| address.ip().to_string());
+    let fqdn = if target.text.parse::<std::net::SocketAddr>().is_ok() { "-" } else { host };
+
+    let now = server.snapshot(now_ms);
+    let is_maint = now.admin == AdminState::Maint;
+    let op = match now.throttle {
+        _ if is_maint || !now.up => 0,
+        Some(_) => 1,
+        None => 2,
+    };
+    let admin = bits([
+        (is_maint, FORCED_MAINT),
+        (server.options.disabled, CONFIGURED_MAINT),
+        (now.admin == AdminState::Drain, FORCED_DRAIN),
+    ]);
+
+    let result = match now.result.status.passed() {
+        true => 3,
+        false if now.result.status.number() < 2 => 0,
+        false => 2,
+    };
+    let checks = bits([(now.checked, 2), (now.checks_on, 4), (is_maint, 8)]);
+
+    format!(
+        "{} {} {} {} {address} {op} {admin} {} {} {} {} {result} {} {checks} 0 0 0 {fqdn} {port} \
+         - {} 0 - - 0\n",
+        backend.id,
+        backend.options.name,
+        server.id,
+        server.name(),
+        server.weight(),
+        server.options.weight,
+        now.since_change_s,
+        now.result.status.number(),
+        now.health.value(),
+        u8::from(server.options.tls.is_some()),
+    )
+}
+
+fn bits(all: [(bool, u32); 3]) -> u32 {
+    all.iter().filter(|(is_set, _)| *is_set).map(|(_, bit)| bit).sum()
+}
+
+/// What operators have set for a server. Health and addresses are found anew after a start.
+pub(super) struct StoredServer {
+    /// `BACKEND/SERVER`.
+    pub path: String,
+    admin: u32,
+    weight: u32,
+    configured_weight: u32,
+}
+
+/// Each server of the text, or why its line cannot be used.
+pub(super) fn parse(text: &str) -> Vec<Result<StoredServer, String>> {
+    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    if let Some((number, _)) = lines.next().filter(|(_, version)| *version != "1") {
+        return vec![Err(format!("line {number}: expected the format version, 1"))];
+    }
+
+    let server = |(number, line)| {
+        StoredServer::parse(line)
+            .ok_or_else(|| format!("line {number}: expected a row of `show servers state`"))
+    };
+    lines.map(server).collect()
+}
+
+impl StoredServer {
+    fn parse(line: &str) -> Option<Self> {
+        let columns: Vec<_> = line.split_whitespace().collect();
+        let [_, backend, _, server, _, _, admin, weight, configured_weight, ..] =
+            columns.first_chunk::<COLUMNS_MIN>()?;
+
+        Some(Self {
+            path: format!("{backend}/{server}"),
+            admin: admin.parse().ok()?,
+            weight: weight.parse().ok().filter(|weight| *weight <= 256)?,
+            configured_weight: configured_weight.parse().ok()?,
+        })
+    }
+
+    /// A setting that the configuration has changed since takes precedence, as in a reload.
+    pub(super) fn apply(&self, server: &Server) {
+        if self.configured_weight == server.options.weight {
+            server.set_weight(self.weight);
+        }
+
+        let has = |bit| self.admin & bit != 0;
+        if has(CONFIGURED_MAINT) == server.options.disabled {
+            server.restore_admin(match (has(FORCED_MAINT), has(FORCED_DRAIN)) {
+                (true, _) => AdminState::Maint,
+                (false, true) => AdminState::Drain,
+                (false, false) => AdminState::Ready,
+            });
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Keeps drain, maintenance and weights across restarts. An unusable file only causes a warning.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::PoisonError;
+
+use tocsin_service::yaml;
+
+use super::{Balancer, server_state};
+
+/// Enough for a hundred thousand servers.
+const FILE_MAX_BYTES: u64 = 16 << 20;
+
+impl Balancer {
+    /// Applies the usable lines of the file. Call this before the first client is served.
+    pub(crate) fn load_server_state(&self) {
+        let Some(path) = self.state_file() else { return };
+        let lines = match read(&path) {
+            Ok(text) => server_state::parse(&text),
+            Err(error) => vec![Err(error.to_string())],
+        };
+
+        for stored in lines.iter().flatten() {
+            if let Ok((backend, server)) = self.server(&stored.path) {
+                stored.apply(&server);
+                backend.refresh(self.clock.now_ms());
+            }
+        }
+
+        match lines.into_iter().find_map(Result::err) {
+            // The file stays for inspection until the next change.
+            Some(why) => self.warn_of_state_file(format!(
+                "cannot use the server state file {}: {why}; drained servers may be in use again",
+                path.display()
+            )),
+            // Reveals a directory that is not writable before anybody relies on it.
+            None => self.save_server_state(),
+        }
+    }
+
+    /// Returns once the state is on disk, so that a confirmed change survives a crash.
+    pub(crate) fn save_server_state(&self) {
+        let is_owner = !self.process.handed_over.is_cancelled();
+        let Some(path) = self.state_file().filter(|_| is_owner) else { return };
+
+        let _one_at_a_time = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = server_state::text(&self.topology.load().backends, self.clock.now_ms());
+        if let Err(error) = replace(&path, &text) {
+            self.warn_of_state_file(format!(
+                "cannot write the server state file {}: {error}; a restart will undo drain and maintenance",
+                path.display()
+            ));
+        }
+    }
+
+    fn state_file(&self) -> Option<PathBuf> {
+        self.topology.load().config.global.server_state_file.clone()
+    }
+
+    fn warn_of_state_file(&self, text: String) {
+        tracing::warn!("{text}");
+        self.remember("state file", text);
+    }
+}
+
+/// Refuses what cannot be a state file: a pipe would block, and a device must not be replaced.
+fn exists(path: &Path) -> io::Result<bool> {
+    match fs::metadata(path) {
+        Ok(found) if !found.is_file() => Err(io::Error::other("not a regular file")),
+        Ok(found) if found.len() > FILE_MAX_BYTES => Err(io::ErrorKind::FileTooLarge.into()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        found => found.map(|_| true),
+    }
+}
+
+fn read(path: &Path) -> io::Result<String> {
+    if exists(path)? { yaml::read_file(path) } else { Ok(String::new()) }
+}
+
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = if exists(path)? { path.canonicalize()? } else { std::path::absolute(path)? };
+    let mut temporary = path.clone().into_os_string();
+    temporary.push(".tmp");
+
+    let _left_by_a_crash = fs::remove_file(&temporary);
+    let mut file = File::create_new(&temporary)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+
+    fs::rename(&temporary, &path)?;
+    File::open(path.parent().unwrap_or(&path))?.sync_all()
+}
