@@ -1,6 +1,7 @@
 //! The `tocsin` binary: reads the command line, starts logs, runs one mode, turns its end into an exit code.
 
 mod amtool;
+mod backup;
 mod cli;
 mod complete;
 mod demo;
@@ -9,6 +10,7 @@ mod man;
 mod migrate;
 mod node;
 mod secret;
+mod unit;
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -33,6 +35,8 @@ fn main() -> ExitCode {
         Ok(Mode::Lb(flags)) => lb(*flags),
         Ok(Mode::Amtool { words }) => amtool::run(words),
         Ok(Mode::Demo(flags)) => demo::run(flags),
+        Ok(Mode::Backup(flags)) => backup::backup(&flags),
+        Ok(Mode::Restore(flags)) => backup::restore(&flags),
         Ok(Mode::Migrate(flags)) => migrate::run(&flags),
         Ok(Mode::Secret(cli::SecretCommand::New)) => secret::new(),
         Ok(Mode::Secret(cli::SecretCommand::Hash)) => secret::hash(),

@@ -49,6 +49,10 @@ pub(crate) enum Mode {
     },
     /// Run a test cluster on this machine: three nodes and a balancer
     Demo(DemoFlags),
+    /// Save this host's node to an archive: data, configuration and templates. The node may be running
+    Backup(crate::backup::BackupFlags),
+    /// Restore an archive on this host's stopped node, or verify it with --check
+    Restore(crate::backup::RestoreFlags),
     /// Take over an installed Alertmanager and HAProxy: their files, flags, silences and log
     Migrate(Box<crate::migrate::Flags>),
     /// Create cluster secrets and password hashes

@@ -14,11 +14,11 @@ use super::target::Target;
 
 /// A file that is named.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Named {
+pub(crate) struct Named {
     /// Where it is.
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     /// Its path beside the configuration, when that is how it is named.
-    beside: Option<PathBuf>,
+    pub(crate) beside: Option<PathBuf>,
 }
 
 /// The files of all `*_file` keys and of the template patterns; absolute ones are looked for below a root.
@@ -35,7 +35,13 @@ pub(super) fn of_balancer(text: &str, root: &Path) -> Vec<Named> {
     files
 }
 
-fn named_by(names: fn(&str) -> bool, text: &str, config: &Path, root: &Path) -> Vec<Named> {
+/// The files under the keys that `names` selects.
+pub(crate) fn named_by(
+    names: fn(&str) -> bool,
+    text: &str,
+    config: &Path,
+    root: &Path,
+) -> Vec<Named> {
     let mut patterns = Vec::new();
     if let Ok(document) = yaml::parse(text, "") {
         document.root().into_iter().for_each(|root| walk(root, false, names, &mut patterns));

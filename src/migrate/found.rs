@@ -1,9 +1,8 @@
 //! Where packages and guides put Alertmanager and HAProxy, and the flags they run with.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::unit;
+use crate::unit;
 
 const CONFIGS: [&str; 2] = ["etc/prometheus/alertmanager.yml", "etc/alertmanager/alertmanager.yml"];
 const STATES: [&str; 3] =
@@ -102,15 +101,7 @@ fn overrides(root: &Path, unit: &str) -> String {
 
 /// The flags of the command line in a unit, with its variables in their places.
 fn flags(root: &Path, text: &str) -> Vec<String> {
-    let set = unit::directives(text, "Environment");
-    let set = set.iter().flat_map(|line| unit::unit_words(line));
-    let mut variables: BTreeMap<String, String> = set
-        .filter_map(|word| word.split_once('=').map(|(name, value)| (name.into(), value.into())))
-        .collect();
-    for file in unit::directives(text, "EnvironmentFile") {
-        let path = root.join(file.trim_start_matches('-').trim_start_matches('/'));
-        variables.extend(unit::variables(&std::fs::read_to_string(path).unwrap_or_default()));
-    }
+    let variables = unit::environment(text, root);
     let line = unit::directives(text, "ExecStart").pop().unwrap_or_default();
     joined(unit::command(&line, &variables).into_iter().skip(1))
 }

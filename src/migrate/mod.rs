@@ -5,7 +5,6 @@ pub(crate) mod files;
 mod follow;
 mod found;
 mod target;
-mod unit;
 mod watchers;
 
 use std::io::Write as _;
@@ -242,7 +241,7 @@ fn service_flags(
     }
     let present = found::flags_in(&before);
     kept.extend(present.into_iter().filter(|flag| !taken_over.contains(&name(flag))));
-    let text = unit::with_words(&before, "ARGS", &kept);
+    let text = crate::unit::with_words(&before, "ARGS", &kept);
     target.write(&path, text.as_bytes(), None)
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 
 /// What a line of an environment file sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,12 +74,12 @@ fn value(text: &str) -> (String, usize) {
 }
 
 /// The variables of an environment file; the last line of a name holds.
-pub(super) fn variables(text: &str) -> BTreeMap<String, String> {
+pub(crate) fn variables(text: &str) -> BTreeMap<String, String> {
     assignments(text).into_iter().map(|set| (set.name, set.value)).collect()
 }
 
 /// An environment file in which a variable holds these words, on its last line.
-pub(super) fn with_words(text: &str, name: &str, words: &[String]) -> String {
+pub(crate) fn with_words(text: &str, name: &str, words: &[String]) -> String {
     let mut text = text.to_owned();
     for set in assignments(&text).iter().rev().filter(|set| set.name == name) {
         text.replace_range(set.place.clone(), "");
@@ -102,7 +103,7 @@ fn quoted(word: &str) -> String {
 }
 
 /// The words of a variable, at blanks; quotes and backslashes keep together what belongs together.
-pub(super) fn words(text: &str) -> Vec<String> {
+pub(crate) fn words(text: &str) -> Vec<String> {
     split(text, |_| false)
 }
 
@@ -132,7 +133,7 @@ fn split(text: &str, keeps: impl Fn(char) -> bool) -> Vec<String> {
 }
 
 /// The values of a directive in a unit and what was added to it; an empty one takes back those before.
-pub(super) fn directives(unit: &str, name: &str) -> Vec<String> {
+pub(crate) fn directives(unit: &str, name: &str) -> Vec<String> {
     let lines = unit.lines().filter(|line| !line.trim_start().starts_with(['#', ';']));
     let joined = lines.collect::<Vec<_>>().join("\n").replace("\\\n", " ");
     let mut values = Vec::new();
@@ -146,8 +147,22 @@ pub(super) fn directives(unit: &str, name: &str) -> Vec<String> {
     values
 }
 
+/// The variables that a unit sets, itself and through its environment files below `root`.
+pub(crate) fn environment(unit: &str, root: &Path) -> BTreeMap<String, String> {
+    let mut all = BTreeMap::new();
+    for word in directives(unit, "Environment").iter().flat_map(|line| unit_words(line)) {
+        all.extend(word.split_once('=').map(|(name, value)| (name.into(), value.into())));
+    }
+
+    for file in directives(unit, "EnvironmentFile") {
+        let path = root.join(file.trim_start_matches('-').trim_start_matches('/'));
+        all.extend(variables(&std::fs::read_to_string(path).unwrap_or_default()));
+    }
+    all
+}
+
 /// The words of a command line of a unit, with what variables stand for: `$A` alone becomes words, `${A}` a part of one.
-pub(super) fn command(line: &str, variables: &BTreeMap<String, String>) -> Vec<String> {
+pub(crate) fn command(line: &str, variables: &BTreeMap<String, String>) -> Vec<String> {
     let value = |name: &str| variables.get(name).map_or("", String::as_str);
     let expanded = unit_words(line).into_iter().flat_map(|word| match word.strip_prefix('$') {
         Some(name) if !name.starts_with(['{', '$']) => words(value(name)),
@@ -165,7 +180,7 @@ pub(super) fn command(line: &str, variables: &BTreeMap<String, String>) -> Vec<S
 }
 
 /// The words of a unit's line, in which a backslash means something before few letters only.
-pub(super) fn unit_words(line: &str) -> Vec<String> {
+pub(crate) fn unit_words(line: &str) -> Vec<String> {
     split(line, |next| !"\"'\\".contains(next))
 }
 

@@ -1,0 +1,109 @@
+//! Decides where each file of an archive goes, and what that would replace. Changes nothing.
+//!
+//! The local node's flags choose the places, never the archive: a file is installed only below the
+//! configuration's directory, or at a path that a local flag names.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tocsin_node::backup::{self, is_record_file};
+
+use super::archive::{Backup, Files};
+use super::site::Site;
+
+/// Nobody's work is lost when this is replaced.
+const PACKAGED_CONFIG: &[u8] = include_bytes!("../../packaging/etc/alertmanager.yml");
+/// Alertmanager's snapshots, which a node imports at every start.
+const SNAPSHOTS: [&str; 2] = ["silences", "nflog"];
+
+#[derive(Default)]
+pub(super) struct Plan {
+    /// Files to write, by target.
+    pub install: Files,
+    /// Files that have no permitted target, by original path.
+    pub set_aside: Files,
+    pub unchanged: Vec<PathBuf>,
+    /// The present data, which is moved away.
+    pub old_data: Vec<PathBuf>,
+    /// What may be replaced only with consent.
+    pub conflicts: Vec<String>,
+}
+
+impl Plan {
+    pub(super) fn new(backup: &Backup, site: &Site, data_only: bool) -> Self {
+        let mut plan = Self::default();
+        plan.add_old_data(&site.storage());
+        if data_only {
+            return plan;
+        }
+
+        for (original, content) in &backup.files {
+            let target = target(original, &backup.manifest.config_file, site);
+            if holds(&target, content) {
+                plan.unchanged.push(target);
+            } else if is_permitted(&target, site) {
+                if target.symlink_metadata().is_ok() && !holds(&target, PACKAGED_CONFIG) {
+                    plan.conflicts.push(target.display().to_string());
+                }
+                plan.install.insert(target, content.clone());
+            } else {
+                plan.set_aside.insert(original.clone(), content.clone());
+            }
+        }
+        plan
+    }
+
+    fn add_old_data(&mut self, storage: &Path) {
+        let entries = fs::read_dir(backup::directory(storage)).into_iter().flatten().flatten();
+        let records = entries.filter(|entry| is_record_file(&entry.file_name().to_string_lossy()));
+        self.old_data.extend(records.map(|entry| entry.path()));
+        self.old_data
+            .extend(SNAPSHOTS.iter().map(|name| storage.join(name)).filter(|it| it.exists()));
+
+        // A node that has only been started has files, but nothing to lose.
+        let is_filled = |name| storage.join(name).metadata().is_ok_and(|found| found.len() > 0);
+        let is_empty =
+            backup::open(storage).is_ok_and(|files| files.iter().all(|it| it.bytes == 0));
+        if !is_empty || SNAPSHOTS.into_iter().any(is_filled) {
+            self.conflicts.push(format!("the data in {}", storage.display()));
+        }
+    }
+}
+
+/// Files beside the original configuration keep their place relative to it.
+fn target(original: &Path, original_config: &Path, site: &Site) -> PathBuf {
+    let config = site.config_file();
+    match original_config.parent().and_then(|directory| original.strip_prefix(directory).ok()) {
+        _ if original == original_config => config,
+        Some(relative) => config.with_file_name("").join(relative),
+        None => original.to_owned(),
+    }
+}
+
+fn is_permitted(target: &Path, site: &Site) -> bool {
+    if site.flag_files().iter().any(|file| file == target) {
+        return true;
+    }
+
+    let mut protected = site.cluster_credentials();
+    protected.push(backup::directory(&site.storage()));
+    protected.extend_from_slice(&site.service_files);
+    if protected.iter().any(|path| resolved(target).starts_with(resolved(path))) {
+        return false;
+    }
+
+    let directory = resolved(&site.config_file().with_file_name(""));
+    target.parent().is_some_and(|parent| resolved(parent).starts_with(directory))
+}
+
+/// The path with the symbolic links in its existing part followed.
+fn resolved(path: &Path) -> PathBuf {
+    let through =
+        |known: &Path| Some(known.canonicalize().ok()?.join(path.strip_prefix(known).ok()?));
+    path.ancestors().find_map(through).unwrap_or_else(|| path.to_owned())
+}
+
+fn holds(path: &Path, content: &[u8]) -> bool {
+    path.metadata().is_ok_and(|found| found.is_file() && found.len() == content.len() as u64)
+        && (content.is_empty() || fs::read(path).is_ok_and(|present| present == content))
+}

@@ -1,0 +1,197 @@
+//! Finds this host's node: its flags, its files and the user that it runs as.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Component, Path, PathBuf};
+
+use tocsin_node::Options;
+use tocsin_service::yaml;
+
+use super::{Result, at};
+use crate::cli::{self, Mode, Refusal};
+use crate::migrate::files::{Named, named_by};
+use crate::unit;
+
+const UNIT: &str = "tocsin-node.service";
+/// In order of precedence. As in systemd, `SYSTEMD_UNIT_PATH` replaces the list.
+const UNIT_PATH: &str =
+    "/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system:/lib/systemd/system";
+const FLAG_VARIABLES: [(&str, &str); 2] =
+    [("--config.file", "TOCSIN_CONFIG_FILE"), ("--storage.path", "TOCSIN_STORAGE_PATH")];
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Another node than tocsin-node.service or the container's")]
+pub(super) struct SiteFlags {
+    /// The node's configuration file
+    #[arg(long = "config.file", value_name = "FILE")]
+    config_file: Option<String>,
+    /// The node's storage directory
+    #[arg(long = "storage.path", value_name = "DIRECTORY")]
+    storage_path: Option<String>,
+    /// Further flags of the node, such as --web.config.file, whose files are then included
+    #[arg(last = true, value_name = "NODE_FLAGS")]
+    node_flags: Vec<String>,
+}
+
+/// A node on this host. All paths that it returns are absolute.
+pub(super) struct Site {
+    options: Options,
+    working_directory: PathBuf,
+    /// The service's user and group.
+    pub user: Option<String>,
+    pub group: Option<String>,
+    /// The service's environment files and drop-ins.
+    pub service_files: Vec<PathBuf>,
+}
+
+impl Site {
+    /// With any flag the service is ignored altogether, so that a drill cannot touch its files.
+    pub(super) fn find(flags: &SiteFlags) -> Result<Self> {
+        let mut words = vec!["tocsin".to_owned(), "node".to_owned()];
+        words.extend(flags.config_file.iter().map(|path| format!("--config.file={path}")));
+        words.extend(flags.storage_path.iter().map(|path| format!("--storage.path={path}")));
+        words.extend_from_slice(&flags.node_flags);
+
+        if words.len() == 2 {
+            if let Some(site) = Self::of_container() {
+                return Ok(site);
+            }
+            let has_variable =
+                FLAG_VARIABLES.iter().any(|(_, name)| std::env::var_os(name).is_some());
+            if let Some(files) = unit_files().filter(|_| !has_variable) {
+                return Self::of_service(&files).map_err(|why| format!("{UNIT}: {why}"));
+            }
+        }
+        Self::of_command(words, std::env::current_dir().map_err(at(Path::new(".")))?)
+    }
+
+    fn of_command(words: Vec<String>, working_directory: PathBuf) -> Result<Self> {
+        let flags = match cli::parse(words.into_iter().map(OsString::from)) {
+            Ok(Mode::Node(flags)) => flags,
+            Err(Refusal::Wrong(why)) => return Err(why.trim().replace("tocsin: error: ", "")),
+            _ => return Err("not a node's command; give --config.file and --storage.path".into()),
+        };
+
+        let options = flags.options(flags.features().map_err(|error| error.to_string())?)?;
+        Ok(Self { options, working_directory, user: None, group: None, service_files: Vec::new() })
+    }
+
+    /// The node that is the first process of this container.
+    fn of_container() -> Option<Self> {
+        if fs::read_link("/proc/1/exe").ok()? != std::env::current_exe().ok()? {
+            return None;
+        }
+
+        let line = fs::read_to_string("/proc/1/cmdline").ok()?;
+        let words = line.split_terminator('\0').map(str::to_owned).collect();
+        Self::of_command(words, fs::read_link("/proc/1/cwd").ok()?).ok()
+    }
+
+    fn of_service(files: &[PathBuf]) -> Result<Self> {
+        let texts = files.iter().map(|file| fs::read_to_string(file).map_err(at(file)));
+        let text = texts.collect::<Result<Vec<_>>>()?.join("\n");
+        let last = |name| unit::directives(&text, name).pop();
+        let path = |value: String| PathBuf::from(value.trim_start_matches('-'));
+
+        let variables = unit::environment(&text, Path::new("/"));
+        let mut words = unit::command(&last("ExecStart").unwrap_or_default(), &variables);
+        for (flag, variable) in FLAG_VARIABLES {
+            if !words.iter().any(|word| word.split('=').next() == Some(flag)) {
+                words.extend(variables.get(variable).map(|value| format!("{flag}={value}")));
+            }
+        }
+
+        let mut service_files = files[1..].to_vec();
+        service_files.extend(unit::directives(&text, "EnvironmentFile").into_iter().map(path));
+        service_files.retain(|file| file.exists());
+
+        let site = Self::of_command(words, last("WorkingDirectory").map_or("/".into(), path))?;
+        Ok(Self { user: last("User"), group: last("Group"), service_files, ..site })
+    }
+
+    pub(super) fn storage(&self) -> PathBuf {
+        self.absolute(&self.options.storage_path)
+    }
+
+    pub(super) fn config_file(&self) -> PathBuf {
+        self.absolute(&self.options.config_file)
+    }
+
+    /// The YAML files that flags name, except the cluster's.
+    pub(super) fn flag_files(&self) -> Vec<PathBuf> {
+        let Options { web_config_file, web_access_file, receivers_smtp_oauth2_file, .. } =
+            &self.options;
+        let named = [web_config_file, web_access_file, receivers_smtp_oauth2_file];
+        let mut files = vec![self.config_file()];
+        files.extend(named.into_iter().flatten().map(|path| self.absolute(path)));
+
+        for pattern in &self.options.silences_files {
+            let pattern = self.absolute(Path::new(pattern)).display().to_string();
+            files.extend(tocsin_node::glob::expand(&[pattern]).unwrap_or_default());
+        }
+        files
+    }
+
+    /// The files with which a host could join the cluster.
+    pub(super) fn cluster_credentials(&self) -> Vec<PathBuf> {
+        let flags = &self.options.cluster;
+        let mut files = Vec::from_iter(flags.secret_file.iter().map(|path| self.absolute(path)));
+
+        if let Some(config) = flags.tls_config.as_ref().map(|path| self.absolute(path)) {
+            files.extend(self.named_in(&config, |key| key == "key_file").unwrap_or_default());
+            files.push(config);
+        }
+        files
+    }
+
+    /// The files that a YAML file names under the selected keys; `None` if it cannot be parsed.
+    pub(super) fn named_in(&self, file: &Path, keys: fn(&str) -> bool) -> Option<Vec<PathBuf>> {
+        let text = file
+            .is_file()
+            .then(|| yaml::read_file(file))?
+            .ok()
+            .filter(|text| yaml::parse(text, "").is_ok())?;
+
+        // Some names are relative to the file, others to the working directory.
+        let locate = |Named { path, beside }| {
+            let other = beside.map(|name| self.absolute(&name));
+            other.filter(|other| other.exists() && !path.exists()).unwrap_or(self.absolute(&path))
+        };
+        Some(named_by(keys, &text, file, Path::new("/")).into_iter().map(locate).collect())
+    }
+
+    /// Symbolic links keep their names, since the configuration refers to those.
+    fn absolute(&self, path: &Path) -> PathBuf {
+        let mut absolute = PathBuf::new();
+        for component in self.working_directory.join(path).components() {
+            if component == Component::ParentDir {
+                absolute = absolute.canonicalize().unwrap_or(absolute);
+                absolute.pop();
+            } else {
+                absolute.push(component);
+            }
+        }
+        absolute
+    }
+}
+
+/// The unit, followed by its drop-ins in the order in which they apply.
+fn unit_files() -> Option<Vec<PathBuf>> {
+    let search = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or(UNIT_PATH.into());
+    let directories: Vec<_> = std::env::split_paths(&search).collect();
+    let unit =
+        directories.iter().map(|directory| directory.join(UNIT)).find(|unit| unit.is_file())?;
+
+    let mut drop_ins = BTreeMap::new();
+    for directory in &directories {
+        for entry in
+            fs::read_dir(directory.join(format!("{UNIT}.d"))).into_iter().flatten().flatten()
+        {
+            drop_ins.entry(entry.file_name()).or_insert(entry.path());
+        }
+    }
+
+    drop_ins.retain(|_, path| path.extension().is_some_and(|extension| extension == "conf"));
+    Some([unit].into_iter().chain(drop_ins.into_values()).collect())
+}
