@@ -9,6 +9,7 @@ mod amtool;
 mod cluster;
 mod harness;
 mod install;
+mod jobs;
 mod lb;
 mod manual;
 mod node;

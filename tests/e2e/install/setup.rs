@@ -427,6 +427,37 @@ fn balancer_gets_a_file_that_loads() {
 }
 
 #[test]
+fn a_second_run_keeps_the_edits_of_the_balancer() {
+    let host = Host::debian();
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    let pem = host.path("lb.pem");
+    std::fs::write(&pem, made.cert.pem() + &made.signing_key.serialize_pem()).expect("writable");
+    let file = host.path("root/etc/tocsin/lb.yml");
+    std::fs::create_dir_all(file.with_file_name("")).expect("writable");
+    std::fs::write(&file, include_str!("../../../packaging/etc/lb.yml")).expect("writable");
+    host.succeeds(&["lb", "--peers", "n1,n2,n3", "--listen-port", "9443", "--no-start"]);
+
+    let edits = format!(
+        "9443\"] # audited\n    tls: {{cert_file: {pem:?}, key_file: {pem:?}}}\n    \
+         basic_auth: {{users: {{ann: $2y$10$X0h1gDsPszWURQaxFh.zoubFi6DXncSjhoQNJgRrnGs7EsimhC7zG}}}}"
+    );
+    let edited = host.read("etc/tocsin/lb.yml").replace("9443\"]", &edits);
+    assert!(edited.contains("audited"), "{edited}");
+    std::fs::write(&file, &edited).expect("writable");
+
+    let again = ["lb", "--peers", "n4,n3,n1", "--no-start"];
+    host.ends_with(&again, 0, "removing server alertmanager2 at n2:9093");
+    let server = |n| format!("      - {{name: alertmanager{n}, address: \"n{n}:9093\"}}\n");
+    assert_eq!(host.read("etc/tocsin/lb.yml"), edited.replace(&server(2), "") + &server(4));
+    assert!(!host.state().contains("9093/tcp"), "{}", host.state());
+    host.ends_with(&again, 0, "Nothing to change");
+
+    std::fs::write(&file, "frontends: [").expect("writable");
+    host.ends_with(&again, 1, "lb.yml is unchanged");
+    assert_eq!(host.read("etc/tocsin/lb.yml"), "frontends: [");
+}
+
+#[test]
 fn password_of_the_stats_page_is_read_once_and_kept_as_a_hash() {
     let host = Host::debian();
     std::fs::create_dir_all(host.path("root/etc/tocsin")).expect("writable");

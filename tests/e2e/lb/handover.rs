@@ -121,6 +121,31 @@ impl Drop for Balancer {
     }
 }
 
+#[test]
+fn the_new_process_keeps_the_state_file() {
+    let servers = [server(), server()];
+    let mut balancer = Balancer::start(&servers);
+    let more =
+        format!(", server_state_file: {}", balancer.directory.path().join("state").display());
+    let file =
+        Balancer::config(&balancer.directory, balancer.port, balancer.stats, &more, &servers);
+
+    balancer.say("set server b/n0 state maint");
+    assert_eq!(balancer.say("upgrade").trim(), "");
+    balancer.first.wait_end(Duration::from_secs(60));
+
+    let killed = Command::new("kill").args(["-s", "KILL", &balancer.pid().to_string()]).status();
+    assert!(killed.expect("kill runs").success());
+    eventually("the ports are free", Duration::from_secs(20), || {
+        let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
+        (is_free(balancer.port) && is_free(balancer.stats)).then_some(())
+    });
+
+    balancer.first = Process::start("balancer", tocsin().args(["lb", "--config.file"]).arg(file));
+    assert_eq!(balancer.pid(), balancer.first.pid());
+    assert_eq!(balancer.cell("n0", 17), "MAINT");
+}
+
 /// What they wanted to say may have been said elsewhere since, and been overtaken.
 #[test]
 fn who_left_while_the_balancer_stood_still_has_posted_nothing() {

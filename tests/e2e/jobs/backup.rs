@@ -1,0 +1,190 @@
+//! `tocsin backup` and `tocsin restore`.
+
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::process::Command;
+use std::slice;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use super::{LIMIT, SECRET, assert_no_duplicates, config, post, run, with_alerts};
+use crate::harness::pod::{Pod, QUIET, until_joined};
+use crate::harness::sink::Sink;
+use crate::harness::tocsin::tocsin;
+use crate::harness::{eventually, under_load};
+
+fn path(pod: &Pod, name: &str) -> PathBuf {
+    pod.directory.path().join(name)
+}
+
+/// A command on a host whose only units are those in the pod's directory.
+fn on(pod: &Pod, words: &str) -> Command {
+    let mut command = tocsin();
+    command.current_dir(&pod.directory).env("SYSTEMD_UNIT_PATH", path(pod, "units"));
+    command.args(words.split(' '));
+    command
+}
+
+fn shell(pod: &Pod, script: &str) -> String {
+    run(Command::new("sh").current_dir(&pod.directory).args(["-ec", script]), 0, "")
+}
+
+fn start(pod: &mut Pod) {
+    pod.start();
+    until_joined(slice::from_ref(pod));
+}
+
+/// A host with the packaged unit and configuration, moved into the pod's directory.
+fn packaged_host() -> Pod {
+    let mut pod = Pod::new(&[
+        ("etc/tocsin/alertmanager.yml", include_str!("../../../packaging/etc/alertmanager.yml")),
+        ("etc/default/tocsin-node", "ARGS=\"\"\n"),
+        ("units/tocsin-node.service.d/user.conf", "[Service]\nUser=daemon\nGroup=daemon\n"),
+    ]);
+    let root = pod.directory.path().display().to_string();
+    let unit = include_str!("../../../packaging/systemd/tocsin-node.service");
+    let unit = unit.replace("/var/lib/tocsin", &format!("{root}/data"));
+    pod.write("units/tocsin-node.service", &unit.replace("/etc/", &format!("{root}/etc/")));
+
+    pod.command.arg("--config.file=etc/tocsin/alertmanager.yml");
+    pod
+}
+
+#[test]
+fn a_running_service_is_backed_up_and_restored_without_flags() {
+    let sink = Sink::start();
+    let mut old = packaged_host();
+    old.write("etc/tocsin/alertmanager.yml", &(config(&sink) + "templates: ['templates/*']\n"));
+    old.write("etc/tocsin/templates/ours.tmpl", "{{ define \"ours\" }}{{ end }}");
+    old.write("etc/tocsin/web.yml", "{}");
+    old.write("etc/tocsin/secret", SECRET);
+    old.write(
+        "etc/default/tocsin-node",
+        "ARGS='--cluster.secret-file secret --web.config.file=web.yml'",
+    );
+    start(&mut old);
+    assert_eq!(old.amtool("silence add a=b --comment=kept --author=me").0, Some(0));
+
+    with_alerts(&sink, &[old.port], || {
+        for _ in 0..5 {
+            run(&mut on(&old, "backup b.tgz"), 0, "1 silences");
+        }
+        run(&mut on(&old, "restore b.tgz --force"), 1, "a node is running");
+    });
+    run(&mut on(&old, "backup etc/tocsin/secret"), 1, "exists and is not a backup");
+    run(&mut on(&old, "backup b.tgz"), 0, "Not included:\n  the node's identity");
+    let archive = path(&old, "b.tgz");
+    assert_eq!(archive.metadata().expect("written").mode() & 0o777, 0o600);
+    assert!(!shell(&old, "gzip -dc b.tgz").contains(SECRET));
+    old.kill();
+    shell(&old, "rm -r etc");
+
+    let mut new = packaged_host();
+    run(on(&new, "restore --check").arg(&archive), 0, &format!(" {} alerts", sink.count()));
+    assert!(!path(&new, "data").exists());
+    run(on(&new, "restore").arg(&archive), 0, "not-installed");
+    assert_eq!(shell(&new, "ls data/tocsin"), "lock\nwal-000000000001\n");
+    assert_eq!(shell(&new, "ls etc/tocsin"), "alertmanager.yml\ntemplates\nweb.yml\n");
+    assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"\"\n");
+    if rustix::process::geteuid().is_root() {
+        assert_eq!(shell(&new, "find data ! -user daemon"), "");
+        let owners = shell(&new, "stat -c '%U:%G %a' etc/tocsin/templates etc/tocsin/templates/*");
+        assert_eq!(owners, "root:daemon 750\nroot:daemon 640\n");
+    }
+
+    start(&mut new);
+    assert!(new.get("/api/v2/silences").contains("kept"));
+    assert_eq!(new.json("/api/v2/alerts").as_array().map(Vec::len), Some(sink.count()));
+    assert_no_duplicates(&sink);
+
+    new.kill();
+    new.write("etc/tocsin/web.yml", "# edited");
+    run(on(&new, "restore").arg(&archive), 1, "web.yml");
+    run(on(&new, "restore --force --data-only").arg(&archive), 0, "What was replaced");
+    assert_eq!(shell(&new, "cat etc/tocsin/web.yml"), "# edited");
+    run(on(&new, "restore --force").arg(&archive), 0, "What was replaced");
+    assert_eq!(
+        shell(&new, "cat etc/tocsin/web.yml; find data -name web.yml -exec cat {} +"),
+        "{}# edited"
+    );
+}
+
+#[test]
+fn backups_are_whole_during_compaction() {
+    let mut pod = Pod::new(&[QUIET]);
+    start(&mut pod);
+    assert!(post(pod.port, "Kept"));
+
+    let mut backup = on(&pod, "backup b.tgz");
+    let back_up = move |stop: &AtomicBool| {
+        while !stop.load(SeqCst) {
+            run(&mut backup, 0, " 1 alerts");
+        }
+    };
+    under_load([back_up], || {
+        // Each start adds a segment, and a write after too many segments causes a snapshot.
+        eventually("the first segment is compacted", LIMIT, || {
+            pod.kill();
+            start(&mut pod);
+            assert!(post(pod.port, "Kept"));
+            (!path(&pod, "data/tocsin/wal-000000000001").exists()).then_some(())
+        });
+    });
+
+    let piped = path(&pod, "piped.tgz");
+    run(on(&pod, "backup -").stdout(File::create(&piped).expect("writable")), 0, " 1 alerts");
+    let mut new = Pod::new(&[QUIET]);
+    start(&mut new);
+    new.kill();
+    run(on(&new, "restore -").stdin(File::open(&piped).expect("written")), 0, "Restored");
+    start(&mut new);
+    assert!(new.get("/api/v2/alerts").contains("Kept"));
+}
+
+#[test]
+fn a_bad_archive_changes_nothing_and_none_writes_elsewhere() {
+    let config = format!("{}templates: [../outside.tmpl, linked/a.tmpl]\n", QUIET.1);
+    let mut pod =
+        Pod::new(&[("etc/am.yml", &config), ("outside.tmpl", "x"), ("etc/linked/a.tmpl", "x")]);
+    pod.command.arg("--config.file=etc/am.yml");
+    start(&mut pod);
+    assert!(post(pod.port, "Kept"));
+    run(&mut on(&pod, "backup good --config.file=etc/am.yml"), 0, "outside.tmpl");
+    pod.kill();
+
+    let restore = |name| {
+        on(&pod, &format!("restore {name} --config.file=new/am.yml --storage.path=new/data"))
+    };
+    let refused = |cause| {
+        run(&mut restore("bad"), 1, cause);
+        assert!(!path(&pod, "new").exists());
+    };
+
+    let good = fs::read(path(&pod, "good")).expect("written");
+    for at in [0, good.len() / 2, good.len() - 1] {
+        let mut flipped = good.clone();
+        flipped[at] ^= 0xff;
+        for bad in [&good[..at], &flipped] {
+            fs::write(path(&pod, "bad"), bad).expect("writable");
+            refused("damaged or not a backup");
+        }
+    }
+
+    for (change, cause) in [
+        ("sed -i s/none/else/ $(grep am.yml list)", "checksums do not match"),
+        ("sed -i /^data/d list", "checksums do not match"),
+        ("sed -i 's/: 1,/: 2,/' *.json", "needs a newer Tocsin"),
+        ("touch data/peers; sed -i '1a data/peers' list", "unexpected entry"),
+        ("ln -s .. files/link; sed -i '1a files/link' list", "unexpected entry"),
+        ("sed -i '1a files/../list' list", "unexpected entry"),
+    ] {
+        let unpack = "rm -rf x; mkdir x; cd x; tar -xvf ../good >list; sha256sum -c SHA256SUMS";
+        shell(&pod, &format!("{unpack}; {change}; tar -Pczf ../bad -T list"));
+        refused(cause);
+    }
+
+    shell(&pod, "rm outside.tmpl; mkdir new elsewhere; ln -s ../elsewhere new/linked");
+    run(&mut restore("good"), 0, "Not installed");
+    assert!(!path(&pod, "outside.tmpl").exists() && !path(&pod, "elsewhere/a.tmpl").exists());
+    assert_eq!(shell(&pod, "find new/data -name '*.tmpl' | wc -l"), "2\n");
+}
