@@ -34,6 +34,7 @@ fn main() -> ExitCode {
         Ok(Mode::Node(flags)) => node::run(&flags),
         Ok(Mode::Lb(flags)) => lb(*flags),
         Ok(Mode::Amtool { words }) => amtool::run(words),
+        Ok(Mode::Doctor(flags)) => amtool::doctor::run(&flags),
         Ok(Mode::Demo(flags)) => demo::run(flags),
         Ok(Mode::Backup(flags)) => backup::backup(&flags),
         Ok(Mode::Restore(flags)) => backup::restore(&flags),

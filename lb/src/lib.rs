@@ -8,6 +8,7 @@
 //! | `process` | start, run loop, reload, handover, stop |
 //! | `operate` | admin socket, stats page, metrics |
 //! | `checks`, `proxy` | health checks and the watchdog; requests of clients |
+//! | `findings` | what is wrong with the balancer and its nodes; the health report |
 //! | `state` | what all threads share, and what operators change in it |
 //! | `sockets`, `log` | listening sockets; the access log |
 //! | `backend` | servers: who is up, whose turn it is, idle connections, counts |
@@ -20,6 +21,7 @@ mod checks;
 pub mod config;
 pub mod convert;
 mod error;
+mod findings;
 #[doc(hidden)]
 pub mod fuzz;
 mod http;

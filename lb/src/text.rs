@@ -1,4 +1,4 @@
-//! Numbers, JSON strings, HTML and lists as text.
+//! Numbers, JSON strings and HTML as text.
 
 /// Appends a number in decimal.
 pub(crate) fn push_int(out: &mut Vec<u8>, mut n: u64) {
@@ -62,12 +62,4 @@ pub(crate) fn escape(text: &str) -> String {
         }
     }
     out
-}
-
-/// `a`, `a and b`, `a, b and c`.
-pub(crate) fn listed(names: &[&str]) -> String {
-    match names {
-        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
-        _ => names.concat(),
-    }
 }

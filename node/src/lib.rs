@@ -9,6 +9,7 @@
 //! | `ui` | the pages |
 //! | `api` | API v2 and v1, health, metrics for scrapers |
 //! | `app` | what API and pages share: the state behind all answers, the request |
+//! | `health` | findings: what this node observes, and what follows from it |
 //! | `metrics` | the names of all metrics |
 //! | `engine` | alerts, groups, silences; when to notify |
 //! | `access` | identities, the access file, the audit trail |
@@ -36,6 +37,7 @@ mod exporter;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod glob;
+mod health;
 mod md5;
 pub mod message;
 pub mod metrics;

@@ -224,6 +224,16 @@ groups:
           summary: No node receives alerts.
           description: 'For half an hour no alert has arrived. Check whether Prometheus can reach the balancer.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinnoalertsarrive
+      - alert: TocsinFindings
+        expr: >-
+          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|flags|silence_files)_differ|flag_ineffective|credentials_invalid|advertise_address|member_not_listed"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster is set up inconsistently.
+          description: 'Run tocsin doctor for the cause and remedy of {{ $labels.code }}.'
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinfindings
       - alert: TocsinCertificateExpires
         expr: >-
           tocsin_certificate_expiry_timestamp_seconds{job=~"tocsin|tocsin-lb"} - time() < 14 * 86400

@@ -573,7 +573,7 @@ fn span(text: &str) -> Result<Duration, String> {
     Ok(span.try_into().unwrap_or(Duration::ZERO))
 }
 
-fn positive(text: &str) -> Result<Duration, String> {
+pub(super) fn positive(text: &str) -> Result<Duration, String> {
     match span(text)? {
         Duration::ZERO => Err(format!("must be more than nothing: {text:?}")),
         span => Ok(span),
@@ -588,7 +588,7 @@ fn workers(text: &str) -> Result<usize, String> {
 }
 
 /// `-` is standard input where a file is read.
-fn existing_file(text: &str) -> Result<PathBuf, String> {
+pub(super) fn existing_file(text: &str) -> Result<PathBuf, String> {
     let path = Path::new(text);
     match path.metadata() {
         Ok(metadata) if metadata.is_dir() => Err(format!("'{text}' is a directory")),

@@ -198,12 +198,12 @@ fn good(method: &Method, url: &Url, answer: Answer) -> Result<Vec<u8>, Failure> 
     Err(Failure::Why(format!("{method} {}: HTTP {status}: {said}", url.path())))
 }
 
-fn build(config: &HttpConfig) -> Result<client::Client, Failure> {
+pub(super) fn build(config: &HttpConfig) -> Result<client::Client, Failure> {
     client::Client::new(config).map_err(|error| report(&error).into())
 }
 
 /// As Go's client does without a word: the environment may name a proxy.
-fn by_default() -> HttpConfig {
+pub(super) fn by_default() -> HttpConfig {
     let mut config = HttpConfig::default();
     config.proxy.from_environment = true;
     config
@@ -224,7 +224,7 @@ fn has_proxy() -> bool {
 
 /// The address of the API. Without a scheme it is http's; without a host, as from a variable that is not set, this
 /// machine's.
-fn base(address: &str) -> Option<Url> {
+pub(super) fn base(address: &str) -> Option<Url> {
     let (scheme, rest) = match address.split_once(":/") {
         Some((scheme, rest)) => (scheme, rest.strip_prefix('/').unwrap_or(rest)),
         None => ("http", address.strip_prefix("//").unwrap_or(address)),

@@ -3,7 +3,11 @@
 pub(super) mod credentials;
 pub(super) mod forget;
 
+use std::cell::RefCell;
 use std::net::IpAddr;
+
+use tocsin_service::health::Report;
+use tocsin_service::terminal::printable;
 
 use super::cli::{Output, WatchFlags};
 use super::context::Context;
@@ -14,7 +18,33 @@ use super::wire::{Cluster, Peer, Status, go_json};
 
 /// Runs it.
 pub(super) async fn run(flags: &WatchFlags, context: &Context<'_>) -> Result<(), Failure> {
-    watch::show(*flags, context, async || ask(context).await).await
+    let previous = RefCell::new(String::new());
+    let ask_and_warn = async || {
+        let text = ask(context).await?;
+        let warnings = warnings(context).await.unwrap_or_default();
+
+        // A watched terminal is cleared before each round.
+        if flags.watch && context.console.colour() {
+            return Ok(text + &printable(&warnings));
+        }
+        if previous.replace(warnings.clone()) != warnings && !warnings.is_empty() {
+            context.console.tell(&warnings);
+        }
+        Ok(text)
+    };
+    watch::show(*flags, context, ask_and_warn).await
+}
+
+/// A line for each fault. Scripts rely on standard output and the exit code, so a server without
+/// a health report, or with a slow one, is no error.
+async fn warnings(context: &Context<'_>) -> Option<String> {
+    let client = context.connect().ok()?;
+    let request = client.read::<Report>("/status/health", &[]);
+    let report = tokio::time::timeout(context.timeout() / 10, request).await.ok()?.ok()?;
+
+    let faults = report.findings.iter().filter(|finding| finding.is_fault());
+    let lines = String::from_iter(faults.map(|fault| format!("Warning: {}\n", fault.summary)));
+    (!lines.is_empty()).then(|| lines + "Run `tocsin doctor` for causes and remedies.\n")
 }
 
 async fn ask(context: &Context<'_>) -> Result<String, Failure> {

@@ -101,7 +101,8 @@ impl<'a> Context<'a> {
         self.connect()?.get("/status", &[]).await
     }
 
-    fn connect(&self) -> Result<Client, Failure> {
+    /// The server, without a request for its version.
+    pub(super) fn connect(&self) -> Result<Client, Failure> {
         let url = self.flags.alertmanager_url.as_deref().unwrap_or_default();
         Client::new(url, self.flags.http_config_file.as_deref())
     }

@@ -10,6 +10,7 @@ mod cluster;
 mod config;
 mod console;
 mod context;
+pub(crate) mod doctor;
 mod failure;
 mod fields;
 mod json;

@@ -47,6 +47,8 @@ pub(crate) enum Mode {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
         words: Vec<OsString>,
     },
+    /// Check the health of a cluster, and name the cause and remedy of each problem
+    Doctor(crate::amtool::doctor::Flags),
     /// Run a test cluster on this machine: three nodes and a balancer
     Demo(DemoFlags),
     /// Save this host's node to an archive: data, configuration and templates. The node may be running

@@ -68,7 +68,7 @@ await test(async (t) => {
   assert.equal(await tile('Servers up'), '2 of 2');
   assert.match(await tile('Response time'), /ms · .*ms/);
   assert.equal(await tile('Errors'), '0');
-  assert.equal(await page.locator('main > *').first().textContent(), '2 of 2 nodes up, 0 errors in the last 5 minutes');
+  assert.equal(await page.locator('main > *').first().textContent(), '2 of 2 nodes up, 0 errors in the last 5 minutes. Healthy: no problems found.');
   for (const minutes of [5, 15, 60]) {
     await page.getByRole('link', { name: `${minutes} min`, exact: true }).click();
     await eventually('nine charts', async () => (await page.locator(`svg[aria-label*="last ${minutes} minutes"]`).count()) === 9);

@@ -7,6 +7,7 @@
 
 mod amtool;
 mod cluster;
+mod doctor;
 mod harness;
 mod install;
 mod jobs;

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
+use tocsin_service::health::Member;
 
 use crate::backend::health::{CheckResult, CheckStatus, Flip, Health};
-use crate::backend::node::{NodeStatus, ServerKind};
+use crate::backend::node::{NodeReport, NodeStatus, ServerKind};
 use crate::backend::queue::Queue;
 use crate::backend::series::History;
 use crate::backend::stats::Counters;
@@ -111,6 +112,10 @@ struct ServerState {
     down_ms: u64,
     cluster: Option<ClusterView>,
     kind: Option<ServerKind>,
+    /// Whether the node has reported the same number of members twice in a row.
+    has_steady_members: bool,
+    report: NodeReport,
+    last_member: Option<Member>,
 }
 
 /// State of a server at one moment, for pages and sockets.
@@ -177,6 +182,9 @@ impl Server {
             down_ms: 0,
             cluster: None,
             kind: None,
+            has_steady_members: false,
+            report: NodeReport::default(),
+            last_member: None,
         };
         let server = Server {
             id,
@@ -390,7 +398,37 @@ impl Server {
 
     pub(crate) fn set_kind(&self, kind: ServerKind) {
         self.is_alert_node.store(kind != ServerKind::Other, Relaxed);
-        self.lock().kind = Some(kind);
+
+        let mut state = self.lock();
+        state.has_steady_members = match (&state.kind, &kind) {
+            (Some(ServerKind::AlertNode(old)), ServerKind::AlertNode(new)) => {
+                old.members == new.members && state.result.status.passed()
+            }
+            _ => false,
+        };
+        state.kind = Some(kind);
+    }
+
+    pub(crate) fn has_steady_members(&self) -> bool {
+        self.lock().has_steady_members
+    }
+
+    /// Stores the node's health report, which is only displayed and never affects routing.
+    pub(crate) fn set_report(&self, report: NodeReport) {
+        let mut state = self.lock();
+        if let Some(report) = report.known() {
+            state.last_member = report.reporter().cloned();
+        }
+        state.report = report;
+    }
+
+    /// The cluster member that last reported from this address. It may be down now.
+    pub(crate) fn last_member(&self) -> Option<Member> {
+        self.lock().last_member.clone()
+    }
+
+    pub(crate) fn report(&self) -> NodeReport {
+        self.lock().report.clone()
     }
 
     /// What it reports about itself, if it is an alert node.

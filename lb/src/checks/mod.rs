@@ -3,4 +3,5 @@
 mod ask;
 pub(crate) mod peer;
 pub(crate) mod probe;
+pub(crate) mod report;
 pub(crate) mod watchdog;

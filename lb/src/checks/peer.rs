@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::Value;
-use tocsin_service::wire::{NODE, NodeSeen, fingerprint};
+use tocsin_service::wire::{CLUSTER, NODE, NodeSeen, fingerprint};
 
-use super::ask::{Connection, Reply};
+use super::ask::{AskError, Connection, Reply};
 use crate::backend::Server;
-use crate::backend::node::{NodeStatus, ServerKind};
+use crate::backend::node::{NodeReport, NodeStatus, ServerKind};
 use crate::state::Balancer;
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(10);
@@ -35,13 +35,30 @@ pub(crate) async fn watch(lb: Arc<Balancer>, server: Arc<Server>) {
 
 /// Nothing when the server cannot be reached or answers with an error, so that its last status stands.
 async fn status(server: &Server, now: Timestamp) -> Option<ServerKind> {
-    let (address, tls) = (server.target().address?, server.tls().ok()?);
-    let connection = Connection::open(address, tls, STATUS_TIMEOUT, STATUS_TIMEOUT).await.ok()?;
-    let request = request(server, &server.check.beside("/api/v2/status"), "GET");
+    let answer = get(server, "/api/v2/status", "").await.ok()?;
+    let kind = (answer.status == 200).then(|| parse_status(&answer.body, ahead_s(&answer, now)));
+
+    let is_foreign =
+        matches!(answer.status, 300..400 | 404) && answer.field(CLUSTER.as_str()).is_none();
+    if is_foreign || kind == Some(ServerKind::Other) {
+        server.set_report(NodeReport::NotANode);
+    } else if matches!((answer.status, server.report()), (401 | 403, NodeReport::Pending)) {
+        server.set_report(NodeReport::Refused);
+    }
+    kind
+}
+
+/// Requests a path below the server's prefix. Each of the further `headers` ends with CRLF.
+pub(super) async fn get(server: &Server, path: &str, headers: &str) -> Result<Reply, String> {
+    let describe = |(status, _): AskError| status.description().to_owned();
+    let address = server.target().address.ok_or("the name cannot be resolved")?;
+    let tls = server.tls().map_err(|error| error.to_string())?;
+    let connection = Connection::open(address, tls, STATUS_TIMEOUT, STATUS_TIMEOUT).await;
+
     // No server sends chunks to a client of HTTP/1.0.
-    let request = request.replacen("HTTP/1.1", "HTTP/1.0", 1);
-    let answer = connection.ask(&request, STATUS_MAX).await.ok()?;
-    (answer.status == 200).then(|| parse_status(&answer.body, ahead_s(&answer, now)))
+    let request = request(server, &server.check.beside(path), "GET");
+    let request = request.replacen("HTTP/1.1\r\n", &format!("HTTP/1.0\r\n{headers}"), 1);
+    connection.map_err(describe)?.ask(&request, STATUS_MAX).await.map_err(describe)
 }
 
 /// A request as the checks of the server make it.

@@ -1,5 +1,6 @@
 //! Backends: how a server is chosen, what is tried again, where posts of alerts go.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tocsin_service::yaml::Field;
@@ -30,6 +31,8 @@ pub struct BackendOptions {
     pub alerts: AlertOptions,
     /// Health checks.
     pub check: CheckOptions,
+    /// A viewer's `user:password` or token, with which the nodes' health reports are read.
+    pub viewer_credentials_file: Option<PathBuf>,
     /// What is learnt from traffic.
     pub observe: Observe,
     /// Whether the streams of a server end when it is marked down.
@@ -64,6 +67,7 @@ impl BackendOptions {
                 memory: 256 << 20,
             },
             check: CheckOptions::default(),
+            viewer_credentials_file: None,
             observe: Observe {
                 mode: ObserveMode::None,
                 error_limit: 10,
@@ -180,6 +184,7 @@ impl BackendOptions {
         keys.limit("connect_try", &mut self.connect_try);
         keys.map("alerts", |keys| self.alerts.keys(keys));
         keys.map("health_check", |keys| self.check.keys(keys));
+        keys.path_or_none("viewer_credentials_file", &mut self.viewer_credentials_file);
         keys.map("observe", |keys| self.observe.keys(keys));
         keys.word_of("on_marked_down", &mut self.shut_when_down, &MARKED_DOWN);
         keys.map("timeouts", |keys| self.timeouts.keys(keys));

@@ -6,5 +6,6 @@ pub(crate) mod incoming;
 pub(crate) mod proxied;
 pub(crate) mod tls;
 pub(crate) mod users;
+pub(crate) mod viewer;
 pub(crate) mod watch;
 pub(crate) mod wire;

@@ -322,7 +322,8 @@ async fn keep_checks(lb: Arc<Balancer>) {
             if !checks.iter().any(|(s, _)| Arc::ptr_eq(s, &server)) {
                 let probing = probe::watch(lb.clone(), server.clone(), n, count);
                 let looking = peer::watch(lb.clone(), server.clone());
-                let task = tokio::spawn(async { tokio::join!(probing, looking).0 });
+                let reporting = crate::checks::report::watch(lb.clone(), server.clone());
+                let task = tokio::spawn(async { tokio::join!(probing, looking, reporting).0 });
                 checks.push((server, task));
             }
         }

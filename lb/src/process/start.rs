@@ -4,6 +4,7 @@ use crate::config::{self, Config, Flags};
 use crate::error::LbError;
 use crate::http::tls;
 use crate::http::users::Users;
+use crate::http::viewer;
 use crate::process::privileges;
 
 /// Tries all certificates, users and names before anything is changed.
@@ -25,6 +26,10 @@ fn check_files(config: &Config) -> Result<(), LbError> {
     let fronts = config.frontends.iter().filter_map(|f| f.basic_auth.as_ref());
     for users in fronts.chain(config.stats.as_ref().and_then(|s| s.users.as_ref())) {
         Users::load(users)?;
+    }
+    for path in config.backends.iter().flat_map(|backend| &backend.viewer_credentials_file) {
+        viewer::authorization(path)
+            .map_err(|source| LbError::File { path: path.clone(), source })?;
     }
     privileges::check(&config.global)
 }

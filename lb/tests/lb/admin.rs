@@ -251,7 +251,7 @@ fn any_is_haproxys_and_off_is_off() {
     assert_eq!(any.lb.tell("POST /stats", "", form).value("location"), Some("./stats;st=DONE"));
     let foreign = any.lb.tell("POST /stats", "Origin: http://evil\r\n", form);
     assert_eq!(foreign.value("location"), Some("./stats;st=DENY"));
-    assert!(any.lb.page("/stats").body.contains("Everybody who reaches this page"));
+    assert!(any.lb.page("/stats").body.contains("Everybody who reaches the stats page"));
     let off = managed(AdminMode::Off, Level::Admin);
     assert_eq!(off.lb.tell("POST /stats", "", form).value("location"), Some("./stats;st=DENY"));
     for path in ["/stats", "/stats;change"] {

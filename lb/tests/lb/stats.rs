@@ -62,7 +62,7 @@ fn one_failed_request_is_in_the_verdict() {
             format!("<p class=\"verdict {class}\" role=\"status\">1 of 1 nodes up, {text}");
         lb.page("/stats").body.contains(&verdict).then_some(())
     };
-    assert!(is("up", "0 errors in the last 5 minutes").is_some());
+    eventually("it is known to be no alert node", || is("up", "0 errors in the last 5 minutes"));
     assert_eq!(lb.get("/bad").status, 500);
     (0..50).for_each(|_| assert_eq!(lb.get("/").status, 200));
     eventually("it is told", || is("warn", "1 error in the last 5 minutes"));
@@ -83,7 +83,7 @@ fn a_dead_node_claims_nothing() {
     let page_with = |path: &str, text: &str| {
         eventually(text, || Some(lb.page(path).body).filter(|page| page.contains(text)))
     };
-    let page = page_with("/stats", "members differs: 3 for n1; 2 for n2 and n3<");
+    let page = page_with("/stats", "members differs: 3 for n1; 2 for n2 and n3.");
     assert_eq!(page.matches("members differs").count(), 1);
     page_with("/stats", "3 of 3 live");
     fakes[0].kill();
@@ -91,7 +91,7 @@ fn a_dead_node_claims_nothing() {
     assert!(!page.contains("3 of 3 live") && !page.contains("members differs"), "{page}");
     // To hide it does not make all well.
     let page = page_with("/stats;up", "2 of 3 nodes up: n1 has been down for ");
-    assert!(!page.contains("<h3>n1<") && page.contains("<h3>n2<"), "{page}");
+    assert!(!page.contains(">n1</") && page.contains(">n2</"), "{page}");
 }
 
 #[test]

@@ -42,6 +42,7 @@ pub use base::options::{CertificateFiles, Certificates, OWN_FLAGS, Options, Sync
 pub use base::record::{Draft, Kind, Record, Stamp, kind};
 pub use core::forget::{ForgetError, ForgetResult};
 pub use lifecycle::cluster::Cluster;
+pub use lifecycle::health::{Connectivity, PeerLink};
 pub use members::credentials::{Credentials, MemberCredentials};
 pub use members::metrics::{ClusterFacts, PeerFacts};
 pub use members::outage::Outage;

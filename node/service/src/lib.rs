@@ -4,6 +4,7 @@ pub mod capacity;
 pub mod certificate;
 pub mod clock;
 pub mod duration;
+pub mod health;
 pub mod host;
 pub mod listen;
 pub mod memory;

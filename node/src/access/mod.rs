@@ -12,3 +12,4 @@ pub(crate) use audit::SilenceAudit;
 pub(crate) use file::AccessFile;
 pub use hash::TokenHash;
 pub(crate) use login::{LoginFailure, LoginMethod, authenticate, header_text};
+pub(crate) use policy::AccessPolicy;

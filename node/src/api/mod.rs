@@ -6,6 +6,7 @@ mod cluster;
 mod error;
 mod filter;
 mod groups;
+mod health;
 mod history;
 mod json;
 mod list;
@@ -28,12 +29,14 @@ pub(crate) use error::{ApiError, plain_response, unauthorized};
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};
 pub(crate) use silences::status_of;
-pub(crate) use status::clock_offset_ms;
 pub(crate) use v1::{finish as finish_v1, gone as v1_gone};
 
 routes! { |app, request, body|
     "/api/v2/status": ["api", "v2", "status"] => { GET: Viewer => Ok(status::v2(app)), }
     "/api/v2/status/ha": ["api", "v2", "status", "ha"] => { GET: Viewer => Ok(status::ha(app)), }
+    "/api/v2/status/health": ["api", "v2", "status", "health"] => {
+        GET: Viewer => Ok(health::get(app, request)),
+    }
     "/api/v2/openapi.json": ["api", "v2", "openapi.json"] => {
         GET: Viewer => Ok(status::openapi()),
     }
@@ -136,7 +139,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 18);
+        assert_eq!(paths.len(), 19);
     }
 
     #[test]

@@ -71,7 +71,8 @@ pub(super) fn metrics(app: &App, request: &HttpRequest<'_>) -> Response<Body> {
     let text = |name| request.head.headers.get(name).and_then(|value| value.to_str().ok());
     let format = Format::from_accept(text(header::ACCEPT));
     let names: Vec<&str> = request.query.all("name[]").collect();
-    let body = app.metrics.render(format, &names, &app.engine, app.certificate_expiries());
+    let expiries = app.health.certificate_expiries();
+    let body = app.metrics.render(format, &names, &app.engine, expiries, app.health.findings());
     let zip = text(header::ACCEPT_ENCODING).is_some_and(accepts_gzip);
     let zipped = zip.then(|| gzip(&body)).flatten();
     let is_zipped = zipped.is_some();

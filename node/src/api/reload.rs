@@ -1,5 +1,7 @@
 //! `/api/v2/reload`, Tocsin's own: all nodes check their files, and load them if all are good.
 
+use std::collections::BTreeSet;
+
 use http::{Response, StatusCode};
 use serde_json::json;
 use tocsin_service::web::Body;
@@ -16,8 +18,9 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
     let is_done =
         |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(..) | NodeReload::Down);
     let reloaded = is_checked && nodes.iter().all(is_done);
+    let secrets = compare_secrets(&nodes);
     let node = |(name, node)| match node {
-        NodeReload::Good(hash, warnings) => {
+        NodeReload::Good(hash, warnings, _) => {
             let result = if is_checked { "reloaded" } else { "good" };
             let hash = format!("{hash:016x}");
             json!({"name": name, "result": result, "configHash": hash, "warnings": warnings})
@@ -29,6 +32,28 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
         NodeReload::Down => json!({"name": name, "result": "down"}),
     };
     let nodes: Vec<_> = nodes.into_iter().map(node).collect();
-    let answer = json!({"checked": is_checked, "reloaded": reloaded, "nodes": nodes, "unreached": unreached});
+    let answer = json!({
+        "checked": is_checked,
+        "reloaded": reloaded,
+        "nodes": nodes,
+        "unreached": unreached,
+        "secrets": secrets,
+    });
     json_response(StatusCode::OK, format!("{answer}\n").into_bytes())
+}
+
+/// Compares the nodes whose files are good. Older releases send no digest.
+fn compare_secrets(nodes: &[(String, NodeReload)]) -> &'static str {
+    let digests = BTreeSet::from_iter(nodes.iter().filter_map(|(_, node)| match node {
+        NodeReload::Good(_, _, digest) => Some(*digest),
+        _ => None,
+    }));
+
+    if digests.iter().flatten().count() > 1 {
+        "different"
+    } else if digests.contains(&None) {
+        "unknown"
+    } else {
+        "same"
+    }
 }

@@ -7,6 +7,7 @@ use tocsin_service::web::Body;
 
 use super::{error::json_response, original, times};
 use crate::app::App;
+use crate::health::clock_offset_ms;
 use crate::version::BUILD;
 
 /// Upstream's status object.
@@ -117,15 +118,6 @@ pub(super) fn ha(app: &App) -> Response<Body> {
     });
     push(&mut out, "}\n");
     json_response(StatusCode::OK, out)
-}
-
-/// Offset of a member's clock from the median of the cluster, in milliseconds. Two clocks have no majority: then the offset
-/// between the peer's clock and this node's.
-pub(crate) fn clock_offset_ms(member: &Member, view: &View, peer: Option<&PeerFacts>) -> i64 {
-    match peer.and_then(|peer| peer.clock_offset_ms) {
-        Some(offset_ms) if view.live < 3 => offset_ms,
-        _ => member.clock_offset_ms,
-    }
 }
 
 fn push_member(out: &mut Vec<u8>, member: &Member, view: &View, peer: Option<&PeerFacts>) {

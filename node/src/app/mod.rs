@@ -7,12 +7,11 @@ use std::sync::Arc;
 
 use http::Method;
 use jiff::Timestamp;
-use tocsin_service::certificate::Expiry;
 use tocsin_service::web::{BasicLogin, BodyBudget, Gate, Peer};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::{access::Actor, engine::Handle, metrics::Metrics};
+use crate::{access::Actor, engine::Handle, health::Health, metrics::Metrics};
 pub(crate) use query::{Query, escapes_are_right, unescape};
 pub(crate) use stall::{RecentStall, Stalls};
 
@@ -21,14 +20,13 @@ pub(crate) struct App {
     /// Alerts, groups, silences, the configuration, the cluster, the flags.
     pub(crate) engine: Handle,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) health: Health,
     /// Prefix of every path: empty, or `/` and a name.
     pub(crate) prefix: String,
     pub(crate) stalls: Stalls,
     pub(crate) bodies: BodyBudget,
     /// Open event streams of pages.
     pub(crate) streams: Streams,
-    /// TLS and users of `web.yml`.
-    pub(crate) gate: Option<Arc<Gate>>,
 }
 
 impl App {
@@ -41,25 +39,17 @@ impl App {
         };
         let prefix = prefix.trim_matches('/');
         let prefix = if prefix.is_empty() { String::new() } else { format!("/{prefix}") };
+        let registry = Arc::clone(engine.cluster().registry());
+        let metrics = Arc::new(Metrics::new(registry, engine.options()));
         Self {
-            metrics: Arc::new(Metrics::new(
-                Arc::clone(engine.cluster().registry()),
-                engine.options(),
-            )),
+            health: Health::new(engine.clone(), Arc::clone(&metrics), gate),
+            metrics,
             prefix,
             stalls: Stalls::default(),
             bodies: BodyBudget::new(engine.options().memory.bodies()),
             streams: Streams::new(stop),
-            gate,
             engine,
         }
-    }
-
-    /// The certificates in use on the web port and the cluster port, and the cluster's authorities.
-    pub(crate) fn certificate_expiries(&self) -> Vec<Expiry> {
-        let mut expiries = self.engine.cluster().credentials().expiries;
-        expiries.extend(self.gate.as_ref().and_then(|gate| gate.expiry()));
-        Expiry::by_file(expiries)
     }
 }
 

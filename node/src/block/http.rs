@@ -454,6 +454,8 @@ fn without_password(text: &str) -> String {
 fn connect_headers(block: &mut Block<'_>) -> Vec<(String, Vec<Secret>)> {
     let mut headers = Vec::new();
     let mut shown = Vec::new();
+    // The URL may hold a password.
+    block.digest_secret("proxy_url");
     block.note_secret("proxy_connect_header");
     for (name, field) in
         block.field("proxy_connect_header").map(|field| field.entries()).unwrap_or_default()

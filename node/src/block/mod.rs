@@ -49,6 +49,8 @@ pub(crate) struct Rules {
     pub(crate) warnings: RefCell<Vec<Warning>>,
     /// Keys that were read as secrets, and whether the file has them: for tests that look for secrets which are shown.
     pub(crate) secrets: Option<RefCell<BTreeMap<String, bool>>>,
+    /// The values of inline secrets by path, for the digest that nodes compare.
+    pub(crate) secret_values: RefCell<BTreeMap<String, Secret>>,
     /// Templates in the settings of receivers.
     pub(crate) texts: RefCell<Vec<Text>>,
     /// Whether template files may redefine the default templates.
@@ -113,8 +115,22 @@ impl<'a> Block<'a> {
         Value::Map(self.shown)
     }
 
+    /// Adds the values below a key to the digest of secrets.
+    pub(crate) fn digest_secret(&self, key: &'static str) {
+        let Some(field) = self.section.given(key) else { return };
+
+        let mut values = self.rules.secret_values.borrow_mut();
+        field.for_each_scalar(&mut |field, scalar| {
+            if !scalar.text().is_empty() {
+                values.insert(field.path(), scalar.text().into());
+            }
+        });
+    }
+
     /// Records that a key is a secret; every function that reads one calls this.
     pub(crate) fn note_secret(&self, key: &'static str) {
+        self.digest_secret(key);
+
         let Some(secrets) = &self.rules.secrets else { return };
         let path = self.section.path();
         // The keys of `http_config` are the same everywhere, and so are those of a list's entries.

@@ -170,6 +170,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         fingerprint: OnceLock::new(),
         file_hash: 0,
         cfg_hash: 0,
+        secrets_digest: secrets_digest(rules),
         resolve_timeout: global.resolve_timeout,
         routes: Arc::new(routes),
         receivers,
@@ -284,6 +285,18 @@ fn templates(root: &Section<'_>, all: &mut ShownSections, rules: &Rules) -> Vec<
     let shown = Value::List(globs.iter().map(|text| text.as_str().into()).collect());
     all.push(("templates".to_owned(), shown));
     globs
+}
+
+/// The first 64 bits of a SHA-256 over the paths and values of all inline secrets.
+fn secrets_digest(rules: &Rules) -> u64 {
+    let mut digest = ring::digest::Context::new(&ring::digest::SHA256);
+    for (path, value) in rules.secret_values.borrow().iter() {
+        for part in [path, "\0", value.reveal(), "\0"] {
+            digest.update(part.as_bytes());
+        }
+    }
+
+    u64::from_be_bytes(*digest.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes"))
 }
 
 /// The hash by which nodes compare their configurations. It covers no secrets, because it is public.

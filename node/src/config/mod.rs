@@ -54,6 +54,8 @@ pub struct Config {
     pub file_hash: u64,
     /// Hash of the settings and the templates' texts, without comments, secrets and names of secret files.
     pub cfg_hash: u64,
+    /// Digest of the inline secrets. Only peers may see it: it would confirm a guessed password.
+    pub(crate) secrets_digest: u64,
     /// Time after which alerts end that were posted without an end.
     pub resolve_timeout: Duration,
     /// The tree of routes.

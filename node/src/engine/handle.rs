@@ -17,6 +17,7 @@ use tocsin_core::silence::{Silence, SilenceInput};
 use tocsin_go::regex::Regex;
 
 use super::read::acknowledged::AcknowledgedAlert;
+use super::read::backlog::Backlog;
 use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 use super::read::totals::Totals;
 use super::read::upcoming::UpcomingNotification;
@@ -419,6 +420,16 @@ impl Handle {
     #[must_use]
     pub fn limits(&self) -> Vec<LimitStatus> {
         self.shared.limits()
+    }
+
+    /// The alerts on their way to receivers. Reads all alerts and ledgers.
+    pub(crate) fn backlog(&self) -> Backlog {
+        self.shared.backlog()
+    }
+
+    /// Alerts received and notifications delivered by this node since its start.
+    pub(crate) fn throughput(&self) -> [u64; 2] {
+        self.shared.metrics.throughput()
     }
 
     /// What there is now.

@@ -14,6 +14,7 @@ use http::{Method, StatusCode};
 use jiff::Timestamp;
 use tocsin_cluster::{ClusterFacts, View};
 use tocsin_service::certificate::{self, Expiry};
+use tocsin_service::health::{self, Finding};
 use tocsin_service::metrics::{
     Counter, DEFAULT_SECONDS, Family, Format, Gauge, Histogram, Registry,
 };
@@ -47,6 +48,7 @@ pub(crate) struct Metrics {
     /// GETs refused by the limit.
     pub(crate) gets_refused: Arc<Counter>,
     pub(crate) handshakes: Arc<RefusedHandshakes>,
+    findings: Arc<Family<Gauge>>,
     engine: EngineMetrics,
     cluster: ClusterMetrics,
     process: ProcessMetrics,
@@ -125,6 +127,7 @@ impl Metrics {
             handshakes: Arc::new(RefusedHandshakes::new(
                 registry.counter(RefusedHandshakes::METRIC, RefusedHandshakes::HELP),
             )),
+            findings: registry.gauges(health::METRIC, health::METRIC_HELP, &["code", "severity"]),
             engine: EngineMetrics::new(&registry, options),
             cluster: ClusterMetrics::new(&registry, options),
             process: ProcessMetrics::new(&registry),
@@ -180,10 +183,12 @@ impl Metrics {
         names: &[&str],
         engine: &Handle,
         expiries: Vec<Expiry>,
+        findings: Vec<Finding>,
     ) -> Vec<u8> {
         let cluster = engine.cluster();
         let config = engine.config();
         let snapshot = || Snapshot {
+            findings,
             totals: engine.totals(),
             expiries,
             facts: cluster.facts(),
@@ -209,6 +214,11 @@ impl Metrics {
     }
 
     fn show(&self, snapshot: &Snapshot) {
+        self.findings.clear();
+        for (labels, count) in health::counts(&snapshot.findings) {
+            self.findings.with(&labels).set(count.into());
+        }
+
         self.engine.show(snapshot);
         self.cluster.show(&snapshot.facts, &snapshot.view);
         self.process.show(snapshot.started_at);
@@ -225,6 +235,7 @@ impl Metrics {
 
 /// The state of all parts of the node at one time.
 struct Snapshot {
+    findings: Vec<Finding>,
     totals: Totals,
     expiries: Vec<Expiry>,
     facts: ClusterFacts,

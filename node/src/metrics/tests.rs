@@ -19,6 +19,7 @@ fn snapshot() -> Snapshot {
         ..View::default()
     };
     Snapshot {
+        findings: Vec::new(),
         totals,
         expiries: Vec::new(),
         facts: ClusterFacts { peers: vec![peer()], ..ClusterFacts::default() },

@@ -1,5 +1,7 @@
 //! Authenticates each request, and refuses it unless it has the role that its route declares.
 
+use std::sync::Arc;
+
 use http::{HeaderMap, HeaderValue, Response, StatusCode, request};
 use tocsin_core::rights::Role;
 use tocsin_service::throttle::LogThrottle;
@@ -7,7 +9,7 @@ use tocsin_service::web::{BasicLogin, Body, Peer};
 use tokio::time::Instant;
 use tracing::warn;
 
-use crate::access::{AccessFile, Actor, LoginFailure, authenticate, header_text};
+use crate::access::{AccessFile, AccessPolicy, Actor, LoginFailure, authenticate, header_text};
 use crate::api::{ApiError, plain_response, unauthorized};
 use crate::app::{App, HttpRequest};
 use crate::ui;
@@ -25,6 +27,14 @@ impl AccessGuard {
         Self { file, throttle: LogThrottle::default() }
     }
 
+    /// Reads the access file if it has changed, and returns the policy in effect.
+    pub(super) fn refresh(&self, app: &App) -> Option<Arc<AccessPolicy>> {
+        let policy = self.file.as_ref().map(AccessFile::policy);
+        let is_current = self.file.as_ref().is_none_or(AccessFile::is_current);
+        app.metrics.access_file_current.set(f64::from(is_current));
+        policy
+    }
+
     /// The actor of a request. After a failed login, the actor has no rights.
     pub(super) fn identify(
         &self,
@@ -32,10 +42,7 @@ impl AccessGuard {
         head: &request::Parts,
         peer: &Peer,
     ) -> (Actor, Option<LoginFailure>) {
-        let policy = self.file.as_ref().map(AccessFile::policy);
-        let is_current = self.file.as_ref().is_none_or(AccessFile::is_current);
-        app.metrics.access_file_current.set(f64::from(is_current));
-
+        let policy = self.refresh(app);
         let basic = head.extensions.get().unwrap_or(&BasicLogin::NoUsers);
         let (mut actor, failure) = match authenticate(policy.as_deref(), basic, &head.headers) {
             Ok(actor) => (actor, None),

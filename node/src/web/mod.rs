@@ -401,8 +401,19 @@ pub(crate) async fn serve(
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
     let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
     on_ready();
+    let publishing = tokio::spawn(publish_health(web.clone()));
     web::serve(listeners, settings, web, stop).await;
+    publishing.abort();
     Ok(())
+}
+
+/// Keeps the peers informed of this node's findings, also while no request arrives.
+async fn publish_health(web: Web) {
+    loop {
+        web.guard.refresh(&web.app);
+        web.app.health.publish();
+        tokio::time::sleep(crate::health::PUBLISH_EVERY).await;
+    }
 }
 
 /// TLS and users, as `--web.config.file` says.

@@ -16,6 +16,8 @@ struct Reload {
     reloaded: bool,
     nodes: Vec<Node>,
     unreached: usize,
+    /// Older nodes do not compare secrets.
+    secrets: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -34,7 +36,7 @@ struct Node {
 pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure> {
     let client = context.client().await?;
     let body = client.own(http::Method::POST, PATH, &[]).await?;
-    let Reload { checked, reloaded, nodes, unreached } = client.parse(PATH, &body)?;
+    let Reload { checked, reloaded, nodes, unreached, secrets } = client.parse(PATH, &body)?;
     context.console.print(&match context.output() {
         Output::Json => String::from_utf8_lossy(&body).into_owned(),
         Output::Simple | Output::Extended => nodes.iter().map(lines).collect(),
@@ -44,6 +46,14 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
         context.console.tell(
             "Warning: the nodes have different configurations. Copy the files to all of them.",
         );
+    }
+    match secrets.as_deref() {
+        Some("different") => context.console.tell(
+            "Warning: the secrets in the nodes' configurations differ (passwords, tokens or \
+             webhook URLs). Copy the files to all nodes.",
+        ),
+        Some("same") => {}
+        _ => context.console.note("Note: secrets were not compared: a node runs an older release."),
     }
     if unreached != 0 {
         context.console.tell(&format!(

@@ -262,6 +262,7 @@ fn secrets_are_not_logged_shown_or_counted() {
             .expect("it runs");
         let _ = writeln!(seen, "== {words:?}\n{}", String::from_utf8_lossy(&told.stdout));
     }
+    seen += &bug_report(port);
     node.signal("TERM");
     node.wait_end(Duration::from_secs(30));
     let _ = writeln!(seen, "== log\n{}", node.output().join("\n"));
@@ -272,6 +273,21 @@ fn secrets_are_not_logged_shown_or_counted() {
     let secret = |line: &&str| line.contains(MARK) || line.contains(&key_line);
     let found: Vec<&str> = seen.lines().filter(secret).collect();
     assert!(found.is_empty(), "{} lines with a secret:\n{}", found.len(), found.join("\n"));
+}
+
+/// The doctor's JSON for a node whose receivers and last reload have failed.
+fn bug_report(port: u16) -> String {
+    let url = format!("http://user:{MARK}@127.0.0.1:{port}");
+    let output = tocsin().args(["doctor", "-o", "json", &url]).output().expect("it runs");
+    let report = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(report.contains("receiver_failing") && report.contains("reload_failed"), "{report}");
+
+    // No digest either: the only long numbers are the commit and the public hash.
+    for line in report.lines() {
+        let has_hash = line.split(|c: char| !c.is_ascii_hexdigit()).any(|run| run.len() >= 14);
+        assert!(!has_hash || line.contains("configHash") || line.contains("revision"), "{line}");
+    }
+    report
 }
 
 /// Of the services as the packages run them: a process that fails leaves no memory behind.
@@ -363,7 +379,8 @@ fn no_secret_of_the_balancer_is_logged_or_shown() {
 }
 
 /// Pages and exports of the balancer.
-const LB_PLACES: [&str; 9] = [
+const LB_PLACES: [&str; 10] = [
+    "/api/v2/status/health",
     "/stats",
     "/stats;csv",
     "/stats;json",

@@ -74,6 +74,10 @@ impl Credentials {
         lb.admin.is(&self.bearer) || lb.admin.is(&self.cookie)
     }
 
+    pub(super) fn is_signed_in(&self, lb: &Balancer) -> bool {
+        self.user.is_some() || self.has_token(lb)
+    }
+
     /// Whether the API may change state: the token allows it in every mode, a password only in `basic`.
     pub(super) fn may_write(&self, lb: &Balancer, mode: AdminMode) -> bool {
         let is_admin = mode == AdminMode::Basic && self.user.is_some();

@@ -4,13 +4,15 @@ use std::fmt::Write;
 
 use clap::ValueEnum as _;
 
+use tocsin_service::health::listed;
+
 use super::change::{Cause, OWN_FORM};
 use super::summary::Condition;
 use super::view::View;
 use crate::backend::{AdminState, Backend};
 use crate::operate::query::{query_value, query_values};
 use crate::state::Balancer;
-use crate::text::{escape, listed};
+use crate::text::escape;
 
 /// What a viewer may do with servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,15 +1,16 @@
 //! The stats page: a summary, backends and servers, the tables of counters, events. It needs no script.
 
 use std::fmt::Write;
-use std::sync::Arc;
+
+use tocsin_service::health::headline;
 
 use super::form::Forms;
 use super::format::{counted, grouped, spoken};
 use super::summary::{Condition, Summary};
 use super::view::View;
-use super::{chart, overview, table};
-use crate::backend::{Backend, Server, node};
-use crate::config::AdminMode;
+use super::{chart, health, overview, table};
+use crate::backend::{Backend, Server};
+use crate::findings::{Observation, ObservedBackend};
 use crate::operate::figures::info::info_fields;
 use crate::operate::figures::rows::{Row, RowKind, STATUS_CLASSES, servers_of};
 use crate::state::Balancer;
@@ -17,20 +18,28 @@ use crate::text::escape;
 
 pub(super) const STYLE: &str = include_str!("style.css");
 /// Path of the style, to be changed with it: browsers keep it for a year.
-pub(super) const STYLE_PATH: &str = "/stats-0.1-6.css";
+pub(super) const STYLE_PATH: &str = "/stats-0.1-7.css";
 /// `Content-Security-Policy`: only the style may be loaded.
 pub(super) const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; form-action 'self'; frame-ancestors 'self'; base-uri 'none'";
 
 const EVENTS_SHOWN: usize = 200;
 
 /// `rows` are those that the view shows; `result` is HAProxy's code of the last change.
-pub(super) fn page(forms: &Forms<'_>, rows: &[Row], result: Option<&str>) -> String {
+pub(super) fn page(
+    forms: &Forms<'_>,
+    observation: &Observation,
+    rows: &[Row],
+    result: Option<&str>,
+) -> String {
     let Forms { lb, view, .. } = *forms;
     let mut out = String::with_capacity(16 << 10);
     let mut backends = lb.topology.load().backends.clone();
     backends.retain(|backend| backend.options.name.contains(&view.scope));
     let now_ms = lb.clock.now_ms();
     let Summary { class, up, all, text } = Summary::new(&backends, now_ms);
+    let findings = observation.report().findings;
+    let class = health::verdict_class(class, &findings);
+    let text = format!("{text}. {}", headline(&findings));
     let colour = match class {
         "up" => "2f9e5b",
         "off" => "7a8699",
@@ -52,13 +61,16 @@ pub(super) fn page(forms: &Forms<'_>, rows: &[Row], result: Option<&str>) -> Str
     );
     result.into_iter().for_each(|code| forms.result(&mut out, code));
     let _ = write!(out, "<p class=\"verdict {class}\" role=\"status\">{}</p>", escape(&text));
-    warnings(&mut out, view, &backends);
     forms.section(&mut out, &backends);
+    health::findings(&mut out, &findings);
     let minutes = view.minutes.unwrap_or_else(|| overview::default_range(now_ms));
     navigation(&mut out, view, minutes);
     for row in rows.iter().filter(|r| r.kind == RowKind::Backend) {
-        if let Some(found) = backends.iter().find(|b| b.id == row.proxy) {
-            backend(&mut out, forms, found, row, rows, minutes);
+        if let Some(found) = backends.iter().find(|b| b.id == row.proxy)
+            && let Some(observed) =
+                observation.backends.iter().find(|b| b.name == found.options.name)
+        {
+            backend(&mut out, forms, (found, observed), row, rows, minutes);
         }
     }
     table::write(&mut out, rows);
@@ -67,19 +79,6 @@ pub(super) fn page(forms: &Forms<'_>, rows: &[Row], result: Option<&str>) -> Str
     footer(&mut out, lb, view, rows);
     out.push_str("</body></html>\n");
     out
-}
-
-/// Versions, configurations or clocks that differ between the nodes that answer, and a page that is open to all.
-fn warnings(out: &mut String, view: &View<'_>, backends: &[Arc<Backend>]) {
-    let mut warn = |text: &str| _ = write!(out, "<p class=\"verdict warn\">{}</p>", escape(text));
-    for backend in backends {
-        let answering = backend.servers.iter().filter(|s| s.snapshot(0).last_check() == Some(true));
-        let nodes: Vec<_> = answering.filter_map(|s| Some((s.name(), s.node()?))).collect();
-        node::differences(&nodes).iter().for_each(|text| warn(text));
-    }
-    if view.options.admin == AdminMode::Any {
-        warn("Everybody who reaches this page may change state (stats admin mode is any).");
-    }
 }
 
 fn footer(out: &mut String, lb: &Balancer, view: &View<'_>, rows: &[Row]) {
@@ -159,15 +158,19 @@ fn navigation(out: &mut String, view: &View<'_>, shown_minutes: usize) {
 fn backend(
     out: &mut String,
     forms: &Forms<'_>,
-    backend: &Backend,
+    (backend, observed): (&Backend, &ObservedBackend),
     total: &Row,
     rows: &[Row],
     minutes: usize,
 ) {
-    let _ = write!(out, "<h2>{}</h2><ul class=\"cards\">", escape(&backend.options.name));
+    let _ = write!(out, "<h2>{}</h2>", escape(&backend.options.name));
+    health::alert_path(out, forms, observed);
+
+    out.push_str("<ul class=\"cards\">");
     for row in servers_of(rows, total) {
         if let Some(server) = backend.servers.iter().find(|s| s.id == row.server) {
-            card(out, forms, (backend, total), (server, row), minutes);
+            let title = health::card_title(server, observed, forms.view.options.legends);
+            card(out, forms, (backend, total), (server, row), &title, minutes);
         }
     }
     out.push_str("</ul>");
@@ -182,6 +185,7 @@ fn card(
     forms: &Forms<'_>,
     (backend, total): (&Backend, &Row),
     (server, row): (&Server, &Row),
+    title: &str,
     minutes: usize,
 ) {
     let now = server.snapshot(forms.lb.clock.now_ms());
@@ -193,9 +197,8 @@ fn card(
     };
     let _ = write!(
         out,
-        "<li class=\"card {class}\"><div class=\"title\"><h3>{}</h3><p class=\"state {class}\">\
+        "<li class=\"card {class}\"><div class=\"title\"><h3>{title}</h3><p class=\"state {class}\">\
          <span aria-hidden=\"true\">{mark}</span> {}{since}</p></div>",
-        escape(server.name()),
         condition.words(),
     );
     forms.buttons(out, backend, server.name(), now.admin);

@@ -7,6 +7,7 @@ mod chart;
 mod credentials;
 mod form;
 mod format;
+mod health;
 mod html;
 mod listen;
 mod overview;

@@ -11,6 +11,7 @@ use super::request::{StatsRequest, depth, is_known_host, read_body, unaliased};
 use super::view::View;
 use super::{api, change, html};
 use crate::config::{AdminMode, StatsOptions};
+use crate::findings::Observation;
 use crate::http::head::Head;
 use crate::operate::figures::export;
 use crate::operate::figures::metrics::{self, MetricsFilter};
@@ -55,9 +56,8 @@ pub(super) async fn answer(
         return answer;
     }
     if let Some(users) = users
-        && options.users_only
-        && credentials.user.is_none()
-        && !credentials.has_token(lb)
+        && (options.users_only || request.modifiers.contains(&"login"))
+        && !credentials.is_signed_in(lb)
     {
         return password_needed(&users);
     }
@@ -117,7 +117,11 @@ async fn route(
         "/" if options.uri != "/" => StatsAnswer::text(303, "see the stats page")
             .with("Location", View::of(options, request).page()),
         path if path == options.uri => stats(lb, options, request, credentials),
-        "/api/v1/config" if !(credentials.has_token(lb) || credentials.user.is_some()) => {
+        tocsin_service::health::PATH => {
+            let report = Observation::for_visitor(lb, credentials.is_signed_in(lb)).report();
+            StatsAnswer::json(serde_json::json!(report).to_string())
+        }
+        "/api/v1/config" if !credentials.is_signed_in(lb) => {
             token_needed(lb, "the configuration", true)
         }
         "/api/v1/config" => StatsAnswer::json(lb.topology.load().config.to_json()),
@@ -188,7 +192,9 @@ fn page(
         // In `basic`, the password is asked for when the form is sent.
         AdminMode::Any | AdminMode::Basic | AdminMode::Token => Rights::Change,
     };
-    let page = html::page(&Forms { lb, view: &view, rights, last: request.query }, rows, result);
+    let forms = Forms { lb, view: &view, rights, last: request.query };
+    let observation = Observation::for_visitor(lb, credentials.is_signed_in(lb));
+    let page = html::page(&forms, &observation, rows, result);
     let answer = StatsAnswer::new(200, "text/html; charset=utf-8", page)
         .with("Cache-Control", "no-store")
         .with("Content-Security-Policy", html::POLICY)

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -33,6 +34,10 @@ pub(crate) struct Net {
     pub(crate) attempted: Mutex<HashSet<SocketAddr>>,
     /// Addresses from flags and name lookups, with the time of the last lookup.
     pub(crate) configured: Mutex<HashMap<SocketAddr, Duration>>,
+    /// The error of each dialled address whose last attempt failed.
+    pub(crate) dial_errors: Mutex<BTreeMap<SocketAddr, String>>,
+    /// This node's health report, which Pings carry.
+    pub(crate) report: Mutex<Bytes>,
     pub(crate) rounds: Rounds,
     pub(crate) refusals: Mutex<Refusals>,
     /// Receivers of the answers to a claim, by the claim's id.
@@ -68,6 +73,8 @@ impl Net {
             own: Mutex::default(),
             attempted: Mutex::default(),
             configured: Mutex::default(),
+            dial_errors: Mutex::default(),
+            report: Mutex::default(),
             rounds: Rounds::default(),
             refusals: Mutex::default(),
             answers: Mutex::default(),

@@ -15,11 +15,15 @@ pub(crate) struct Refusals(VecDeque<(IpAddr, String, Duration)>);
 
 impl Refusals {
     pub(crate) fn note(&mut self, host: IpAddr, why: &str, now: Duration) {
-        self.0.retain(|(other, ..)| *other != host);
+        self.clear(host);
         if self.0.len() == HOSTS_MAX {
             self.0.pop_front();
         }
         self.0.push_back((host, why.to_owned(), now));
+    }
+
+    pub(crate) fn clear(&mut self, host: IpAddr) {
+        self.0.retain(|(other, ..)| *other != host);
     }
 
     /// Hosts and reasons, by host.

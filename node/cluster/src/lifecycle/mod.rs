@@ -4,6 +4,7 @@ pub(crate) mod ask;
 mod clock_check;
 pub(crate) mod cluster;
 pub(crate) mod facts;
+pub(crate) mod health;
 mod own_address;
 pub(crate) mod ready;
 pub(crate) mod start;

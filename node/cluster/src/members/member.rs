@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::credentials::CredentialDigests;
 use super::outage::Outage;
 use super::owner;
@@ -64,7 +66,9 @@ pub(crate) struct Peer {
     /// Open connections and their numbers. A line may have two: a second one is opened when the first is silent.
     lines: BTreeSet<(Line, u64)>,
     pub(crate) last_pong: Option<Duration>,
-    last_ping: Option<Duration>,
+    pub(crate) last_ping: Option<Duration>,
+    /// Its latest health report. Older releases send none.
+    pub(crate) report: Option<Bytes>,
     /// When it last opened its control connection.
     connected_at: Option<Duration>,
     /// When it was last live, or first seen.
@@ -252,6 +256,16 @@ impl Members {
         }
     }
 
+    /// Stores a node's health report, unless it comes from another incarnation.
+    pub(crate) fn update_report(&mut self, sender: &PeerInfo, report: &[u8]) {
+        if let Some(peer) = self.peers.get_mut(&sender.id)
+            && peer.incarnation == sender.incarnation
+        {
+            // A copy does not keep the connection's read buffer alive.
+            peer.report = Some(Bytes::copy_from_slice(report));
+        }
+    }
+
     /// The member's address has refused two connections in a row.
     pub(crate) fn refused(&mut self, id: &str) {
         if let Some(peer) = self.peers.get_mut(id) {
@@ -395,6 +409,7 @@ impl Peer {
             lines: BTreeSet::new(),
             last_pong: None,
             last_ping: None,
+            report: None,
             connected_at: None,
             last_live: now,
             refused: false,

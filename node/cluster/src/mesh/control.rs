@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::stream::{self, Reader, closed};
@@ -26,24 +27,30 @@ pub(crate) async fn run_outgoing(
     let mut every = tokio::time::interval(core.options.probe_interval);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut status = core.status_changed.subscribe();
+    let mut sent_report = Bytes::new();
     loop {
         tokio::select! {
             read = stream::read(reader) => take_answer(core, read?.0, peer),
-            _ = every.tick() => ping(core, tx),
-            _ = status.changed() => ping(core, tx),
+            _ = every.tick() => ping(core, tx, &mut sent_report),
+            _ = status.changed() => ping(core, tx, &mut sent_report),
         }
     }
 }
 
-fn ping(core: &Core, tx: &mpsc::Sender<Message>) {
+fn ping(core: &Core, tx: &mpsc::Sender<Message>, sent_report: &mut Bytes) {
+    let report = lock(&core.net.report).clone();
     let ping = Ping {
         t1: core.machine_ms(),
         sent_us: micros(mono::now()),
         status: Some(WireStatus::from(&core.status())),
+        report: (report != *sent_report).then(|| report.clone()),
         ..Ping::default()
     };
+
     // A full queue means a stuck connection, which the missing Pong shows.
-    let _ = tx.try_send(Message::Ping(ping));
+    if tx.try_send(Message::Ping(ping)).is_ok() {
+        *sent_report = report;
+    }
 }
 
 fn micros(time: Duration) -> u64 {
@@ -126,6 +133,9 @@ async fn pinged(
     let theirs = ping.status.take();
     core.with_members(|members, now| {
         members.pinged(&peer.id, now);
+        if let Some(report) = ping.report.take() {
+            members.update_report(peer, &report);
+        }
         if let Some(status) = theirs {
             members.update_status(&peer.id, peer.incarnation, Status::from(status));
         }

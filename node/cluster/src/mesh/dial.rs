@@ -65,6 +65,7 @@ pub(crate) fn ensure(core: &Arc<Core>, address: SocketAddr, retry_now: bool) {
     let (core, spawner) = (Arc::clone(core), core);
     spawner.spawn(async move {
         dial(&core, address, &dialer).await;
+        lock(&core.net.dial_errors).remove(&address);
         lock(&core.net.dialers).remove(&address);
     });
 }
@@ -79,6 +80,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
         lock(&core.net.attempted).insert(address);
         match result {
             Ok(opened) => {
+                lock(&core.net.dial_errors).remove(&address);
                 core.with_members(|members, _| members.address_answered(address));
                 refusals = 0;
                 if opened.peer.id == core.identity.id {
@@ -102,6 +104,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
                 last_ok = mono::now();
             }
             Err(error) => {
+                lock(&core.net.dial_errors).insert(address, error.to_string());
                 let is_news = failures > 0 && known.is_none() && core.net.may_log("unreachable");
                 if is_news {
                     warn!(%address, error = %error, "cannot reach a peer, will retry");
@@ -270,6 +273,7 @@ fn dialable(advertised: &str, dialled: SocketAddr) -> String {
 /// Runs control connections to the peer until one ends; a silent one is replaced.
 async fn stay_connected(core: &Arc<Core>, address: SocketAddr, opened: Opened) {
     *lock(&core.net.name_in_use) = None;
+    lock(&core.net.refusals).clear(address.ip());
     let mut next = Some(opened);
     while let Some(opened) = next.take() {
         next = session(core, address, opened).await;

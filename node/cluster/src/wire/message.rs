@@ -141,6 +141,9 @@ pub(crate) struct Ping {
     /// The sender's monotonic microseconds, returned unchanged.
     #[prost(uint64, tag = "5")]
     pub(crate) sent_us: u64,
+    /// The sender's health report, if it has changed since the last Ping on this connection.
+    #[prost(bytes = "bytes", optional, tag = "6")]
+    pub(crate) report: Option<Bytes>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

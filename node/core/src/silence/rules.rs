@@ -23,6 +23,12 @@ pub struct CommentPattern {
     regex: Regex,
 }
 
+impl std::fmt::Display for CommentPattern {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
 impl std::str::FromStr for CommentPattern {
     type Err = BadRegex;
 

@@ -1,6 +1,7 @@
 //! Queries of the API, the web UI and the metrics. They change nothing.
 
 pub(super) mod acknowledged;
+pub(super) mod backlog;
 mod lives;
 mod preview;
 pub(super) mod query;

@@ -94,6 +94,7 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
             let body = match result {
                 Ok(config) => ReloadBody {
                     config_hash: config.cfg_hash,
+                    secrets_digest: Some(config.secrets_digest),
                     warnings: this_node::bounded(
                         config.warnings.iter().map(Warning::headline).collect(),
                     ),

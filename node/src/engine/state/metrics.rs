@@ -280,6 +280,12 @@ impl EngineCounters {
         self.integrations.configured(integrations);
     }
 
+    /// Alerts received and notifications delivered since the start.
+    pub(in crate::engine) fn throughput(&self) -> [u64; 2] {
+        let received = self.received.iter().flatten().map(|counter| counter.get()).sum();
+        [received, self.integrations.delivered.get()]
+    }
+
     /// Notifications begun for a receiver, and those of them that were given up.
     pub(in crate::engine) fn notifications(&self, receiver: &str) -> [u64; 2] {
         let known = lock(&self.integrations.known);
@@ -372,6 +378,8 @@ impl ReloadResult {
 
 /// What the integrations of all receivers have done.
 struct IntegrationFamilies {
+    /// Successful attempts of all integrations, for the health report.
+    delivered: Arc<Counter>,
     /// Whether metrics name the receivers; else all integrations of a kind count on the same counters.
     named: bool,
     notifications: Arc<Family<Counter>>,
@@ -396,6 +404,8 @@ pub(in crate::engine) struct IntegrationMetrics {
     /// Notifications of this receiver alone, for the pages, which always name it.
     own_begun: Counter,
     own_failed: Counter,
+    /// Shared by all integrations.
+    delivered: Arc<Counter>,
 }
 
 impl IntegrationFamilies {
@@ -431,6 +441,7 @@ impl IntegrationFamilies {
                 &[1.0, 5.0, 10.0, 15.0, 20.0],
             ),
             known: Mutex::default(),
+            delivered: Arc::default(),
         };
         if !named {
             KINDS.iter().for_each(|&kind| drop(all.with(&[kind])));
@@ -457,6 +468,7 @@ impl IntegrationFamilies {
             latency: self.latency.with(labels),
             own_begun: Counter::default(),
             own_failed: Counter::default(),
+            delivered: Arc::clone(&self.delivered),
         }
     }
 
@@ -493,6 +505,7 @@ impl IntegrationMetrics {
     /// Counts an attempt.
     pub(in crate::engine) fn attempt(&self, took: Duration, failed: bool) {
         self.requests.inc();
+        self.delivered.add(u64::from(!failed));
         self.requests_failed.add(u64::from(failed));
         self.latency.observe(took.as_secs_f64());
     }

@@ -634,6 +634,9 @@ pub(in crate::engine) struct ReloadBody {
     /// Of an answer without mistakes: the warnings. Older nodes ignore the field.
     #[prost(string, repeated, tag = "4")]
     pub(in crate::engine) warnings: Vec<String>,
+    /// Of an answer without mistakes: the digest of the secrets. Older nodes send none.
+    #[prost(fixed64, optional, tag = "5")]
+    pub(in crate::engine) secrets_digest: Option<u64>,
 }
 
 /// The source of a heartbeat, without its [`LABELS`]. Nodes that do not know the kind pass it on.

@@ -8,8 +8,9 @@ use super::body::{self, ReloadBody};
 /// What a node has answered last.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeReload {
-    /// Its files are good; the hash of their configuration, and the warnings.
-    Good(u64, Vec<String>),
+    /// Its files are good; the hash of their configuration, the warnings, and the digest of their
+    /// secrets, which must not be shown.
+    Good(u64, Vec<String>, Option<u64>),
     /// What is wrong with them.
     Refused(Vec<String>),
     /// It is live and has not answered in time, as older versions never do.
@@ -59,10 +60,10 @@ impl ReloadTable {
     }
 
     pub(in crate::engine) fn answer(&self, request: &str, node: &str) -> Option<NodeReload> {
-        let ReloadBody { mistakes, config_hash, warnings, .. } =
+        let ReloadBody { mistakes, config_hash, warnings, secrets_digest, .. } =
             self.get(&format!("answer/{request}/{node}"))?;
         Some(if mistakes.is_empty() {
-            NodeReload::Good(config_hash, warnings)
+            NodeReload::Good(config_hash, warnings, secrets_digest)
         } else {
             NodeReload::Refused(mistakes)
         })

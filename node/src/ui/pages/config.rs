@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 
 use crate::app::{App, HttpRequest};
 use crate::config::{self, Config, Mistakes};
-use crate::ui::parts::banners::called;
+use crate::health::called;
 use crate::ui::parts::frame::{Frame, page as answer};
 
 /// Pairs of lines that are compared at most; with more, the page says only that there are changes.

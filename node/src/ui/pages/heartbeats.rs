@@ -11,7 +11,6 @@ use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::SOURCES_MAX;
 use crate::ui::parts::frame::{Frame, not_found, see_other};
 use crate::ui::parts::when::When;
 
@@ -22,7 +21,6 @@ pub(super) struct HeartbeatList {
     pub(super) rows: Vec<HeartbeatRow>,
     /// Sources without a row.
     pub(super) more: usize,
-    pub(super) is_full: bool,
     /// Matchers of the flag that no source has.
     pub(super) unheard: Vec<String>,
 }
@@ -45,7 +43,6 @@ pub(super) fn list(app: &App, now: Timestamp) -> Option<HeartbeatList> {
     Some(HeartbeatList {
         rows: sources.iter().take(ROWS_MAX).map(|source| row(source, now)).collect(),
         more: sources.len().saturating_sub(ROWS_MAX),
-        is_full: SOURCES_MAX <= sources.len(),
         unheard: unheard.map(ToString::to_string).collect(),
     })
 }

@@ -13,7 +13,7 @@ use tocsin_core::nflog::integration_name;
 use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest};
-use crate::ui::parts::banners::{called, cause};
+use crate::health::{called, cause};
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::group_state::view_of;
 use crate::ui::parts::labels::{Chip, chips};

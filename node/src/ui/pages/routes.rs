@@ -18,7 +18,7 @@ use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AlertQuery, GroupQuery, Latest};
-use crate::ui::parts::banners::cause;
+use crate::health::cause;
 use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::link;
 use crate::ui::parts::when::When;

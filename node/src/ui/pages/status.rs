@@ -1,19 +1,16 @@
 //! `/status`: this node, its peers, its flags.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use askama::Template;
 use http::Response;
-use tocsin_cluster::{Behind, Cluster, ClusterStatus, Member, MemberState, PeerFacts, View};
+use tocsin_cluster::{Behind, ClusterStatus, Member, MemberState, PeerFacts, View};
+use tocsin_service::health::{Code, Finding, headline};
 use tocsin_service::web::Body;
 
 use super::heartbeats::{self, HeartbeatList};
-use crate::api::clock_offset_ms;
 use crate::app::{App, HttpRequest};
-use crate::engine::silence_lists;
-use crate::ui::parts::banners::called;
+use crate::health::{called, clock_offset_ms};
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::when::{When, span, span_ms};
 use crate::version::BUILD;
@@ -25,9 +22,6 @@ struct StatusPage {
     verdict: String,
     clustered: bool,
     authenticated: bool,
-    refusals: Vec<(IpAddr, String)>,
-    /// Empty while all live nodes list the same silences.
-    differing_files: String,
     heartbeats: Option<HeartbeatList>,
     peers: Vec<Peer>,
     facts: Vec<(&'static str, String)>,
@@ -126,44 +120,21 @@ pub(super) fn bytes(count: u64) -> String {
     format!("{rest} {}", ["B", "KiB", "MiB", "GiB", "TiB"][unit])
 }
 
-fn verdict(view: &View, failed_reloads: &[(String, Vec<String>)]) -> String {
-    if view.status == ClusterStatus::Disabled {
-        return "This node runs alone. Clustering is disabled.".to_owned();
-    }
-    let live = format!("{} of {} peers are live", view.live, view.known);
-    let ready = view.members.iter().filter(|member| member.state == MemberState::Live);
-    if ready.clone().any(|member| !member.ready) {
-        return format!("{live}; not all of them are ready yet.");
-    }
-    if view.live < view.known {
-        let missing = view
-            .members
-            .iter()
-            .filter(|member| matches!(member.state, MemberState::Dead | MemberState::Unreachable));
-        let names: Vec<String> = missing.map(|member| called(view, &member.name)).collect();
-        let names = if names.is_empty() { "the others".to_owned() } else { names.join(", ") };
-        return format!("{live}. They have taken over the notifications of {names}.");
-    }
-    if let Some((node, _)) = failed_reloads.first() {
-        return format!(
-            "{live}, but {} could not start again with its configuration file.",
-            called(view, node)
-        );
-    }
-    if ready.clone().any(|member| member.behind == Some(Behind::Config)) {
-        return format!("{live}, but they do not all run the same configuration.");
-    }
-    format!("{live}, ready, and run the same configuration.")
-}
+/// The cluster in a sentence, followed by the verdict. The banners above it list the findings.
+fn verdict(view: &View, findings: &[Finding]) -> String {
+    let doubts =
+        [Code::NodeStarting, Code::ConfigDiffers, Code::SecretsDiffer, Code::StatusUnknown];
+    let is_uniform = !findings.iter().any(|finding| doubts.iter().any(|code| finding.is(*code)));
 
-/// The nodes whose files lack silences that others list.
-fn differing_files(cluster: &Cluster, view: &View) -> String {
-    let lists = silence_lists(cluster);
-    let all = lists.iter().flat_map(|(_, list)| list).collect::<BTreeSet<_>>().len();
-    let lacking = lists.iter().filter(|(_, list)| list.len() < all);
-    let texts =
-        lacking.map(|(node, list)| format!("{} lists {} of {all}", called(view, node), list.len()));
-    texts.collect::<Vec<_>>().join(", ")
+    let live = format!("{} of {} peers are live", view.live, view.known);
+    let cluster = if view.status == ClusterStatus::Disabled {
+        "This node runs alone. Clustering is disabled".to_owned()
+    } else if is_uniform && view.live == view.known {
+        format!("{live}, ready, and run the same configuration")
+    } else {
+        live
+    };
+    format!("{cluster}. {}", headline(findings))
 }
 
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
@@ -181,11 +152,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         request,
         &StatusPage {
             f: Frame { topics, ..f },
-            verdict: verdict(&view, &failed),
+            verdict: verdict(&view, &app.health.findings()),
             clustered: view.status != ClusterStatus::Disabled,
             authenticated: facts.authenticated,
-            refusals: facts.refusals.clone(),
-            differing_files: differing_files(cluster, &view),
             heartbeats,
             peers: peers.collect(),
             facts: vec![

@@ -12,11 +12,12 @@ use tocsin_core::rights::Role;
 use tocsin_service::web::Body;
 
 use super::assets::{SCRIPT, STYLE};
-use super::banners::{Banner, banners, called};
+use super::banners::{Banner, banners};
 use super::sse::PageVersions;
 use super::when::When;
 use crate::access::Actor;
 use crate::app::{App, HttpRequest};
+use crate::health::called;
 
 /// The values that the layout of every page needs.
 pub(crate) struct Frame {
@@ -69,7 +70,7 @@ impl Frame {
             js: &SCRIPT.name,
             health,
             peers,
-            banners: if brief { Vec::new() } else { banners(app, &view) },
+            banners: if brief { Vec::new() } else { banners(app) },
             now: When::moment(request.now),
             node: called(&view, &view.name),
             actor: request.actor.clone(),

@@ -10,13 +10,13 @@ use tocsin_core::nflog::{EntryKey, integration_name};
 use tocsin_core::time;
 use tocsin_go::regex::quote_meta;
 
-use super::banners::{called, cause};
 use super::explanation::{GroupFacts, Sentence};
 use super::labels::{Chip, chips};
 use super::link;
 use super::when::When;
 use crate::app::App;
 use crate::engine::{GroupView, UpcomingNotification};
+use crate::health::{called, cause};
 
 pub(crate) struct GroupState {
     pub(crate) chips: Vec<Chip>,

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
+use tocsin_service::health::Code;
 use tocsin_service::web::Body;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::MissedTickBehavior;
 
-use super::banners;
 use crate::app::App;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -34,7 +34,11 @@ impl PageVersions {
         let view = app.engine.cluster().view();
         let mut hasher = xxhash_rust::xxh3::Xxh3Default::new();
         (view.live, view.known, app.engine.config().cfg_hash).hash(&mut hasher);
-        banners::hash(app, &view, &mut hasher);
+        for finding in app.health.findings() {
+            // A receiver's error may change with every retry.
+            let cause = (!finding.is(Code::ReceiverFailing)).then_some(&finding.cause);
+            (&finding.summary, cause).hash(&mut hasher);
+        }
         Self([alerts, silences, log, hasher.finish()])
     }
 

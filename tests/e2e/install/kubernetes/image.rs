@@ -120,7 +120,7 @@ fn nodes_that_refuse_each_others_certificate_say_so() {
         pod.start();
     }
     until(&pods, "both sides report it", |pod| {
-        let shown = "A certificate was refused between this node and 127.0.0.1";
+        let shown = "certificate was refused in a handshake with 127.0.0.1";
         pod.logged("certificate refused") > 0 && pod.get("/status").contains(shown)
     });
 }

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tocsin_service::certificate::{EXPIRY_METRIC, Expiry};
+use tocsin_service::health;
 use tocsin_service::trust::RefusedHandshakes;
 
 use super::{escape_label, family, server_labels};
 use crate::backend::stats::{Time, Totals, bucket_end_us};
 use crate::backend::{Backend, Server};
+use crate::findings::Observation;
 use crate::state::Balancer;
 
 /// The last label of a sample, empty for none, and its value.
@@ -60,6 +62,7 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
     let _ = writeln!(out, "tocsin_lb_build_info{{version=\"{version}\"}} 1");
     counters(out, &topology.backends);
     histograms(out, &topology.backends);
+    findings(out, lb);
     peers(out, &topology.backends);
     certificates(out, &topology.certificate_expiries());
     family(out, RefusedHandshakes::METRIC, "counter", RefusedHandshakes::HELP);
@@ -92,6 +95,16 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
     ] {
         family(out, &format!("tocsin_lb_{name}"), kind, help);
         let _ = writeln!(out, "tocsin_lb_{name} {value}");
+    }
+}
+
+fn findings(out: &mut String, lb: &Balancer) {
+    family(out, health::METRIC, "gauge", health::METRIC_HELP);
+
+    let report = Observation::of(lb).report();
+    for ([code, severity], count) in health::counts(&report.findings) {
+        let labels = format!("code=\"{}\",severity=\"{severity}\"", escape_label(code));
+        let _ = writeln!(out, "{}{{{labels}}} {count}", health::METRIC);
     }
 }
 

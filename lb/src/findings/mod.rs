@@ -1,0 +1,116 @@
+//! The balancer's findings, joined with those of its nodes: the one source of the stats page's
+//! warnings, the metric and the health report. Only `observation` reads shared state.
+
+mod cluster;
+mod observation;
+mod servers;
+
+use std::collections::BTreeMap;
+
+use tocsin_service::health::{self, Code, Finding, Flow, Member, Report, merge, relay};
+
+pub(crate) use observation::{Observation, ObservedBackend, ObservedServer};
+
+const OBSERVER: &str = "the balancer";
+
+impl Observation {
+    /// The balancer's own findings that concern the nodes of a backend.
+    pub(crate) fn findings_for(&self, backend: &str) -> Vec<Finding> {
+        let backends = self.backends.iter().filter(|one| one.name == backend);
+        merge(backends.flat_map(|one| self.of_backend(one)).chain(self.of_process()).collect())
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        let own = self.backends.iter().flat_map(|backend| self.of_backend(backend));
+        let own = own.chain(self.of_process()).map(|finding| finding.by(OBSERVER));
+        let of_nodes = self.backends.iter().flat_map(ObservedBackend::node_findings).cloned();
+        let reports = Vec::from_iter(self.backends.iter().flat_map(ObservedBackend::reports));
+
+        Report {
+            members: members(&reports),
+            flow: flow(&reports),
+            balancer: Some(self.balancer()),
+            ..Report::new(own.chain(of_nodes).collect())
+        }
+    }
+
+    fn of_backend(&self, backend: &ObservedBackend) -> Vec<Finding> {
+        let mut findings = servers::findings(backend);
+        findings.extend(cluster::findings(backend, &self.backends));
+        findings
+    }
+
+    fn of_process(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+
+        if !self.is_reloaded {
+            findings.push(Finding::new(
+                Code::ReloadFailed,
+                "",
+                "The balancer's configuration could not be loaded.",
+                "The previous configuration stays in use. The stats page's events have the error.",
+                "Correct the errors that `tocsin lb --config.check` lists, then reload.",
+            ));
+        }
+
+        if self.is_stats_open {
+            findings.push(Finding::new(
+                Code::StatsOpen,
+                "",
+                "Everybody who reaches the stats page may change state.",
+                "Its admin mode is any.",
+                "Set `stats.admin.mode` to `token` or `basic`, unless the network is trusted.",
+            ));
+        }
+
+        for expiry in &self.certificates {
+            findings.extend(Finding::of_certificate(OBSERVER, expiry, self.now));
+        }
+        findings
+    }
+
+    fn balancer(&self) -> health::Balancer {
+        let mut servers = BTreeMap::new();
+        for backend in &self.backends {
+            for server in &backend.servers {
+                let status = format!("{}, {}", server.state.status, servers::last_check(server));
+                servers.insert(format!("{}/{}", backend.name, server.name), status);
+            }
+        }
+
+        health::Balancer {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            revision: tocsin_service::revision::get().to_owned(),
+            started_at: self.started_at.to_string(),
+            servers,
+        }
+    }
+}
+
+impl ObservedBackend {
+    pub(crate) fn reports(&self) -> impl Iterator<Item = &Report> {
+        self.servers.iter().filter_map(|server| server.report.known())
+    }
+
+    /// Without the echo of what balancers have told the nodes.
+    fn node_findings(&self) -> impl Iterator<Item = &Finding> {
+        let all = self.reports().flat_map(|report| &report.findings);
+        all.filter(|finding| !relay::is_relayed(finding))
+    }
+}
+
+/// Each member once. A node's own account takes precedence over what its peers see.
+pub(crate) fn members(reports: &[&Report]) -> Vec<Member> {
+    let seen = || reports.iter().flat_map(|report| &report.members);
+    let live = seen().filter(|member| member.is_live());
+    let own = reports.iter().filter_map(|report| report.reporter());
+
+    let mut by_name = BTreeMap::new();
+    by_name.extend(seen().chain(live).chain(own).map(|member| (&member.name, member)));
+    by_name.into_values().cloned().collect()
+}
+
+/// Nodes hold the same alerts, so their counts are not added: the worst case is shown.
+pub(crate) fn flow(reports: &[&Report]) -> Option<Flow> {
+    reports.iter().filter_map(|report| report.flow).max_by_key(|flow| (flow.failing, flow.firing))
+}

@@ -1,0 +1,165 @@
+//! The parts of the stats page that come from the health report: findings, the path of an alert,
+//! and the nodes' names.
+
+use std::fmt::Write;
+
+use tocsin_service::health::{Finding, Process, Severity};
+
+use super::form::{Forms, Rights};
+use super::format::grouped;
+use crate::backend::Server;
+use crate::findings::{ObservedBackend, flow, members};
+use crate::text::escape;
+
+/// The CSS class of the verdict: that of the servers, unless a finding is worse.
+pub(super) fn verdict_class(of_servers: &'static str, findings: &[Finding]) -> &'static str {
+    match (of_servers, findings.iter().map(|finding| finding.severity).min()) {
+        ("down", _) | ("warn", Some(Severity::Unknown)) | (_, None | Some(Severity::Note)) => {
+            of_servers
+        }
+        (_, Some(severity)) => class(severity),
+    }
+}
+
+fn class(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Error => "down",
+        Severity::Warning => "warn",
+        Severity::Unknown | Severity::Note => "off",
+    }
+}
+
+pub(super) fn findings(out: &mut String, findings: &[Finding]) {
+    if findings.is_empty() {
+        return;
+    }
+
+    out.push_str("<ul class=\"findings\" aria-label=\"Findings\">");
+    for finding in findings {
+        let since = finding.since.as_ref().map(|since| format!(", since {since}"));
+        let source = format!("observed by {}{}", finding.observers(), since.unwrap_or_default());
+        let _ = write!(
+            out,
+            "<li><span class=\"severity {}\">{}</span><div><p><strong>{}</strong> {}</p>\
+             <p><span class=\"dim\">Remedy:</span> {}</p>\
+             <p class=\"dim source\"><code>{}</code>, {}</p></div></li>",
+            class(finding.severity),
+            finding.severity.as_str(),
+            escape(&finding.summary),
+            escape(&finding.cause),
+            with_code(&finding.remedy),
+            escape(&finding.code),
+            escape(&source),
+        );
+    }
+    out.push_str("</ul>");
+}
+
+/// Escapes a text, and marks what stands between backticks as code.
+fn with_code(text: &str) -> String {
+    let parts = text.split('`').map(escape).enumerate();
+    parts
+        .map(|(at, part)| if at % 2 == 1 { format!("<code>{part}</code>") } else { part })
+        .collect()
+}
+
+/// One tile for each stage from receipt to delivery.
+pub(super) fn alert_path(out: &mut String, forms: &Forms<'_>, backend: &ObservedBackend) {
+    if !backend.servers.iter().any(|server| server.may_be_node()) {
+        return;
+    }
+
+    let reports = Vec::from_iter(backend.reports());
+    let flow = flow(&reports);
+    let mut members = members(&reports);
+    members.retain(|member| member.is_live());
+
+    // A sum that lacks a node is unknown.
+    let sum = |count: fn(&Process) -> u64| {
+        let mut processes = members.iter().map(|member| member.process.as_ref());
+        flow.and(processes.try_fold(0, |sum, process| count(process?).checked_add(sum)))
+    };
+
+    let muted = grouped(&flow.unwrap_or_default().muted.to_string());
+    let failing = flow.map(|flow| flow.failing);
+    let failing_class = if failing == Some(0) { "up" } else { "down" };
+
+    out.push_str("<dl class=\"tiles path\">");
+    tile(out, "Received", sum(|one| one.received), "off", "alerts since the nodes started");
+    tile(out, "Firing", flow.map(|flow| flow.firing), "off", &format!("{muted} of them muted"));
+    tile(out, "Pending", flow.map(|flow| flow.pending), "off", "alerts about to be notified");
+    tile(out, "Delivered", sum(|one| one.delivered), "off", "notifications since the start");
+    tile(out, "Failing", failing, failing_class, "alerts held up by a receiver");
+    out.push_str("</dl>");
+
+    if backend.is_hidden {
+        sign_in_link(out, forms);
+    }
+}
+
+fn tile(out: &mut String, title: &str, count: Option<u64>, class: &str, note: &str) {
+    let (class, value, note) = match count {
+        Some(count) => (class, grouped(&count.to_string()), note),
+        None => ("off", "unknown".to_owned(), "no report"),
+    };
+    let _ = write!(
+        out,
+        "<div class=\"tile {class}\"><dt>{title}</dt><dd>{value}</dd>\
+         <dd class=\"note\">{note}</dd></div>"
+    );
+}
+
+fn sign_in_link(out: &mut String, forms: &Forms<'_>) {
+    let address = match (forms.rights, &forms.view.options.users) {
+        (Rights::SignIn, _) => forms.view.with(|view| view.has_form = true).address(),
+        (_, Some(_)) => forms.view.address_with(";login", Vec::new()),
+        (_, None) => return out.push_str("<p>Sign-in needs the admin mode token or basic.</p>"),
+    };
+    let _ = write!(out, "<p><a href=\"{}\">Sign in to see the details</a></p>", escape(&address));
+}
+
+/// The node's name as a link to its web UI, and the server's name where that differs.
+pub(super) fn card_title(
+    server: &Server,
+    backend: &ObservedBackend,
+    shows_addresses: bool,
+) -> String {
+    let observed = backend.servers.iter().find(|one| one.name == server.name());
+    let member = server.last_member().filter(|_| !backend.is_hidden);
+    let (name, alias) = match &member {
+        // Findings call a node with a random name by its cluster address.
+        Some(node) if node.display_name != node.name => (server.name(), &*node.display_name),
+        Some(node) => (&*node.name, server.name()),
+        None => (server.name(), server.name()),
+    };
+
+    let mut title = escape(name);
+    if shows_addresses && observed.is_some_and(|one| one.may_be_node()) {
+        let scheme = if server.options.tls.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}{}", server.target().text, server.check.beside("/"));
+        title = format!("<a href=\"{}\">{title}</a>", escape(&url));
+    }
+    if alias != name {
+        let _ = write!(title, " <span class=\"dim\">{}</span>", escape(alias));
+    }
+    title
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_service::health::Code;
+
+    use super::*;
+
+    #[test]
+    fn the_texts_of_a_node_do_not_become_markup() {
+        let finding = Finding::new(Code::PeerDown, "<x>", "<x>", "<x>", "<x>`<x>").by("<x>");
+        let mut html = String::new();
+        findings(
+            &mut html,
+            &[Finding { code: "<x>".into(), since: Some("<x>".into()), ..finding }],
+        );
+
+        assert!(html.contains("<code>&lt;x&gt;</code>") && !html.contains("<x>"), "{html}");
+    }
+}

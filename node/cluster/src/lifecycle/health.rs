@@ -1,0 +1,103 @@
+//! Input for a diagnosis: which connections work, and the reports that nodes send each other.
+//! Reports are opaque here, and are never stored on disk.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::cluster::Cluster;
+use super::ready::RESOLVE_EVERY;
+use crate::base::lock::lock;
+use crate::base::mono;
+use crate::members::member::Line;
+
+/// The state of this node's connections.
+#[derive(Clone, Debug, Default)]
+pub struct Connectivity {
+    /// By the peer's name.
+    pub links: BTreeMap<String, PeerLink>,
+    /// Configured or stored addresses and names that cannot be connected, with the last error.
+    pub unreached: BTreeMap<String, String>,
+}
+
+/// The two directions between this node and a peer.
+#[derive(Clone, Debug, Default)]
+pub struct PeerLink {
+    /// Whether the peer's Pings arrive.
+    pub incoming: bool,
+    /// Whether the peer answers this node's Pings.
+    pub outgoing: bool,
+    /// Why the last connection to the peer's advertised address failed.
+    pub error: Option<String>,
+}
+
+impl Cluster {
+    /// Sends a small report to every peer with the next Ping.
+    pub fn publish_report(&self, report: Bytes) {
+        let previous = std::mem::replace(&mut *lock(&self.core.net.report), report);
+
+        // The first report is sent at once: without it, this node looks like an older release.
+        if previous.is_empty() {
+            self.core.status_changed.send_modify(|count| *count += 1);
+        }
+    }
+
+    /// The latest report of a peer's current process.
+    #[must_use]
+    pub fn report_of(&self, peer: &str) -> Option<Bytes> {
+        lock(&self.core.members).peers.get(peer)?.report.clone()
+    }
+
+    /// The state of this node's connections.
+    #[must_use]
+    pub fn connectivity(&self) -> Connectivity {
+        Connectivity { links: self.peer_links(), unreached: self.unreached_peers() }
+    }
+
+    fn peer_links(&self) -> BTreeMap<String, PeerLink> {
+        // Both directions of a partition must count as silent once the peer is unreachable.
+        let options = &self.core.options;
+        let bound = options.unreachable_after().saturating_sub(options.probe_interval);
+        let is_recent = |at: Option<Duration>| at.is_some_and(|at| age(at) < bound);
+
+        let errors = lock(&self.core.net.dial_errors).clone();
+        let members = lock(&self.core.members);
+        let links = members.peers.iter().map(|(name, peer)| {
+            let link = PeerLink {
+                incoming: members.is_open(name, Line::ControlIn) && is_recent(peer.last_ping),
+                outgoing: members.is_open(name, Line::ControlOut) && is_recent(peer.last_pong),
+                error: peer.address.parse().ok().and_then(|address| errors.get(&address).cloned()),
+            };
+            (name.clone(), link)
+        });
+        links.collect()
+    }
+
+    fn unreached_peers(&self) -> BTreeMap<String, String> {
+        let errors = lock(&self.core.net.dial_errors).clone();
+        let configured = lock(&self.core.net.configured).clone();
+        let members = lock(&self.core.members);
+
+        let mut unreached = BTreeMap::new();
+        for address in members.unreached() {
+            unreached.insert(address.to_string(), "no response yet".to_owned());
+        }
+        if let Some(name) = members.unresolved() {
+            unreached.insert(name.to_owned(), "the name cannot be resolved".to_owned());
+        }
+
+        for (address, error) in errors {
+            // An address that has left DNS is still dialled for hours, but is not missing.
+            let is_listed = configured.get(&address).is_some_and(|at| age(*at) < RESOLVE_EVERY * 2);
+            if is_listed || unreached.contains_key(&address.to_string()) {
+                unreached.insert(address.to_string(), error);
+            }
+        }
+        unreached
+    }
+}
+
+fn age(at: Duration) -> Duration {
+    mono::now().saturating_sub(at)
+}

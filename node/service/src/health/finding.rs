@@ -1,0 +1,273 @@
+//! Findings: what is wrong, why, what to do about it, and who observed it.
+
+use std::borrow::Borrow;
+use std::collections::BTreeSet;
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::certificate::Expiry;
+
+/// The same period as in the alerting rule `TocsinCertificateExpires`.
+const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(14 * 24);
+/// Causes quote errors, which may be of any length.
+const CAUSE_MAX_CHARS: usize = 1200;
+
+macro_rules! codes {
+    ($($name:ident = $text:literal, $severity:ident, $meaning:literal;)+) => {
+        /// The kinds of findings. Scripts and alerting rules rely on their texts.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Code {
+            $(#[doc = $meaning] $name,)+
+        }
+
+        impl Code {
+            /// Every code of this release.
+            pub const ALL: &[Self] = &[$(Self::$name),+];
+
+            /// The code in JSON, metrics and the manual.
+            #[must_use]
+            pub fn as_str(self) -> &'static str {
+                match self { $(Self::$name => $text,)+ }
+            }
+
+            pub(super) fn severity(self) -> Severity {
+                match self { $(Self::$name => Severity::$severity,)+ }
+            }
+
+            pub(super) fn meaning(self) -> &'static str {
+                match self { $(Self::$name => $meaning,)+ }
+            }
+        }
+    };
+}
+
+codes! {
+    NoServer = "no_server", Error, "A backend has no server that takes requests.";
+    ServerDown = "server_down", Error, "A server fails its health checks.";
+    CheckPath = "check_path", Error, "Health checks request a path that does not exist.";
+    CheckUnauthorized = "check_unauthorized", Error,
+        "Health checks are refused for lack of a password.";
+    MemberNotListed = "member_not_listed", Warning,
+        "A cluster member is not among the balancer's servers.";
+    ClusterSplit = "cluster_split", Error, "The servers of a backend do not form one cluster.";
+    StatsOpen = "stats_open", Note, "The stats page needs no login for changes.";
+    PeerDown = "peer_down", Error, "A member refuses connections.";
+    PeerUnreachable = "peer_unreachable", Error, "A member does not answer.";
+    PeerNotJoined = "peer_not_joined", Warning, "A configured peer is not in the cluster.";
+    PeerOneWay = "peer_one_way", Error, "Two nodes connect in one direction only.";
+    PeerUntrusted = "peer_untrusted", Error, "Two nodes do not trust each other.";
+    AdvertiseAddress = "advertise_address", Warning,
+        "An advertised address does not lead to its node.";
+    NodeStarting = "node_starting", Warning, "A node is not ready yet.";
+    ClockSkew = "clock_skew", Warning, "Clocks differ.";
+    VersionsDiffer = "versions_differ", Warning, "Nodes run different releases.";
+    ConfigDiffers = "config_differs", Warning, "Nodes run different configurations.";
+    SecretsDiffer = "secrets_differ", Warning, "The secrets in the nodes' configurations differ.";
+    FlagsDiffer = "flags_differ", Warning, "A flag differs that all nodes must share.";
+    SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
+    ReloadFailed = "reload_failed", Error, "The last reload failed.";
+    FlagIneffective = "flag_ineffective", Error, "A flag names a receiver that cannot be used.";
+    AccessFileInvalid = "access_file_invalid", Error, "The access file is invalid.";
+    CredentialsInvalid = "credentials_invalid", Error,
+        "A changed secret or certificate file is invalid.";
+    CertificateExpiring = "certificate_expiring", Warning,
+        "A certificate in use expires soon or has expired.";
+    ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
+    LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
+    StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
+    StatusUnknown = "status_unknown", Unknown, "A report is missing.";
+}
+
+/// The most severe sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// Something does not work.
+    Error,
+    /// Something is inconsistent, or will stop working.
+    Warning,
+    /// Something could not be checked.
+    Unknown,
+    /// A risky but deliberate setting. Does not affect the verdict.
+    Note,
+}
+
+impl Severity {
+    /// The severity in JSON and metrics.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Warning => "warning",
+            Self::Unknown => "unknown",
+            Self::Note => "note",
+        }
+    }
+}
+
+/// One problem. All texts are plain text, and may quote untrusted input.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Finding {
+    /// Follows from the code.
+    pub severity: Severity,
+    /// A [`Code`], possibly of a newer release.
+    pub code: String,
+    /// The node, server, receiver, flag or file concerned; empty for the whole cluster.
+    pub subject: String,
+    /// What is wrong. Equal for all observers, and for as long as the problem lasts.
+    pub summary: String,
+    /// The evidence, and the candidates where several causes look alike.
+    pub cause: String,
+    /// What to do.
+    pub remedy: String,
+    /// Nodes and balancers.
+    pub observed_by: BTreeSet<String>,
+    /// When the problem began, in RFC 3339, if that is known.
+    pub since: Option<String>,
+}
+
+impl Finding {
+    /// A finding without an observer.
+    pub fn new(code: Code, subject: &str, summary: &str, cause: &str, remedy: &str) -> Self {
+        Self {
+            severity: code.severity(),
+            code: code.as_str().to_owned(),
+            subject: subject.to_owned(),
+            summary: summary.to_owned(),
+            cause: cause.chars().take(CAUSE_MAX_CHARS).collect(),
+            remedy: remedy.to_owned(),
+            observed_by: BTreeSet::new(),
+            since: None,
+        }
+    }
+
+    /// The finding about a certificate that `user` has loaded, if it expires soon.
+    #[must_use]
+    pub fn of_certificate(user: &str, expiry: &Expiry, now: Timestamp) -> Option<Self> {
+        let Expiry { file, at: end } = expiry;
+        let state = if *end <= now { "has expired" } else { "expires soon" };
+
+        (end.duration_since(now) < EXPIRY_NOTICE).then(|| {
+            Self::new(
+                Code::CertificateExpiring,
+                file,
+                &format!("A certificate of {user} {state}."),
+                &format!("The certificate in use, loaded from {file}, is valid until {end}."),
+                "Replace the certificate and its key. Nodes load them; a balancer needs a reload.",
+            )
+        })
+    }
+
+    /// Adds an observer.
+    #[must_use]
+    pub fn by(mut self, observer: &str) -> Self {
+        self.observed_by.insert(observer.to_owned());
+        self
+    }
+
+    /// Whether the finding has this code.
+    #[must_use]
+    pub fn is(&self, code: Code) -> bool {
+        self.code == code.as_str()
+    }
+
+    /// Whether the finding makes the cluster unhealthy.
+    #[must_use]
+    pub fn is_fault(&self) -> bool {
+        self.severity <= Severity::Warning
+    }
+
+    /// The observers as a phrase.
+    #[must_use]
+    pub fn observers(&self) -> String {
+        listed(&Vec::from_iter(self.observed_by.iter().map(String::as_str)))
+    }
+}
+
+/// Sorts by severity, and joins findings about the same problem. The input's order has no effect.
+#[must_use]
+pub fn merge(mut findings: Vec<Finding>) -> Vec<Finding> {
+    findings.sort();
+    findings.dedup_by(|next, kept| {
+        let is_same =
+            next.code == kept.code && next.subject == kept.subject && next.summary == kept.summary;
+        if is_same {
+            kept.observed_by.append(&mut next.observed_by);
+        }
+        is_same
+    });
+    findings
+}
+
+/// Each distinct value with the [`listed`] names that have it; `None` if all agree.
+pub fn differing<'a, T: PartialEq>(
+    values: impl IntoIterator<Item = (&'a str, T)>,
+) -> Option<Vec<(T, String)>> {
+    let mut groups: Vec<(T, Vec<&str>)> = Vec::new();
+    for (name, value) in values {
+        match groups.iter_mut().find(|(known, _)| *known == value) {
+            Some((_, names)) => names.push(name),
+            None => groups.push((value, vec![name])),
+        }
+    }
+
+    let groups = Vec::from_iter(groups.into_iter().map(|(value, names)| (value, listed(&names))));
+    (groups.len() > 1).then_some(groups)
+}
+
+/// `a`, `a and b`, `a, b and c`.
+pub fn listed<T: Borrow<str>>(names: &[T]) -> String {
+    match names {
+        [others @ .., last] if !others.is_empty() => {
+            format!("{} and {}", others.join(", "), last.borrow())
+        }
+        _ => names.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::Verdict;
+
+    fn finding(code: Code, observer: &str) -> Finding {
+        Finding::new(code, "n3", "summary", observer, "remedy").by(observer)
+    }
+
+    #[test]
+    fn observers_of_one_problem_share_a_finding() {
+        let mut all = vec![
+            finding(Code::PeerDown, "n2"),
+            finding(Code::ClockSkew, "n1"),
+            finding(Code::PeerDown, "n1"),
+        ];
+        let merged = merge(all.clone());
+        assert_eq!(Vec::from_iter(merged.iter().map(Finding::observers)), ["n1 and n2", "n1"]);
+
+        all.reverse();
+        assert_eq!(merge(all), merged);
+    }
+
+    #[test]
+    fn missing_data_is_not_healthy_and_hides_no_fault() {
+        let all = [Code::StatsOpen, Code::StatusUnknown, Code::ClockSkew];
+        let all = all.map(|code| finding(code, "n1"));
+
+        assert_eq!(Verdict::of(&all[..1]), Verdict::Healthy);
+        assert_eq!(Verdict::of(&all[..2]), Verdict::Unknown);
+        assert_eq!(Verdict::of(&all), Verdict::Unhealthy);
+    }
+
+    #[test]
+    fn a_certificate_is_reported_in_its_last_two_weeks_and_afterwards() {
+        let day = |day: i64| Timestamp::from_second(day * 86_400).unwrap();
+        let expiry = Expiry { file: "a.pem".into(), at: day(20) };
+        let on = |today| Finding::of_certificate("n1", &expiry, day(today));
+
+        assert_eq!(on(6), None);
+        assert!(on(7).unwrap().summary.ends_with("expires soon."));
+        assert!(on(20).unwrap().summary.ends_with("has expired."));
+    }
+}

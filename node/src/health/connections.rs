@@ -1,0 +1,154 @@
+//! Findings about the connections between this node and its peers.
+
+use std::net::IpAddr;
+
+use tocsin_cluster::{Connectivity, Member, MemberState, PeerLink, View};
+use tocsin_service::health::{Code, Finding};
+
+use super::members::called;
+
+/// `refusals` are the hosts with which a TLS handshake has failed, and the errors.
+pub(super) fn findings(
+    view: &View,
+    connectivity: &Connectivity,
+    refusals: &[(IpAddr, String)],
+) -> Vec<Finding> {
+    let mut findings = Vec::from_iter(refusals.iter().map(|(host, why)| untrusted(*host, why)));
+
+    for member in &view.members {
+        let Some(link) = connectivity.links.get(&member.name) else { continue };
+        findings.extend(of_peer(view, member, link));
+    }
+
+    for (address, error) in &connectivity.unreached {
+        let there = || view.members.iter().filter(|member| member.address == *address);
+        if there().all(|member| member.state == MemberState::Left) {
+            let name = there().next().map_or(address.clone(), |left| called(view, &left.name));
+            findings.push(not_joined(&name, address, error));
+        }
+    }
+    findings
+}
+
+fn of_peer(view: &View, peer: &Member, link: &PeerLink) -> Option<Finding> {
+    let name = called(view, &peer.name);
+    let own_name = called(view, &view.name);
+    let address = &peer.address;
+
+    if let Some(rival) = &peer.rival {
+        let cause = format!("{} advertises {address} too.", called(view, rival));
+        return Some(wrong_address(&name, &cause));
+    }
+
+    Some(match (peer.state, link.incoming, link.outgoing) {
+        // A peer that has just connected in both directions is about to become live.
+        (MemberState::Left, ..) | (MemberState::Unreachable, true, true) => return None,
+        (MemberState::Live, ..) => {
+            let error = link.error.as_ref()?;
+            wrong_address(&name, &format!("It answers elsewhere, but not at {address}: {error}."))
+        }
+        (_, true, false) => one_way(&name, address, &own_name),
+        (_, false, true) => one_way(&own_name, &view.address, &name),
+        (MemberState::Dead, ..) => down(&name, address),
+        (MemberState::Unreachable, ..) => unreachable(&name, address, link.error.as_deref()),
+    })
+}
+
+fn down(name: &str, address: &str) -> Finding {
+    Finding::new(
+        Code::PeerDown,
+        name,
+        &format!("Peer {name} is down."),
+        &format!(
+            "{address} refuses connections: the process has ended, or a firewall rejects them. \
+             The other nodes have taken over its notifications."
+        ),
+        "Start the node or open the port. Retire a node with `tocsin amtool cluster forget`.",
+    )
+}
+
+fn unreachable(name: &str, address: &str, error: Option<&str>) -> Finding {
+    Finding::new(
+        Code::PeerUnreachable,
+        name,
+        &format!("Peer {name} does not answer."),
+        &format!(
+            "{address}: {}. Its host is down or frozen, or a firewall or network partition has \
+             split the cluster. Both sides of a split notify, which causes duplicates.",
+            error.unwrap_or("no response")
+        ),
+        "Check the host, and allow TCP to the cluster port between all nodes.",
+    )
+}
+
+/// Both ends derive the same finding.
+fn one_way(target: &str, address: &str, source: &str) -> Finding {
+    Finding::new(
+        Code::PeerOneWay,
+        target,
+        &format!("{target} reaches {source}, but {source} cannot reach {target}."),
+        &format!(
+            "A one-way firewall blocks connections to {address}, or {target} advertises the \
+             wrong address."
+        ),
+        &format!("Allow TCP to {address}, or correct `--cluster.advertise-address` on {target}."),
+    )
+}
+
+fn wrong_address(name: &str, cause: &str) -> Finding {
+    Finding::new(
+        Code::AdvertiseAddress,
+        name,
+        &format!("New peers cannot discover {name} at its advertised address."),
+        cause,
+        "Set `--cluster.advertise-address` to an address at which all peers reach the node.",
+    )
+}
+
+fn not_joined(name: &str, address: &str, error: &str) -> Finding {
+    Finding::new(
+        Code::PeerNotJoined,
+        name,
+        &format!("The expected peer {name} is not in the cluster."),
+        &format!(
+            "{address}: {error}. The node is stopped or refused, a firewall blocks the cluster \
+             port, or the address is wrong. A node that runs apart sends duplicate notifications."
+        ),
+        "Start the node and allow TCP to its cluster port, or correct `--cluster.peer`.",
+    )
+}
+
+fn untrusted(host: IpAddr, why: &str) -> Finding {
+    Finding::new(
+        Code::PeerUntrusted,
+        &host.to_string(),
+        &format!("A cluster secret or certificate was refused in a handshake with {host}."),
+        &format!("Last error: {why}. Nodes without mutual trust share nothing, and each notifies."),
+        "Compare `--cluster.secret-file`, `--cluster.label` and `--cluster.tls-config`.",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_working_directions_decide_which_node_is_named() {
+        let view = View { name: "a".into(), ..View::default() };
+
+        for (state, incoming, outgoing, expected) in [
+            (MemberState::Live, true, true, None),
+            (MemberState::Left, false, false, None),
+            (MemberState::Dead, false, false, Some("peer_down b")),
+            (MemberState::Dead, true, false, Some("peer_one_way b")),
+            (MemberState::Unreachable, true, false, Some("peer_one_way b")),
+            (MemberState::Unreachable, false, true, Some("peer_one_way a")),
+            (MemberState::Unreachable, false, false, Some("peer_unreachable b")),
+        ] {
+            let peer = Member { state, ..Member::new("b") };
+            let finding = of_peer(&view, &peer, &PeerLink { incoming, outgoing, error: None });
+            let found = finding.map(|finding| format!("{} {}", finding.code, finding.subject));
+            assert_eq!(found.as_deref(), expected);
+        }
+    }
+}

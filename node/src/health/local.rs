@@ -1,0 +1,73 @@
+//! Findings about this node's own flags, files and limits.
+
+use jiff::Timestamp;
+use tocsin_service::certificate::Expiry;
+use tocsin_service::health::{Code, Finding};
+
+use crate::engine::LimitStatus;
+
+pub(super) struct LocalState {
+    pub(super) flag_mistakes: Vec<String>,
+    pub(super) is_access_file_valid: bool,
+    pub(super) limits: Vec<LimitStatus>,
+    /// The certificates in use.
+    pub(super) certificates: Vec<Expiry>,
+    /// Why a changed cluster secret or certificate was not loaded.
+    pub(super) cluster_credentials_error: Option<String>,
+    pub(super) has_invalid_web_files: bool,
+}
+
+pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Finding> {
+    let mut findings = Vec::new();
+
+    if !state.flag_mistakes.is_empty() {
+        findings.push(Finding::new(
+            Code::FlagIneffective,
+            "",
+            "A flag has no effect.",
+            &format!("{}.", state.flag_mistakes.join(". ")),
+            "Correct the configuration and reload, or correct the flag and restart.",
+        ));
+    }
+
+    if !state.is_access_file_valid {
+        findings.push(Finding::new(
+            Code::AccessFileInvalid,
+            node,
+            &format!("The access file is invalid on {node}."),
+            "Its last valid version stays in effect.",
+            "Correct the error that the node's log names. The file is read again when it changes.",
+        ));
+    }
+
+    for limit in state.limits.iter().filter(|limit| limit.usage.is_full) {
+        findings.push(Finding::new(
+            Code::LimitReached,
+            limit.kind.label(),
+            &format!("{}: {limit}.", limit.kind.effect()),
+            &limit.advice(),
+            "Reduce the largest consumers, which the metric `tocsin_limit_consumer_ratio` lists.",
+        ));
+    }
+
+    for expiry in &state.certificates {
+        findings.extend(Finding::of_certificate(node, expiry, now));
+    }
+    if let Some(error) = &state.cluster_credentials_error {
+        findings.push(invalid_credentials(node, "cluster", error));
+    }
+    if state.has_invalid_web_files {
+        findings.push(invalid_credentials(node, "web", "The node's log has the error."));
+    }
+    findings
+}
+
+fn invalid_credentials(node: &str, port: &str, error: &str) -> Finding {
+    Finding::new(
+        Code::CredentialsInvalid,
+        node,
+        &format!("The changed credential files for the {port} port of {node} are invalid."),
+        &format!("The previous credentials stay in use. {error}"),
+        "Correct the files before the next restart. They are read again when they change.",
+    )
+}

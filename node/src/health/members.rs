@@ -1,0 +1,273 @@
+//! Findings about the live members: their state, and how they differ.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tocsin_cluster::{Member, MemberState, PeerFacts, View};
+use tocsin_core::silence::listed::ListedId;
+use tocsin_core::time::span;
+use tocsin_service::health::{self, Code, Finding, Process, differing};
+
+use super::flags;
+
+const SKEW_MAX: Duration = Duration::from_secs(2);
+const COPY_FILES: &str =
+    "Copy the same files to all nodes, then run `tocsin amtool config reload`.";
+
+/// What a node sends its peers, as JSON on the cluster port. New fields need a default.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct PeerReport {
+    pub(super) findings: Vec<Finding>,
+    pub(super) process: Process,
+    /// The configuration that the digest belongs to.
+    pub(super) config_hash: u64,
+    pub(super) secrets_digest: u64,
+}
+
+/// Everything that is known about a member.
+pub(super) struct Node {
+    /// See [`called`].
+    pub(super) name: String,
+    pub(super) member: Member,
+    pub(super) clock_offset_ms: i64,
+    pub(super) reload_errors: Vec<String>,
+    pub(super) listed_silences: BTreeSet<ListedId>,
+    pub(super) report: Option<PeerReport>,
+}
+
+impl Node {
+    /// The part that viewers may see.
+    pub(super) fn public(&self) -> health::Member {
+        health::Member {
+            name: self.member.name.clone(),
+            display_name: self.name.clone(),
+            address: self.member.address.clone(),
+            state: self.member.state.label().to_owned(),
+            ready: self.member.ready,
+            version: self.member.version.clone(),
+            config_hash: self.member.config.map(|config| format!("{:016x}", config.hash)),
+            clock_offset_ms: self.clock_offset_ms,
+            process: self.report.as_ref().map(|report| report.process.clone()),
+        }
+    }
+}
+
+/// The name of a node for people: its address, if its name is random.
+pub(crate) fn called(view: &View, name: &str) -> String {
+    let made_up =
+        name.len() == 26 && name.bytes().all(|b| b.is_ascii_digit() || b.is_ascii_uppercase());
+    let known = view.members.iter().find(|member| member.name == name);
+    match known.filter(|member| made_up && !member.address.is_empty()) {
+        Some(member) => member.address.clone(),
+        None => name.to_owned(),
+    }
+}
+
+/// Offset of a member's clock from the median of the cluster, in milliseconds. Two clocks have no majority: then the offset
+/// between the peer's clock and this node's.
+pub(crate) fn clock_offset_ms(member: &Member, view: &View, peer: Option<&PeerFacts>) -> i64 {
+    match peer.and_then(|peer| peer.clock_offset_ms) {
+        Some(offset_ms) if view.live < 3 => offset_ms,
+        _ => member.clock_offset_ms,
+    }
+}
+
+pub(super) fn findings(nodes: &[Node]) -> Vec<Finding> {
+    let live = Vec::from_iter(nodes.iter().filter(|node| node.member.state == MemberState::Live));
+    let mut findings = differing_flags(&live);
+
+    for check in [starting, storage, clock, reload, unknown] {
+        findings.extend(live.iter().copied().filter_map(check));
+    }
+    for compare in [versions, configurations, secrets, silence_files] {
+        findings.extend(compare(&live));
+    }
+    findings
+}
+
+fn starting(Node { name, member, .. }: &Node) -> Option<Finding> {
+    (!member.ready && !member.leaving).then(|| {
+        Finding::new(
+            Code::NodeStarting,
+            name,
+            &format!("Node {name} is starting and sends no notifications yet."),
+            "Its pages may lack some alerts and silences.",
+            "Wait. The node's `/-/ready` says what it is waiting for.",
+        )
+    })
+}
+
+fn storage(Node { name, member, .. }: &Node) -> Option<Finding> {
+    (!member.disk_ok).then(|| {
+        Finding::new(
+            Code::StorageFailed,
+            name,
+            &format!("Node {name} cannot write to its disk."),
+            "The disk is full, read-only or broken. New alerts and silences are kept in memory \
+             and on its peers only.",
+            "Free space or repair the disk. The node's log has the error.",
+        )
+    })
+}
+
+fn clock(Node { name, clock_offset_ms, .. }: &Node) -> Option<Finding> {
+    let skew = Duration::from_millis(clock_offset_ms.unsigned_abs());
+    let side = if *clock_offset_ms > 0 { "ahead" } else { "behind" };
+
+    (skew > SKEW_MAX).then(|| {
+        let rounded = span(skew + Duration::from_millis(500));
+        Finding::new(
+            Code::ClockSkew,
+            name,
+            &format!("The clock of {name} is {side}."),
+            &format!("It differs from the rest of the cluster by {rounded}."),
+            "Check the time service (NTP) of the hosts.",
+        )
+    })
+}
+
+fn reload(Node { name, member, reload_errors, .. }: &Node) -> Option<Finding> {
+    let errors = match reload_errors.split_first()? {
+        (first, []) => first.clone(),
+        (first, others) => format!("{first} (and {} more)", others.len()),
+    };
+    let place = if member.address.is_empty() { String::new() } else { format!(" on {name}") };
+
+    Some(Finding::new(
+        Code::ReloadFailed,
+        name,
+        &format!("The configuration file could not be loaded{place}."),
+        &format!("The previous configuration stays in use. {errors}"),
+        "Correct the errors that `tocsin amtool check-config FILE` lists, then reload.",
+    ))
+}
+
+fn unknown(Node { name, member, report, .. }: &Node) -> Option<Finding> {
+    (member.ready && report.is_none()).then(|| {
+        Finding::new(
+            Code::StatusUnknown,
+            name,
+            &format!("The health of {name} is unknown."),
+            "It runs an older release, which does not report its flags, secrets or certificates.",
+            "Upgrade the node.",
+        )
+    })
+}
+
+/// `1 on a; 2 on b and c`, if the known values differ.
+fn compare(nodes: &[&Node], value: impl Fn(&Node) -> Option<String>) -> Option<String> {
+    let groups = differing(nodes.iter().filter_map(|node| Some((&*node.name, value(node)?))))?;
+    let parts = groups.iter().map(|(value, names)| format!("{value} on {names}"));
+    Some(Vec::from_iter(parts).join("; "))
+}
+
+fn versions(nodes: &[&Node]) -> Option<Finding> {
+    let versions = compare(nodes, |node| Some(node.member.version.clone()))?;
+
+    Some(Finding::new(
+        Code::VersionsDiffer,
+        "",
+        "The nodes run different versions.",
+        &format!("The version is {versions}."),
+        "Finish the upgrade.",
+    ))
+}
+
+fn configurations(nodes: &[&Node]) -> Option<Finding> {
+    let hashes = compare(nodes, |node| Some(format!("{:016x}", node.member.config?.hash)))?;
+
+    Some(Finding::new(
+        Code::ConfigDiffers,
+        "",
+        "The nodes run different configurations.",
+        &format!("The hash is {hashes}. Nodes with the most common configuration notify first."),
+        COPY_FILES,
+    ))
+}
+
+/// Compares only nodes whose configurations are otherwise equal.
+fn secrets(nodes: &[&Node]) -> Option<Finding> {
+    let reports = || nodes.iter().filter_map(|node| Some((&*node.name, node.report.as_ref()?)));
+    let groups = reports().find_map(|(_, first)| {
+        let alike = reports().filter(|(_, report)| report.config_hash == first.config_hash);
+        differing(alike.map(|(name, report)| (name, report.secrets_digest)))
+    })?;
+    let names = Vec::from_iter(groups.into_iter().map(|(_, names)| names)).join("; another on ");
+
+    Some(Finding::new(
+        Code::SecretsDiffer,
+        "",
+        "The secrets in the nodes' configurations differ.",
+        &format!("A password, token or webhook URL has one value on {names}."),
+        COPY_FILES,
+    ))
+}
+
+fn silence_files(nodes: &[&Node]) -> Option<Finding> {
+    let all = BTreeSet::from_iter(nodes.iter().flat_map(|node| &node.listed_silences)).len();
+    let lacking = nodes
+        .iter()
+        .filter(|node| node.listed_silences.len() < all)
+        .map(|node| format!("{} lists {} of {all}", node.name, node.listed_silences.len()));
+    let lacking = Vec::from_iter(lacking).join(", ");
+
+    (!lacking.is_empty()).then(|| {
+        Finding::new(
+            Code::SilenceFilesDiffer,
+            "",
+            "The nodes have different files of silences.",
+            &format!("{lacking}. A silence applies while any node lists it."),
+            COPY_FILES,
+        )
+    })
+}
+
+fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
+    let reports = nodes.iter().flat_map(|node| &node.report);
+    let names = BTreeSet::from_iter(reports.flat_map(|report| report.process.flags.keys()));
+
+    let finding = |flag: &String| {
+        let values = compare(nodes, |node| {
+            let value = node.report.as_ref()?.process.flags.get(flag)?;
+            Some(if value.is_empty() { "not set".to_owned() } else { value.clone() })
+        })?;
+
+        Some(Finding::new(
+            Code::FlagsDiffer,
+            flag,
+            &format!("The nodes differ in {flag}."),
+            &format!("It is {values}."),
+            "Give all nodes the same value, and restart them one at a time.",
+        ))
+    };
+    names.into_iter().filter(|flag| flags::must_agree(flag)).filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The codes for ready nodes with these digests; `None` is an older release.
+    fn codes(digests: &[Option<u64>]) -> Vec<String> {
+        let node = |digest: &Option<u64>| Node {
+            name: "n".into(),
+            member: Member { ready: true, ..Member::new("n") },
+            clock_offset_ms: 0,
+            reload_errors: Vec::new(),
+            listed_silences: BTreeSet::new(),
+            report: digest
+                .map(|secrets_digest| PeerReport { secrets_digest, ..PeerReport::default() }),
+        };
+
+        let nodes = Vec::from_iter(digests.iter().map(node));
+        findings(&nodes).into_iter().map(|finding| finding.code).collect()
+    }
+
+    #[test]
+    fn an_older_node_is_neither_equal_nor_different() {
+        assert_eq!(codes(&[Some(1), Some(1)]), [""; 0]);
+        assert_eq!(codes(&[Some(1), None]), ["status_unknown"]);
+        assert_eq!(codes(&[Some(1), None, Some(2)]), ["status_unknown", "secrets_differ"]);
+    }
+}

@@ -1,0 +1,226 @@
+//! The node's findings: the one source of banners, status page, metric and health report.
+//!
+//! This file gathers observations. The other files derive findings from them by pure functions.
+//! Every node derives what follows from replicated state. What only one node can observe, such as
+//! its files and connections, reaches the others in its [`PeerReport`].
+
+mod connections;
+mod flags;
+mod local;
+mod members;
+mod receivers;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tocsin_cluster::{ClusterFacts, MemberState, View};
+use tocsin_service::certificate::Expiry;
+use tocsin_service::health::{Finding, Process, Report, merge};
+use tocsin_service::web::Gate;
+use tokio::time::Instant;
+
+use crate::engine::{Backlog, Handle, silence_lists};
+use crate::metrics::Metrics;
+use local::LocalState;
+use members::{Node, PeerReport};
+pub(crate) use members::{called, clock_offset_ms};
+use receivers::FailingIntegration;
+pub(crate) use receivers::cause;
+
+/// How often [`Health::publish`] must be called.
+pub(crate) const PUBLISH_EVERY: Duration = Duration::from_secs(1);
+/// Findings in a report to peers, the most severe first. The report travels with a Ping.
+const PUBLISHED_MAX: usize = 32;
+
+/// Further balancers are ignored.
+const BALANCERS_MAX: usize = 8;
+/// Three of a balancer's polls.
+const BALANCER_KEEP: Duration = Duration::from_secs(15);
+
+/// A backlog is reused for this multiple of the time that counting took: about 1% of a core.
+const BACKLOG_REUSE: u32 = 100;
+const BACKLOG_KEEP_MAX: Duration = Duration::from_secs(60);
+
+pub(crate) struct Health {
+    engine: Handle,
+    metrics: Arc<Metrics>,
+    /// TLS and users of `web.yml`.
+    gate: Option<Arc<Gate>>,
+    flags: BTreeMap<String, String>,
+    /// The findings of each balancer, and when they arrived.
+    balancers: Mutex<BTreeMap<IpAddr, (Instant, Vec<Finding>)>>,
+    backlog: Mutex<Option<CachedBacklog>>,
+}
+
+struct CachedBacklog {
+    backlog: Arc<Backlog>,
+    expires_at: Instant,
+    failing_integrations: usize,
+}
+
+impl Health {
+    pub(crate) fn new(engine: Handle, metrics: Arc<Metrics>, gate: Option<Arc<Gate>>) -> Self {
+        let flags = flags::all(engine.options(), engine.external_url());
+        Self {
+            engine,
+            metrics,
+            gate,
+            flags,
+            balancers: Mutex::default(),
+            backlog: Mutex::default(),
+        }
+    }
+
+    /// All findings, without counts of undelivered alerts. Reads no large table.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        self.diagnose(&self.nodes(), &receivers::failing(&self.engine), &Backlog::default())
+    }
+
+    /// All findings. May read all alerts while a receiver fails.
+    pub(crate) fn findings_with_counts(&self) -> Vec<Finding> {
+        let failing = receivers::failing(&self.engine);
+        let backlog = if failing.is_empty() { Arc::default() } else { self.backlog(failing.len()) };
+        self.diagnose(&self.nodes(), &failing, &backlog)
+    }
+
+    /// May read all alerts.
+    pub(crate) fn report(&self) -> Report {
+        let failing = receivers::failing(&self.engine);
+        let backlog = self.backlog(failing.len());
+        let nodes = self.nodes();
+
+        Report {
+            node: Some(self.engine.cluster().name().to_owned()),
+            members: nodes.iter().map(Node::public).collect(),
+            flow: Some(backlog.flow),
+            ..Report::new(self.diagnose(&nodes, &failing, &backlog))
+        }
+    }
+
+    /// The certificates in use on the web port and the cluster port, and the cluster's authorities.
+    pub(crate) fn certificate_expiries(&self) -> Vec<Expiry> {
+        let mut expiries = self.engine.cluster().credentials().expiries;
+        expiries.extend(self.gate.as_ref().and_then(|gate| gate.expiry()));
+        Expiry::by_file(expiries)
+    }
+
+    /// Sends this node's own observations to its peers.
+    pub(crate) fn publish(&self) {
+        let cluster = self.engine.cluster();
+        let mut report = self.own_report(&cluster.view(), &cluster.facts());
+        report.findings.truncate(PUBLISHED_MAX);
+
+        let json = serde_json::to_vec(&report).expect("all keys are strings");
+        cluster.publish_report(json.into());
+    }
+
+    pub(crate) fn set_balancer_findings(&self, balancer: IpAddr, findings: Vec<Finding>) {
+        let mut balancers = self.balancers.lock();
+        balancers.remove(&balancer);
+
+        if !findings.is_empty() && balancers.len() < BALANCERS_MAX {
+            balancers.insert(balancer, (Instant::now(), findings));
+        }
+    }
+
+    fn diagnose(
+        &self,
+        nodes: &[Node],
+        failing: &[FailingIntegration],
+        backlog: &Backlog,
+    ) -> Vec<Finding> {
+        let view = self.engine.cluster().view();
+        let observer = called(&view, &view.name);
+        let derived = [members::findings(nodes), receivers::findings(failing, backlog)];
+        let derived = derived.into_iter().flatten().map(|finding| finding.by(&observer));
+
+        let reported = nodes.iter().flat_map(|node| &node.report).flat_map(|one| &one.findings);
+        merge(derived.chain(reported.cloned()).collect())
+    }
+
+    fn nodes(&self) -> Vec<Node> {
+        let cluster = self.engine.cluster();
+        let view = cluster.view();
+        let facts = cluster.facts();
+        let mut reload_errors = BTreeMap::from_iter(self.engine.failed_reloads());
+        let mut silences = BTreeMap::from_iter(silence_lists(cluster));
+
+        let nodes = view.members.iter().map(|member| {
+            let peer = facts.peers.iter().find(|peer| peer.name == member.name);
+            let report = if member.me {
+                Some(self.own_report(&view, &facts))
+            } else {
+                cluster.report_of(&member.name).and_then(|json| serde_json::from_slice(&json).ok())
+            };
+
+            Node {
+                name: called(&view, &member.name),
+                member: member.clone(),
+                clock_offset_ms: clock_offset_ms(member, &view, peer),
+                reload_errors: reload_errors.remove(&member.name).unwrap_or_default(),
+                listed_silences: silences.remove(&member.name).unwrap_or_default(),
+                report: report.filter(|_| member.state == MemberState::Live),
+            }
+        });
+        nodes.collect()
+    }
+
+    fn own_report(&self, view: &View, facts: &ClusterFacts) -> PeerReport {
+        let config = self.engine.config();
+        let [received, delivered] = self.engine.throughput();
+
+        PeerReport {
+            findings: self.own_findings(view, facts),
+            config_hash: config.cfg_hash,
+            secrets_digest: config.secrets_digest,
+            process: Process {
+                revision: tocsin_service::revision::get().to_owned(),
+                platform: format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
+                started_at: self.engine.started_at().to_string(),
+                flags: self.flags.clone(),
+                received,
+                delivered,
+            },
+        }
+    }
+
+    fn own_findings(&self, view: &View, facts: &ClusterFacts) -> Vec<Finding> {
+        let name = called(view, &view.name);
+        let state = LocalState {
+            flag_mistakes: self.engine.flag_mistakes(),
+            is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
+            limits: self.engine.limits(),
+            certificates: self.certificate_expiries(),
+            cluster_credentials_error: self.engine.cluster().credentials().error,
+            has_invalid_web_files: self.gate.as_ref().is_some_and(|gate| gate.has_invalid_files()),
+        };
+        let connectivity = self.engine.cluster().connectivity();
+
+        let mut own = local::findings(&name, &state, self.engine.now());
+        own.extend(connections::findings(view, &connectivity, &facts.refusals));
+
+        let mut balancers = self.balancers.lock();
+        balancers.retain(|_, (arrived_at, _)| arrived_at.elapsed() < BALANCER_KEEP);
+        let relayed = balancers.values().flat_map(|(_, findings)| findings).cloned();
+        merge(own.into_iter().map(|finding| finding.by(&name)).chain(relayed).collect())
+    }
+
+    fn backlog(&self, failing_integrations: usize) -> Arc<Backlog> {
+        // Held while counting, so that concurrent requests count once.
+        let mut cache = self.backlog.lock();
+        let begun = Instant::now();
+        cache.take_if(|old| {
+            old.expires_at <= begun || old.failing_integrations != failing_integrations
+        });
+
+        let cached = cache.get_or_insert_with(|| {
+            let backlog = Arc::new(self.engine.backlog());
+            let keep = (begun.elapsed() * BACKLOG_REUSE).min(BACKLOG_KEEP_MAX);
+            CachedBacklog { backlog, expires_at: begun + keep, failing_integrations }
+        });
+        Arc::clone(&cached.backlog)
+    }
+}

@@ -1,0 +1,212 @@
+//! Finds the health report behind a URL. Every request goes to the host of that URL: redirects
+//! are not followed, and nodes report on their peers.
+
+use std::path::Path;
+use std::time::Duration;
+
+use http::{HeaderValue, Method, header};
+use tocsin_node::block::http as http_config;
+use tocsin_node::client::{Answer, Client, Request, report};
+use tocsin_service::health::{self, Code, Finding, Report};
+use url::Url;
+
+use crate::amtool::client::{base, build, by_default};
+use crate::amtool::failure::Failure;
+
+/// The stats port comes first: a balancer knows more than a node.
+const LOCAL_PORTS: [u16; 2] = [8404, 9093];
+
+/// A report, and the origin that served it.
+pub(super) struct Diagnosis {
+    pub(super) source: String,
+    pub(super) report: Report,
+}
+
+/// Why there is no report.
+enum Miss {
+    NotListening,
+    Network(String),
+    Status(u16),
+    /// Status 404, or a body that is something else.
+    NoReport,
+}
+
+pub(super) struct Fetcher {
+    client: Client,
+    has_config_file: bool,
+    timeout: Duration,
+}
+
+impl Fetcher {
+    pub(super) fn new(config_file: Option<&Path>, timeout: Duration) -> Result<Self, Failure> {
+        let mut config = match config_file {
+            Some(file) => http_config::load(file).map_err(|mistakes| mistakes.summary())?,
+            None => by_default(),
+        };
+        config.follow_redirects = false;
+
+        Ok(Self { client: build(&config)?, has_config_file: config_file.is_some(), timeout })
+    }
+
+    /// A server without a report yields a finding; only an unusable address is an error.
+    pub(super) async fn diagnose(&self, address: Option<&str>) -> Result<Diagnosis, Failure> {
+        let Some(address) = address else { return Ok(self.on_this_host().await) };
+
+        // The address is not quoted: it may hold a password.
+        let mut url = base(address).ok_or("the URL is invalid; write it as http://HOST:9093")?;
+        if self.has_config_file && !url.username().is_empty() {
+            return Err("a user in the URL and --http.config.file are mutually exclusive".into());
+        }
+        let prefix = url.path().trim_end_matches("/api/v2").to_owned();
+        url.set_path(&prefix);
+
+        Ok(self.at(&url).await.unwrap_or_else(|miss| miss.explain(&url)))
+    }
+
+    /// The first local useful report, or else the most informative failure.
+    async fn on_this_host(&self) -> Diagnosis {
+        let mut unknown = None;
+        let mut failure = None;
+
+        for port in LOCAL_PORTS {
+            let mut url = local_url("http", port);
+            let mut result = self.at(&url).await;
+            if matches!(result, Err(Miss::Network(_) | Miss::Status(400))) {
+                url = local_url("https", port);
+                result = self.at(&url).await;
+            }
+
+            match result {
+                Ok(found) if knows_nothing(&found.report) => unknown = Some(found),
+                Ok(found) => return found,
+                Err(Miss::NotListening) => {}
+                Err(miss) => failure = Some(miss.explain(&url)),
+            }
+        }
+
+        let nobody = || Miss::NotListening.explain(&local_url("http", LOCAL_PORTS[1]));
+        unknown.or(failure).unwrap_or_else(nobody)
+    }
+
+    async fn at(&self, url: &Url) -> Result<Diagnosis, Miss> {
+        let result = self.at_or_above(url).await;
+
+        // A frontend without servers cannot pass the request on, but its stats port knows why.
+        if matches!(result, Err(Miss::Status(503)))
+            && let Some(stats) = self.stats_page(url).await
+            && let Ok(found) = self.at_or_above(&stats).await
+            && found.report.verdict == health::Verdict::Unhealthy
+        {
+            return Ok(found);
+        }
+        result
+    }
+
+    /// People paste the addresses of pages, such as `/stats`, so parent paths are tried too.
+    async fn at_or_above(&self, url: &Url) -> Result<Diagnosis, Miss> {
+        let mut prefix = url.path().trim_end_matches('/');
+
+        loop {
+            let mut target = url.clone();
+            target.set_path(&format!("{prefix}{}", health::PATH));
+            let response = self.send(Request::new(Method::GET, target)).await?;
+
+            match (response.status, serde_json::from_slice(&response.body)) {
+                (200, Ok(report)) => return Ok(Diagnosis { source: origin(url), report }),
+                (200 | 404, _) => (prefix, _) = prefix.rsplit_once('/').ok_or(Miss::NoReport)?,
+                (status, _) => return Err(Miss::Status(status)),
+            }
+        }
+    }
+
+    /// The link on the page that a balancer without servers shows to browsers.
+    async fn stats_page(&self, frontend: &Url) -> Option<Url> {
+        let request = Request::new(Method::GET, frontend.clone())
+            .header(header::ACCEPT, HeaderValue::from_static("text/html,*/*"));
+
+        let page = self.send(request).await.ok()?.body;
+        stats_link(frontend, &String::from_utf8_lossy(&page))
+    }
+
+    async fn send(&self, request: Request) -> Result<Answer, Miss> {
+        let late = |_| Miss::Network(format!("no response within {:?}", self.timeout));
+        let result = tokio::time::timeout(self.timeout, self.client.fetch(request)).await;
+
+        result.map_err(late)?.map_err(|error| match report(&error) {
+            why if why.ends_with("connection refused") => Miss::NotListening,
+            why => Miss::Network(why.rsplit("<redacted>: ").next().unwrap_or_default().to_owned()),
+        })
+    }
+}
+
+/// Whether a balancer has no fault of its own and shows no node, as for nodes behind a login.
+fn knows_nothing(report: &Report) -> bool {
+    report.verdict == health::Verdict::Unknown && report.members.is_empty()
+}
+
+/// Credentials go neither to another host nor from HTTPS to HTTP.
+fn stats_link(frontend: &Url, page: &str) -> Option<Url> {
+    let (before, _) = page.split_once("\">stats page</a>")?;
+    let link = Url::parse(before.rsplit('"').next()?).ok()?;
+
+    let is_as_secure = link.scheme() == "https" || link.scheme() == frontend.scheme();
+    (link.host() == frontend.host() && is_as_secure).then_some(link)
+}
+
+fn local_url(scheme: &str, port: u16) -> Url {
+    Url::parse(&format!("{scheme}://localhost:{port}")).expect("a fixed URL")
+}
+
+fn origin(url: &Url) -> String {
+    url.origin().ascii_serialization()
+}
+
+impl Miss {
+    fn explain(&self, url: &Url) -> Diagnosis {
+        let source = origin(url);
+        let summary = format!("There is no health report from {source}.");
+        let cause = match self {
+            Self::NotListening => "The connection was refused.".to_owned(),
+            Self::Network(why) => format!("The request failed: {why}."),
+            Self::Status(status) => format!("The response has status {status}."),
+            Self::NoReport => {
+                "The server is an older release or not Tocsin, or the path is wrong.".to_owned()
+            }
+        };
+
+        let finding = Finding::new(Code::StatusUnknown, &source, &summary, &cause, self.remedy());
+        Diagnosis { report: Report::new(vec![finding.by("tocsin doctor")]), source }
+    }
+
+    fn remedy(&self) -> &'static str {
+        match self {
+            Self::NotListening => "Start the service, or give the URL of another node or balancer.",
+            Self::Network(_) | Self::Status(400) => {
+                "Check the URL's scheme, host name and port. A private CA or a client certificate \
+                 belongs in the `tls_config` of `--http.config.file`."
+            }
+            Self::Status(401 | 403) => {
+                "Give a viewer's credentials with `--http.config.file`, or in the URL."
+            }
+            Self::Status(300..=399) => "Give the final URL: redirects are not followed.",
+            Self::Status(421) => "Use a host name from the node's `--web.allowed-hosts`.",
+            Self::Status(_) => "If this is a balancer, give the URL of its stats port (8404).",
+            Self::NoReport => "Upgrade the server, or add its `--web.route-prefix` to the URL.",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_is_followed_only_on_the_same_host_and_without_losing_tls() {
+        let frontend = Url::parse("https://a:9093").unwrap();
+        let follows = |link| stats_link(&frontend, &format!("<a href=\"{link}\">stats page</a>"));
+
+        assert!(follows("https://a:8404/stats").is_some());
+        assert_eq!(follows("https://b:8404/stats"), None);
+        assert_eq!(follows("http://a:8404/stats"), None);
+    }
+}

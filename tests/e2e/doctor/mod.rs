@@ -1,0 +1,18 @@
+//! `tocsin doctor` names faults that are caused on real processes, and nothing else.
+
+mod balancer;
+mod firewall;
+mod network;
+mod nodes;
+mod site;
+
+use tocsin_service::health::Code;
+
+#[test]
+fn the_manual_explains_every_code() {
+    let manual = include_str!("../../../docs/guides/trouble.md");
+
+    for code in Code::ALL {
+        assert!(manual.contains(&format!("`{}`", code.as_str())), "{code:?}");
+    }
+}

@@ -1,0 +1,166 @@
+//! Faults of single nodes, and differences between nodes.
+
+use jiff::Timestamp;
+use serde_json::json;
+use tocsin_testkit::Issued;
+
+use super::site::{Site, has, is_healthy, shows, url};
+use crate::harness::sink::Sink;
+use crate::harness::tocsin::firing;
+use crate::harness::{from_now, http};
+
+fn config(webhook: &str) -> String {
+    format!(
+        "route:\n  receiver: ops\n  group_wait: 0s\n  group_interval: 1s\n  \
+         routes: [{{matchers: [alertname=Later], group_wait: 1h}}]\n\
+         receivers: [{{name: ops, webhook_configs: [{{url: '{webhook}'}}]}}]\n"
+    )
+}
+
+/// Gives the nodes these files, and returns the warnings of the reload.
+fn reload(site: &Site, files: [&str; 2]) -> String {
+    site.write("n0.yml", files[0]);
+    site.write("n1.yml", files[1]);
+
+    let output = site.amtool(&["config", "reload"]);
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+fn libfaketime() -> String {
+    let directories = std::fs::read_dir("/usr/lib").expect("readable").flatten();
+    let mut files = directories.map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"));
+    files.find(|file| file.exists()).expect("Debian's faketime").display().to_string()
+}
+
+#[test]
+fn a_rolling_restart_leaves_no_finding_unless_flags_or_clocks_differ() {
+    let mut site = Site::new(3);
+    site.start();
+
+    site.restart(
+        0,
+        &["--silences.max-duration=48h", "--alerts.max-alerts=9", "--notify.max-delay=5m"],
+    );
+    site.wait_for(&[&url(site.stats)], |report| {
+        has(report, "flags_differ", "2d on n0; 0s on n1 and n2")?;
+        has(report, "flags_differ", "--alerts.max-alerts")?;
+        has(report, "flags_differ", "--notify.max-delay")
+    });
+
+    for (index, delay) in ["2h", "120m", "7200s"].into_iter().enumerate() {
+        site.restart(index, &[&format!("--notify.max-delay={delay}")]);
+        shows(site.nodes[index].web, "/-/ready", "OK");
+    }
+    site.wait_healthy();
+
+    let library = libfaketime();
+    let ahead = [("LD_PRELOAD", &*library), ("FAKETIME", "+10m"), ("DONT_FAKE_MONOTONIC", "1")];
+    site.restart_with(2, &[], &ahead);
+    site.finds(site.stats, "clock_skew", "The clock of n2 is ahead");
+}
+
+#[test]
+fn different_files_and_a_failed_reload_are_named() {
+    let mut site = Site::new(2);
+    site.start();
+    let sink = Sink::start();
+    let good = config(&sink.url());
+
+    let warning = reload(&site, [&good, &config(&format!("{}new", sink.url()))]);
+    assert!(warning.contains("secrets") && !warning.contains("different config"), "{warning}");
+    site.finds(site.stats, "secrets_differ", "one value on n0; another on n1");
+
+    reload(&site, [&good, &good.replace("1h", "2h")]);
+    site.finds(site.stats, "config_differs", "on n1");
+
+    site.write("n1.yml", "route: [");
+    http::request(site.nodes[1].web, "POST", "/-/reload", &[], "").expect("answers");
+    site.finds(site.nodes[0].web, "reload_failed", "n1.yml:");
+
+    let same = format!("# Only the spelling differs.\n{}", good.replace('\'', "\""));
+    assert_eq!(reload(&site, [&good, &same]), "");
+    site.wait_healthy();
+}
+
+#[test]
+fn a_failing_receiver_shows_everywhere_and_no_node_leaves_the_rotation() {
+    let mut site = Site::new(2);
+    site.start();
+    let sinks = [Sink::refusing(), Sink::start()];
+    let [failing, working] = sinks.each_ref().map(|sink| config(&sink.url()));
+    let tile = |name, count| shows(site.stats, "/stats", &format!("{name}</dt><dd>{count}<"));
+
+    reload(&site, [&failing, &failing]);
+    let node = site.nodes[1].web;
+    let alerts = json!([firing("A"), firing("B"), firing("Later")]).to_string();
+    assert_eq!(http::post_json(node, "/api/v2/alerts", &alerts).expect("answers").status, 200);
+    site.finds(site.stats, "receiver_failing", "2 alerts are not delivered");
+
+    for (port, path) in [(node, "/alerts"), (node, "/status"), (site.stats, "/stats")] {
+        shows(port, path, "Notifications to ops (webhook) are failing.");
+        shows(port, "/metrics", r#"tocsin_findings{code="receiver_failing",severity="error"} 1"#);
+    }
+    shows(site.stats, "/stats", r#"verdict down" role="status">2 of 2 nodes up"#);
+    shows(site.stats, "/stats", &format!("<a href=\"{}/\">n1</a>", url(node)));
+    for (name, count) in
+        [("Received", 3), ("Firing", 3), ("Pending", 1), ("Delivered", 0), ("Failing", 2)]
+    {
+        tile(name, count);
+    }
+
+    let page = format!("{}/stats", url(site.stats));
+    let text = site.command(&["doctor", &page]).output().expect("it runs").stdout;
+    let text = String::from_utf8_lossy(&text);
+    for part in ["\nERROR receiver_failing: ", "\n  Cause: ", "\n  Remedy: ", "\nUnhealthy: "] {
+        assert!(text.contains(part), "{text}");
+    }
+
+    reload(&site, [&working, &working]);
+    site.wait_healthy();
+    tile("Delivered", sinks[1].count());
+    tile("Failing", 0);
+}
+
+#[test]
+fn the_certificate_in_use_is_named_until_it_is_renewed() {
+    let mut site = Site::new(1);
+    let ca = Issued::ca("ca", |_| {});
+    let issue = |site: &Site, days: i64| {
+        let end: Timestamp = from_now(days * 86_400).parse().expect("a time");
+        let end = rcgen::date_time_ymd(1970, 1, 1) + end.as_duration().unsigned_abs();
+        let issued = ca.sign("localhost", |params| params.not_after = end);
+        site.write("tls.key", &issued.key.serialize_pem());
+        site.write("tls.crt", &issued.pem());
+    };
+
+    issue(&site, 2);
+    site.write("ca.crt", &ca.pem());
+    site.write("client.yml", "tls_config: {ca_file: ca.crt, server_name: localhost}");
+    site.write("web.yml", "tls_server_config: {cert_file: tls.crt, key_file: tls.key}");
+    site.restart(0, &["--web.config.file=web.yml"]);
+    site.restart_balancer_with(&format!(
+        "frontends: [{{bind: ['127.0.0.1:{}'], tls: {{cert_file: tls.crt, key_file: tls.key}}}}]\n\
+         backends: [{{health_check: {{interval: 300ms}}, servers: [{{address: '127.0.0.1:{}', \
+         tls: {{ca_file: ca.crt, server_name: localhost}}}}]}}]\n",
+        site.frontend, site.nodes[0].web,
+    ));
+    site.finds(site.stats, "certificate_expiring", "of n0 expires soon");
+
+    site.write("tls.crt", "not a certificate");
+    site.wait_for(&[&url(site.stats)], |report| {
+        has(report, "credentials_invalid", "web port of n0")?;
+        has(report, "certificate_expiring", "of n0 expires soon")
+    });
+
+    issue(&site, 90);
+    site.finds(site.stats, "certificate_expiring", "of the balancer expires soon");
+
+    site.balancer.as_ref().expect("it runs").signal("HUP");
+    let frontend = format!("https://127.0.0.1:{}", site.frontend);
+    site.wait_for(&[&frontend], |report| has(report, "status_unknown", "tls_config"));
+    site.wait_for(&[&frontend, "--http.config.file=client.yml"], is_healthy);
+
+    site.write("n0.secret", "short");
+    site.finds(site.stats, "credentials_invalid", "cluster port of n0");
+}
