@@ -1,12 +1,14 @@
-# Who is notified of which alert. The format is Alertmanager's. After a change:
-#   sudo -u tocsin tocsin amtool check-config /etc/tocsin/alertmanager.yml && sudo systemctl reload tocsin-node
+# Routes and receivers, in Alertmanager's format. Keep this file identical on all nodes.
+# After a change, check the file, copy it to the other nodes and reload the cluster:
+#   sudo -u tocsin tocsin amtool check-config /etc/tocsin/alertmanager.yml
+#   tocsin amtool config reload
 # All keys: /usr/share/doc/tocsin/manual/reference/configuration.md
 
 # global:
 #   # The mail server.
 #   smtp_smarthost: 'localhost:587'
 #   smtp_from: 'alertmanager@example.com'
-#   # An alert that Prometheus no longer sends is resolved after this time.
+#   # An alert without endsAt is resolved if it is not sent again within this time.
 #   resolve_timeout: 5m
 
 # Your own notification templates.
@@ -15,15 +17,15 @@ templates:
 
 # Each alert follows this tree to the deepest route that matches.
 route:
-  # For alerts that match no other route. This receiver notifies nobody.
+  # The default receiver, for alerts that match no child route. It notifies nobody.
   receiver: 'nobody'
   # Alerts with the same values of these labels share one notification.
   group_by: ['alertname', 'cluster', 'service']
-  # Wait this long for more alerts before the first notification of a group.
+  # How long to wait for more alerts before a group's first notification.
   group_wait: 30s
-  # Wait at least this long before notifying of changes in a group.
+  # How long to wait before a notification about changes in a group.
   group_interval: 5m
-  # Repeat a notification after this time if nothing has changed.
+  # How long to wait before repeating a notification if nothing has changed.
   repeat_interval: 12h
   # routes:
   #   - matchers: ['severity="critical"']
@@ -35,7 +37,7 @@ receivers:
   #   email_configs:
   #     - to: 'critical@example.com'
 
-# While a critical alert fires, warnings about the same thing stay quiet.
+# A firing critical alert mutes warnings that have the same alertname and instance.
 inhibit_rules:
   - source_matchers: ['severity="critical"']
     target_matchers: ['severity="warning"']

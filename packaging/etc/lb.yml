@@ -1,12 +1,13 @@
-# The balancer in front of the nodes. All settings: man tocsin-lb.yml. After a change:
-#   sudo -u tocsin tocsin lb --config.check --config.file=/etc/tocsin/lb.yml && sudo systemctl reload tocsin-lb
+# Configuration of the balancer. `man tocsin-lb.yml` lists all settings. After a change:
+#   sudo -u tocsin tocsin lb --config.check --config.file=/etc/tocsin/lb.yml
+#   sudo systemctl reload tocsin-lb
 
 frontends:
   - name: alertmanager_frontend
-    # Where Prometheus and people connect.
+    # The address for Prometheus, browsers and amtool.
     bind: ["*:9093"]
 
-# Your nodes. The balancer does not start without them.
+# List your nodes as servers. The balancer does not start without servers.
 # backends:
 #   - name: alertmanager_backend
 #     balance: roundrobin
@@ -16,7 +17,7 @@ frontends:
 #       - {name: alertmanager2, address: "203.0.113.11:9093"}
 #       - {name: alertmanager3, address: "203.0.113.12:9093"}
 
-# The stats page. Everybody may read it; changes need the admin token.
+# Anyone can read the stats page. Admin actions require the token from `sudo tocsin lb token`.
 stats:
   bind: ["*:8404"]
   uri: /stats

@@ -1,9 +1,10 @@
-# The balancer behind another proxy on the same host, which handles TLS and sends the PROXY protocol.
-# On the nodes: ARGS="--web.external-url=https://alerts.example.com/"
+# lb.yml for a balancer behind another proxy on the same host.
+# The proxy terminates TLS and sends the PROXY protocol header.
+# On each node, add --web.external-url=https://alerts.example.com/ to ARGS.
 frontends:
   - name: alertmanager_frontend
     bind: ["127.0.0.1:9093"]
-    # Only this proxy may tell the client's address.
+    # Trust the PROXY protocol header only from these addresses.
     proxy_from: ["127.0.0.0/8"]
     forward_for: {enabled: true, if_none: true}
 

@@ -1,4 +1,4 @@
-# The balancer in front of three nodes, with the settings that guides for HAProxy recommend.
+# lb.yml for three nodes, with the settings that HAProxy guides commonly recommend.
 global:
   maxconn: 4096
 
