@@ -1,6 +1,7 @@
 //! Build script of the binary: finds the commit that is being built.
 //!
 //! `TOCSIN_REVISION` overrides Git. A source archive made by `git archive` has the commit in it.
+#![expect(clippy::print_stdout, reason = "Cargo reads the output of a build script")]
 
 use std::path::Path;
 use std::process::Command;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
+use pingora_core::InvalidHTTPHeader;
 use pingora_core::protocols::http::v1::client::HttpSession;
-use pingora_core::{BError, InvalidHTTPHeader};
 use tocsin_service::trust::refusal;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -86,11 +86,11 @@ async fn exchange(wire: Wire, request: &str, body_max: usize) -> Result<Reply, A
     sent.map_err(|error| (CheckStatus::L7Response, os_text(&error)))?;
 
     let mut session = Box::new(HttpSession::new(Box::new(wire)));
-    let header = session.read_resp_header_parts().await.map_err(read_failed)?;
+    let header = session.read_resp_header_parts().await.map_err(|error| read_failed(&error))?;
 
     let mut body = Vec::new();
     while body.len() < body_max
-        && let Some(piece) = session.read_body_ref().await.map_err(read_failed)?
+        && let Some(piece) = session.read_body_ref().await.map_err(|error| read_failed(&error))?
     {
         body.extend_from_slice(piece);
     }
@@ -103,7 +103,7 @@ async fn exchange(wire: Wire, request: &str, body_max: usize) -> Result<Reply, A
     })
 }
 
-fn read_failed(error: BError) -> AskError {
+fn read_failed(error: &pingora_core::Error) -> AskError {
     let info = match error.root_cause().downcast_ref() {
         Some(cause) => os_text(cause),
         None if error.etype() == &InvalidHTTPHeader => "not an HTTP answer".to_owned(),
