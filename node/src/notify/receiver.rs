@@ -164,7 +164,7 @@ pub(crate) fn read_kind<'a, C>(
         if !send_resolved {
             block.note_firing_only_except(&[]);
         }
-        warn_of_dropped_proxy(&field, global);
+        warn_of_dropped_proxy(kind.name, &field, global);
 
         let destination = destination::of(kind.name, field.node());
         found.integrations.push(Integration {
@@ -181,10 +181,12 @@ pub(crate) fn read_kind<'a, C>(
     }
 }
 
-/// An integration's own `http_config` replaces the global one as a whole.
-fn warn_of_dropped_proxy(integration: &Field<'_>, global: &Global) {
+/// An integration's own `http_config` replaces the global one as a whole. Only `msteamsv2`
+/// still inherits the global `proxy_url`.
+fn warn_of_dropped_proxy(kind: &str, integration: &Field<'_>, global: &Global) {
     let proxy = &global.http.proxy;
-    if proxy.url.is_none() && !proxy.from_environment {
+    let loses_url = proxy.url.is_some() && kind != "msteamsv2";
+    if !loses_url && !proxy.from_environment {
         return;
     }
     let Some(own) = entry(integration, &["http_config"]).filter(|own| !own.is_scalar()) else {

@@ -203,6 +203,15 @@ fn matchers_that_cannot_match_as_meant() {
 }
 
 #[test]
+fn msteamsv2_inherits_only_the_global_proxy_url() {
+    let receiver = integration("msteamsv2", "webhook_url: 'https://x.org', http_config: {}");
+    let config = |global: &str| format!("global: {{http_config: {{{global}}}}}\n{receiver}");
+
+    check(&config("proxy_url: 'http://p'"), &[]);
+    check(&config("proxy_from_environment: true"), &["the global proxy is not used"]);
+}
+
+#[test]
 fn an_own_http_config_drops_the_global_proxy() {
     let lost = &["the global proxy is not used"][..];
     for (global, own, expected) in [
