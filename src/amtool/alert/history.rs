@@ -98,7 +98,7 @@ fn line(alike: &[Attempt], context: &Context<'_>) -> String {
             );
         }
         "retried" => "will retry",
-        _ => "gave up",
+        _ => "not retried until the next flush",
     };
     format!("failed{times} at {at} on node {node}, {end}: {text}")
 }

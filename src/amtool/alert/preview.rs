@@ -33,7 +33,7 @@ pub(in crate::amtool) async fn run(
     let words = with_alert_name(flags.matchers.clone(), context);
     let preview = if let Some(file) = &flags.file {
         let alerts = client.read("/alerts", &States::ALL.query(&[])).await?;
-        render(file, alerts, &matchers(&words, context)?, flags, context).await?
+        render(file, alerts, &matchers(&words, context)?, flags, context)?
     } else {
         let mut query = Vec::from_iter(words.iter().map(|word| ("filter", word.as_str())));
         query.extend(flags.receiver.as_deref().map(|receiver| ("receiver", receiver)));
@@ -50,19 +50,19 @@ pub(in crate::amtool) async fn run(
 
     let integrations = preview.groups.iter().flat_map(|group| &group.integrations);
     if integrations.flat_map(|one| &one.fields).any(|field| field.warning.is_some()) {
-        return Err("some texts cannot be rendered as configured".into());
+        return Err("some templates cannot be rendered as configured".into());
     }
     Ok(())
 }
 
-async fn render(
+fn render(
     file: &Path,
     mut alerts: Vec<Alert>,
     wanted: &Matchers,
     flags: &AlertPreviewFlags,
     context: &Context<'_>,
 ) -> Result<NotificationPreview, Failure> {
-    let config = routes::load(Some(file), context).await?;
+    let config = routes::load_file(file, context)?;
     let templates = Templates::load(&config.templates).map_err(Failure::why)?;
     let url =
         flags.external_url.as_deref().unwrap_or("http://localhost:9093").trim_end_matches('/');

@@ -110,6 +110,13 @@ pub(in crate::amtool) async fn load(
         let warning = "Warning: --config.file flag overrides the --alertmanager.url.";
         context.console.tell(warning);
     }
+    load_file(file, context)
+}
+
+/// The configuration in a local file.
+/// # Errors
+/// When the file is invalid.
+pub(in crate::amtool) fn load_file(file: &Path, context: &Context<'_>) -> Result<Config, Failure> {
     config::load_unshown(file, context.features)
         .map_err(|mistakes| Failure::Why(mistakes.summary()))
 }

@@ -111,6 +111,25 @@ fn explanation_shows_what_was_sent_and_what_was_not() {
 }
 
 #[test]
+fn explanation_says_that_a_rejected_notification_waits_for_the_next_flush() {
+    let sink = Sink::refusing();
+    let directory = files::directory();
+    let config = format!(
+        "route: {{receiver: web, group_wait: 0s, group_interval: 1s}}\n\
+         receivers: [{{name: web, webhook_configs: [{{url: '{}'}}]}}]\n",
+        sink.url()
+    );
+    std::fs::write(directory.path().join("am.yml"), config).expect("writable");
+    let server = Server::start_in(Kind::Ours, directory, &[]);
+
+    said(&server, &["alert", "add", "Disk"]);
+    eventually("a second attempt", Duration::from_secs(60), || (sink.count() >= 2).then_some(()));
+
+    let shown = said(&server, &["alert", "explain", "Disk"]);
+    assert!(shown.contains(", not retried until the next flush: "), "{shown}");
+}
+
+#[test]
 fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
     let sink = Sink::start();
     let directory = files::directory();

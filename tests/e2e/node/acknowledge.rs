@@ -327,6 +327,7 @@ fn the_preview_renders_real_alerts_without_secrets_and_sends_nothing() {
         let (is_good, printed) =
             amtool(node.port, &["alert", "preview", "instance=a", "-r", "chat", &flag]);
         has(&printed, expected);
+        assert!(!printed.contains("overrides"), "the alerts still come from the server: {printed}");
         assert!(is_good == works && !printed.contains("receiver hook"), "{printed}");
     }
     assert_eq!(sink.count(), 0);
