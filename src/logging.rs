@@ -23,7 +23,7 @@ pub(crate) enum Format {
     /// `time=… level=INFO source=… msg="…" key=value`.
     #[default]
     Logfmt,
-    /// One JSON object a line with the same keys.
+    /// One JSON object per line with the same keys.
     Json,
 }
 

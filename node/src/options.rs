@@ -31,7 +31,8 @@ pub struct Options {
         default_value = "alertmanager.yml"
     )]
     pub config_file: PathBuf,
-    /// How often to look for changes of the configuration and the files that it names, and reload; 0: never
+    /// How often to check the configuration and its referenced files, and reload if they changed;
+    /// 0: never
     #[arg(help_heading = OWN_FLAGS, long = "config.auto-reload-interval", value_name = "TIME", default_value = "0s", value_parser = duration)]
     pub config_auto_reload_interval: Duration,
     /// Replace ${NAME} and ${NAME:-default} in the values of the configuration by environment variables
@@ -54,7 +55,7 @@ pub struct Options {
     /// How often to clean up stored data and write Alertmanager's silences and nflog files
     #[arg(long = "data.maintenance-interval", value_name = "TIME", default_value = "15m", value_parser = positive)]
     pub data_maintenance_interval: Duration,
-    /// Highest number of silences, including expired ones; 0: no limit
+    /// Maximum number of silences, including expired ones; 0: no limit
     #[arg(long = "silences.max-silences", value_name = "N", default_value_t = 0, allow_hyphen_values = true, value_parser = count())]
     pub silences_max: usize,
     /// Largest silence in bytes; 0: 1 MiB, which is also the maximum
@@ -63,25 +64,25 @@ pub struct Options {
     /// Files with silences, as a pattern such as 'silences.d/*.yml' (repeatable)
     #[arg(help_heading = OWN_FLAGS, long = "silences.files", value_name = "GLOB", action = ArgAction::Append)]
     pub silences_files: Vec<String>,
-    /// Longest duration of a silence that people make; 0: no limit
+    /// Maximum duration of a user's silence; 0: no limit
     #[arg(help_heading = OWN_FLAGS, long = "silences.max-duration", value_name = "TIME", default_value = "0s", value_parser = duration)]
     pub silences_max_duration: Duration,
-    /// Regular expression that must be found in the comment of a silence that people make
+    /// Regular expression that must match within the comment of a user's silence
     #[arg(help_heading = OWN_FLAGS, long = "silences.comment-pattern", value_name = "REGEX")]
     pub silences_comment_pattern: Option<CommentPattern>,
-    /// Fewest matchers of a silence that people make
+    /// Minimum number of matchers in a user's silence
     #[arg(help_heading = OWN_FLAGS, long = "silences.min-matchers", value_name = "N", default_value_t = 1)]
     pub silences_min_matchers: usize,
     /// Log every silence that is created, changed or expired
     #[arg(long = "log.silences", value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     pub log_silences: bool,
-    /// An alert that fires again later than this after it resolved counts as new in the event recorder
+    /// How long the event recorder remembers a resolved alert; after that, the alert counts as new
     #[arg(long = "alerts.gc-interval", value_name = "TIME", default_value = "30m", value_parser = positive)]
     pub alerts_gc_interval: Duration,
-    /// Highest number of alerts with the same alertname; 0: no limit
+    /// Maximum number of alerts with the same alertname; 0: no limit
     #[arg(long = "alerts.per-alertname-limit", value_name = "N", default_value_t = 0, allow_hyphen_values = true, value_parser = count())]
     pub alerts_per_alertname_limit: usize,
-    /// Highest number of stored alerts, including recently resolved ones; the last tenth is
+    /// Maximum number of stored alerts, including recently resolved ones; the last tenth is
     /// reserved for rules with few alerts. 0: no limit
     #[arg(help_heading = OWN_FLAGS, long = "alerts.max-alerts", value_name = "N", default_value_t = 2_000_000)]
     pub alerts_max: usize,
@@ -89,13 +90,14 @@ pub struct Options {
     /// memory
     #[arg(help_heading = OWN_FLAGS, long = "memory.limit", value_name = "SIZE", default_value = "auto")]
     pub memory: MemoryBudget,
-    /// Matchers of alerts that always fire, such as alertname="Watchdog": when one ends, HeartbeatLost is raised (repeatable)
+    /// Matchers of alerts that always fire, such as alertname="Watchdog": when such an alert stops
+    /// firing, HeartbeatLost is raised (repeatable)
     #[arg(help_heading = OWN_FLAGS, long = "alerts.heartbeat", value_name = "MATCHERS", value_parser = heartbeat, action = ArgAction::Append)]
     pub alerts_heartbeats: Vec<Matchers>,
     /// How often to remove empty groups
     #[arg(long = "dispatch.maintenance-interval", value_name = "TIME", default_value = "30s", value_parser = positive)]
     pub dispatch_maintenance_interval: Duration,
-    /// Send no notification earlier than this after the start
+    /// How long to wait after startup before sending notifications
     #[arg(long = "dispatch.start-delay", value_name = "TIME", default_value = "0s", value_parser = duration)]
     pub dispatch_start_delay: Duration,
     /// When people are notified that a muted alert has resolved. now: at once; auto: when the mute ends, but a silence does not keep incidents open
@@ -114,7 +116,7 @@ pub struct Options {
     /// On routes to this receiver, group_wait counts for each alert (repeatable)
     #[arg(help_heading = OWN_FLAGS, long = "notify.escalation-receiver", value_name = "NAME", action = ArgAction::Append)]
     pub notify_escalation_receivers: Vec<String>,
-    /// Address of API and pages (repeatable)
+    /// Address of the API and the web UI (repeatable)
     #[arg(long = "web.listen-address", value_name = "ADDRESS", default_value = ":9093", action = ArgAction::Append)]
     pub web_listen_addresses: Vec<String>,
     /// Use the sockets that systemd passes instead of --web.listen-address
@@ -123,19 +125,19 @@ pub struct Options {
     /// File with TLS and users for the web port: web.yml
     #[arg(long = "web.config.file", value_name = "FILE", default_value = "", value_parser = given::<PathBuf>)]
     pub web_config_file: std::option::Option<PathBuf>,
-    /// URL under which people reach this node, for links in notifications
+    /// URL at which people reach this node, for links in notifications
     #[arg(long = "web.external-url", value_name = "URL", default_value = "")]
     pub web_external_url: String,
-    /// Path prefix of API and pages; by default the path of the external URL
+    /// Path prefix of the API and the web UI; by default the path of the external URL
     #[arg(long = "web.route-prefix", value_name = "PATH", default_value = "", value_parser = given::<String>)]
     pub web_route_prefix: std::option::Option<String>,
     /// Origins of other web sites that may use the API, as a regular expression
     #[arg(long = "web.cors.origin", value_name = "REGEX", default_value = "", value_parser = expression)]
     pub web_cors_origin: std::option::Option<Arc<Regex>>,
-    /// Highest number of GET requests at a time; 0: the number of CPUs, but at least 8
+    /// Maximum number of GET requests at a time; 0: the number of CPUs, but at least 8
     #[arg(long = "web.get-concurrency", value_name = "N", default_value_t = 0, allow_hyphen_values = true, value_parser = count())]
     pub web_get_concurrency: usize,
-    /// Longest time for one request; 0: no limit
+    /// Timeout for each request; 0: no limit
     #[arg(long = "web.timeout", value_name = "TIME", default_value = "0s", value_parser = duration_or_seconds)]
     pub web_timeout: Duration,
     /// The flags `--cluster.*`.
@@ -150,10 +152,11 @@ pub struct Options {
     /// File with roles, tokens and teams: access.yml
     #[arg(help_heading = OWN_FLAGS, long = "web.access-file", value_name = "FILE")]
     pub web_access_file: Option<PathBuf>,
-    /// Host names under which the node answers, separated by commas; by default all
+    /// Host names that the node accepts in requests, separated by commas; by default all
     #[arg(help_heading = OWN_FLAGS, long = "web.allowed-hosts", value_name = "LIST", default_value = "", value_parser = hosts)]
     pub web_allowed_hosts: std::vec::Vec<String>,
-    /// Allow test notifications from the pages and the API; by default only to users who have logged in
+    /// Allow test notifications from the web UI and the API; by default only for users who have
+    /// logged in
     #[arg(help_heading = OWN_FLAGS, long = "web.enable-receiver-test", value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     pub web_enable_receiver_test: Option<bool>,
     /// Serve API v1 as Alertmanager 0.26 did
@@ -165,7 +168,7 @@ pub struct Options {
     /// Never send notifications into this network (repeatable)
     #[arg(help_heading = OWN_FLAGS, long = "receivers.deny-cidr", value_name = "CIDR", action = ArgAction::Append)]
     pub receivers_deny_cidr: Vec<String>,
-    /// File with the OAuth2 clients by which users of mail servers log in (XOAUTH2)
+    /// File with OAuth2 clients for SMTP authentication (XOAUTH2)
     #[arg(help_heading = OWN_FLAGS, long = "receivers.smtp-oauth2-file", value_name = "FILE")]
     pub receivers_smtp_oauth2_file: Option<PathBuf>,
 }

@@ -72,7 +72,7 @@ impl Arguments {
 
     fn read_file(&mut self, path: &str, depth: usize) -> Result<(), String> {
         if depth == DEPTH_MAX {
-            return Err(format!("@{path}: argument files lead in a circle"));
+            return Err(format!("@{path}: argument files include each other"));
         }
         let text = std::fs::read_to_string(path)
             .map_err(|error| format!("open {path}: {}", reason(&error)))?;

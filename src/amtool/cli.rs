@@ -24,8 +24,8 @@ pub(super) const COMPATIBLE: &str = "0.35.1";
     after_help = "\
 Examples:
   amtool alert                                  what is firing
-  amtool alert explain HighLatency              whom it notified, and what holds it back
-  amtool alert ack HighLatency                  \"I'm on it\": no more notifications of it for 8 hours
+  amtool alert explain HighLatency              who was notified, or why not
+  amtool alert ack HighLatency                  \"I'm on it\": stop its notifications for 8 hours
   amtool silence add HighLatency -d 2h -c 'new disks on the way'
   amtool silence expire $(amtool silence query -q HighLatency)
   amtool config routes test severity=critical team=db
@@ -103,7 +103,7 @@ pub(super) enum Output {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show alerts, add one, acknowledge them, or explain where they went
+    /// Show, add and acknowledge alerts, or explain their notifications
     Alert {
         #[command(subcommand)]
         command: AlertCommand,
@@ -137,14 +137,14 @@ pub(super) enum Command {
 /// What can be done with alerts.
 #[derive(Debug, Subcommand)]
 pub(super) enum AlertCommand {
-    /// Show alerts, by default the active ones (without a command, this is what runs)
+    /// Show alerts, by default the active ones (default command)
     Query(AlertQueryFlags),
     /// Add an alert
     Add(AlertAddFlags),
     /// Acknowledge firing alerts, so that nobody is notified of them again
     #[command(after_help = "\
-Each alert gets a silence of its own, which ends when the alert has been over for a quarter of an hour.
-What fires later, or returns with other labels, is notified. Exit code 1 if no firing alert matches.
+Each alert gets a silence of its own, which expires early 15 minutes after the alert resolves.
+New alerts, and alerts whose labels change, still notify. Exit code 1 if no firing alert matches.
 
 Examples:
   amtool alert ack HighLatency instance=web-1
@@ -158,11 +158,11 @@ Examples:
 Example:
   amtool alert unack HighLatency instance=web-1")]
     Unack(AlertOwnerFlags),
-    /// Show where alerts go, which notifications were sent, and what holds them back
+    /// Show how alerts are routed, which notifications were sent, and what mutes the alerts
     Explain(AlertExplainFlags),
-    /// Show the texts that receivers would get for firing alerts; nothing is sent
+    /// Show the notifications that receivers would get for firing alerts; nothing is sent
     #[command(after_help = "\
-Exit code 1 if no firing alert matches, or if a text cannot be rendered as configured.
+Exit code 1 if no firing alert matches, or if a template cannot be rendered as configured.
 
 Examples:
   amtool alert preview HighLatency
@@ -207,7 +207,7 @@ pub(super) struct AlertQueryFlags {
 /// Whether to go on.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct WatchFlags {
-    /// Keep asking and show what changes, until Ctrl-C
+    /// Poll the server and show changes, until Ctrl-C
     #[arg(long)]
     pub(super) watch: bool,
     /// Interval of --watch
@@ -269,7 +269,7 @@ pub(super) struct AlertOwnerFlags {
     /// Only alerts that this person has acknowledged
     #[arg(long, value_name = "NAME")]
     pub(super) owner: Option<String>,
-    /// As for `alert ack`; alerts that are over can be named too
+    /// As for `alert ack`; resolved alerts match too
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -277,7 +277,7 @@ pub(super) struct AlertOwnerFlags {
 /// Which alerts.
 #[derive(Debug, Args)]
 pub(super) struct AlertExplainFlags {
-    /// As for `alert query`, but alerts in any state
+    /// As for `alert query`, but alerts in any state match
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -294,7 +294,7 @@ pub(super) struct AlertPreviewFlags {
     /// Only receivers whose whole name matches
     #[arg(long, short, value_name = "REGEX")]
     pub(super) receiver: Option<String>,
-    /// As for `alert query`, but alerts in any state
+    /// As for `alert query`, but alerts in any state match
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -311,7 +311,7 @@ pub(super) struct AlertReportFlags {
     /// Write CSV
     #[arg(long)]
     pub(super) csv: bool,
-    /// As for `alert query`, but alerts that have ended too
+    /// As for `alert query`, but resolved alerts match too
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -332,7 +332,7 @@ Times without an offset are in this machine's zone, or in that of $TZ.")]
     Expire(SilenceExpireFlags),
     /// Add silences from JSON, as written by `silence query -o json`
     Import(SilenceImportFlags),
-    /// Show silences, by default active and pending ones (without a command, this is what runs)
+    /// Show silences, by default active and pending ones (default command)
     Query(SilenceQueryFlags),
     /// Change when silences start and end, or their comment
     Update(SilenceUpdateFlags),
@@ -384,7 +384,7 @@ pub(super) struct SilenceImportFlags {
     /// Add every silence as a new one, even if the server has it already
     #[arg(long, short)]
     pub(super) force: bool,
-    /// How many to send at the same time
+    /// Number of concurrent requests
     #[arg(long, short, value_name = "N", default_value_t = 8, value_parser = workers)]
     pub(super) worker: usize,
     /// File to read; by default standard input
@@ -456,7 +456,7 @@ pub(super) struct CheckConfigFlags {
 pub(super) enum ClusterCommand {
     /// Show the state of the cluster, and with `-o extended` its members
     Show(WatchFlags),
-    /// Show which cluster secret or certificate authority each member uses; fails while they differ
+    /// Show which cluster secret or CA each member uses; fails while they differ
     Credentials,
     /// Make all nodes forget a member that has been gone for five minutes; it may join again
     Forget {
@@ -470,7 +470,7 @@ pub(super) enum ClusterCommand {
 pub(super) enum ConfigCommand {
     /// Show the running configuration
     Show,
-    /// Have all nodes check their files and, if all are good, load them
+    /// Check the configuration on all nodes, and reload only if every node passes
     #[command(after_help = "\
 Each node reads its own files: copy them to all nodes first. Exit code 1 unless all live nodes have reloaded.")]
     Reload,

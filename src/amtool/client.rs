@@ -109,7 +109,9 @@ impl Client {
     pub(super) fn parse<T: DeserializeOwned>(&self, path: &str, body: &[u8]) -> Result<T, Failure> {
         serde_json::from_slice(body).map_err(|error| {
             let path = format!("{}{path}", self.base.path());
-            Failure::Why(format!("GET {path}: the answer is not an Alertmanager's: {error}"))
+            Failure::Why(format!(
+                "GET {path}: the response is not from an Alertmanager API: {error}"
+            ))
         })
     }
 

@@ -90,7 +90,7 @@ fn start(cli: Cli, console: &Console) -> Result<(), Failure> {
 
 /// Upstream's words, and whose time is over.
 fn late(timeout: std::time::Duration) -> String {
-    format!("context deadline exceeded: no answer within {timeout:?} (--timeout)")
+    format!("context deadline exceeded: no response within {timeout:?} (--timeout)")
 }
 
 /// Whether the command goes on until it is interrupted.

@@ -106,7 +106,7 @@ fn entries(document: &Document, name: &str) -> Result<Vec<Given>, String> {
     for entry in entries.iter() {
         let Kind::Scalar(value) = entry.value.kind() else {
             return Err(format!(
-                "{name}:{}: the value of {} is no text",
+                "{name}:{}: the value of {} is not a string",
                 entry.place.line,
                 entry.key.text()
             ));

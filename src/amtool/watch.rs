@@ -26,8 +26,10 @@ pub(super) async fn show(
         let why = match tokio::time::timeout(context.timeout(), ask()).await {
             Ok(Ok(text)) if context.console.colour() => {
                 let now = context.date(&Moment::from(context.now()));
-                let foot =
-                    format!("\x1b[2m{now}, again every {:?}; Ctrl-C ends\x1b[0m\n", flags.interval);
+                let foot = format!(
+                    "\x1b[2m{now}, again every {:?}; press Ctrl-C to stop\x1b[0m\n",
+                    flags.interval
+                );
                 let text = printable_with_styles(&text);
                 context.console.print_raw(&format!("{CLEAR}{text}\n{foot}"))?;
                 continue;

@@ -21,7 +21,7 @@ const FLAG_VARIABLES: [(&str, &str); 2] =
     [("--config.file", "TOCSIN_CONFIG_FILE"), ("--storage.path", "TOCSIN_STORAGE_PATH")];
 
 #[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Another node than tocsin-node.service or the container's")]
+#[command(next_help_heading = "For a node other than the packaged service or container")]
 pub(super) struct SiteFlags {
     /// The node's configuration file
     #[arg(long = "config.file", value_name = "FILE")]

@@ -38,9 +38,9 @@ struct Cli {
 pub(crate) enum Mode {
     /// An alert node: a drop-in for Prometheus Alertmanager that shares alerts with its peers
     Node(Box<NodeFlags>),
-    /// The balancer in front of the nodes, with health checks, retries and a stats page
+    /// The balancer in front of the nodes, with health checks, retries and a stats dashboard
     Lb(Box<tocsin_lb::Flags>),
-    /// Alertmanager's command line tool: ask servers, silence alerts, check files
+    /// Alertmanager's command line tool: query alerts, manage silences, check configuration files
     #[command(disable_help_flag = true)]
     Amtool {
         /// Its own words, read before these flags are
@@ -55,7 +55,7 @@ pub(crate) enum Mode {
     Backup(crate::backup::BackupFlags),
     /// Restore an archive on this host's stopped node, or verify it with --check
     Restore(crate::backup::RestoreFlags),
-    /// Take over an installed Alertmanager and HAProxy: their files, flags, silences and log
+    /// Import the configuration, flags and state of an installed Alertmanager and HAProxy
     Migrate(Box<crate::migrate::Flags>),
     /// Create cluster secrets and password hashes
     #[command(subcommand)]
@@ -65,7 +65,7 @@ pub(crate) enum Mode {
 /// What to do with secrets.
 #[derive(Clone, Copy, Debug, Subcommand)]
 pub(crate) enum SecretCommand {
-    /// Print a new one, for a file that every node gets by --cluster.secret-file
+    /// Print a new cluster secret, for every node's --cluster.secret-file
     New,
     /// Print the hash of the password on standard input, for the users in web.yml and lb.yml
     Hash,
@@ -76,7 +76,8 @@ pub(crate) enum SecretCommand {
 /// The flags of `tocsin demo`.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct DemoFlags {
-    /// The first of the nine ports used: balancer, three nodes, stats page, three cluster ports, receiver
+    /// The first of the nine ports used: balancer, three nodes, stats dashboard, three cluster
+    /// ports, receiver
     #[arg(long, default_value_t = 19_090, value_parser = clap::value_parser!(u16).range(1..=65_520))]
     pub(crate) port_base: u16,
 }

@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const KEYS: &str = "\
 Enter   send an alert through the balancer        r    resolve it
 k N     kill node N (1-3) with SIGKILL            s N  start it again
-b       break or repair the receiver              q    end everything (as Ctrl-C does)";
+b       break or repair the receiver              q    quit (or Ctrl-C)";
 
 /// Runs the demo until it is told to stop.
 pub(crate) fn run(flags: DemoFlags) -> ExitCode {
@@ -89,7 +89,7 @@ impl Ports {
     fn owner(self, port: u16) -> String {
         match port - self.base {
             0 => "the balancer's".to_owned(),
-            4 => "the stats page's".to_owned(),
+            4 => "the stats dashboard's".to_owned(),
             8 => "the receiver's".to_owned(),
             node @ 1..=3 => format!("node {node}'s"),
             cluster => format!("node {}'s for its peers", cluster - 4),
@@ -129,7 +129,7 @@ async fn play(ports: Ports) -> Result<(), String> {
             }
         }
     }
-    say("ending all ...");
+    say("shutting down ...");
     stage.end().await;
     played
 }
@@ -236,19 +236,19 @@ impl Stage {
         }
         let body = json!([alert]).to_string();
         match request(self.ports.balancer(), "POST", "/api/v2/alerts", &body).await {
-            Ok(status) => format!("posted DemoAlert {} as {state}: answered {status}", self.alerts),
-            Err(error) => format!("posting failed: {error}"),
+            Ok(status) => format!("sent DemoAlert {} as {state}: HTTP {status}", self.alerts),
+            Err(error) => format!("cannot send the alert: {error}"),
         }
     }
 
     async fn kill(&mut self, n: u16) -> String {
         let Some(mut child) = self.nodes[usize::from(n - 1)].take() else {
-            return format!("node {n} does not run");
+            return format!("node {n} is not running");
         };
         match child.kill().await {
             Ok(()) => {
                 format!(
-                    "killed node {n}; the others go on, see http://127.0.0.1:{}/stats",
+                    "killed node {n}; the other nodes keep running, see http://127.0.0.1:{}/stats",
                     self.ports.stats()
                 )
             }
@@ -259,7 +259,7 @@ impl Stage {
     fn restart(&mut self, n: u16) -> String {
         let slot = &mut self.nodes[usize::from(n - 1)];
         if slot.is_some() {
-            return format!("node {n} runs already");
+            return format!("node {n} is already running");
         }
         match start_node(self.ports, &self.directory, n) {
             Ok(child) => {
@@ -391,7 +391,7 @@ async fn request(port: u16, method: &str, path: &str, body: &str) -> std::io::Re
     line.split(' ')
         .nth(1)
         .and_then(|status| status.parse().ok())
-        .ok_or_else(|| std::io::Error::other("not an HTTP answer"))
+        .ok_or_else(|| std::io::Error::other("not an HTTP response"))
 }
 
 /// Prints for the person at the terminal.

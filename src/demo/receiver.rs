@@ -23,7 +23,7 @@ impl Switch {
     /// Breaks or repairs the receiver, and says which.
     pub(super) fn toggle(&self) -> &'static str {
         if self.is_broken.fetch_not(Ordering::Relaxed) {
-            "repaired the receiver; it gets what it has missed"
+            "repaired the receiver; missed notifications will now arrive"
         } else {
             "broke the receiver: it responds 401; send an alert, and the fallback gets it"
         }

@@ -105,17 +105,17 @@ pub(super) fn take(file: &Named, target: &Target) -> Result<(), String> {
     let inside = std::fs::read_dir(&file.path).into_iter().flatten().flatten();
     if inside.map(|entry| entry.path()).any(|path| is_closed(&path)) {
         say(&format!(
-            "  the service cannot read all of {path}; mend it with: chgrp -R tocsin {path} && chmod -R g+rX {path}"
+            "  the service cannot read all of {path}; fix it with: chgrp -R tocsin {path} && chmod -R g+rX {path}"
         ));
         return Ok(());
     }
     match barrier(&file.path, &root, target.group()) {
         Err(error) => say(&format!("  {path}: {error}")),
         Ok(Some(at)) if at == file.path => say(&format!(
-            "  the service cannot read {path}; mend it with: chgrp tocsin {path} && chmod g+r {path}"
+            "  the service cannot read {path}; fix it with: chgrp tocsin {path} && chmod g+r {path}"
         )),
         Ok(Some(at)) => say(&format!(
-            "  the service cannot read {path}, for it may not enter {}; copy the file to /etc/tocsin and name it there",
+            "  the service cannot read {path}, because it has no access to {}; copy the file to /etc/tocsin and name it there",
             at.display()
         )),
         Ok(None) => {}

@@ -25,7 +25,9 @@ pub(super) fn run(old: &str, new: &str) -> Result<(), String> {
         let api = |base: &str| format!("{}/api/v2", base.trim_end_matches('/'));
         let follower = Follower { http, old: api(old), new: api(new) };
         follower.begin().await?;
-        say(&format!("following silences of {old} to {new}, every {PERIOD:?}; Ctrl-C ends it"));
+        say(&format!(
+            "following silences of {old} to {new}, every {PERIOD:?}; press Ctrl-C to stop"
+        ));
         loop {
             if let Err(error) = follower.step().await {
                 say(&format!("warning: {error}"));
@@ -70,12 +72,12 @@ impl Follower {
         let old = id(silence);
         let is_known = |copy: &&Value| copy["annotations"][COPIED_CHANGE] == silence["updatedAt"];
         if lives(silence) && !copies.iter().any(|copy| lives(copy) || is_known(copy)) {
-            say(&format!("made {} for {old}", self.post(&copy_of(silence)).await?));
+            say(&format!("created {} as a copy of {old}", self.post(&copy_of(silence)).await?));
         }
         for copy in copies.iter().filter(|copy| lives(copy)) {
             if !lives(silence) {
                 self.expire(id(copy)).await?;
-                say(&format!("ended {} with {old}", id(copy)));
+                say(&format!("expired {}, the copy of {old}", id(copy)));
             } else if copy["annotations"][COPIED_CHANGE] != silence["updatedAt"] {
                 let mut body = copy_of(silence);
                 body["id"] = copy["id"].clone();
@@ -83,7 +85,7 @@ impl Follower {
                     // With another start it would be another silence.
                     body["startsAt"] = copy["startsAt"].clone();
                 }
-                say(&format!("changed {} as {old}", self.post(&body).await?));
+                say(&format!("updated {}, the copy of {old}", self.post(&body).await?));
             }
         }
         Ok(())

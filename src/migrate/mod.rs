@@ -24,31 +24,31 @@ use target::Target;
 /// The flags of `tocsin migrate`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Flags {
-    /// Only say what would be done
+    /// Only show what would be done
     #[arg(long)]
     check: bool,
-    /// Take back what the last run did
+    /// Undo the last migration
     #[arg(long)]
     undo: bool,
-    /// Write the balancer's file although lines that change traffic are not in it
+    /// Write lb.yml even if unsupported lines of haproxy.cfg affect traffic
     #[arg(long = "accept-unsupported")]
     accept_unsupported: bool,
-    /// Alertmanager's configuration file [default: where its flags or packages have it]
+    /// Alertmanager's configuration file [default: detected from the installation]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Its storage directory [default: where its flags or packages have it]
+    /// Alertmanager's storage directory [default: detected from the installation]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
-    /// HAProxy's file [default: /etc/haproxy/haproxy.cfg]
+    /// HAProxy's configuration file [default: /etc/haproxy/haproxy.cfg]
     #[arg(long, value_name = "FILE")]
     haproxy: Option<PathBuf>,
-    /// Look for both, and write, below this directory instead of /
+    /// Read and write all files below this directory instead of /
     #[arg(long, value_name = "DIR", default_value = "/")]
     root: PathBuf,
-    /// Instead, copy silences of this Alertmanager to --to as they come and go, until Ctrl-C
+    /// Only copy this Alertmanager's silences to --to, and keep them in sync, until Ctrl-C
     #[arg(long, value_name = "URL")]
     follow: Option<String>,
-    /// Where followed silences go
+    /// The Tocsin node that --follow copies silences to
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9093")]
     to: String,
 }
@@ -95,7 +95,7 @@ fn say(text: &str) {
 fn undo(target: &Target) -> ExitCode {
     match target.undo() {
         Ok(0) => say("Nothing to undo."),
-        Ok(files) => say(&format!("{files} files are as they were.")),
+        Ok(files) => say(&format!("{files} files were restored.")),
         Err(error) => return fail(&format!("tocsin migrate: error: {error}\n")),
     }
     ExitCode::SUCCESS
@@ -147,12 +147,12 @@ fn watched(flags: &Flags, found: &Found) {
     if watchers.is_empty() {
         return;
     }
-    say("Watching the old programs");
+    say("Checks that monitor the old services");
     for watchers::Watcher { file, line, program } in &watchers {
         say(&format!("  {}: line {line} names {program}", file.display()));
     }
     say(
-        "  Change them before the old programs stop: node and balancer answer at /-/ready, the balancer on the port of its stats page",
+        "  Update these checks before stopping the old services: use /-/ready on the node, and on the balancer's stats port",
     );
 }
 
@@ -196,7 +196,7 @@ fn service_flags(
         let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
         match name {
             "--config.file" | "--storage.path" => {
-                say(&format!("  {flag}: Tocsin's unit names its own"));
+                say(&format!("  {flag}: set by Tocsin's systemd unit"));
             }
             "--web.config.file" | "--cluster.tls-config" if !value.is_empty() => {
                 let to = match name {
@@ -224,7 +224,7 @@ fn service_flags(
     });
     refused.iter().for_each(|line| say(line));
     if kept.is_empty() {
-        say("  none to take over");
+        say("  none to import");
         return Ok(());
     }
     let path = target.environment_file("tocsin-node");
@@ -253,7 +253,7 @@ fn state(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> Result<(
     };
     if target.has_running_node() {
         return Err(
-            "a node is running here and would write over them: stop it, run this again, start it"
+            "a node is running here and would overwrite these files: stop it, run this again, start it"
                 .to_owned(),
         );
     }
@@ -361,10 +361,10 @@ fn order(flags: &Flags, found: &Found) -> String {
         let unit = found.unit.unwrap_or("alertmanager");
         lines.extend([
             format!("  1. Stop Alertmanager: systemctl disable --now {unit}"),
-            "  2. Take over its last silences: tocsin migrate".to_owned(),
+            "  2. Import its latest silences: tocsin migrate".to_owned(),
             "  3. Start the node: systemctl enable --now tocsin-node".to_owned(),
-            "  Do so on all nodes at about the same time, for old and new ones cannot form a cluster.".to_owned(),
-            "  Prometheus repeats what it cannot send meanwhile.".to_owned(),
+            "  Do so on all nodes at about the same time: Alertmanager and Tocsin cannot form a cluster.".to_owned(),
+            "  Prometheus resends firing alerts after the switch.".to_owned(),
         ]);
     }
     if !found.haproxy.is_empty() {
@@ -374,7 +374,7 @@ fn order(flags: &Flags, found: &Found) -> String {
         );
     }
     lines.push(
-        "Back: tocsin migrate --undo, and start the old services. Their files are untouched."
+        "To roll back: tocsin migrate --undo, and start the old services. Their files are untouched."
             .to_owned(),
     );
     lines.join("\n")

@@ -92,7 +92,7 @@ impl Target {
     ) -> Result<(), String> {
         let place = self.below_root(path);
         if std::fs::read(&place).is_ok_and(|there| there == bytes) {
-            say(&format!("  {path} is so already"));
+            say(&format!("  {path} is up to date"));
             return Ok(());
         }
         // State is fetched anew each time.

@@ -29,10 +29,10 @@ await test(async (t) => {
   await goes('The configuration file could not be loaded');
 
   await ask('kill a peer');
-  await appears('lost peer', /Peer .* (is down|does not answer)/);
+  await appears('lost peer', /Peer .* (is down|does not respond)/);
   assert.match(await page.locator('header .cluster').innerText(), /2 of 3 peers/);
   await ask('start the peer');
-  await goes(/Peer .* (is down|does not answer)/);
+  await goes(/Peer .* (is down|does not respond)/);
 
   await ask('kill the node');
   await appears('node killed', 'No connection to this node');

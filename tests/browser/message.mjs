@@ -59,7 +59,7 @@ await test(async (t) => {
       const labels = (await (await get(`${base}/api/v2/alerts?filter=alertname=${group}`)).json()).map((one) => one.labels);
       const body = JSON.stringify(labels.map((one) => ({ labels: one, endsAt: new Date().toISOString() })));
       await fetch(`${base}/api/v2/alerts`, { method: 'POST', headers: { ...headers, 'content-type': 'application/json' }, body });
-      await phone.locator('h1:has-text("These alerts are over")').waitFor();
+      await phone.locator('h1:has-text("These alerts have resolved")').waitFor();
       assert.equal(await phone.locator('main :is(button, input)').count(), 0);
       await look('over');
     }

@@ -82,7 +82,7 @@ await test(async (t) => {
   const seen = await page.locator('footer p').first().textContent();
   await eventually('the page comes anew', async () => (await page.locator('footer p').first().textContent()) !== seen);
   await page.getByRole('link', { name: 'Do not refresh' }).click();
-  await page.getByRole('link', { name: 'Refresh by itself' }).waitFor();
+  await page.getByRole('link', { name: 'Refresh automatically' }).waitFor();
 
   // Without the token: no buttons, and who posts a form anyway changes nothing.
   await page.goto(`${stats};change`);
@@ -119,7 +119,7 @@ await test(async (t) => {
   assert.match(await press(page, 'Maintenance: n2'), /refused: n2 is the last usable server/);
   assert.equal(await state('n2'), 'UP');
   assert.equal(await press(page, 'Take n2 out anyway'), 'n2 is in maintenance.');
-  assert.match(await verdict(page).textContent(), /^No node takes requests/);
+  assert.match(await verdict(page).textContent(), /^No node accepts requests/);
 
   // A browser that meets no server is led to the page.
   for (const [theme, width] of [['light', 1400], ['dark', 320]]) {
@@ -127,7 +127,7 @@ await test(async (t) => {
     assert.equal((await visitor.goto(front)).status(), 503);
     assert.deepEqual(await flaws(visitor), []);
     await visitor.getByRole('link', { name: 'stats page' }).click();
-    assert.match(await verdict(visitor).textContent(), /^No node takes requests/);
+    assert.match(await verdict(visitor).textContent(), /^No node accepts requests/);
     await t.close(visitor, /503/);
   }
   assert.equal(await (await fetch(front)).text(), 'no server is available\n');

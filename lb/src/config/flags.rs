@@ -7,12 +7,12 @@ use super::{AdminMode, LogFormat, LogLevel, ServerFlag};
 /// What `tocsin lb` can do but serve.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum Action {
-    /// Print a haproxy.cfg as lb.yml; lists lines that cannot be translated, exit code 2 if one affects traffic
+    /// Print a haproxy.cfg as lb.yml; list unsupported lines, and exit with 2 if any affect traffic
     Convert {
-        /// The file
+        /// HAProxy's configuration file
         file: PathBuf,
     },
-    /// Print the admin token of the running balancer, which its stats page asks for
+    /// Print the admin token of the running balancer, for signing in to the stats dashboard
     Token {
         /// Configuration file, if it names another admin socket
         #[arg(long = "config.file", value_name = "FILE")]
@@ -81,10 +81,10 @@ pub struct Flags {
     /// Address for clients (repeatable) [default: *:9093]
     #[arg(long = "listen-address", value_name = "ADDRESS")]
     pub listen_address: Vec<String>,
-    /// Address of the stats page; empty: none [default: *:8404]
+    /// Address of the stats dashboard; empty: none [default: *:8404]
     #[arg(long = "stats.listen-address", value_name = "ADDRESS")]
     pub stats_listen_address: Option<String>,
-    /// Who may change state on the stats page [default: token]
+    /// Who may change server states on the stats dashboard [default: token]
     #[arg(long = "stats.admin", value_name = "MODE")]
     pub stats_admin: Option<AdminMode>,
     /// Path of the admin socket; empty: none [default: /run/tocsin-lb/lb.sock where possible]

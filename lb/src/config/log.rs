@@ -64,7 +64,7 @@ impl LogTo {
 pub enum LogFormat {
     /// HAProxy's `option httplog`.
     Httplog,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 

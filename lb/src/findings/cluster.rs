@@ -143,7 +143,7 @@ fn not_listed(backend: &ObservedBackend, all: &[ObservedBackend]) -> Option<Find
         Code::MemberNotListed,
         &names,
         &format!("The balancer does not list {names}."),
-        "A live member of the cluster is no server of any backend, and gets no requests.",
+        "A live member of the cluster is not a server of any backend, and gets no requests.",
         "Add the node to `servers` in lb.yml and reload the balancer, or retire the node.",
     ))
 }

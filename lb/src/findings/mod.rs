@@ -48,7 +48,7 @@ impl Observation {
                 Code::ReloadFailed,
                 "",
                 "The balancer's configuration could not be loaded.",
-                "The previous configuration stays in use. The stats page's events have the error.",
+                "The previous configuration stays in use. See Events on the stats dashboard.",
                 "Correct the errors that `tocsin lb --config.check` lists, then reload.",
             ));
         }
@@ -57,7 +57,7 @@ impl Observation {
             findings.push(Finding::new(
                 Code::StatsOpen,
                 "",
-                "Everybody who reaches the stats page may change state.",
+                "Anyone who can reach the stats dashboard can change server states.",
                 "Its admin mode is any.",
                 "Set `stats.admin.mode` to `token` or `basic`, unless the network is trusted.",
             ));

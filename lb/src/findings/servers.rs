@@ -75,7 +75,7 @@ fn failed_check(server: &ObservedServer) -> Finding {
     };
 
     let summary = format!("Server {name} {problem}.");
-    let cause = format!("The last check of {check_path} ended with {}.", last_check(server));
+    let cause = format!("The last check of {check_path} returned {}.", last_check(server));
     Finding::new(code, name, &summary, &cause, remedy(server, code))
 }
 
@@ -108,11 +108,11 @@ fn why_unknown(report: &NodeReport) -> Option<(String, &'static str)> {
     Some(match report {
         NodeReport::Known(_) | NodeReport::NotANode => return None,
         NodeReport::Pending => (
-            "No status request has been answered yet, or checks are disabled.".to_owned(),
+            "No status response has arrived yet, or checks are disabled.".to_owned(),
             "Enable health checks with a path that ends in `/-/healthy`, and wait for the next one.",
         ),
         NodeReport::Unsupported => (
-            "Alertmanager and older releases of Tocsin serve none.".to_owned(),
+            "Alertmanager and older releases of Tocsin serve no health report.".to_owned(),
             "Upgrade the nodes.",
         ),
         NodeReport::Refused => (

@@ -224,7 +224,12 @@ fn the_pages_own_forms_are_told_the_cause() {
         (&m.lb, &foreign, "s=n1&action=drain", "refused: the form came from another site"),
         (&off.lb, "", "s=n1&action=drain", "refused: changes are turned off"),
         (&m.lb, &bearer, "s=n1", "Nothing was changed: tick a server and choose an action."),
-        (&m.lb, &bearer, "s=%3Cb%3E%0D%0A&action=drain", "not understood: a server that it names"),
+        (
+            &m.lb,
+            &bearer,
+            "s=%3Cb%3E%0D%0A&action=drain",
+            "not understood: a selected server no longer",
+        ),
         (&m.lb, &bearer, "s=n1&action=drain", "n1 is draining."),
         (&m.lb, &bearer, "s=n2&action=drain", "refused: n2 is the last usable server."),
         (&m.lb, &bearer, "s=n1&s=n2&action=maint", "servers only: n2 is the last usable server."),
@@ -251,7 +256,7 @@ fn any_is_haproxys_and_off_is_off() {
     assert_eq!(any.lb.tell("POST /stats", "", form).value("location"), Some("./stats;st=DONE"));
     let foreign = any.lb.tell("POST /stats", "Origin: http://evil\r\n", form);
     assert_eq!(foreign.value("location"), Some("./stats;st=DENY"));
-    assert!(any.lb.page("/stats").body.contains("Everybody who reaches the stats page"));
+    assert!(any.lb.page("/stats").body.contains("Anyone who can reach the stats dashboard"));
     let off = managed(AdminMode::Off, Level::Admin);
     assert_eq!(off.lb.tell("POST /stats", "", form).value("location"), Some("./stats;st=DENY"));
     for path in ["/stats", "/stats;change"] {

@@ -45,7 +45,10 @@ fn of_peer(view: &View, peer: &Member, link: &PeerLink) -> Option<Finding> {
         (MemberState::Left, ..) | (MemberState::Unreachable, true, true) => return None,
         (MemberState::Live, ..) => {
             let error = link.error.as_ref()?;
-            wrong_address(&name, &format!("It answers elsewhere, but not at {address}: {error}."))
+            wrong_address(
+                &name,
+                &format!("The node responds at another address, but not at {address}: {error}."),
+            )
         }
         (_, true, false) => one_way(&name, address, &own_name),
         (_, false, true) => one_way(&own_name, &view.address, &name),
@@ -60,7 +63,7 @@ fn down(name: &str, address: &str) -> Finding {
         name,
         &format!("Peer {name} is down."),
         &format!(
-            "{address} refuses connections: the process has ended, or a firewall rejects them. \
+            "{address} refuses connections: the process has stopped, or a firewall rejects them. \
              The other nodes have taken over its notifications."
         ),
         "Start the node or open the port. Retire a node with `tocsin amtool cluster forget`.",
@@ -71,7 +74,7 @@ fn unreachable(name: &str, address: &str, error: Option<&str>) -> Finding {
     Finding::new(
         Code::PeerUnreachable,
         name,
-        &format!("Peer {name} does not answer."),
+        &format!("Peer {name} does not respond."),
         &format!(
             "{address}: {}. Its host is down or frozen, or a firewall or network partition has \
              split the cluster. Both sides of a split notify, which causes duplicates.",
@@ -112,7 +115,7 @@ fn not_joined(name: &str, address: &str, error: &str) -> Finding {
         &format!("The expected peer {name} is not in the cluster."),
         &format!(
             "{address}: {error}. The node is stopped or refused, a firewall blocks the cluster \
-             port, or the address is wrong. A node that runs apart sends duplicate notifications."
+             port, or the address is wrong. A node outside the cluster sends duplicate notifications."
         ),
         "Start the node and allow TCP to its cluster port, or correct `--cluster.peer`.",
     )

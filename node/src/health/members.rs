@@ -92,7 +92,7 @@ fn starting(Node { name, member, .. }: &Node) -> Option<Finding> {
             Code::NodeStarting,
             name,
             &format!("Node {name} is starting and sends no notifications yet."),
-            "Its pages may lack some alerts and silences.",
+            "Its web UI may lack some alerts and silences.",
             "Wait. The node's `/-/ready` says what it is waiting for.",
         )
     })
@@ -216,7 +216,7 @@ fn silence_files(nodes: &[&Node]) -> Option<Finding> {
         Finding::new(
             Code::SilenceFilesDiffer,
             "",
-            "The nodes have different files of silences.",
+            "The nodes have different silence files.",
             &format!("{lacking}. A silence applies while any node lists it."),
             COPY_FILES,
         )

@@ -84,7 +84,7 @@ pub(in crate::amtool) async fn run(
         // A String takes everything.
         let _ = writeln!(
             text,
-            "\n{ended} more with these labels no longer fire; to see one of them, name more of its labels"
+            "\n{ended} more with these labels no longer fire; to see one of them, add matchers"
         );
     }
     if !histories.is_known() {

@@ -58,7 +58,7 @@ impl Lives {
             before = &life.fingerprint;
         }
         if SHOWN_MAX < others.len() {
-            let _ = writeln!(text, "and others: name more of the labels");
+            let _ = writeln!(text, "and others: add matchers");
         }
         text
     }

@@ -57,7 +57,7 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
     }
     if unreached != 0 {
         context.console.tell(&format!(
-            "Warning: {unreached} of the configured peers were never reached, and so not asked."
+            "Warning: {unreached} of the configured peers were never reached, and so not reloaded."
         ));
     }
     match (checked, reloaded) {
@@ -69,8 +69,8 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
 
 fn lines(node: &Node) -> String {
     let result = match &*node.result {
-        "good" => "its files are good",
-        "silent" => "no answer in time; an older version must be reloaded by itself",
+        "good" => "its files are valid",
+        "silent" => "no response in time; an older release must be reloaded separately",
         "down" => {
             "down; it reads its files when it starts, and must be reloaded if it is only cut off"
         }

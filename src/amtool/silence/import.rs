@@ -31,7 +31,7 @@ pub(in crate::amtool) async fn run(
     context: &Context<'_>,
 ) -> Result<(), Failure> {
     if flags.file.is_none() && std::io::stdin().is_terminal() {
-        context.console.note("reading silences as JSON from the terminal; Ctrl-D ends");
+        context.console.note("reading silences as JSON from the terminal; press Ctrl-D to finish");
     }
     let text = read(flags.file.as_deref())?;
     let client = context.client().await?;

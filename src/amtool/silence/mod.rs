@@ -46,7 +46,7 @@ fn here(context: &Context<'_>) -> Here {
 }
 
 fn no_time(flag: &str, text: &str, examples: &str) -> Failure {
-    format!("{flag}: {text:?} is no time to come: write 2030-01-31T22:00:00Z, {examples}").into()
+    format!("{flag}: {text:?} is not a future time: write 2030-01-31T22:00:00Z, {examples}").into()
 }
 
 /// The end of a silence that lasts as long as a Prometheus duration says.

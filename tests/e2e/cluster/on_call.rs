@@ -247,7 +247,7 @@ fn all_nodes_reload_or_none_and_all_show_the_same_warning() {
         "did you mean \"group_by\"",
         "\"daed\"",
         ": refused\n",
-        ": its files are good",
+        ": its files are valid",
         "no node was reloaded",
     ] {
         assert!(!is_good && said.contains(part), "{part}: {said}");

@@ -251,7 +251,7 @@ fn certificates_of_the_cluster_come_along() {
     std::fs::set_permissions(host.path("etc/node.key"), closed).expect("ours");
     let text = said(&host.migrate(&[]));
     assert!(text.contains("the service cannot read"), "{text}");
-    assert!(text.contains("/etc/node.key; mend it with: chgrp tocsin"), "{text}");
+    assert!(text.contains("/etc/node.key; fix it with: chgrp tocsin"), "{text}");
     assert_eq!(host.read("etc/tocsin/cluster-tls.yml"), host.read("etc/tls.yml"), "{text}");
     assert_eq!(host.read("etc/tocsin/node.crt"), "PEM", "{text}");
     let flags = host.read("etc/default/tocsin-node");
@@ -275,7 +275,7 @@ fn files_that_stand_in_the_way_of_the_change_are_named() {
     for line in [
         "/etc/keepalived/keepalived.conf: line 2 names haproxy",
         "/etc/cron.d/look: line 1 names prometheus-alertmanager",
-        "/etc/certs; mend it with: chgrp -R tocsin",
+        "/etc/certs; fix it with: chgrp -R tocsin",
     ] {
         assert!(text.contains(line), "{line}: {text}");
     }

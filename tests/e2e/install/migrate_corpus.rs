@@ -14,7 +14,7 @@ const BARE: [&str; 8] = [
     "Silences and notification log",
     "Balancer",
     "  no alertmanager.yml found",
-    "  none to take over",
+    "  none to import",
     "  no storage directory found",
     "  no haproxy.cfg found",
 ];

@@ -72,7 +72,7 @@ pub(super) fn post(
 }
 
 fn redirect(address: String) -> StatsAnswer {
-    StatsAnswer::text(303, "see the stats page").with("Location", address)
+    StatsAnswer::text(303, "see the stats dashboard").with("Location", address)
 }
 
 fn result_address(view: &View<'_>, form: &str, outcome: Outcome) -> String {

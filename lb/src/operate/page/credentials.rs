@@ -101,7 +101,7 @@ impl Credentials {
 }
 
 pub(super) fn password_needed(users: &Users) -> StatsAnswer {
-    StatsAnswer::text(401, "who are you?").with("WWW-Authenticate", users.challenge())
+    StatsAnswer::text(401, "authentication required").with("WWW-Authenticate", users.challenge())
 }
 
 /// Answer to a request of the API that needs the token, or a password where `by_user` says that one is enough.

@@ -39,7 +39,7 @@ const ACTIONS: [(&str, &str); 9] = [
 /// State, action, label, description.
 const BUTTONS: [(AdminState, &str, &str, &str); 3] = [
     (AdminState::Ready, "ready", "Ready", "Gets requests while it is up"),
-    (AdminState::Drain, "drain", "Drain", "Gets no new requests; checks go on"),
+    (AdminState::Drain, "drain", "Drain", "Gets no new requests; health checks continue"),
     (AdminState::Maint, "maint", "Maintenance", "Gets no new requests and no checks"),
 ];
 
@@ -199,7 +199,7 @@ fn failure(code: &str) -> (&'static str, &'static str) {
         "DENY" => ("verdict down", "The change was refused"),
         "ERRP" => ("verdict down", "The change was not understood"),
         "EXCD" => ("verdict down", "The form was too large"),
-        _ => ("verdict warn", "The change ended in an unknown way"),
+        _ => ("verdict warn", "The result of the change is unknown"),
     }
 }
 
@@ -210,7 +210,7 @@ fn explained(cause: Cause, servers: &str) -> String {
         Cause::WrongToken => "that is not the admin token",
         Cause::SignedOut => "you are not signed in, or the admin token has changed since",
         Cause::OldForm => "the balancer has restarted since the page was loaded. Try again",
-        Cause::Unknown => "a server that it names does not exist any more",
+        Cause::Unknown => "a selected server no longer exists",
         Cause::NotChosen => "tick a server and choose an action",
         Cause::LastServer => {
             let server = if servers.is_empty() { "it" } else { servers };

@@ -133,7 +133,7 @@ fn navigation(out: &mut String, view: &View<'_>, shown_minutes: usize) {
         link(view.with(|v| v.is_paused = true), "Do not refresh");
         link(view.with(|v| v.is_paused = true), "Filter by name");
     } else if !view.options.refresh.is_zero() {
-        link(view.with(|v| (v.is_paused, v.has_form) = (false, false)), "Refresh by itself");
+        link(view.with(|v| (v.is_paused, v.has_form) = (false, false)), "Refresh automatically");
     }
     match view.hides_down {
         true => link(view.with(|v| v.hides_down = false), "Show servers that are down"),

@@ -39,7 +39,7 @@ fn servers_tile(servers: &[Condition]) -> Tile {
 
 fn tiles(backend: &Row, servers: &[Condition], span: &Span) -> [Tile; 5] {
     let over = match span.seconds {
-        0 => "counted from the start on".to_owned(),
+        0 => "since startup".to_owned(),
         seconds => format!("over {}", spoken(seconds)),
     };
     let requests = backend.number("rate");

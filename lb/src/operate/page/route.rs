@@ -114,7 +114,7 @@ async fn route(
             StatsAnswer::new(200, "text/css; charset=utf-8", html::STYLE.to_owned())
                 .with("Cache-Control", "public, max-age=31536000, immutable")
         }
-        "/" if options.uri != "/" => StatsAnswer::text(303, "see the stats page")
+        "/" if options.uri != "/" => StatsAnswer::text(303, "see the stats dashboard")
             .with("Location", View::of(options, request).page()),
         path if path == options.uri => stats(lb, options, request, credentials),
         tocsin_service::health::PATH => {

@@ -54,7 +54,7 @@ impl Condition {
             Condition::Down => "down",
             Condition::Unresolved => "without an address",
             Condition::Failing => "failing checks",
-            Condition::Stopping => "taking no new requests",
+            Condition::Stopping => "accepting no new requests",
             Condition::Draining => "draining",
             Condition::DrainedDown => "drained and down",
             Condition::Maintenance => "in maintenance",
@@ -112,8 +112,8 @@ impl Summary {
         let errors: u64 = backends.iter().map(|b| b.history.series().span(5).errors).sum();
         let dead = backends.iter().find(|b| !b.usable().any(|s| s.weight() > 0));
         let (class, head) = match dead {
-            Some(_) if backends.len() == 1 => ("down", "No node takes requests".to_owned()),
-            Some(dead) => ("down", format!("No node of {} takes requests", dead.options.name)),
+            Some(_) if backends.len() == 1 => ("down", "No node accepts requests".to_owned()),
+            Some(dead) => ("down", format!("No node of {} accepts requests", dead.options.name)),
             None => (if errors > 0 { "warn" } else { class }, format!("{up} of {all} nodes up")),
         };
         let clause = |(condition, name, since): &(Condition, String, u64)| {
@@ -185,9 +185,9 @@ mod tests {
         let text = "1 of 3 nodes up: n2 has been down for 26 s, n1 has been draining for 26 s;";
         check(&["d", "f", "p"], "warn", text);
         check(&["pf"], "warn", "0 of 1 nodes up: n1 is failing checks;");
-        check(&["d"], "down", "No node takes requests: n1 has been draining for 26 s;");
+        check(&["d"], "down", "No node accepts requests: n1 has been draining for 26 s;");
         let text = Summary::new(&[backend("a", &["p"]), backend("b", &["f"; 5])], 0).text;
-        assert!(text.starts_with("No node of b takes requests: b/n1 has been down"), "{text}");
+        assert!(text.starts_with("No node of b accepts requests: b/n1 has been down"), "{text}");
         assert!(text.contains("b/n3 has been down for 0 s, and 2 more;"), "{text}");
     }
 }

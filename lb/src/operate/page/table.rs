@@ -10,9 +10,9 @@ use crate::text::escape;
 type Column = (&'static str, &'static str, &'static str, &'static str);
 
 const TRAFFIC: [Column; 14] = [
-    ("Queue", "Cur", "qcur", "requests that wait"),
-    ("Queue", "Max", "qmax", "most that waited"),
-    ("Queue", "Limit", "qlimit", "most that may wait"),
+    ("Queue", "Cur", "qcur", "queued requests"),
+    ("Queue", "Max", "qmax", "longest queue"),
+    ("Queue", "Limit", "qlimit", "queue limit"),
     ("Session rate", "Cur", "rate", "sessions in the last second"),
     ("Session rate", "Max", "rate_max", "most in one second"),
     ("Session rate", "Limit", "rate_lim", "limit per second"),
@@ -21,7 +21,7 @@ const TRAFFIC: [Column; 14] = [
     ("Sessions", "Limit", "slim", "limit"),
     ("Sessions", "Total", "stot", "all since the start"),
     ("Sessions", "LbTot", "lbtot", "times chosen"),
-    ("Sessions", "Last", "lastsess", "since the last one"),
+    ("Sessions", "Last", "lastsess", "time since the last session"),
     ("Bytes", "In", "bin", "from clients"),
     ("Bytes", "Out", "bout", "to clients"),
 ];
@@ -135,7 +135,7 @@ fn details(row: &Row, field: &str) -> Option<String> {
                 ("4xx", "hrsp_4xx"),
                 ("5xx", "hrsp_5xx"),
                 ("other", "hrsp_other"),
-                ("answered here", "intercepted"),
+                ("intercepted", "intercepted"),
             ]);
             if row.kind == RowKind::Frontend {
                 return Some(answers);
@@ -159,7 +159,7 @@ fn details(row: &Row, field: &str) -> Option<String> {
             ("idle", "srv_icur"),
             ("needed", "need_conn_est"),
         ]),
-        "wretr" => parts(&[("broken off by clients", "cli_abrt"), ("by servers", "srv_abrt")]),
+        "wretr" => parts(&[("aborted by clients", "cli_abrt"), ("by servers", "srv_abrt")]),
         _ => String::new(),
     };
     Some(text).filter(|text| !text.is_empty())

@@ -99,10 +99,10 @@ pub struct Options {
     /// Version shown to peers.
     #[arg(skip = env!("CARGO_PKG_VERSION"))]
     pub version: String,
-    /// Address for the other nodes; empty: no cluster
+    /// Listen address for cluster traffic; empty: no cluster
     #[arg(long = "cluster.listen-address", value_name = "ADDRESS", default_value = "0.0.0.0:9094")]
     pub listen: String,
-    /// Address under which the other nodes reach this one
+    /// Address at which the other nodes reach this one
     #[arg(long = "cluster.advertise-address", value_name = "ADDRESS", default_value = "")]
     pub advertise: String,
     /// Name of this node; by default a random one, kept in the storage directory
@@ -114,7 +114,7 @@ pub struct Options {
     /// How long a node waits for each higher-ranked node before it sends the notification instead
     #[arg(long = "cluster.peer-timeout", value_name = "TIME", default_value = "15s", value_parser = duration)]
     pub peer_timeout: Duration,
-    /// Longest time to look up the names of peers
+    /// Timeout for DNS lookups of peers
     #[arg(long = "cluster.peers-resolve-timeout", value_name = "TIME", default_value = "15s", value_parser = duration)]
     pub resolve_timeout: Duration,
     /// How often to gossip
@@ -126,7 +126,7 @@ pub struct Options {
     /// Timeout for connections between nodes
     #[arg(long = "cluster.tcp-timeout", value_name = "TIME", default_value = "10s", value_parser = duration)]
     pub tcp_timeout: Duration,
-    /// How long a peer may take to answer a probe
+    /// How long to wait for a peer's response to a probe
     #[arg(long = "cluster.probe-timeout", value_name = "TIME", default_value = "500ms", value_parser = duration)]
     pub probe_timeout: Duration,
     /// How often to probe each peer
@@ -138,25 +138,26 @@ pub struct Options {
     /// How often to try to reach a lost peer
     #[arg(long = "cluster.reconnect-interval", value_name = "TIME", default_value = "10s", value_parser = duration)]
     pub reconnect_interval: Duration,
-    /// When to forget a lost peer
+    /// How long to keep trying to reach a lost peer
     #[arg(long = "cluster.reconnect-timeout", value_name = "TIME", default_value = "6h", value_parser = duration)]
     pub reconnect_timeout: Duration,
     /// File with certificates for the connections between nodes, instead of a secret
     #[arg(long = "cluster.tls-config", value_name = "FILE", default_value = "", value_parser = file)]
     pub tls_config: std::option::Option<PathBuf>,
-    /// Do not warn if the address found for the other nodes is a public one
+    /// Do not warn if the discovered advertise address is public
     #[arg(long = "cluster.allow-insecure-public-advertise-address-discovery", value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     pub allow_public_advertise: bool,
     /// Name of the cluster; nodes with another label are refused
     #[arg(long = "cluster.label", value_name = "NAME", default_value = "")]
     pub label: String,
-    /// How many peers must have an alert before it is acknowledged
+    /// How many peers must confirm an alert before the request is accepted
     #[arg(help_heading = OWN_FLAGS, long = "cluster.write-acks", value_name = "N", default_value_t = 1)]
     pub write_acks: usize,
-    /// How long to wait for them
+    /// How long to wait for the peers' confirmations
     #[arg(help_heading = OWN_FLAGS, long = "cluster.write-timeout", value_name = "TIME", default_value = "500ms", value_parser = duration)]
     pub write_timeout: Duration,
-    /// How long to wait, before sending, for peers to report that they already sent it; up to four times as long for busy peers. 0: do not ask
+    /// How long to wait for peers to report that they have already sent a notification; up to four
+    /// times as long for busy peers. 0: do not ask
     #[arg(help_heading = OWN_FLAGS, long = "cluster.claim-wait", value_name = "TIME", default_value = "250ms", value_parser = duration)]
     pub claim_wait: Duration,
     /// File with the cluster's shared secret, made by tocsin secret new

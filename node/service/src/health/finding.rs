@@ -43,7 +43,7 @@ macro_rules! codes {
 }
 
 codes! {
-    NoServer = "no_server", Error, "A backend has no server that takes requests.";
+    NoServer = "no_server", Error, "A backend has no server that accepts requests.";
     ServerDown = "server_down", Error, "A server fails its health checks.";
     CheckPath = "check_path", Error, "Health checks request a path that does not exist.";
     CheckUnauthorized = "check_unauthorized", Error,
@@ -51,9 +51,9 @@ codes! {
     MemberNotListed = "member_not_listed", Warning,
         "A cluster member is not among the balancer's servers.";
     ClusterSplit = "cluster_split", Error, "The servers of a backend do not form one cluster.";
-    StatsOpen = "stats_open", Note, "The stats page needs no login for changes.";
+    StatsOpen = "stats_open", Note, "The stats dashboard needs no login for changes.";
     PeerDown = "peer_down", Error, "A member refuses connections.";
-    PeerUnreachable = "peer_unreachable", Error, "A member does not answer.";
+    PeerUnreachable = "peer_unreachable", Error, "A member does not respond.";
     PeerNotJoined = "peer_not_joined", Warning, "A configured peer is not in the cluster.";
     PeerOneWay = "peer_one_way", Error, "Two nodes connect in one direction only.";
     PeerUntrusted = "peer_untrusted", Error, "Two nodes do not trust each other.";
@@ -64,7 +64,7 @@ codes! {
     VersionsDiffer = "versions_differ", Warning, "Nodes run different releases.";
     ConfigDiffers = "config_differs", Warning, "Nodes run different configurations.";
     SecretsDiffer = "secrets_differ", Warning, "The secrets in the nodes' configurations differ.";
-    FlagsDiffer = "flags_differ", Warning, "A flag differs that all nodes must share.";
+    FlagsDiffer = "flags_differ", Warning, "A flag that must match differs between nodes.";
     SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
     ReloadFailed = "reload_failed", Error, "The last reload failed.";
     FlagIneffective = "flag_ineffective", Error, "A flag names a receiver that cannot be used.";

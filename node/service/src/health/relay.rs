@@ -34,7 +34,7 @@ pub fn decode(value: &str, sender: IpAddr) -> Vec<Finding> {
             "" => format!("The balancer at {sender} reports a problem."),
             _ => format!("The balancer at {sender} reports a problem with {subject}."),
         };
-        let remedy = "Open the balancer's stats page, or run `tocsin doctor` on its host.";
+        let remedy = "Open the balancer's stats dashboard, or run `tocsin doctor` on its host.";
         let finding = Finding::new(code, subject, &summary, code.meaning(), remedy);
         Some(finding.by(&format!("{OBSERVER}{sender}")))
     };

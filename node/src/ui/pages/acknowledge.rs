@@ -243,7 +243,7 @@ pub(super) async fn act(
 
     match result {
         Ok(()) => see_other(&back),
-        Err((status, text)) => error(app, request, status, "This has failed", &text),
+        Err((status, text)) => error(app, request, status, "The request failed", &text),
     }
 }
 

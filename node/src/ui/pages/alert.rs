@@ -69,7 +69,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
         if let Some(page) = life::ended(app, request, fingerprint) {
             return page;
         }
-        let text = "Nothing is known of it: it never fired, or it ended more than a week ago.";
+        let text = "The alert never fired, or it resolved more than a week ago.";
         let status = http::StatusCode::NOT_FOUND;
         return crate::ui::parts::frame::error(
             app,

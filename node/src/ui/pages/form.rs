@@ -306,7 +306,7 @@ fn prefill(app: &App, query: &Query<'_>, form: &mut SilenceForm) {
     let chosen = ChosenAlerts::read(app, &form.chosen);
     let (matchers, sets) = chosen.as_ref().map(|chosen| chosen.matchers(app)).unwrap_or_default();
     if chosen.is_some() && sets.is_empty() {
-        form.mistakes.push(("matchers", "What you chose is no longer firing".to_owned()));
+        form.mistakes.push(("matchers", "The selected alerts are no longer firing".to_owned()));
     }
     let without: Vec<&str> =
         query.all("without").flat_map(|text| text.split(',')).map(str::trim).collect();
@@ -381,12 +381,12 @@ fn refuse_sets(
     silence: Option<&Silence>,
 ) -> Option<Response<Body>> {
     silence.filter(|silence| silence.matcher_sets.len() > 1)?;
-    let text = "It has several sets of matchers, of which any may match. Extend or expire it here, edit it with the API.";
+    let text = "The silence has several sets of matchers. You can extend or expire it here, but editing needs the API.";
     Some(crate::ui::parts::frame::error(
         app,
         request,
         StatusCode::CONFLICT,
-        "This silence has no form",
+        "This silence cannot be edited here",
         text,
     ))
 }

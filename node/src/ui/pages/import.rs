@@ -131,7 +131,8 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
         Err(mistake) => return ImportedText { mistake, ..ImportedText::default() },
     };
     if list.len() > SILENCES_MAX {
-        let mistake = format!("{} silences are more than {SILENCES_MAX} at once", list.len());
+        let mistake =
+            format!("Cannot import {} silences at once: the limit is {SILENCES_MAX}", list.len());
         return ImportedText { mistake, ..ImportedText::default() };
     }
     let here = app.engine.find_silences(|one| one.state(request.now) != State::Expired);

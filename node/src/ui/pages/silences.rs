@@ -249,7 +249,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             sorts: match state {
                 State::Active => SORTS,
                 State::Pending => [("", "starts first"), SORTS[1], SORTS[2]],
-                State::Expired => [("", "ended last"), SORTS[1], SORTS[2]],
+                State::Expired => [("", "expired last"), SORTS[1], SORTS[2]],
             },
         },
     )

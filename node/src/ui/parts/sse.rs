@@ -61,7 +61,7 @@ impl PageVersions {
 /// A stream that ends with the connection or the node.
 pub(crate) fn stream(app: &Arc<App>, since: &str) -> Response<Body> {
     let Ok(room) = Arc::clone(&app.streams.room).try_acquire_owned() else {
-        let mut answer = Response::new(Body::from("too many pages listen\n"));
+        let mut answer = Response::new(Body::from("too many live update connections\n"));
         *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
         return answer;
     };

@@ -40,7 +40,7 @@ fn silences_follow_the_files_of_all_live_nodes() {
     let have = |pods: &[Pod], comments: &[&str], differ: bool| {
         until(pods, &format!("{comments:?} are active"), |pod| {
             active(pod, "comment") == comments
-                && pod.get("/status").contains("different files of silences") == differ
+                && pod.get("/status").contains("different silence files") == differ
         });
     };
     let change = |pod: &Pod, comments: &[&str]| {

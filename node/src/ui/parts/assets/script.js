@@ -181,7 +181,7 @@
       if (answer.redirected && options.method) { location.assign(answer.url); return; }
       const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
       if (mine !== asked) return;
-      if (!$('#main', page)) { lost(`This node answered with no page (status ${answer.status})`); return; }
+      if (!$('#main', page)) { lost(`This node did not return a page (status ${answer.status})`); return; }
       found();
       const now = $('#foot time', page);
       if (now) ahead = Math.round((new Date(now.dateTime) - Date.now()) / 1000) * 1000;
