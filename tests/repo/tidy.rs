@@ -1,4 +1,4 @@
-//! The house still stands as ARCHITECTURE.md draws it.
+//! The source tree has the structure that ARCHITECTURE.md describes.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
