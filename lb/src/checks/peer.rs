@@ -55,9 +55,8 @@ pub(super) async fn get(server: &Server, path: &str, headers: &str) -> Result<Re
     let tls = server.tls().map_err(|error| error.to_string())?;
     let connection = Connection::open(address, tls, STATUS_TIMEOUT, STATUS_TIMEOUT).await;
 
-    // No server sends chunks to a client of HTTP/1.0.
     let request = request(server, &server.check.beside(path), "GET");
-    let request = request.replacen("HTTP/1.1\r\n", &format!("HTTP/1.0\r\n{headers}"), 1);
+    let request = request.replacen("HTTP/1.1\r\n", &format!("HTTP/1.1\r\n{headers}"), 1);
     connection.map_err(describe)?.ask(&request, STATUS_MAX).await.map_err(describe)
 }
 
