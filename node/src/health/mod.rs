@@ -18,7 +18,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tocsin_cluster::{ClusterFacts, MemberState, View};
 use tocsin_service::certificate::Expiry;
-use tocsin_service::health::{Finding, Process, Report, merge};
+use tocsin_service::health::{Code, Finding, Process, Report, merge};
 use tocsin_service::web::Gate;
 use tokio::time::Instant;
 
@@ -27,7 +27,7 @@ use crate::metrics::Metrics;
 use local::LocalState;
 use members::{Node, PeerReport};
 pub(crate) use members::{called, clock_offset_ms};
-use receivers::FailingIntegration;
+use receivers::Failures;
 pub(crate) use receivers::cause;
 
 /// How often [`Health::publish`] must be called.
@@ -40,8 +40,11 @@ const BALANCERS_MAX: usize = 8;
 /// Three of a balancer's polls.
 const BALANCER_KEEP: Duration = Duration::from_secs(15);
 
-/// A backlog is reused for this multiple of the time that counting took: about 1% of a core.
-const BACKLOG_REUSE: u32 = 100;
+/// Connections are half open for a moment whenever a node starts or changes its credentials.
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
+
+/// A backlog is reused for this long per stored alert, so that counting takes about 1% of a core.
+const BACKLOG_KEEP_PER_ALERT: Duration = Duration::from_micros(400);
 const BACKLOG_KEEP_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) struct Health {
@@ -53,6 +56,8 @@ pub(crate) struct Health {
     /// The findings of each balancer, and when they arrived.
     balancers: Mutex<BTreeMap<IpAddr, (Instant, Vec<Finding>)>>,
     backlog: Mutex<Option<CachedBacklog>>,
+    /// Since when some peer has been unreachable in either direction.
+    disconnected_since: Mutex<Option<Instant>>,
 }
 
 struct CachedBacklog {
@@ -71,19 +76,18 @@ impl Health {
             flags,
             balancers: Mutex::default(),
             backlog: Mutex::default(),
+            disconnected_since: Mutex::default(),
         }
     }
 
-    /// All findings, without counts of undelivered alerts. Reads no large table.
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.diagnose(&self.nodes(), &receivers::failing(&self.engine), &Backlog::default())
+    /// The findings that need no large table, to notice changes cheaply.
+    pub(crate) fn quick_findings(&self) -> Vec<Finding> {
+        self.diagnose(&self.nodes(), receivers::failing(&self.engine), &Backlog::default())
     }
 
-    /// All findings. May read all alerts while a receiver fails.
-    pub(crate) fn findings_with_counts(&self) -> Vec<Finding> {
-        let failing = receivers::failing(&self.engine);
-        let backlog = if failing.is_empty() { Arc::default() } else { self.backlog(failing.len()) };
-        self.diagnose(&self.nodes(), &failing, &backlog)
+    /// May read all alerts.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        self.report().findings
     }
 
     /// May read all alerts.
@@ -96,7 +100,7 @@ impl Health {
             node: Some(self.engine.cluster().name().to_owned()),
             members: nodes.iter().map(Node::public).collect(),
             flow: Some(backlog.flow),
-            ..Report::new(self.diagnose(&nodes, &failing, &backlog))
+            ..Report::new(self.diagnose(&nodes, failing, &backlog))
         }
     }
 
@@ -126,12 +130,7 @@ impl Health {
         }
     }
 
-    fn diagnose(
-        &self,
-        nodes: &[Node],
-        failing: &[FailingIntegration],
-        backlog: &Backlog,
-    ) -> Vec<Finding> {
+    fn diagnose(&self, nodes: &[Node], failing: Failures, backlog: &Backlog) -> Vec<Finding> {
         let view = self.engine.cluster().view();
         let observer = called(&view, &view.name);
         let derived = [members::findings(nodes), receivers::findings(failing, backlog)];
@@ -197,15 +196,28 @@ impl Health {
             cluster_credentials_error: self.engine.cluster().credentials().error,
             has_invalid_web_files: self.gate.as_ref().is_some_and(|gate| gate.has_invalid_files()),
         };
-        let connectivity = self.engine.cluster().connectivity();
 
         let mut own = local::findings(&name, &state, self.engine.now());
-        own.extend(connections::findings(view, &connectivity, &facts.refusals));
+        own.extend(self.connection_findings(view, facts));
 
         let mut balancers = self.balancers.lock();
         balancers.retain(|_, (arrived_at, _)| arrived_at.elapsed() < BALANCER_KEEP);
         let relayed = balancers.values().flat_map(|(_, findings)| findings).cloned();
         merge(own.into_iter().map(|finding| finding.by(&name)).chain(relayed).collect())
+    }
+
+    fn connection_findings(&self, view: &View, facts: &ClusterFacts) -> Vec<Finding> {
+        let connectivity = self.engine.cluster().connectivity();
+        let mut findings = connections::findings(view, &connectivity, &facts.refusals);
+        let may_pass = |one: &Finding| one.is(Code::PeerOneWay) || one.is(Code::PeerUnreachable);
+
+        let mut since = self.disconnected_since.lock();
+        if !findings.iter().any(may_pass) {
+            *since = None;
+        } else if since.get_or_insert_with(Instant::now).elapsed() < RECONNECT_GRACE {
+            findings.retain(|finding| !may_pass(finding));
+        }
+        findings
     }
 
     fn backlog(&self, failing_integrations: usize) -> Arc<Backlog> {
@@ -218,7 +230,8 @@ impl Health {
 
         let cached = cache.get_or_insert_with(|| {
             let backlog = Arc::new(self.engine.backlog());
-            let keep = (begun.elapsed() * BACKLOG_REUSE).min(BACKLOG_KEEP_MAX);
+            let alerts = u32::try_from(backlog.stored_alerts).unwrap_or(u32::MAX);
+            let keep = (BACKLOG_KEEP_PER_ALERT * alerts).min(BACKLOG_KEEP_MAX);
             CachedBacklog { backlog, expires_at: begun + keep, failing_integrations }
         });
         Arc::clone(&cached.backlog)

@@ -1,5 +1,6 @@
-//! Findings about integrations whose notifications fail.
+//! Findings about integrations whose notifications fail or are late.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tocsin_core::history::OUTCOME_UNKNOWN;
@@ -14,68 +15,104 @@ const REPORTED_FOR: Duration = Duration::from_secs(3600);
 /// Failing integrations that get a finding each; more share one.
 const SEPARATE_MAX: usize = 3;
 const REMEDY: &str = "Check the receiver's address and credentials, and the service behind it. \
-    The Routes page lists each receiver's last error.";
+    The Routes page lists each receiver's last error. The finding ends with the next \
+    delivery.";
 
-/// An integration whose last notification failed, in any group and on any node.
-pub(super) struct FailingIntegration {
-    receiver: String,
-    integration: String,
-    failing: Failing,
-}
+/// By the names of receiver and integration.
+pub(super) type Failures = BTreeMap<(String, String), Failing>;
 
-pub(super) fn failing(engine: &Handle) -> Vec<FailingIntegration> {
+/// The integrations whose last notification failed, in any group and on any node.
+pub(super) fn failing(engine: &Handle) -> Failures {
     let recently = time::sub(engine.now(), REPORTED_FOR);
-    let mut found = Vec::new();
+    let is_reported = |failing: &Failing| failing.at > recently && failing.blames_receiver();
+    let mut found = Failures::new();
 
     for receiver in &engine.config().receivers {
         for one in &receiver.integrations {
             let latest = engine.history().latest(&receiver.name, one).unwrap_or_default();
-            if let Some(failing) = latest.failing.filter(|failing| failing.at > recently) {
-                found.push(FailingIntegration {
-                    receiver: receiver.name.to_string(),
-                    integration: integration_name(
-                        one.kind,
-                        one.index.try_into().unwrap_or(u32::MAX),
-                    ),
-                    failing,
-                });
+            if let Some(failing) = latest.failing.filter(is_reported) {
+                let name = integration_name(one.kind, one.index.try_into().unwrap_or(u32::MAX));
+                found.insert((receiver.name.to_string(), name), failing);
             }
         }
     }
     found
 }
 
-pub(super) fn findings(failing: &[FailingIntegration], backlog: &Backlog) -> Vec<Finding> {
-    if failing.len() <= SEPARATE_MAX {
-        return failing.iter().map(|one| one.finding(backlog)).collect();
+pub(super) fn findings(mut failures: Failures, backlog: &Backlog) -> Vec<Finding> {
+    for (names, undelivered) in &backlog.undelivered {
+        if let Some(failing) = &undelivered.failing {
+            failures.entry(names.clone()).or_insert_with(|| failing.clone());
+        }
     }
 
-    let mut names = Vec::from_iter(failing.iter().map(|one| &*one.receiver));
-    names.dedup();
-    let summary = format!("Notifications to {} are failing.", names.join(", "));
-    let cause = format!("{} integrations fail. {}", failing.len(), failing[0].last_error());
-
-    let since = failing.iter().map(|one| one.failing.since).min().map(time::rfc3339_seconds);
-    vec![Finding { since, ..Finding::new(Code::ReceiverFailing, "", &summary, &cause, REMEDY) }]
+    let mut findings = Vec::from_iter(late(&failures, backlog));
+    if failures.len() <= SEPARATE_MAX {
+        findings.extend(failures.iter().map(|(names, one)| one_failing(names, one, backlog)));
+    } else {
+        findings.extend(many_failing(&failures));
+    }
+    findings
 }
 
-impl FailingIntegration {
-    fn finding(&self, backlog: &Backlog) -> Finding {
-        let Self { receiver, integration, failing } = self;
-        let summary = format!("Notifications to {receiver} ({integration}) are failing.");
-        let cause = match backlog.owed.get(&(receiver.clone(), integration.clone())) {
-            None | Some(0) => self.last_error(),
-            Some(1) => format!("1 alert is not delivered. {}", self.last_error()),
-            Some(count) => format!("{count} alerts are not delivered. {}", self.last_error()),
-        };
+fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -> Finding {
+    let (receiver, integration) = names;
+    let summary = format!("Notifications to {receiver} ({integration}) are failing.");
+    let cause = match backlog.undelivered.get(names) {
+        Some(owed) => format!("{} {}", not_delivered(owed.alerts), last_error(failing)),
+        None => last_error(failing),
+    };
 
-        let since = Some(time::rfc3339_seconds(failing.since));
-        Finding { since, ..Finding::new(Code::ReceiverFailing, receiver, &summary, &cause, REMEDY) }
-    }
+    let since = Some(time::rfc3339_seconds(failing.since));
+    Finding { since, ..Finding::new(Code::ReceiverFailing, receiver, &summary, &cause, REMEDY) }
+}
 
-    fn last_error(&self) -> String {
-        format!("Last error: {}.", cause(&self.failing.why).trim_end_matches('.'))
+fn many_failing(failures: &Failures) -> Option<Finding> {
+    let oldest = failures.values().min_by_key(|failing| failing.since)?;
+    let summary = format!("Notifications to {} are failing.", receivers(failures.keys()));
+    let cause = format!("{} integrations fail. {}", failures.len(), last_error(oldest));
+
+    let since = Some(time::rfc3339_seconds(oldest.since));
+    Some(Finding { since, ..Finding::new(Code::ReceiverFailing, "", &summary, &cause, REMEDY) })
+}
+
+/// One finding for all integrations that are behind without having failed.
+fn late(failures: &Failures, backlog: &Backlog) -> Option<Finding> {
+    let all = backlog.undelivered.iter();
+    let late =
+        all.filter(|(names, owed)| owed.late_since.is_some() && !failures.contains_key(*names));
+    let since = late.clone().filter_map(|(_, owed)| owed.late_since).min()?;
+
+    let names = receivers(late.clone().map(|(names, _)| names));
+    let cause = format!(
+        "{} The service is slow or does not respond, or too many groups are queued for it.",
+        not_delivered(late.map(|(_, owed)| owed.alerts).sum())
+    );
+    let finding = Finding::new(
+        Code::NotificationsLate,
+        "",
+        &format!("Notifications to {names} are late."),
+        &cause,
+        "Check the service. Set the receiver's `timeout`, or use fewer labels in `group_by`.",
+    );
+    Some(Finding { since: Some(time::rfc3339_seconds(since)), ..finding })
+}
+
+fn receivers<'a>(integrations: impl Iterator<Item = &'a (String, String)>) -> String {
+    let mut names = Vec::from_iter(integrations.map(|(receiver, _)| receiver.as_str()));
+    names.dedup();
+    names.join(", ")
+}
+
+fn not_delivered(alerts: usize) -> String {
+    match alerts {
+        1 => "1 alert is not delivered.".to_owned(),
+        _ => format!("{alerts} alerts are not delivered."),
     }
+}
+
+fn last_error(failing: &Failing) -> String {
+    format!("Last error: {}.", cause(&failing.why).trim_end_matches('.'))
 }
 
 /// The cause in an error of a request, such as `connection refused`, without the request.

@@ -15,6 +15,8 @@ use crate::amtool::failure::Failure;
 
 /// The stats port comes first: a balancer knows more than a node.
 const LOCAL_PORTS: [u16; 2] = [8404, 9093];
+/// A balancer may pass the request to a frozen node, and the next request to another node.
+const TIMEOUT_RETRIES: u32 = 2;
 
 /// A report, and the origin that served it.
 pub(super) struct Diagnosis {
@@ -25,6 +27,7 @@ pub(super) struct Diagnosis {
 /// Why there is no report.
 enum Miss {
     NotListening,
+    Timeout(Duration),
     Network(String),
     Status(u16),
     /// Status 404, or a body that is something else.
@@ -89,7 +92,12 @@ impl Fetcher {
     }
 
     async fn at(&self, url: &Url) -> Result<Diagnosis, Miss> {
-        let result = self.at_or_above(url).await;
+        let mut result = self.at_or_above(url).await;
+        for _ in 0..TIMEOUT_RETRIES {
+            if matches!(result, Err(Miss::Timeout(_))) {
+                result = self.at_or_above(url).await;
+            }
+        }
 
         // A frontend without servers cannot pass the request on, but its stats port knows why.
         if matches!(result, Err(Miss::Status(503)))
@@ -129,7 +137,7 @@ impl Fetcher {
     }
 
     async fn send(&self, request: Request) -> Result<Answer, Miss> {
-        let late = |_| Miss::Network(format!("no response within {:?}", self.timeout));
+        let late = |_| Miss::Timeout(self.timeout);
         let result = tokio::time::timeout(self.timeout, self.client.fetch(request)).await;
 
         result.map_err(late)?.map_err(|error| match report(&error) {
@@ -167,6 +175,7 @@ impl Miss {
         let summary = format!("There is no health report from {source}.");
         let cause = match self {
             Self::NotListening => "The connection was refused.".to_owned(),
+            Self::Timeout(limit) => format!("There was no response within {limit:?}."),
             Self::Network(why) => format!("The request failed: {why}."),
             Self::Status(status) => format!("The response has status {status}."),
             Self::NoReport => {
@@ -181,6 +190,9 @@ impl Miss {
     fn remedy(&self) -> &'static str {
         match self {
             Self::NotListening => "Start the service, or give the URL of another node or balancer.",
+            Self::Timeout(_) => {
+                "Check the host and its firewall, or ask another node or the stats port (8404)."
+            }
             Self::Network(_) | Self::Status(400) => {
                 "Check the URL's scheme, host name and port. A private CA or a client certificate \
                  belongs in the `tls_config` of `--http.config.file`."

@@ -54,6 +54,9 @@ fn a_dead_member_is_forgotten_everywhere_and_may_return() {
             let is_whole = pod.json("/api/v2/status/ha")["split"] == false;
             is_whole && knows(pod, 2) && !stored_peers(pod).contains(" c")
         });
+        until(&pods[..2], "the cluster is healthy", |pod| {
+            pod.json("/api/v2/status/health")["verdict"] == "healthy"
+        });
         assert_eq!(pods[0].logged("forgetting a member requested"), 2);
 
         pods[2].start();

@@ -99,6 +99,7 @@ impl Core {
             let resolved_at = lock(&self.net.configured).get(&address).copied();
             if resolved_at.is_some_and(|at| mono::now() < at + RESOLVED_WITHIN) {
                 response.is_configured = true;
+                lock(&self.net.retired).insert(address);
             } else {
                 lock(&self.net.forgotten).insert(address);
             }

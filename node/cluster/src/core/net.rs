@@ -47,6 +47,8 @@ pub(crate) struct Net {
     pub(crate) forget_responses: broadcast::Sender<(String, ForgetResponse)>,
     /// Addresses of forgotten members, until their dialers have ended.
     pub(crate) forgotten: Mutex<HashSet<SocketAddr>>,
+    /// Configured addresses of forgotten members: still dialled, but not reported as missing.
+    pub(crate) retired: Mutex<HashSet<SocketAddr>>,
     /// Peers that did not answer a claim in time, and until when they count as slow.
     slow: Mutex<HashMap<String, Duration>>,
     /// Ends listening and dialling before this node leaves.
@@ -81,6 +83,7 @@ impl Net {
             next_claim: AtomicU64::new(1),
             forget_responses: broadcast::Sender::new(64),
             forgotten: Mutex::default(),
+            retired: Mutex::default(),
             slow: Mutex::default(),
             closing: CancellationToken::new(),
             leave_acks: Notify::new(),

@@ -76,7 +76,8 @@ impl Cluster {
 
     fn unreached_peers(&self) -> BTreeMap<String, String> {
         let errors = lock(&self.core.net.dial_errors).clone();
-        let configured = lock(&self.core.net.configured).clone();
+        let mut configured = lock(&self.core.net.configured).clone();
+        configured.retain(|address, _| !lock(&self.core.net.retired).contains(address));
         let members = lock(&self.core.members);
 
         let mut unreached = BTreeMap::new();

@@ -81,6 +81,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
         match result {
             Ok(opened) => {
                 lock(&core.net.dial_errors).remove(&address);
+                lock(&core.net.retired).remove(&address);
                 core.with_members(|members, _| members.address_answered(address));
                 refusals = 0;
                 if opened.peer.id == core.identity.id {

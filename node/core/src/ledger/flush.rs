@@ -85,6 +85,18 @@ impl Ledger {
         }
     }
 
+    /// Roughly since when an owed firing could have been sent. An alert that has missed the message
+    /// of its flush waits for the next flush.
+    #[must_use]
+    pub fn due_since(&self, hash: u64, group_interval: std::time::Duration) -> Option<Timestamp> {
+        let row = self.rows.get(&hash).filter(|row| row.is_owed())?;
+        let owed_at = Timestamp::from_millisecond(millis(row.touched).cast_signed()).ok()?;
+
+        let next_flush = self.sent.as_ref().map(|sent| time::add(sent.tick, group_interval));
+        let due_at = next_flush.map_or(owed_at, |next| next.max(owed_at));
+        Some(self.attempt.as_ref().map_or(due_at, |attempt| attempt.at.max(owed_at).min(due_at)))
+    }
+
     /// An acknowledgement has ended `at`: what the receiver was told before that is stale.
     pub fn end_acknowledged(&mut self, hash: u64, at: Timestamp, moment: Moment) {
         // Every node computes the same episode, so the alert is owed only once.

@@ -74,6 +74,7 @@ codes! {
     CertificateExpiring = "certificate_expiring", Warning,
         "A certificate in use expires soon or has expired.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
+    NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
     StatusUnknown = "status_unknown", Unknown, "A report is missing.";

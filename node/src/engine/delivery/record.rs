@@ -210,7 +210,7 @@ fn orphan_entry(orphan: Unconfirmed) -> history::Attempt {
         node: orphan.node,
         reason: orphan.reason,
         outcome: Outcome::Retried,
-        text: format!("{OUTCOME_UNKNOWN}the node died or was cut off during the request").into(),
+        text: history::SENDER_LOST.into(),
         firing: count(&orphan.firing),
         resolved: orphan.resolved,
     }

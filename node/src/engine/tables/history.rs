@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use prost::Message;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
-use tocsin_core::history::{Attempt, History, Outcome};
+use tocsin_core::history::{Attempt, History, Outcome, SENDER_LOST};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 
 use super::body::{self, AttemptBody, HistoryBody, LogBody, UnconfirmedBody};
@@ -44,6 +44,13 @@ pub struct Failing {
     pub at: Timestamp,
     /// Why that one failed.
     pub why: Box<str>,
+}
+
+impl Failing {
+    /// False if the sending node was lost, which says nothing about the receiver.
+    pub(crate) fn blames_receiver(&self) -> bool {
+        *self.why != *SENDER_LOST
+    }
 }
 
 impl Latest {
@@ -81,6 +88,13 @@ impl HistoryTable {
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<History> {
         stored(&self.lock().get(key.text())?.value)
+    }
+
+    /// The failure of an integration's last attempt for one group.
+    pub(in crate::engine) fn failing(&self, key: &EntryKey) -> Option<Failing> {
+        let mut latest = Latest::default();
+        latest.add(&self.get(key)?);
+        latest.failing
     }
 
     /// Of older releases: attempts since the entry `last` that may have arrived although they

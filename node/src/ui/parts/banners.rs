@@ -23,7 +23,7 @@ pub(crate) fn banners(app: &App) -> Vec<Banner> {
         to: details(&finding),
         finding,
     };
-    app.health.findings_with_counts().into_iter().map(banner).collect()
+    app.health.findings().into_iter().map(banner).collect()
 }
 
 fn details(finding: &Finding) -> String {

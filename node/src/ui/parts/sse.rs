@@ -34,7 +34,7 @@ impl PageVersions {
         let view = app.engine.cluster().view();
         let mut hasher = xxhash_rust::xxh3::Xxh3Default::new();
         (view.live, view.known, app.engine.config().cfg_hash).hash(&mut hasher);
-        for finding in app.health.findings() {
+        for finding in app.health.quick_findings() {
             // A receiver's error may change with every retry.
             let cause = (!finding.is(Code::ReceiverFailing)).then_some(&finding.cause);
             (&finding.summary, cause).hash(&mut hasher);

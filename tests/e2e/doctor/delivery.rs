@@ -1,0 +1,88 @@
+//! The verdict and the alert counts follow what has really reached the receivers.
+
+use serde_json::json;
+use tocsin_testkit::{Reply, Server};
+
+use super::site::{Site, has, is_healthy, shows, url};
+use crate::harness::http;
+use crate::harness::tocsin::firing;
+
+/// One node whose groups are flushed only once during a test.
+fn start(webhook: &Server, flags: &[&str]) -> Site {
+    let config = format!(
+        "route: {{receiver: ops, group_by: [alertname], group_wait: 0s, group_interval: 1h}}\n\
+         receivers: [{{name: ops, webhook_configs: [{{url: '{}'}}]}}]\n",
+        webhook.url("/")
+    );
+
+    let mut site = Site::new(1);
+    site.write("n0.yml", &config);
+    site.restart(0, flags);
+    site
+}
+
+fn fire(port: u16, name: &str) {
+    shows(port, "/-/ready", "OK");
+    let response = http::post_json(port, "/api/v2/alerts", &json!([firing(name)]).to_string());
+    assert_eq!(response.expect("responds").status, 200);
+}
+
+#[test]
+fn a_rejected_group_is_reported_while_other_groups_are_delivered() {
+    let webhook = Server::start([Reply::text(400, ""), Reply::text(200, "")]);
+    let mut site = start(&webhook, &[]);
+    let node = site.nodes[0].web;
+
+    fire(node, "Rejected");
+    site.finds(node, "receiver_failing", "400");
+    fire(node, "Delivered");
+    site.wait_for(&[&url(node)], |report| {
+        let flow = json!({"firing": 2, "muted": 0, "pending": 0, "failing": 1});
+        let is_delivered = report["members"][0]["process"]["delivered"] == 1;
+        has(report, "receiver_failing", "1 alert is not delivered")
+            .filter(|()| is_delivered && report["flow"] == flow)
+    });
+    shows(node, "/metrics", r#"tocsin_findings{code="receiver_failing",severity="error"} 1"#);
+
+    let wait_settled = |site: &Site| {
+        let flow = json!({"firing": 2, "muted": 1, "pending": 0, "failing": 0});
+        site.wait_for(&[&url(node)], |report| {
+            is_healthy(report).filter(|()| report["flow"] == flow)
+        });
+    };
+    let silence = site.amtool(&["silence", "add", "Rejected", "--author=a", "--comment=c"]);
+    assert!(silence.status.success(), "{silence:?}");
+    wait_settled(&site);
+
+    site.restart(0, &[]);
+    wait_settled(&site);
+}
+
+#[test]
+fn a_receiver_that_never_responds_is_reported_before_the_request_times_out() {
+    let webhook = Server::start([Reply::hang()]);
+    let site = start(&webhook, &["--cluster.peer-timeout=1s"]);
+    let node = site.nodes[0].web;
+
+    fire(node, "Waiting");
+    site.finds(node, "notifications_late", "1 alert is not delivered");
+    shows(node, "/alerts", "Notifications to ops are late.");
+}
+
+#[test]
+fn a_frozen_node_is_named_through_the_frontend() {
+    let mut site = Site::new(2);
+    site.start();
+    site.restart_balancer(2, "fall: 1000", "");
+    site.wait_healthy();
+
+    site.nodes[1].process.as_ref().expect("it runs").signal("STOP");
+    site.finds(site.nodes[0].web, "peer_unreachable", "n1");
+
+    // Round robin sends one of two requests to the frozen node.
+    for _ in 0..2 {
+        let output = site.command(&["doctor", "--timeout=2s", &url(site.frontend)]).output();
+        let text = String::from_utf8(output.expect("it runs").stdout).expect("text");
+        assert!(text.contains("peer_unreachable"), "{text}");
+    }
+}
