@@ -324,7 +324,7 @@ impl Tier {
         let here = || all().filter(|s| s.options.backup == backup);
         let ready = here().any(|s| !s.not_ready.load(Relaxed));
         let in_ready = |s: &&Arc<Server>| !ready || !s.not_ready.load(Relaxed);
-        let live = here().filter(in_ready).map(|s| s.live.load(Relaxed)).max().unwrap_or(0);
+        let live = largest_cluster(here().filter(in_ready).map(|s| s.live.load(Relaxed)));
         Tier { backup, only, ready, live }
     }
 
@@ -342,6 +342,14 @@ impl Tier {
             && (!self.ready || !server.not_ready.load(Relaxed))
             && (live == 0 || live == self.live)
     }
+}
+
+/// The cluster size that the most servers confirm. The greatest size alone would select a frozen
+/// node, whose last report still counts all members.
+fn largest_cluster(sizes: impl Iterator<Item = u32> + Clone) -> u32 {
+    let confirmed =
+        |size: u32| sizes.clone().filter(move |other| *other == size).take(size as usize);
+    sizes.clone().max_by_key(|size| (confirmed(*size).count(), *size)).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -441,9 +449,28 @@ mod tests {
     }
 
     #[test]
+    fn the_outdated_report_of_a_frozen_node_attracts_no_requests() {
+        let pool = pool(&[("a", false), ("b", false), ("c", false)]);
+        let report = |sizes: [u32; 3]| {
+            for (server, live) in pool.servers.iter().zip(sizes) {
+                let view = ClusterView { live, known: 3, ready: true };
+                server.check_ends(result(CheckStatus::L7Ok), Some(view), 0);
+            }
+        };
+
+        report([3, 2, 2]);
+        assert_eq!(names(&pool, 4), "b c b c");
+
+        report([3, 3, 3]);
+        pool.servers[0].check_ends(result(CheckStatus::L7Timeout), None, 0);
+        assert!(pool.servers[0].usable());
+        assert_eq!(names(&pool, 4), "b c b c");
+    }
+
+    #[test]
     fn a_dead_node_of_the_larger_cluster_does_not_block_the_others() {
         let pool = pool(&[("a", false), ("b", false), ("c", false)]);
-        for (server, live) in pool.servers.iter().zip([3, 2, 2]) {
+        for (server, live) in pool.servers.iter().zip([3, 1, 1]) {
             let view = ClusterView { live, known: 3, ready: true };
             server.check_ends(result(CheckStatus::L7Ok), Some(view), 0);
         }

@@ -326,7 +326,9 @@ impl Server {
         if was_usable && !usable {
             self.generation.fetch_add(1, Relaxed);
         }
-        self.not_ready.store(state.cluster.is_some_and(|c| !c.ready), Relaxed);
+        // A failed check outdates the readiness that a node has reported.
+        let is_outdated = !state.result.status.passed();
+        self.not_ready.store(state.cluster.is_some_and(|c| !c.ready || is_outdated), Relaxed);
         self.live.store(state.cluster.map_or(0, |c| c.live), Relaxed);
         let complete = state.cluster.filter(|c| c.live == c.known);
         self.complete_cluster.store(complete.map_or(0, |c| c.known), Relaxed);

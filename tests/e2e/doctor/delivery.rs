@@ -71,16 +71,16 @@ fn a_receiver_that_never_responds_is_reported_before_the_request_times_out() {
 
 #[test]
 fn a_frozen_node_is_named_through_the_frontend() {
-    let mut site = Site::new(2);
+    let mut site = Site::new(3);
     site.start();
-    site.restart_balancer(2, "fall: 1000", "");
-    site.wait_healthy();
 
     site.nodes[1].process.as_ref().expect("it runs").signal("STOP");
-    site.finds(site.nodes[0].web, "peer_unreachable", "n1");
+    for observer in [0, 2] {
+        site.finds(site.nodes[observer].web, "peer_unreachable", "n1");
+    }
 
-    // Round robin sends one of two requests to the frozen node.
-    for _ in 0..2 {
+    // One call for each server in the rotation.
+    for _ in 0..3 {
         let output = site.command(&["doctor", "--timeout=2s", &url(site.frontend)]).output();
         let text = String::from_utf8(output.expect("it runs").stdout).expect("text");
         assert!(text.contains("peer_unreachable"), "{text}");
