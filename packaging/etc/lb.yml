@@ -17,7 +17,7 @@ frontends:
 #       - {name: alertmanager2, address: "203.0.113.11:9093"}
 #       - {name: alertmanager3, address: "203.0.113.12:9093"}
 
-# Anyone can read the stats page. Admin actions require the token from `sudo tocsin lb token`.
+# Anyone can read the stats dashboard. Admin actions require the token from `sudo tocsin lb token`.
 stats:
   bind: ["*:8404"]
   uri: /stats

@@ -24,7 +24,7 @@ Requires(pre): /usr/sbin/groupadd
 Tocsin is a drop-in for a cluster of Prometheus Alertmanagers and for the
 balancer in front of it. Its nodes share alerts, silences and the notification
 log, so that an accepted alert is notified once, whichever machine fails.
-The package holds the node, the balancer with its stats page, the command line
+The package holds the node, the balancer with its dashboard, the command line
 tool, and the setup command.
 
 %package compat

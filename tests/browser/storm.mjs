@@ -90,7 +90,7 @@ async function nothingMoves(t) {
   await page.goto(`${base}/alerts?filter=PowerLost`);
   await eventually('what has ended is found', async () => {
     await page.reload();
-    return /Resolved in the last week.*PowerLost.*(ended|resolved)/s.test(await page.locator('main').innerText());
+    return /Resolved in the last week.*PowerLost.*resolved/s.test(await page.locator('main').innerText());
   });
   await t.close(page);
 }

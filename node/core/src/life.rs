@@ -371,6 +371,12 @@ impl Life {
     }
 }
 
+/// An event's text as people see it. The API keeps the word "ended", which programs may match.
+#[must_use]
+pub fn display_text(text: &str) -> String {
+    text.strip_prefix("ended").map_or_else(|| text.to_owned(), |rest| format!("resolved{rest}"))
+}
+
 /// An event in words. `until` is apart, so that a page can show both times in one zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LifeLine {

@@ -77,7 +77,11 @@ impl Lives {
 
 fn lines(life: &Life, context: &Context<'_>) -> String {
     let line = |event: &crate::amtool::wire::LifeEvent| {
-        format!("    {}  {}\n", context.date(&event.at), event.text)
+        format!(
+            "    {}  {}\n",
+            context.date(&event.at),
+            tocsin_core::life::display_text(&event.text)
+        )
     };
     life.events.iter().map(line).collect()
 }

@@ -214,7 +214,7 @@ fn explanation_tells_what_happened_to_an_alert_that_has_ended() {
     explained(": new disk comes\n");
     let past = ["--start=2026-01-01T00:00:00Z", "--end=2026-01-01T00:01:00Z"];
     said(&server, &[&["alert", "add", "Disk", "node=a"], &past[..]].concat());
-    let shown = explained(" UTC  ended while silenced by ann until ");
+    let shown = explained(" UTC  resolved while silenced by ann until ");
     assert!(
         shown.starts_with("no such alert is firing; in the last week there were:\n"),
         "{shown}"

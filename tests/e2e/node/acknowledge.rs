@@ -213,11 +213,11 @@ fn the_end_of_an_acknowledged_alert_is_shown_before_any_flush() {
     post(&node, &["Down/a"], 0);
 
     for path in [&path, "/history"] {
-        has(&node.page(path), "ended while acknowledged by ann until <time ");
+        has(&node.page(path), "resolved while acknowledged by ann until <time ");
     }
     has(&node.page("/alerts"), "1 acknowledged alert has resolved");
     has(&node.page("/acknowledgements"), ">resolved <time ");
-    has(&amtool(node.port, &["alert", "explain", "Down"]).1, "ended while acknowledged");
+    has(&amtool(node.port, &["alert", "explain", "Down"]).1, "resolved while acknowledged");
     has(&amtool(node.port, &["alert", "acks"]).1, " resolved ");
     assert!(get(&node, PATH)[0]["resolvedAt"].is_string());
     assert_eq!(sink.count(), 1);

@@ -29,6 +29,7 @@ pub(crate) struct ShownLine {
 
 impl From<LifeLine> for ShownLine {
     fn from(LifeLine { at, text, until, suffix }: LifeLine) -> Self {
+        let text = tocsin_core::life::display_text(&text);
         Self { at: When::moment(at), text, until: until.map(When::moment), suffix }
     }
 }
