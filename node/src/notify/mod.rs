@@ -52,6 +52,9 @@ pub(crate) trait Notify: Sized {
     const SEND_RESOLVED: bool = true;
     /// The service opens an incident for a group, and `resolved` closes it.
     const KEEPS_INCIDENTS: bool = false;
+
+    /// Whether an own `http_config` without a proxy still uses the global `proxy_url`.
+    const INHERITS_PROXY_URL: bool = false;
     /// The markup of a chat service, which built-in texts must not take from alerts.
     const CHAT_MARKUP: Option<ChatMarkup> = None;
 

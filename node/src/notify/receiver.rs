@@ -69,6 +69,7 @@ pub(crate) struct IntegrationKind {
     pub(crate) place: u8,
     /// Default of `send_resolved`.
     pub(crate) send_resolved: bool,
+    pub(crate) inherits_proxy_url: bool,
 }
 
 pub(crate) fn read_all(
@@ -164,7 +165,7 @@ pub(crate) fn read_kind<'a, C>(
         if !send_resolved {
             block.note_firing_only_except(&[]);
         }
-        warn_of_dropped_proxy(kind.name, &field, global);
+        warn_of_dropped_proxy(kind, &field, global);
 
         let destination = destination::of(kind.name, field.node());
         found.integrations.push(Integration {
@@ -181,11 +182,10 @@ pub(crate) fn read_kind<'a, C>(
     }
 }
 
-/// An integration's own `http_config` replaces the global one as a whole. Only `msteamsv2`
-/// still inherits the global `proxy_url`.
-fn warn_of_dropped_proxy(kind: &str, integration: &Field<'_>, global: &Global) {
+/// An integration's own `http_config` replaces the global one as a whole.
+fn warn_of_dropped_proxy(kind: &IntegrationKind, integration: &Field<'_>, global: &Global) {
     let proxy = &global.http.proxy;
-    let loses_url = proxy.url.is_some() && kind != "msteamsv2";
+    let loses_url = proxy.url.is_some() && !kind.inherits_proxy_url;
     if !loses_url && !proxy.from_environment {
         return;
     }

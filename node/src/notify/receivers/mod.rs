@@ -70,6 +70,7 @@ macro_rules! receivers {
                     key: concat!(stringify!($module), "_configs"),
                     place: $place,
                     send_resolved: <$module::Sender as Notify>::SEND_RESOLVED,
+                    inherits_proxy_url: <$module::Sender as Notify>::INHERITS_PROXY_URL,
                 };
                 let wrap = |config| Settings::$variant(Box::new(config));
                 read_kind(receiver, global, found, &kind, $module::check, wrap);
