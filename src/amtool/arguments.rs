@@ -136,6 +136,6 @@ mod tests {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         let word = format!("@{}", file.path().display());
         write!(file, "{word}").unwrap();
-        assert!(Arguments::new(vec![word]).next().unwrap_err().contains("circle"));
+        assert!(Arguments::new(vec![word]).next().unwrap_err().contains("include each other"));
     }
 }

@@ -17,6 +17,12 @@ use super::{RestoreFlags, Result, at, is_pipe, section};
 const REPLACED: &str = "replaced";
 const NOT_INSTALLED: &str = "not-installed";
 
+const NEXT_STEPS: &str = "Next steps:
+  1. Flags are not restored. Set the previous flags, such as --web.access-file and --notify.fallback.
+  2. Give the other nodes the same configuration files and flags.
+  3. Start this node, then the others. They will notify the configured receivers.
+";
+
 pub(super) fn run(flags: &RestoreFlags) -> Result<String> {
     let file = open(flags).map_err(at(&flags.file))?;
     let backup = archive::verify(&file).map_err(|error| {
@@ -147,5 +153,5 @@ fn report(backup: &Backup, plan: &Plan, site: &Site, kept: &Path) -> String {
     {
         report += "The configuration is in another directory now: check absolute paths in it.\n";
     }
-    report + "Start this node, then the others. It will notify the configured receivers.\n"
+    report + NEXT_STEPS
 }

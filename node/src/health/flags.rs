@@ -8,9 +8,23 @@ use url::{Position, Url};
 
 use crate::options::Options;
 
+/// Its path may differ, but a node without the flag would admit everybody.
+const ACCESS_FILE: &str = "--web.access-file";
+
 /// Whether all nodes of a cluster need the same value.
 pub(super) fn must_agree(flag: &str) -> bool {
-    ["--silences.", "--alerts.", "--notify."].iter().any(|prefix| flag.starts_with(prefix))
+    ["--silences.", "--alerts.", "--notify.", ACCESS_FILE]
+        .iter()
+        .any(|prefix| flag.starts_with(prefix))
+}
+
+/// The part of a flag's value on which nodes must agree.
+pub(super) fn compared<'a>(flag: &str, value: &'a str) -> &'a str {
+    match (flag, value) {
+        (_, "") => "not set",
+        (ACCESS_FILE, _) => "set",
+        _ => value,
+    }
 }
 
 pub(super) fn all(options: &Options, external_url: &str) -> BTreeMap<String, String> {
@@ -82,6 +96,13 @@ mod tests {
     use clap::{Args as _, Command};
 
     use super::*;
+
+    #[test]
+    fn all_nodes_or_none_need_an_access_file() {
+        assert!(must_agree(ACCESS_FILE));
+        assert_eq!(compared(ACCESS_FILE, "/a.yml"), compared(ACCESS_FILE, "/b.yml"));
+        assert_ne!(compared(ACCESS_FILE, "/a.yml"), compared(ACCESS_FILE, ""));
+    }
 
     #[test]
     fn every_flag_that_must_agree_is_reported() {

@@ -230,7 +230,7 @@ fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
     let finding = |flag: &String| {
         let values = compare(nodes, |node| {
             let value = node.report.as_ref()?.process.flags.get(flag)?;
-            Some(if value.is_empty() { "not set".to_owned() } else { value.clone() })
+            Some(flags::compared(flag, value).to_owned())
         })?;
 
         Some(Finding::new(
