@@ -4,12 +4,12 @@
 manager() { [ -d /run/systemd/system ]; }
 
 # A balancer of a release without a state file has its drained servers only in memory.
+# When the unit starts, systemd gives its StateDirectory to the service's user.
 save_server_state() {
     [ ! -e /var/lib/tocsin-lb ] || return 0
     servers=$(tocsin lb --config.file=/etc/tocsin/lb.yml state) &&
         mkdir -m 750 /var/lib/tocsin-lb &&
-        printf '%s\n' "$servers" >/var/lib/tocsin-lb/servers.state &&
-        chown tocsin:tocsin /var/lib/tocsin-lb/servers.state /var/lib/tocsin-lb
+        printf '%s\n' "$servers" >/var/lib/tocsin-lb/servers.state
 }
 
 # After an upgrade: what ran runs the new program, unless that would end it. To reload, a unit has its files checked first.
