@@ -275,7 +275,7 @@ async fn upload(pipe: &Wire, head: &[u8], mut body: RecvStream, chunked: bool) -
         if chunked {
             push_chunk_size(&mut size, piece.len());
         }
-        taken = pipe.send(&size, &[&piece, end]).await.is_ok();
+        taken = pipe.send(&size, &[&piece[..], end]).await.is_ok();
     }
     if chunked && taken {
         let _ = pipe.send::<&[u8]>(b"0\r\n\r\n", &[]).await;
