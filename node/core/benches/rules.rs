@@ -17,7 +17,7 @@ use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::nflog::Entry;
-use tocsin_core::notification::{GroupState, MemberState, Policy};
+use tocsin_core::notification::{GroupState, MemberState, Policy, Status};
 use tocsin_core::route::{GroupBy, RouteSpec, Routes};
 use tocsin_core::silence::{Silence, Silencer};
 
@@ -93,7 +93,7 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
         resolved: Vec::new(),
         data: Default::default(),
     };
-    let member = |hash: &u64| MemberState { hash: *hash, resolved_at: None, mute: None };
+    let member = |hash: &u64| MemberState { hash: *hash, status: Status::Firing, mute: None };
     let members: Vec<_> = hashes.iter().map(member).collect();
     let policy = Policy {
         is_fallback: false,
@@ -108,7 +108,7 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
     };
     let mut ledger = Ledger::default();
     ledger.import(entry, 2);
-    let group = GroupState { members: &members, tick: now, now, is_waiting: false };
+    let group = GroupState { members: &members, tick: now, now, is_resumed: false };
     report("notification: of a group of 50, nothing new", ALERTS, || {
         for _ in alerts {
             black_box(ledger.due(black_box(&group), &policy));

@@ -6,18 +6,19 @@
 
 use std::time::Duration;
 
-use hashbrown::HashSet;
 use jiff::Timestamp;
 
 use crate::alert::Times;
-use crate::nflog::Entry;
-use crate::notified::Notified;
+use crate::notification::Status;
 use crate::time;
 
 /// A node alone that took no post for this long may be cut off from the sources.
 const POSTS_MISSING_AFTER: Duration = Duration::from_secs(2 * 60);
 /// The least time that sources then get to repeat their alerts.
 const GRACE_WITHOUT_POSTS: Duration = Duration::from_secs(3600);
+/// After an outage, an expired alert inhibits for this long, so that its targets are not notified
+/// just because they were resent first.
+const INHIBITION_GRACE: Duration = Duration::from_secs(2 * 60);
 
 /// What a node knows of posts that it may have missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,46 +105,29 @@ pub fn may_be_held(alert: &Times) -> bool {
     !alert.explicit_end && !alert.settled
 }
 
-/// What an integration has heard of the ends of a group's alerts.
-#[derive(Debug)]
-pub struct NotifiedEnds {
-    at: Timestamp,
-    firing: HashSet<u64>,
-    resolved: HashSet<u64>,
-    since: Notified,
+/// Whether the alert fires, has ended, or is held between the two.
+#[must_use]
+pub fn status(alert: &Times, evidence: &Evidence, now: Timestamp) -> Status {
+    if !alert.is_past_end(now) {
+        Status::Firing
+    } else if has_ended(alert, evidence, now) {
+        Status::Resolved(alert.ends_at)
+    } else {
+        Status::Held(alert.ends_at)
+    }
 }
 
-impl NotifiedEnds {
-    /// By the last notification, as the log has it, and by what flushes have found `since`.
-    #[must_use]
-    pub fn new(entry: &Entry, since: Notified) -> Self {
-        let set = |hashes: &[u64]| hashes.iter().copied().collect();
-        Self {
-            at: entry.timestamp,
-            firing: set(&entry.firing),
-            resolved: set(&entry.resolved),
-            since,
-        }
-    }
+/// Whether an alert still inhibits after its own end. A missing peer is no reason for that.
+#[must_use]
+pub fn inhibits_while_held(alert: &Times, evidence: &Evidence, now: Timestamp) -> bool {
+    let Some(outage) = evidence.outage else { return false };
+    let until = outage.grace_until.min(time::add(outage.over_at, INHIBITION_GRACE));
 
-    /// Whether the end of the alert with this hash was notified, or a flush has found it: posts that this node may have missed do not undo it.
-    ///
-    /// Only the first entry after the end lists it. Later ones count if they are from before the outage: those after it may
-    /// be of nodes that do not know the alert yet.
-    #[must_use]
-    pub fn settles(&self, hash: u64, alert: &Times, evidence: &Evidence) -> bool {
-        let is_listed = self.firing.contains(&hash);
-        let is_from_before = evidence.outage.is_some_and(|outage| self.at <= outage.over_at);
-        let is_notified = self.resolved.contains(&hash) || (is_from_before && !is_listed);
-        (is_notified && alert.ends_at <= self.at)
-            || (is_listed && self.since.knows_end(hash, alert))
-    }
+    may_be_held(alert) && outage.may_hide_posts_of(alert) && now < until
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use proptest::prelude::*;
 
     use super::*;
@@ -242,6 +226,16 @@ mod tests {
         let evidence = after_outage(-90, 0, 300);
         let has_ended = |end| has_ended(&expiring(-500, end), &evidence, at(10));
         assert_eq!([-100, -90, -89, -1].map(has_ended), [true, true, false, false]);
+    }
+
+    #[test]
+    fn a_held_alert_inhibits_only_for_two_minutes_after_an_outage() {
+        let inhibits = |evidence, now| inhibits_while_held(&expiring(0, 100), &evidence, at(now));
+
+        assert!(inhibits(after_outage(99, 200, 500), 319));
+        assert!(!inhibits(after_outage(99, 200, 500), 320));
+        assert!(!inhibits(after_outage(99, 200, 210), 210));
+        assert!(!inhibits(split(true, 0), 101));
     }
 
     #[test]
@@ -362,28 +356,6 @@ mod tests {
             let with = Evidence { outage: Some(outage), ..evidence };
             let without = Evidence { outage: None, ..evidence };
             prop_assert_eq!(end(&repeated, &with), end(&repeated, &without));
-        }
-
-        #[test]
-        fn a_notification_settles_only_ends_that_it_knew(
-            alert in alert(),
-            evidence in evidence(),
-            notified_at in moment(),
-            (firing, resolved) in (any::<bool>(), any::<bool>()),
-        ) {
-            let list = |is_listed: bool| if is_listed { vec![7] } else { vec![8] };
-            let entry = Entry {
-                timestamp: notified_at,
-                flush_at: notified_at,
-                firing: list(firing),
-                resolved: list(resolved && !firing),
-                data: BTreeMap::new(),
-            };
-            let is_settled = NotifiedEnds::new(&entry, Notified::new(Some(&entry), None)).settles(7, &alert, &evidence);
-            prop_assert!(!is_settled || (alert.ends_at <= notified_at && !firing));
-            if resolved && !firing {
-                prop_assert_eq!(is_settled, alert.ends_at <= notified_at);
-            }
         }
     }
 }

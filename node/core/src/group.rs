@@ -1,7 +1,7 @@
 //! Groups of alerts and when each is due: a state machine without clock, timer or task.
 //!
 //! A group holds fingerprints only; the caller reads the alerts when the group is due. A new group has no timer until
-//! [`Groups::arm`] gets the last entry that the notification log has for it.
+//! [`Groups::arm`] gets the last tick that its ledgers know.
 
 mod keys;
 mod members;
@@ -16,12 +16,13 @@ use jiff::Timestamp;
 
 pub use keys::{ByKey, GroupKeys};
 pub use members::{Found, Mark};
-pub use timer::LastNotification;
+pub use timer::Activity;
+pub(crate) use timer::is_same_tick;
 
 use crate::label::{Fingerprint, Labels, Lookup};
 use crate::log_key::{self, LogKey};
 use crate::route::{Route, RouteIndex, Routes};
-use crate::time::Nanos;
+use crate::time::{self, Nanos};
 use members::Members;
 use timer::Timer;
 
@@ -132,7 +133,7 @@ impl Group {
     /// one that runs.
     #[must_use]
     pub fn due(&self) -> Option<Timestamp> {
-        self.timer.waits_until().or(self.timer.due()).map(Nanos::get)
+        self.timer.due().map(Nanos::get)
     }
 
     /// The tick of the last flush, here or by another node.
@@ -141,10 +142,10 @@ impl Group {
         self.timer.last_tick()
     }
 
-    /// Whether the last flush found nothing that fires and is not muted.
+    /// Whether the last flush found muted or held alerts, and no active one.
     #[must_use]
     pub fn is_quiet(&self) -> bool {
-        self.timer.is_quiet
+        self.timer.activity == Activity::Quiet
     }
 
     /// Whether a flush runs.
@@ -152,6 +153,17 @@ impl Group {
     pub fn is_flushing(&self) -> bool {
         self.timer.is_flushing()
     }
+}
+
+/// Why a group is flushed. Only a tick is a full flush; otherwise deliveries resume from the ledgers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// The group's timer.
+    Tick,
+    /// A reload, or a start that has found no running peer.
+    Load,
+    /// A start beside peers that have kept the group's pace.
+    Join,
 }
 
 /// A flush that is to begin.
@@ -163,6 +175,8 @@ pub struct Due {
     pub route: RouteIndex,
     /// See [`Batch::tick`].
     pub tick: Timestamp,
+    /// Why.
+    pub occasion: Occasion,
 }
 
 /// A group as it was when its flush began.
@@ -178,8 +192,8 @@ pub struct Batch {
     pub labels: GroupLabels,
     /// The moment this flush stands for: the due time, not the time the timer ran.
     pub tick: Timestamp,
-    /// A restarted `group_wait` has not ended yet.
-    pub is_waiting: bool,
+    /// Why it is flushed.
+    pub occasion: Occasion,
     /// 1 for the first flush of the group.
     pub number: u64,
     /// In the order of their fingerprints.
@@ -204,6 +218,8 @@ pub struct Groups {
     unarmed: BTreeMap<GroupId, Member>,
     /// The timers from before a reload, by key and receiver.
     former: HashMap<(Arc<str>, Box<str>), Timer>,
+    /// For each alert that a reload has moved, the keys of the groups that it has left.
+    left: HashMap<Fingerprint, Vec<Arc<str>>>,
     last_id: u64,
 }
 
@@ -220,6 +236,7 @@ impl Groups {
             due: BTreeSet::new(),
             unarmed: BTreeMap::new(),
             former: HashMap::new(),
+            left: HashMap::new(),
             last_id: 0,
         }
     }
@@ -272,36 +289,44 @@ impl Groups {
         }
     }
 
-    /// Keeps an alert in a group to which it no longer belongs: that of `key`, of which `receiver` has been notified. `route` is one of the receiver's.
-    /// Answers whether the group did not hold the alert.
-    pub fn adopt(&mut self, key: &LogKey<'_>, route: RouteIndex, member: Member) -> bool {
-        let found = self.with_receiver(key.group_key, key.receiver);
-        let id = found.unwrap_or_else(|| {
-            self.add(
-                route,
-                key.group_key,
-                GroupLabels::Copied(Arc::new(key.labels.clone())),
-                &member,
-            )
-        });
-        let Some(group) = self.groups.get_mut(&id) else { return false };
-        if found.is_some() && !group.members.insert(member.fingerprint) {
-            return false;
+    /// Keeps an alert in the group of `key`, whose receiver was notified of the alert, although its
+    /// routes lead elsewhere now. Returns how many groups have taken the alert.
+    pub fn adopt(&mut self, key: &LogKey<'_>, member: Member) -> usize {
+        let alert = member.fingerprint;
+        if self.twins(key.group_key, key.receiver).any(|group| group.holds(alert)) {
+            return 0;
         }
-        if let Some(mark) = group.members.get_mut(member.fingerprint) {
-            mark.is_moved = true;
+
+        let routes = self.routes.of_group(key.group_key, key.receiver);
+        for route in &routes {
+            let found = self.with_key(key.group_key).find(|group| group.route == *route);
+            let id = found.map(|group| group.id).unwrap_or_else(|| {
+                let labels = GroupLabels::Copied(Arc::new(key.labels.clone()));
+                self.add(*route, key.group_key, labels, &member)
+            });
+
+            let Some(group) = self.groups.get_mut(&id) else { continue };
+            group.members.insert(alert);
+            if let Some(mark) = group.members.get_mut(alert) {
+                mark.is_moved = true;
+            }
+            self.left.entry(alert).or_default().push(Arc::clone(&group.key));
+            self.joined(id, member);
         }
-        self.joined(id, member);
-        true
+        routes.len()
     }
 
-    /// The group with this key whose route names the receiver.
+    /// The keys of the groups from which reloads have moved the alert.
     #[must_use]
-    pub fn with_receiver(&self, key: &str, receiver: &str) -> Option<GroupId> {
-        let is_of = |group: &&Group| {
+    pub fn left_by(&self, alert: Fingerprint) -> &[Arc<str>] {
+        self.left.get(&alert).map_or(&[], Vec::as_slice)
+    }
+
+    /// The groups with this key and receiver, in no order. They share their ledgers.
+    pub fn twins(&self, key: &str, receiver: &str) -> impl Iterator<Item = &Group> {
+        self.with_key(key).filter(move |group| {
             self.routes.get(group.route).is_some_and(|route| *route.receiver == *receiver)
-        };
-        self.with_key(key).filter(is_of).map(|group| group.id).min()
+        })
     }
 
     /// Whether the alert's group in this route holds it.
@@ -356,23 +381,49 @@ impl Groups {
         self.unarmed.keys().filter_map(|id| self.get(*id))
     }
 
-    /// Starts the timer of a new group; `last` is `None` for one that was never notified. A group armed before keeps its timer.
-    pub fn arm(&mut self, id: GroupId, last: Option<LastNotification>, now: Timestamp) {
-        let Some(first) = self.unarmed.remove(&id) else { return };
-        let former = self.get(id).and_then(|group| {
-            let receiver = self.routes.get(group.route)?.receiver.clone();
-            self.former.get(&(group.key.clone(), receiver)).copied()
+    /// Starts the timer of an unarmed group. `last_tick` is `None` if no ledger needs a member.
+    /// Returns a flush that resumes the group's deliveries, unless a regular flush is due anyway.
+    pub fn arm(
+        &mut self,
+        id: GroupId,
+        last_tick: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Option<Due> {
+        let first = self.unarmed.remove(&id)?;
+        let group = self.get(id)?;
+        let route = Arc::clone(self.routes.get(group.route)?);
+        let former = self.former.get(&(group.key.clone(), route.receiver.clone())).copied();
+        let last_tick = last_tick.map(|tick| tick.min(now));
+
+        self.retime(id, |timer, route| match (former, last_tick) {
+            (Some(former), _) => timer.inherit(&former, route, now),
+            (None, Some(tick)) => timer.continue_from(tick, route, now),
+            (None, None) => timer.start(&first, route, now),
         });
-        self.retime(id, |timer, route| timer.arm(&first, former.as_ref(), last, route, now));
+
+        let group = self.groups.get_mut(&id).filter(|group| group.due() > Some(now))?;
+        let next = time::next_step(group.last_tick().or(last_tick)?, route.group_interval, now);
+        group.timer.flushes += 1;
+        let tick = time::sub(next, route.group_interval);
+        Some(Due { id, route: group.route, tick, occasion: Occasion::Load })
     }
 
-    /// Another node has notified this receiver of the groups with this key: those whose last tick
-    /// is older flush for `flush_at`, the earlier of the log entry's tick and the local time of its
-    /// merge.
-    pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp) {
+    /// An alert fires in the group. If only debts have kept the group, it waits as a new group.
+    pub fn revive(&mut self, id: GroupId, member: &Member, now: Timestamp) {
+        self.retime(id, |timer, route| {
+            if timer.activity == Activity::Ended && !timer.is_flushing() {
+                timer.start(member, route, now);
+            }
+        });
+    }
+
+    /// Another node has flushed the groups with this key and receiver. Those whose last tick is
+    /// older flush for `flush_at` too.
+    pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp, now: Timestamp) {
         for id in Vec::from_iter(self.with_key(key).map(|group| group.id)) {
             self.retime(id, |timer, route| {
-                if *route.receiver == *receiver {
+                // A tick beyond the next flush comes from a wrong clock.
+                if *route.receiver == *receiver && flush_at < time::add(now, route.group_interval) {
                     timer.rearm(flush_at, route.group_interval);
                 }
             });
@@ -393,15 +444,14 @@ impl Groups {
         }
     }
 
-    /// Notes whether the last flush found nothing that fires and is not muted: such a group waits as a new one once that changes.
-    pub fn rest(&mut self, id: GroupId, is_quiet: bool) {
-        self.retime(id, |timer, _| timer.rest(is_quiet));
+    /// Notes what a flush has found.
+    pub fn set_activity(&mut self, id: GroupId, activity: Activity) {
+        self.retime(id, |timer, _| timer.activity = activity);
     }
 
-    /// Nothing mutes an alert of a quiet group any more, or not from `at` on: the group is due `group_wait` later, but not before `earliest`.
-    pub fn wake(&mut self, id: GroupId, at: Timestamp, earliest: Timestamp) {
-        let due = |route: &Route| Nanos::after(at, route.timer_wait()).max(earliest.into());
-        self.retime(id, |timer, route| timer.wake(due(route), route));
+    /// An alert of a quiet group is active from `at` on: the group is due `group_wait` later.
+    pub fn wake(&mut self, id: GroupId, at: Timestamp) {
+        self.retime(id, |timer, route| timer.wake(Nanos::after(at, route.timer_wait())));
     }
 
     /// After the clock was set back: makes groups due now that would wait for longer than their route allows.
@@ -427,7 +477,12 @@ impl Groups {
             let Some(group) = self.groups.get_mut(&id) else { continue };
             let Some(route) = self.routes.get(group.route) else { continue };
             if group.timer.begin(route.group_interval, now) {
-                taken.push(Due { id, route: group.route, tick: tick.get() });
+                taken.push(Due {
+                    id,
+                    route: group.route,
+                    tick: tick.get(),
+                    occasion: Occasion::Tick,
+                });
             }
             self.due.extend(group.timer.due().map(|due| (due, id)));
         }
@@ -436,7 +491,7 @@ impl Groups {
 
     /// The group of a flush as it is now, unless it is gone.
     #[must_use]
-    pub fn batch(&self, Due { id, tick, .. }: Due) -> Option<Batch> {
+    pub fn batch(&self, Due { id, tick, occasion, .. }: Due) -> Option<Batch> {
         let group = self.get(id)?;
         let moved = group.members.iter().filter(|(_, mark)| mark.is_moved);
         Some(Batch {
@@ -445,7 +500,7 @@ impl Groups {
             key: group.key.clone(),
             labels: group.labels.clone(),
             tick,
-            is_waiting: group.timer.waits_until().is_some(),
+            occasion,
             number: group.timer.flushes.into(),
             members: group.members().collect(),
             moved: moved.map(|(alert, _)| alert).collect(),
@@ -483,8 +538,11 @@ impl Groups {
         let labels = route.map(|route| route.group_labels(labels)).unwrap_or_default();
         let key = route.map(|route| route.group_key(&labels)).unwrap_or_default();
         let receiver = route.map_or("", |route| &route.receiver);
-        let adopting = self.with_receiver(&key, receiver).filter(|id| !self.has_route(*id));
-        if let Some((id, group)) = adopting.and_then(|id| Some((id, self.groups.get_mut(&id)?))) {
+        let adopting = self.twins(&key, receiver).filter(|group| !self.has_route(group.id));
+        let adopting = adopting.map(|group| (group.route != index, group.id)).min();
+        if let Some((id, group)) =
+            adopting.and_then(|(_, id)| Some((id, self.groups.get_mut(&id)?)))
+        {
             group.route = index;
             group.members.insert(member.fingerprint);
             self.by_labels.insert((index, fingerprint), id);
@@ -575,8 +633,8 @@ mod tests {
         text.split(',').filter_map(|pair| pair.split_once('=')).collect()
     }
 
-    fn notified(flush_at: i64) -> Option<LastNotification> {
-        Some(LastNotification { flush_at: at(flush_at), flush_now: false })
+    fn notified(flush_at: i64) -> Option<Timestamp> {
+        Some(at(flush_at))
     }
 
     const ROOT: RouteIndex = RouteIndex(2);
@@ -607,13 +665,13 @@ mod tests {
             &mut self,
             alert: &str,
             (starts_at, received_at): (i64, i64),
-            last: Option<LastNotification>,
+            last: Option<Timestamp>,
             now: i64,
-        ) {
+        ) -> Option<Timestamp> {
             let Inserted::Made(id) = self.insert(alert, starts_at, received_at) else {
                 panic!("not made")
             };
-            self.0.arm(id, last, at(now));
+            self.0.arm(id, last, at(now)).map(|resumed| resumed.tick)
         }
 
         #[track_caller]
@@ -734,11 +792,9 @@ mod tests {
     }
 
     #[test]
-    fn overdue_notification_is_sent_at_once_after_a_start() {
+    fn deliveries_resume_after_a_start_for_the_last_tick() {
         let mut world = World::new();
-        let due = LastNotification { flush_now: true, ..notified(1000).unwrap() };
-        world.load("g=1", (0, 0), Some(due), 2000);
-        assert_eq!(world.take(2000).tick, at(1900));
+        assert_eq!(world.load("g=1", (0, 0), notified(1000), 2000), Some(at(1900)));
         world.due(2200);
     }
 
@@ -747,20 +803,20 @@ mod tests {
         let lag = Duration::from_millis(300);
         let mut world = World::new();
         world.post("g=1", 100);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(128));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(128), at(128));
         let batch = world.take(129);
         assert_eq!(batch.tick, at(128));
         world.finish(&batch, &[]);
         world.due(428);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(120));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(120), at(120));
         world.due(428);
         let batch = world.take(428);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428), at(428));
         world.due(728);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428) + lag);
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428) + lag, at(428) + lag);
         assert_eq!(world.0.next_due(), Some(at(728) + lag));
         assert!(!world.finish(&batch, &[]));
-        world.0.rearm("other", "default", at(999));
+        world.0.rearm("other", "default", at(999), at(999));
         assert_eq!(world.0.next_due(), Some(at(728) + lag));
     }
 
@@ -768,7 +824,7 @@ mod tests {
     fn entry_of_an_earlier_life_moves_nothing() {
         let mut world = World::new();
         world.post("g=1", 100);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(99));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(99), at(99));
         world.due(130);
     }
 
@@ -820,7 +876,7 @@ mod tests {
         assert_eq!(groups.len(), 2);
         let key = groups.iter().next().unwrap().key.clone();
         assert_eq!(groups.with_key(&key).count(), 2);
-        groups.rearm(&key, "two", at(10));
+        groups.rearm(&key, "two", at(10), at(10));
         assert_eq!(groups.take_due(at(10)).len(), 1);
         assert_eq!(
             groups.take_due(at(30)).len(),
@@ -838,35 +894,54 @@ mod tests {
     }
 
     #[test]
-    fn reload_flushes_notified_groups_at_once_and_keeps_other_timers() {
+    fn a_reload_keeps_the_timers_and_resumes_the_groups_that_have_ticked() {
         let mut world = World::new();
-        world.post("g=notified", 100);
-        world.take(130);
+        world.post("g=flushed", 100);
+        let batch = world.take(130);
+        world.finish(&batch, &[]);
         world.post("g=waiting", 220);
+
         let mut after = World(world.0.reloaded(routes()));
-        after.load("g=waiting", (220, 220), None, 240);
+        assert_eq!(after.load("g=flushed", (100, 100), None, 240), Some(at(130)));
+        after.due(430);
+        assert_eq!(after.load("g=waiting", (220, 220), None, 240), None);
         after.due(250);
-        after.load("g=notified", (100, 100), notified(130), 240);
-        after.due(130);
+
         after.0.settle();
         after.load("g=new", (100, 239), None, 240);
-        let batches = after.take_all(240);
-        assert_eq!(
-            batches.iter().map(|batch| (&*batch.key, batch.tick)).collect::<Vec<_>>(),
-            [(r#"{}:{g="notified"}"#, at(130)), (r#"{}:{g="new"}"#, at(240)),]
-        );
-        assert!(batches.iter().all(|batch| world.0.get(batch.id).is_none()));
+        let new = after.take(240);
+        assert_eq!((&*new.key, new.tick), (r#"{}:{g="new"}"#, at(240)));
+        assert!(world.0.get(new.id).is_none());
     }
 
     #[test]
-    fn reload_flushes_at_once_what_may_not_have_been_notified() {
+    fn a_flush_that_was_queued_at_a_reload_still_runs() {
+        let mut world = World::new();
+        world.post("g=1", 100);
+        world.take(130);
+
+        let mut after = World(world.0.reloaded(routes()));
+        assert_eq!(after.load("g=1", (100, 100), None, 140), None);
+        after.due(130);
+    }
+
+    #[test]
+    fn a_group_that_only_debts_have_kept_waits_as_a_new_group() {
         let mut world = World::new();
         world.post("g=1", 100);
         let batch = world.take(130);
         world.finish(&batch, &[]);
-        let mut after = World(world.0.reloaded(routes()));
-        after.load("g=1", (100, 100), None, 140);
-        after.due(130);
+        world.0.set_activity(batch.id, Activity::Ended);
+
+        for second in [420, 440] {
+            let member = Member {
+                fingerprint: Fingerprint(1),
+                starts_at: at(second),
+                received_at: at(second),
+            };
+            world.0.revive(batch.id, &member, at(second));
+            world.due(450);
+        }
     }
 
     #[test]
@@ -900,7 +975,7 @@ mod tests {
                     2 => flying.extend(world.take_all(now)),
                     3 => {
                         let key = format!(r#"{{}}:{{g="{group}"}}"#);
-                        world.0.rearm(&key, "default", at(now - forward / 2));
+                        world.0.rearm(&key, "default", at(now - forward / 2), at(now - forward / 2));
                     }
                     4 => world.0 = world.0.reloaded(routes()),
                     _ => if let Some(batch) = flying.pop() {
@@ -946,8 +1021,8 @@ mod tests {
         let fingerprint = labels.fingerprint();
         let member = Member { fingerprint, starts_at: at(0), received_at: at(0) };
         let key = LogKey::read(r#"{}:{g="a"}:default/webhook/0"#).unwrap();
-        assert!(world.0.adopt(&key, ROOT, member));
-        assert!(!world.0.adopt(&key, ROOT, member));
+        assert_eq!(world.0.adopt(&key, member), 1);
+        assert_eq!(world.0.adopt(&key, member), 0);
         let id = world.0.unarmed().next().unwrap().id;
         world.0.arm(id, notified(0), at(10));
         let Inserted::Joined(joined) = world.insert("g=a,h=2", 20, 20) else {

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn held_source_goes_on_inhibiting() {
+    fn a_held_source_inhibits_after_an_outage_but_not_for_a_missing_peer() {
         let mut inhibitor = Inhibitor::new(vec![rule("a=~.", "b=1", &[])]);
         let (expired, resolved) = (labels("a=1"), labels("a=2"));
         inhibitor.update(expired.fingerprint(), &expired, &times(10, false));
@@ -314,8 +314,7 @@ mod tests {
             Evidence { split: true, grace, ..Evidence::COMPLETE }
         };
         assert_eq!(by(Evidence::COMPLETE), None);
-        assert_eq!(by(split(91)), Some(expired.fingerprint()));
-        assert_eq!(by(split(90)), None);
+        assert_eq!(by(split(300)), None);
         let after_outage = |over_at| {
             let outage = Outage { began_at: at(0), over_at: at(over_at), grace_until: at(101) };
             Evidence { outage: Some(outage), ..Evidence::COMPLETE }
@@ -329,7 +328,7 @@ mod tests {
         assert_eq!(by, Some(expired.fingerprint()));
         inhibitor.remove(posted_since.fingerprint());
         inhibitor.settle(expired.fingerprint());
-        assert_eq!(inhibitor.inhibited_by(&labels("b=1"), at(100), &split(91)), None);
+        assert_eq!(inhibitor.inhibited_by(&labels("b=1"), at(100), &after_outage(1)), None);
     }
 
     fn alert() -> impl Strategy<Value = String> {
@@ -391,7 +390,7 @@ mod tests {
                 let two_sided = rule.source.matches(&target);
                 all.iter()
                     .filter(|_| rule.target.matches(&target))
-                    .filter(|(_, (source, times))| !crate::ends::has_ended(times, &evidence, at(20)) && rule.source.matches(source))
+                    .filter(|(_, (source, times))| (at(20) < times.ends_at || crate::ends::inhibits_while_held(times, &evidence, at(20))) && rule.source.matches(source))
                     .filter(|(_, (source, _))| rule.equal.iter().all(|name| source.get(name) == target.get(name)))
                     .filter(|(_, (source, _))| !(two_sided && rule.target.matches(source)))
                     .max_by_key(|(fingerprint, (_, times))| (times.ends_at, std::cmp::Reverse(**fingerprint)))

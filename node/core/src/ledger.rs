@@ -1,13 +1,15 @@
 //! What one integration has been told about one group, and what it is still owed.
 //!
 //! A pure state machine whose versions merge without loss; see docs/design/delivery.md. This file has
-//! the state and its merge, `flush` what a flush records, `due` the next message, and `attempt` the
-//! effect of sending it. Alerts are named by their hashes in the notification log.
+//! the state and its merge, `flush` what a flush records, `incident` what the receiver holds, `due` the
+//! next message, and `attempt` the effect of sending it. Alerts are named by their hashes in the
+//! notification log.
 
 mod attempt;
 mod due;
 mod fallback;
 mod flush;
+mod incident;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +25,9 @@ use crate::nflog::{DataValue, Reason};
 /// A reading of the cluster's hybrid clock: milliseconds above 16 bits of counter. A new moment is
 /// greater than every moment in the ledger. Zero means never.
 pub type Moment = u64;
+
+/// The bits of a [`Moment`] below its milliseconds.
+const COUNTER_BITS: u32 = 16;
 
 /// The state of one pair of group and integration.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -56,7 +61,8 @@ pub struct Row {
     pub told: Moment,
     /// The last attempt that may have delivered firing.
     pub opened: Moment,
-    /// The value of `opened` that the last resolution covered.
+    /// Attempts up to this moment are superseded: by a resolution, or by the confirmed firing
+    /// message that directly follows this moment.
     pub closed: Moment,
     /// The last change.
     pub touched: Moment,
@@ -99,7 +105,7 @@ pub struct Confirmed {
     pub at: Timestamp,
     /// The flush that it served.
     pub tick: Timestamp,
-    /// More may follow soon: the message was a catch-up, or a `group_wait` held alerts back.
+    /// More may follow soon: the message was a catch-up, or has left out old debts.
     pub is_partial: bool,
     /// What the integration keeps for its next message.
     pub data: BTreeMap<String, DataValue>,
@@ -155,6 +161,29 @@ impl Ledger {
         self.rows.keys().copied().filter(|hash| self.needs(*hash))
     }
 
+    /// The ticks of the last flush that changed the ledger and of the last confirmed message.
+    pub fn ticks(&self) -> impl Iterator<Item = Timestamp> + use<> {
+        self.flushed_at.into_iter().chain(self.sent.as_ref().map(|sent| sent.tick))
+    }
+
+    /// Whether a flush or a message has dealt with the alert since that time.
+    #[must_use]
+    pub fn has_seen(&self, hash: u64, since: Timestamp) -> bool {
+        self.rows.get(&hash).is_some_and(|row| row.touched >= moment_at(since))
+    }
+
+    /// For each alert, when a flush or a message last dealt with it.
+    pub fn last_seen(&self) -> impl Iterator<Item = (u64, Timestamp)> {
+        self.rows.iter().map(|(hash, row)| (*hash, time_of(row.touched)))
+    }
+
+    /// Whether the alert was notified, and has been dealt with as resolved since that time.
+    #[must_use]
+    pub fn has_resolved(&self, hash: u64, since: Timestamp) -> bool {
+        let is_resolved = |row: &Row| row.opened > 0 && row.episode > moment_at(since);
+        !self.needs(hash) && self.rows.get(&hash).is_some_and(is_resolved)
+    }
+
     /// Whether an attempt without an outcome lists the alert as firing.
     fn is_in_flight(&self, hash: u64) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| {
@@ -194,7 +223,7 @@ impl Ledger {
         let order = |sent: &Confirmed| (sent.moment, sent.is_partial, sent.at, sent.tick);
         self.sent = sent.into_iter().chain(self.sent.take()).max_by_key(order);
 
-        let confirmed = self.sent.as_ref().map_or(0, |sent| sent.moment);
+        let confirmed = self.confirmed_at();
         if let Some(attempt) = self.attempt.take_if(|attempt| attempt.moment <= confirmed) {
             self.open(&attempt.firing, attempt.moment);
         }
@@ -257,4 +286,13 @@ impl Row {
         self.closed = self.closed.max(other.closed);
         self.touched = self.touched.max(other.touched);
     }
+}
+
+/// The first moment of a millisecond.
+fn moment_at(at: Timestamp) -> Moment {
+    at.as_millisecond().max(0).cast_unsigned() << COUNTER_BITS
+}
+
+fn time_of(moment: Moment) -> Timestamp {
+    Timestamp::from_millisecond((moment >> COUNTER_BITS).cast_signed()).unwrap_or(Timestamp::MAX)
 }

@@ -15,8 +15,8 @@ pub struct GroupState<'a> {
     pub tick: Timestamp,
     /// The moment.
     pub now: Timestamp,
-    /// A restarted `group_wait` is running: no new firing becomes due.
-    pub is_waiting: bool,
+    /// Deliveries are resuming after a reload or a start, and no flush has run since.
+    pub is_resumed: bool,
 }
 
 impl GroupState<'_> {
@@ -31,23 +31,49 @@ impl GroupState<'_> {
 pub struct MemberState {
     /// Its hash in the notification log.
     pub hash: u64,
-    /// `None` while it fires.
-    pub resolved_at: Option<Timestamp>,
+    /// Whether it fires.
+    pub status: Status,
     /// What mutes it now.
     pub mute: Option<MuteCause>,
 }
 
+/// Whether an alert fires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// Its `endsAt` is still ahead.
+    Firing,
+    /// It has expired at that time, but a resend may have been missed. It causes no message.
+    Held(Timestamp),
+    /// It has ended at that time.
+    Resolved(Timestamp),
+}
+
 impl MemberState {
+    /// Whether it has resolved, even if it is acknowledged.
+    #[must_use]
+    pub fn is_resolved(&self) -> bool {
+        matches!(self.status, Status::Resolved(_))
+    }
+
     /// Whether it counts as resolved. An acknowledged alert does not.
     #[must_use]
     pub fn has_ended(&self) -> bool {
-        self.resolved_at.is_some() && self.mute != Some(MuteCause::Acknowledged)
+        self.is_resolved() && self.mute != Some(MuteCause::Acknowledged)
     }
 
     /// Whether it fires and is not muted.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.resolved_at.is_none() && self.mute.is_none()
+        self.status == Status::Firing && self.mute.is_none()
+    }
+
+    /// Its `endsAt`, if that has passed.
+    #[must_use]
+    pub fn ends_at(&self) -> Option<Timestamp> {
+        match self.status {
+            Status::Firing => None,
+            Status::Held(at) | Status::Resolved(at) => Some(at),
+        }
     }
 }
 
@@ -100,14 +126,39 @@ pub struct Content {
     pub catch_up: Vec<u64>,
     /// Hashes of its resolved alerts.
     pub resolved: Vec<u64>,
+    /// The narrowest scope that holds its alerts.
+    pub scope: Scope,
+    /// Another message is to follow at once.
+    pub is_partial: bool,
+}
+
+/// Which old debts a message carries beside the live alerts. Each scope includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scope {
+    /// None.
+    Live,
+    /// The resolutions of the alerts of the last confirmed message.
+    Incident,
+    /// All resolutions that need no catch-up first.
+    Resolutions,
+    /// Catch-ups too.
+    Everything,
+}
+
+impl Scope {
+    /// The scope to try after a message of this scope has failed.
+    #[must_use]
+    pub fn narrower(self) -> Option<Self> {
+        match self {
+            Self::Live => None,
+            Self::Incident => Some(Self::Live),
+            Self::Resolutions => Some(Self::Incident),
+            Self::Everything => Some(Self::Resolutions),
+        }
+    }
 }
 
 impl Policy {
-    /// Whether an active alert becomes due just by being in the group.
-    pub(crate) fn takes_new_alerts(&self, group: &GroupState<'_>) -> bool {
-        !group.is_waiting && !self.is_fallback
-    }
-
     /// Whether the alert has ended, and no mute holds back its resolution.
     pub(crate) fn resolves(&self, member: &MemberState) -> bool {
         let passes_mute = match member.mute {
@@ -116,10 +167,5 @@ impl Policy {
             Some(MuteCause::Inhibited | MuteCause::Acknowledged | MuteCause::Moved) => false,
         };
         member.has_ended() && (passes_mute || self.muted_ends_now)
-    }
-
-    /// Whether two ticks, perhaps of different nodes, stand for the same flush.
-    pub(crate) fn is_same_flush(&self, one: Timestamp, other: Timestamp) -> bool {
-        one.duration_since(other).unsigned_abs() < self.group_interval / 2
     }
 }

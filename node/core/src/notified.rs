@@ -2,7 +2,6 @@
 
 use jiff::Timestamp;
 
-use crate::alert::Times;
 use crate::nflog::Entry;
 
 /// What an integration was notified of for a group. All hashes are sorted.
@@ -55,13 +54,6 @@ impl Notified {
             self.unresolved = sorted([self.unresolved, firing].concat());
         }
         self
-    }
-
-    /// Whether a flush since the last notification, which listed the alert as firing, found it
-    /// over.
-    #[must_use]
-    pub fn knows_end(&self, hash: u64, alert: &Times) -> bool {
-        !has(&self.firing, hash) && Some(alert.ends_at) <= self.flushed_at
     }
 }
 

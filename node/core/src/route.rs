@@ -4,9 +4,12 @@ use std::fmt::Write as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use crate::label::{Fingerprint, Hasher, Labels, Lookup};
 use crate::matcher::{MatchOp, Matcher, Matchers};
 use crate::matcher_set::{Conditions, Evaluation, MatcherSet};
+use crate::time;
 
 /// A route as it is written; what is `None` comes from the parent, on the root from upstream's defaults.
 #[derive(Debug, Clone, Default)]
@@ -120,6 +123,22 @@ impl Route {
     #[must_use]
     pub fn timer_wait(&self) -> Duration {
         if self.is_escalation() { Duration::ZERO } else { self.group_wait }
+    }
+
+    /// When a new group is first due. As in Alertmanager, an alert that has fired for longer than
+    /// the wait when it is received makes its group due at once.
+    #[must_use]
+    pub fn first_due(&self, starts_at: Timestamp, received_at: Timestamp) -> Timestamp {
+        if time::add(starts_at, self.timer_wait()) < received_at {
+            return received_at;
+        }
+        time::add(received_at, self.timer_wait())
+    }
+
+    /// Whether the key is that of one of this route's groups.
+    #[must_use]
+    pub fn has_group(&self, group_key: &str) -> bool {
+        group_key.strip_prefix(&*self.key).is_some_and(|labels| labels.starts_with(':'))
     }
 
     /// The labels of the alert's group in this route; those the alert lacks are absent.
@@ -258,12 +277,20 @@ impl Routes {
         self.routes.iter().any(|route| route.continues)
     }
 
-    /// The first route of a receiver, also if no alert takes it.
+    /// The routes by which a receiver is notified of a group: the routes with the group's key. If a
+    /// reload has removed those, the group borrows the receiver's route that flushes most often.
     #[must_use]
-    pub fn of_receiver(&self, receiver: &str) -> Option<RouteIndex> {
-        let mut all = self.routes.iter().chain(&self.unreached);
-        let at = all.position(|route| *route.receiver == *receiver)?;
-        Some(RouteIndex(u32::try_from(at).ok()?))
+    pub fn of_group(&self, group_key: &str, receiver: &str) -> Vec<RouteIndex> {
+        let all = (0..).map(RouteIndex).zip(self.routes.iter().chain(&self.unreached));
+        let of_receiver = all.filter(|(_, route)| *route.receiver == *receiver);
+
+        let own = of_receiver.clone().filter(|(_, route)| route.has_group(group_key));
+        let mut found = Vec::from_iter(own.map(|(index, _)| index));
+        if found.is_empty() {
+            let borrowed = of_receiver.min_by_key(|(_, route)| route.group_interval);
+            found.extend(borrowed.map(|(index, _)| index));
+        }
+        found
     }
 
     /// The routes that an alert with these labels takes, each with its own group, in the order of upstream.

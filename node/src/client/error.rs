@@ -113,6 +113,16 @@ impl SendError {
         matches!(self, Self::Unavailable { .. } | Self::Waiting(_))
     }
 
+    /// Whether a message with fewer alerts might succeed. Not so after 401, 403, 429 or 503, or
+    /// without a connection.
+    pub(crate) fn may_depend_on_content(&self) -> bool {
+        match self.reason() {
+            FailureReason::AuthError | FailureReason::RateLimited => false,
+            FailureReason::ServerError => self.is_uncertain() || !self.retry(),
+            _ => self.unreachable().is_none(),
+        }
+    }
+
     /// Label of the metric.
     #[must_use]
     pub fn reason(&self) -> FailureReason {

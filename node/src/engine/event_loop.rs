@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_cluster::{Cluster, TurnChange};
+use tocsin_core::group::Occasion;
 use tocsin_core::time;
 use tokio::sync::{broadcast, mpsc};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -17,7 +18,7 @@ use super::delivery::{Deliveries, Finished, group_key_of};
 use super::flush::{Flush, report_removed};
 use super::handle::Handle;
 use super::state::config::ActiveConfig;
-use super::state::dispatch::{self, GroupingContext};
+use super::state::dispatch::GroupingContext;
 use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::ListedSilences;
@@ -56,7 +57,7 @@ pub struct Engine {
 enum LoopEvent {
     AlertsChanged,
     SilencesChanged,
-    /// Peers have written ledgers or entries of the notification log.
+    /// Peers have written ledgers.
     PeersWrote,
     Turn(TurnChange),
     /// A group or a delivery.
@@ -177,9 +178,15 @@ impl Engine {
             quotas.bytes.restore_reserve();
         });
         self.shared.learn_when_up();
-        self.shared.tables.log.list_changes();
         self.shared.tables.ledgers.take_changed();
-        self.rebuild();
+        self.shared.import_log();
+        if let Some(since) = self.shared.down_since() {
+            self.shared.owe_missed(since);
+            self.rebuild(Occasion::Load);
+        } else {
+            self.rebuild(Occasion::Join);
+        }
+
         self.shared.dispatch.set_started();
         let groups = self.shared.dispatch.read(|groups| groups.len());
         info!(alerts = self.shared.tables.alerts.len(), groups, "groups made");
@@ -201,11 +208,10 @@ impl Engine {
         }
     }
 
-    fn rebuild(&self) {
+    fn rebuild(&self, occasion: Occasion) {
         self.shared.store_expiries(None);
         let active = self.shared.active.load_full();
-        self.shared.dispatch.rebuild(&self.grouping(&active));
-        self.shared.wake_restored();
+        self.shared.dispatch.rebuild(&self.grouping(&active), occasion);
         report_removed(&self.shared, &active);
     }
 
@@ -213,7 +219,6 @@ impl Engine {
         let shared = &self.shared;
         GroupingContext {
             tables: &shared.tables,
-            options: &shared.options,
             active,
             now: shared.clock.now(),
             evidence: shared.evidence(),
@@ -239,7 +244,6 @@ impl Engine {
             // Groups may be due for long on end: a flush also takes in the changes below.
             () = due => Some(LoopEvent::Due),
             () = self.shared.tables.ledgers.wait_changed() => Some(LoopEvent::PeersWrote),
-            () = self.shared.tables.log.wait_changed() => Some(LoopEvent::PeersWrote),
             () = self.shared.tables.alerts.wait_changed() => Some(LoopEvent::AlertsChanged),
         }
     }
@@ -283,7 +287,7 @@ impl Engine {
             LoopEvent::Reload((active, done)) => {
                 let old = self.shared.activate(active);
                 self.update_listed();
-                self.rebuild();
+                self.rebuild(Occasion::Load);
                 old.stop.cancel();
                 self.deliveries.clear();
                 // The request for the reload may be gone.
@@ -311,29 +315,11 @@ impl Engine {
         }
     }
 
-    /// Peers have notified: the groups here take over their times, and deliveries that wait for them go on.
+    /// Peers have written ledgers: the groups here follow their ticks, and waiting deliveries go on.
     fn follow_peers(&mut self) {
         let active = self.shared.active.load_full();
-        let shared = Arc::clone(&self.shared);
-        let Shared { tables, dispatch, .. } = &*shared;
-        let log = &tables.log;
-        let changed = log.take_changed();
-        let may_settle = !changed.is_empty() && !self.shared.evidence().is_complete();
-        for key in changed {
-            let (group_key, receiver) = (key.group_key(), key.receiver());
-            if let Some(flush_at) = dispatch::notified_at(group_key, receiver, &active, log) {
-                dispatch.rearm(group_key, receiver, flush_at);
-                if may_settle {
-                    // Its other entries have been here before.
-                    self.shared.settle_ends(&dispatch.members_of(group_key, receiver), || {
-                        vec![key.clone()]
-                    });
-                }
-            }
-            self.peer_progressed(group_key);
-        }
-
-        for group_key in tables.ledgers.take_changed() {
+        for group_key in self.shared.tables.ledgers.take_changed() {
+            self.shared.dispatch.follow_ledgers(&group_key, &self.grouping(&active));
             self.peer_progressed(&group_key);
             self.changed_by_peers.insert(group_key);
         }

@@ -1,14 +1,24 @@
-//! The configuration of a scenario, and its `alertmanager.yml`.
+//! The configuration of a scenario, what reloads change in it, and its `alertmanager.yml`.
+
+use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use super::scenario::{Ms, Reload};
+use super::scenario::{MINUTE, Ms};
 
 /// With `Config::inhibits`, an alert of this name inhibits the other alerts of its team.
 pub(super) const INHIBITOR: &str = "HostDown";
 
-/// The receiver that no route names and no reload renames.
+/// The receiver that stands in for all others. No reload renames it.
 pub(super) const FALLBACK: usize = 9;
+
+/// `global.resolve_timeout`.
+pub(super) const RESOLVE_TIMEOUT: Ms = 2 * MINUTE;
+
+/// A chat message: the route and the reason, then a line for each alert.
+const CHAT_TEMPLATE: &str = "{{ routeLabels \"index\" }},{{ .NotificationReason }}\
+    {{ range .Alerts }}\n{{ or .Labels.wider .Labels.instance }},{{ .Status }},\
+    {{ if .Annotations.tocsin_already_resolved }}late{{ end }}{{ end }}";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Config {
@@ -19,9 +29,15 @@ pub(super) struct Config {
     /// `--notify.fallback-after`, if all receivers fall back to [`FALLBACK`].
     pub(super) fallback_after: Option<Ms>,
     pub(super) escalation_receiver: Option<usize>,
+    /// `--notify.max-delay`, if it is not one hour.
+    pub(super) max_delay: Option<Ms>,
+    /// `--data.retention`, if it is not five days.
+    pub(super) retention: Option<Ms>,
+    /// The alert that a first route takes to a receiver without integrations.
+    pub(super) discarded: Option<usize>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Route {
     /// `None` matches every alert.
     pub(super) team: Option<&'static str>,
@@ -32,14 +48,49 @@ pub(super) struct Route {
     pub(super) group_wait: Ms,
     pub(super) group_interval: Ms,
     pub(super) repeat_interval: Ms,
+    /// The route is muted in these whole minutes.
+    pub(super) muted: Option<Range<Ms>>,
+    /// A sibling with the same matchers and receiver is active while the route is muted.
+    pub(super) has_twin: bool,
+    /// The route has one more matcher, which every alert matches.
+    pub(super) is_edited: bool,
 }
 
-/// A webhook integration, and the server behind it.
-#[derive(Clone, Debug)]
+/// An integration, and the server behind it.
+#[derive(Clone, Debug, Default)]
 pub(super) struct Endpoint {
     pub(super) receiver: usize,
+    /// Discord, which keeps no incidents. Otherwise a webhook, which stands for a pager.
+    pub(super) is_chat: bool,
     pub(super) send_resolved: bool,
     pub(super) timeout: Option<Ms>,
+    /// The URL has another token.
+    pub(super) is_rotated: bool,
+    pub(super) is_removed: bool,
+}
+
+/// The nodes load a configuration one after the other, `gap` apart. All changes are relative to the
+/// scenario's own configuration.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reload {
+    pub(super) at: Ms,
+    pub(super) gap: Ms,
+    /// Integrations are in reverse order.
+    pub(super) is_reordered: bool,
+    /// Receivers have other names.
+    pub(super) is_renamed: bool,
+    pub(super) edit: Option<Edit>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Edit {
+    Matchers { route: usize },
+    GroupBy { route: usize },
+    Receiver { route: usize, receiver: usize },
+    HalveIntervals { route: usize },
+    Discard { alert: usize },
+    RotateToken { endpoint: usize },
+    Remove { endpoint: usize },
 }
 
 impl Config {
@@ -50,26 +101,70 @@ impl Config {
 
     pub(super) fn add_fallback(&mut self, after: Ms) {
         self.fallback_after = Some(after);
-        self.endpoints.push(Endpoint { receiver: FALLBACK, send_resolved: true, timeout: None });
+        let endpoint = Endpoint { receiver: FALLBACK, send_resolved: true, ..Endpoint::default() };
+        self.endpoints.push(endpoint);
+    }
+
+    /// The root route's `group_interval`.
+    pub(super) fn longest_interval(&self) -> Ms {
+        self.routes.iter().map(|route| route.group_interval).max().unwrap()
+    }
+
+    pub(super) fn edited(&self, edit: Option<Edit>) -> Self {
+        let mut config = self.clone();
+        match edit {
+            Some(Edit::Matchers { route }) => config.routes[route].is_edited = true,
+            Some(Edit::GroupBy { route }) => config.routes[route].groups_by_name ^= true,
+            Some(Edit::Receiver { route, receiver }) => config.routes[route].receiver = receiver,
+            Some(Edit::HalveIntervals { route }) => {
+                config.routes[route].group_interval /= 2;
+                config.routes[route].repeat_interval /= 2;
+            }
+            Some(Edit::Discard { alert }) => config.discarded = Some(alert),
+            Some(Edit::RotateToken { endpoint }) => config.endpoints[endpoint].is_rotated = true,
+            Some(Edit::Remove { endpoint }) => config.endpoints[endpoint].is_removed = true,
+            None => {}
+        }
+        config
     }
 
     /// The file after a reload, as JSON.
     pub(super) fn file(&self, reload: Reload) -> String {
-        let prefix = if reload.is_renamed { "renamed" } else { "receiver" };
-        let routes = self.routes.iter().enumerate().map(|(index, route)| route.json(index, prefix));
+        let config = self.edited(reload.edit);
+        let name = |receiver: usize| match receiver {
+            FALLBACK => "fallback".to_owned(),
+            _ if reload.is_renamed => format!("renamed{receiver}"),
+            _ => format!("receiver{receiver}"),
+        };
+
+        let mut routes = Vec::new();
+        if let Some(alert) = config.discarded {
+            routes.push(json!({"matchers": [format!("instance={alert}"), "wider=\"\""]}));
+            routes.push(json!({"matchers": [format!("wider={alert}")]}));
+        }
+        let mut intervals = Vec::new();
+        for (index, route) in config.routes.iter().enumerate() {
+            routes.extend(route.json(index, &name(route.receiver)));
+            intervals.extend(route.muted.as_ref().map(|during| time_interval(index, during)));
+        }
 
         let mut receivers = vec![json!({"name": "nobody"})];
-        let endpoints = Vec::from_iter(self.endpoints.iter().enumerate());
+        let endpoints = Vec::from_iter(config.endpoints.iter().enumerate());
         for same in endpoints.chunk_by(|(_, one), (_, next)| one.receiver == next.receiver) {
-            let mut webhooks = Vec::from_iter(same.iter().map(|(index, one)| one.json(*index)));
-            if reload.is_reordered {
-                webhooks.reverse();
-            }
-            let name = match same[0].1.receiver {
-                FALLBACK => "fallback".to_owned(),
-                receiver => format!("{prefix}{receiver}"),
+            let of_kind = |is_chat: bool| {
+                let wanted =
+                    same.iter().filter(|(_, one)| one.is_chat == is_chat && !one.is_removed);
+                let mut all = Vec::from_iter(wanted.map(|(index, one)| one.json(*index)));
+                if reload.is_reordered {
+                    all.reverse();
+                }
+                all
             };
-            receivers.push(json!({"name": name, "webhook_configs": webhooks}));
+            receivers.push(json!({
+                "name": name(same[0].1.receiver),
+                "webhook_configs": of_kind(false),
+                "discord_configs": of_kind(true),
+            }));
         }
 
         let rule = json!({
@@ -78,41 +173,65 @@ impl Config {
             "equal": ["team"],
         });
         let file = json!({
-            "route": {"receiver": "nobody", "routes": Vec::from_iter(routes)},
+            "global": {"resolve_timeout": format!("{RESOLVE_TIMEOUT}ms")},
+            "route": {
+                "receiver": "nobody",
+                "group_interval": format!("{}ms", self.longest_interval()),
+                "routes": routes,
+            },
             "receivers": receivers,
             "inhibit_rules": Vec::from_iter(self.inhibits.then_some(rule)),
+            "time_intervals": intervals,
         });
         format!("{file:#}")
     }
 }
 
+/// Every run starts at 08:00 UTC.
+fn time_interval(route: usize, during: &Range<Ms>) -> Value {
+    let clock = |at: Ms| format!("{:02}:{:02}", 8 + at / MINUTE / 60, at / MINUTE % 60);
+    let times = json!([{"start_time": clock(during.start), "end_time": clock(during.end)}]);
+    json!({"name": format!("pause{route}"), "time_intervals": [{"times": times}]})
+}
+
 impl Route {
-    fn json(&self, index: usize, receiver_prefix: &str) -> Value {
+    /// The route, and its twin if it has one.
+    fn json(&self, index: usize, receiver: &str) -> Vec<Value> {
         // The first matcher matches every alert. It puts the route's index into the group key.
         let mut matchers = vec![format!("route!={index}")];
         matchers.extend(self.team.map(|team| format!("team={team}")));
+        matchers.extend(self.is_edited.then(|| "edited!=1".to_owned()));
 
-        json!({
-            "matchers": matchers,
-            "receiver": format!("{receiver_prefix}{}", self.receiver),
-            "continue": self.continues,
-            "group_by": [if self.groups_by_name { "alertname" } else { "..." }],
-            "group_wait": format!("{}ms", self.group_wait),
-            "group_interval": format!("{}ms", self.group_interval),
-            "repeat_interval": format!("{}ms", self.repeat_interval),
-        })
-    }
+        let route = |intervals_key: &str, continues: bool| {
+            json!({
+                "matchers": matchers,
+                "receiver": receiver,
+                "continue": continues,
+                "labels": {"index": index.to_string()},
+                "group_by": [if self.groups_by_name { "alertname" } else { "..." }],
+                "group_wait": format!("{}ms", self.group_wait),
+                "group_interval": format!("{}ms", self.group_interval),
+                "repeat_interval": format!("{}ms", self.repeat_interval),
+                intervals_key: Vec::from_iter(self.muted.iter().map(|_| format!("pause{index}"))),
+            })
+        };
 
-    /// The index of the route that a group key belongs to.
-    pub(super) fn index_in(group_key: &str) -> Option<usize> {
-        group_key.split_once("route!=\"")?.1.split_once('"')?.0.parse().ok()
+        let mut routes = vec![route("mute_time_intervals", self.continues || self.has_twin)];
+        routes.extend(self.has_twin.then(|| route("active_time_intervals", self.continues)));
+        routes
     }
 }
 
 impl Endpoint {
     fn json(&self, index: usize) -> Value {
+        let url = format!("http://endpoint{index}.test/token{}", u8::from(self.is_rotated));
+        if self.is_chat {
+            let send_resolved = self.send_resolved;
+            return json!({"webhook_url": url, "send_resolved": send_resolved, "message": CHAT_TEMPLATE});
+        }
+
         json!({
-            "url": format!("http://endpoint{index}.test/"),
+            "url": url,
             "send_resolved": self.send_resolved,
             "timeout": format!("{}ms", self.timeout.unwrap_or(0)),
         })

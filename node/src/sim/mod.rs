@@ -6,6 +6,7 @@
 mod check;
 mod config;
 mod generate;
+mod message;
 pub(crate) mod process;
 mod prometheus;
 mod receivers;

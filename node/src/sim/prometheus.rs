@@ -19,11 +19,13 @@ pub(super) struct Outage {
     pub(super) expires: bool,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Default)]
 pub(super) struct Prometheus {
     pub(super) first_evaluation: Ms,
     pub(super) evaluation_interval: Ms,
     pub(super) resend_delay: Ms,
+    /// Prometheus posts nothing in this time, and forgets its alerts.
+    pub(super) down: Range<Ms>,
 }
 
 struct ActiveAlert {
@@ -34,12 +36,17 @@ struct ActiveAlert {
 }
 
 impl Prometheus {
-    pub(super) fn posts(self, outages: &[Outage], until: Ms) -> Vec<Post> {
+    pub(super) fn posts(&self, outages: &[Outage], until: Ms) -> Vec<Post> {
         let mut active = BTreeMap::new();
         let mut posts = Vec::new();
 
         let step = usize::try_from(self.evaluation_interval).unwrap();
         for now in (self.first_evaluation..until).step_by(step) {
+            if self.down.contains(&now) {
+                active.clear();
+                continue;
+            }
+
             evaluate(&mut active, outages, now);
             let alerts = self.take_due(&mut active, now);
             if !alerts.is_empty() {
@@ -50,7 +57,7 @@ impl Prometheus {
     }
 
     fn take_due(
-        self,
+        &self,
         active: &mut BTreeMap<usize, ActiveAlert>,
         now: Ms,
     ) -> Vec<(usize, Range<Ms>)> {

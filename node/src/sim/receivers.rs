@@ -1,4 +1,4 @@
-//! The webhook endpoints of a scenario. They misbehave as its faults say, and record each request.
+//! The endpoints of a scenario. They misbehave as its faults say, and record each request.
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -6,10 +6,10 @@ use std::{fmt, io};
 use bytes::Bytes;
 use http::Response;
 use http::header::RETRY_AFTER;
-use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
-use super::config::{Endpoint, Route};
+use super::config::Endpoint;
+use super::message::{parse_chat, parse_webhook};
 use super::run::Stage;
 use super::scenario::{Behaviour, Fault, FaultKind, Ms, SECOND};
 use super::server;
@@ -72,6 +72,10 @@ impl Receivers {
 
     async fn respond(self: Arc<Self>, endpoint: usize, body: Bytes) -> Response<()> {
         let at = self.stage.now();
+        let config = &self.stage.scenario.config;
+        let is_chat = config.endpoints[endpoint].is_chat;
+        let message = if is_chat { parse_chat(&body, config) } else { parse_webhook(&body) };
+
         let fault = self.faults(endpoint).filter(|(fault, _)| fault.during.contains(&at)).last();
         let behaviour = fault.map(|(_, behaviour)| behaviour);
         let (status, delay) = match behaviour {
@@ -80,10 +84,18 @@ impl Receivers {
             Some(Behaviour::RateLimit(_)) => (429, RESPONSE_TIME),
             Some(Behaviour::Unavailable) => (503, RESPONSE_TIME),
             Some(Behaviour::Reject) => (400, RESPONSE_TIME),
+            Some(Behaviour::ServerError(status)) => (status, RESPONSE_TIME),
+            Some(Behaviour::GatewayTimeout) => (504, RESPONSE_TIME),
+            Some(Behaviour::LimitSize { alerts, status }) if message.alerts().count() > alerts => {
+                (status, RESPONSE_TIME)
+            }
+            Some(Behaviour::RejectResolved { status }) if !message.resolved.is_empty() => {
+                (status, RESPONSE_TIME)
+            }
             _ => (200, RESPONSE_TIME),
         };
 
-        let request = Request { at, node: self.node, endpoint, status, ..parse(&body) };
+        let request = Request { at, node: self.node, endpoint, status, ..message };
         let open = OpenRequest { stage: &self.stage, index: self.stage.trace().requests.len() };
         self.stage.trace().requests.push(request);
         self.stage.sleep_until(at + delay).await;
@@ -113,44 +125,4 @@ impl Drop for OpenRequest<'_> {
     fn drop(&mut self) {
         self.stage.trace().requests[self.index].closed_at = Some(self.stage.now());
     }
-}
-
-#[derive(Deserialize)]
-struct Webhook {
-    #[serde(rename = "groupKey")]
-    group_key: String,
-    alerts: Vec<WebhookAlert>,
-}
-
-#[derive(Deserialize)]
-struct WebhookAlert {
-    status: String,
-    labels: WebhookLabels,
-    annotations: WebhookAnnotations,
-}
-
-#[derive(Deserialize)]
-struct WebhookLabels {
-    instance: String,
-    wider: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct WebhookAnnotations {
-    tocsin_already_resolved: Option<String>,
-}
-
-fn parse(body: &[u8]) -> Request {
-    let webhook: Webhook = serde_json::from_slice(body).unwrap();
-    let route = Route::index_in(&webhook.group_key).unwrap();
-    let mut request = Request { route, ..Request::default() };
-
-    for alert in webhook.alerts {
-        let index = alert.labels.wider.unwrap_or(alert.labels.instance).parse().unwrap();
-        let list =
-            if alert.status == "firing" { &mut request.firing } else { &mut request.resolved };
-        list.push(index);
-        request.catch_up.extend(alert.annotations.tocsin_already_resolved.map(|_| index));
-    }
-    request
 }

@@ -16,9 +16,10 @@ use tocsin_service::sim::{self, Random};
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::config::Reload;
 use super::process::{Host, Process};
 use super::receivers::Receivers;
-use super::scenario::{Exit, Fault, FaultKind, MINUTE, Ms, Reload, Scenario, Target};
+use super::scenario::{Change, Exit, Fault, FaultKind, MINUTE, Ms, Scenario, Target};
 use super::trace::{Call, Exchange, Trace};
 use crate::engine::{ApiVersion, Handle};
 use crate::options::Options;
@@ -86,7 +87,7 @@ impl Stage {
     }
 
     pub(super) fn sleep_until(&self, at: Ms) -> Sleep {
-        tokio::time::sleep_until(self.started + Duration::from_millis(at.unsigned_abs()))
+        tokio::time::sleep_until(self.started + duration(at))
     }
 
     pub(super) fn trace(&self) -> MutexGuard<'_, Trace> {
@@ -95,7 +96,8 @@ impl Stage {
 
     /// Starts and ends the processes of a node.
     async fn operate(self: Arc<Self>, node: usize) {
-        let disk = Disk::new(Duration::from_millis(1 + self.random.lock().unwrap().below(8)));
+        let usual = Duration::from_millis(1 + self.random.lock().unwrap().below(8));
+        let disk = Disk::new(usual + duration(self.scenario.disk_delay));
         self.sleep_until(self.scenario.joins_at(node).unwrap_or(0)).await;
         let mut process = self.start(node, &disk, 0).await;
 
@@ -107,6 +109,11 @@ impl Stage {
                 self.end(node, process, &disk, exit).await;
                 self.sleep_until(during.end).await;
                 process = self.start(node, &disk, clock_error).await;
+            } else if *kind == (FaultKind::FullDisk { node }) {
+                self.sleep_until(during.start).await;
+                disk.set_failed(true);
+                self.sleep_until(during.end).await;
+                disk.set_failed(false);
             }
         }
 
@@ -150,7 +157,13 @@ impl Stage {
         }
         if let Some(after) = self.scenario.config.fallback_after {
             options.notify_fallbacks.push("*=fallback".parse().unwrap());
-            options.notify_fallback_after = Duration::from_millis(after.unsigned_abs());
+            options.notify_fallback_after = duration(after);
+        }
+        if let Some(max_delay) = self.scenario.config.max_delay {
+            options.notify_max_delay = duration(max_delay);
+        }
+        if let Some(retention) = self.scenario.config.retention {
+            options.data_retention = duration(retention);
         }
 
         let process = Process::start(host, options, cluster).await;
@@ -217,11 +230,16 @@ impl Stage {
         let post = &self.scenario.posts[index];
         self.sleep_until(post.at).await;
 
-        let alerts = Vec::from_iter(post.alerts.iter().map(|(alert, times)| AlertInput {
-            labels: self.labels(*alert),
-            starts_at: Some(timestamp(times.start)),
-            ends_at: Some(timestamp(times.end)),
-            ..AlertInput::default()
+        let value = if self.scenario.has_annotations { post.at } else { 0 }.to_string();
+        let alerts = Vec::from_iter(post.alerts.iter().map(|(alert, times)| {
+            let has_times = self.scenario.timeless_alert != Some(*alert);
+            AlertInput {
+                labels: self.labels(*alert),
+                annotations: Labels::new([("value", &*value)]),
+                starts_at: has_times.then(|| timestamp(times.start)),
+                ends_at: has_times.then(|| timestamp(times.end)),
+                ..AlertInput::default()
+            }
         }));
         let send = |node: Handle| async move {
             let posted = node.post_alerts(ApiVersion::V2, alerts).await;
@@ -233,30 +251,54 @@ impl Stage {
 
     async fn silence(self: Arc<Self>, index: usize) {
         let silence = &self.scenario.silences[index];
-        let ends_at = timestamp(silence.during.end);
-        let input = match silence.target {
-            Target::Acknowledge(alert) => {
-                SilenceInput::acknowledgement(&self.labels(alert), "on-call", "", ends_at)
-            }
-            Target::Name(name) => {
-                let matcher =
-                    RawMatcher { name: "alertname".into(), op: MatchOp::Equal, value: name.into() };
-                SilenceInput {
-                    matcher_sets: vec![vec![matcher]],
-                    ends_at: Some(ends_at),
-                    ..SilenceInput::default()
-                }
-            }
-        };
+        let input = self.silence_input(silence.target, silence.during.end);
 
         self.sleep_until(silence.during.start).await;
         let create = |node: Handle| async move { node.set_silence(input).await.ok() };
-        let created = self.call(Call::Silence(index), None, create).await;
+        let Some(created) = self.call(Call::Silence(index), None, create).await else { return };
 
-        if let Some((created, at)) = created.zip(silence.expired_at) {
-            self.sleep_until(at).await;
-            let expire = |node: Handle| async move { node.expire_silence(&created.id).await.ok() };
-            self.call(Call::Expire(index), None, expire).await;
+        match silence.change {
+            Some(Change::Expire(at)) => {
+                self.sleep_until(at).await;
+                let expire =
+                    |node: Handle| async move { node.expire_silence(&created.id).await.ok() };
+                self.call(Call::Change(index), None, expire).await;
+            }
+            Some(Change::Extend { at, until }) => {
+                self.sleep_until(at).await;
+                let input = self.silence_input(silence.target, until);
+                let extend = |node: Handle| async move {
+                    let starts_at = Some(node.silence(&created.id)?.starts_at);
+                    node.set_silence(SilenceInput { id: created.id, starts_at, ..input }).await.ok()
+                };
+                self.call(Call::Change(index), None, extend).await;
+            }
+            None => {}
+        }
+    }
+
+    fn silence_input(&self, target: Target, until: Ms) -> SilenceInput {
+        let ends_at = timestamp(until);
+        let equal = |name: &str, value: &str| RawMatcher {
+            name: name.into(),
+            op: MatchOp::Equal,
+            value: value.into(),
+        };
+
+        let matchers = match target {
+            Target::Acknowledge(alert) => {
+                return SilenceInput::acknowledgement(&self.labels(alert), "on-call", "", ends_at);
+            }
+            Target::Name(name) => vec![equal("alertname", name)],
+            Target::Alert(alert) => {
+                let labels = self.labels(alert);
+                Vec::from(["instance", "wider"].map(|name| equal(name, labels.get(name))))
+            }
+        };
+        SilenceInput {
+            matcher_sets: vec![matchers],
+            ends_at: Some(ends_at),
+            ..SilenceInput::default()
         }
     }
 
@@ -303,4 +345,8 @@ impl Stage {
 
 fn timestamp(at: Ms) -> Timestamp {
     Timestamp::from_millisecond(EPOCH_MS + at).unwrap()
+}
+
+fn duration(length: Ms) -> Duration {
+    Duration::from_millis(length.unsigned_abs())
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::config::Config;
+use super::config::{Config, Reload};
 
 /// Milliseconds: a duration, or the time since the start of the simulation.
 pub(super) type Ms = i64;
@@ -19,9 +19,15 @@ pub(super) struct Scenario {
     pub(super) skews: Vec<Ms>,
     /// The greatest latency of a connection between nodes.
     pub(super) latency: Ms,
+    /// Each sync of a disk takes this much longer than usual.
+    pub(super) disk_delay: Ms,
     pub(super) alerts: Vec<Alert>,
     /// Alert 1 has all labels of alert 0, and one more.
     pub(super) has_wider_alert: bool,
+    /// The alert that is posted without `startsAt` and `endsAt`.
+    pub(super) timeless_alert: Option<usize>,
+    /// Every post changes an annotation.
+    pub(super) has_annotations: bool,
     pub(super) posts: Vec<Post>,
     pub(super) silences: Vec<Silence>,
     pub(super) reloads: Vec<Reload>,
@@ -60,25 +66,21 @@ pub(super) struct Post {
 pub(super) struct Silence {
     pub(super) target: Target,
     pub(super) during: Range<Ms>,
-    /// When somebody expires the silence early.
-    pub(super) expired_at: Option<Ms>,
+    pub(super) change: Option<Change>,
+}
+
+/// What somebody does to a silence at that time.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Change {
+    Expire(Ms),
+    Extend { at: Ms, until: Ms },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     Name(&'static str),
+    Alert(usize),
     Acknowledge(usize),
-}
-
-/// The nodes load a configuration one after the other, `gap` apart.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Reload {
-    pub(super) at: Ms,
-    pub(super) gap: Ms,
-    /// Compared with the first configuration, integrations are in reverse order.
-    pub(super) is_reordered: bool,
-    /// Compared with the first configuration, receivers have other names.
-    pub(super) is_renamed: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -95,6 +97,8 @@ pub(super) enum FaultKind {
     Join { node: usize },
     /// No packet gets from `side` to the other nodes; unless `is_one_way`, none gets back.
     Partition { side: Vec<usize>, is_one_way: bool },
+    /// The node's disk reports errors.
+    FullDisk { node: usize },
     /// An endpoint misbehaves towards all nodes, or towards `only_node`.
     Receiver { endpoint: usize, only_node: Option<usize>, behaviour: Behaviour },
 }
@@ -121,4 +125,17 @@ pub(super) enum Behaviour {
     Unavailable,
     /// 400.
     Reject,
+    /// 500 or 502.
+    ServerError(u16),
+    /// Accepts the message, and responds with 504.
+    GatewayTimeout,
+    /// Responds with the status to messages that list more alerts.
+    LimitSize {
+        alerts: usize,
+        status: u16,
+    },
+    /// Responds with the status to messages that list a resolved alert.
+    RejectResolved {
+        status: u16,
+    },
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::config::Route;
 use super::scenario::Ms;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,7 +19,7 @@ pub(super) struct Trace {
 pub(super) enum Call {
     Post(usize),
     Silence(usize),
-    Expire(usize),
+    Change(usize),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,21 +36,44 @@ pub(super) struct Request {
     pub(super) at: Ms,
     pub(super) node: usize,
     pub(super) endpoint: usize,
-    pub(super) route: usize,
+    pub(super) key: GroupKey,
+    /// The reason is "first notification".
+    pub(super) is_first: bool,
     pub(super) firing: Vec<usize>,
     /// The firing alerts that are marked as already resolved.
     pub(super) catch_up: Vec<usize>,
     pub(super) resolved: Vec<usize>,
-    /// With 200, a person got the message, whether or not the node got the response.
+    /// With 200 or 504, a person got the message, whether or not the node got the response.
     pub(super) status: u16,
     /// When the response was sent or the connection closed.
     pub(super) closed_at: Option<Ms>,
     pub(super) has_response: bool,
 }
 
+/// The parts of a group key other than the values of the group's labels.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct GroupKey {
+    pub(super) route: usize,
+    pub(super) is_edited: bool,
+    pub(super) groups_by_name: bool,
+    pub(super) is_fallback: bool,
+}
+
+impl GroupKey {
+    pub(super) fn new(index: usize, route: &Route) -> Self {
+        let Route { is_edited, groups_by_name, .. } = *route;
+        Self { route: index, is_edited, groups_by_name, is_fallback: false }
+    }
+}
+
 impl Request {
     pub(super) fn is_accepted(&self) -> bool {
-        self.status == 200
+        matches!(self.status, 200 | 504)
+    }
+
+    /// Whether the sender could not tell from the response that the message was not accepted.
+    pub(super) fn may_have_arrived(&self) -> bool {
+        !self.has_response || matches!(self.status, 200 | 500 | 502 | 504)
     }
 
     pub(super) fn alerts(&self) -> impl Iterator<Item = usize> {

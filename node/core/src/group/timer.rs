@@ -8,16 +8,23 @@ use super::Member;
 use crate::route::Route;
 use crate::time::{self, Nanos};
 
-/// A peer's tick that follows this node's by less stands for the same flush.
 const TICKS_DIFFER: Duration = Duration::from_secs(1);
 
-/// What the ledgers of a group say about its present members.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LastNotification {
-    /// The last tick that the ledgers know.
-    pub flush_at: Timestamp,
-    /// A notification is due.
-    pub flush_now: bool,
+/// Whether two ticks, perhaps of different nodes, stand for the same flush.
+pub(crate) fn is_same_tick(one: Timestamp, other: Timestamp, group_interval: Duration) -> bool {
+    one.duration_since(other).unsigned_abs() < TICKS_DIFFER.min(group_interval / 2)
+}
+
+/// What the last flush found in a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Activity {
+    /// Only debts keep the group. Alertmanager would have deleted it, so the next alert starts the
+    /// timer anew.
+    Ended,
+    /// Alerts are muted or held, and none is active. The end of a mute may wake the group.
+    Quiet,
+    /// An alert fires and is not muted, or no flush has run yet.
+    Active,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,10 +47,7 @@ pub(super) struct Timer {
     since: Nanos,
     has_ticked: bool,
     pub(super) flushes: u32,
-    /// The last flush found nothing that fires and is not muted.
-    pub(super) is_quiet: bool,
-    /// The end of a `group_wait` that began after such a flush; else [`Nanos::LAST`].
-    woken: Nanos,
+    pub(super) activity: Activity,
 }
 
 impl Timer {
@@ -53,8 +57,7 @@ impl Timer {
         since: Nanos::LAST,
         has_ticked: false,
         flushes: 0,
-        is_quiet: false,
-        woken: Nanos::LAST,
+        activity: Activity::Active,
     };
 
     pub(super) fn is_armed(&self) -> bool {
@@ -66,38 +69,42 @@ impl Timer {
     }
 
     pub(super) fn due(&self) -> Option<Nanos> {
-        matches!(self.phase, Phase::Waiting | Phase::Flushing).then_some(self.due.min(self.woken))
+        matches!(self.phase, Phase::Waiting | Phase::Flushing).then_some(self.due)
     }
 
     pub(super) fn last_tick(&self) -> Option<Timestamp> {
         self.has_ticked.then(|| self.since.get())
     }
 
-    /// `first`: the member that was received first. `former`: the timer before a reload.
-    pub(super) fn arm(
-        &mut self,
-        first: &Member,
-        former: Option<&Self>,
-        last: Option<LastNotification>,
-        route: &Route,
-        now: Timestamp,
-    ) {
-        let since = last.map_or(first.received_at, |last| last.flush_at.min(now));
-        let next = time::next_step(since, route.group_interval, now);
-
-        // A due time in the past repeats that flush: deliveries resume, and the pace stays.
-        let due = match (last, former) {
-            (_, Some(former)) if former.has_ticked => former.since.get(),
-            (Some(last), _) if last.flush_now => time::sub(next, route.group_interval),
-            (Some(_), _) => next,
-            (None, Some(former)) => former.due.get(),
-            (None, None) => first_due(first, route.timer_wait()).max(now),
+    /// Starts the timer of a new group, whose first member this is.
+    pub(super) fn start(&mut self, first: &Member, route: &Route, now: Timestamp) {
+        *self = Self {
+            phase: Phase::Waiting,
+            due: route.first_due(first.starts_at, first.received_at).max(now).into(),
+            since: first.received_at.into(),
+            flushes: self.flushes,
+            ..Self::UNARMED
         };
+    }
 
-        self.since = since.into();
-        self.has_ticked = last.is_some();
+    /// Continues at the pace of a tick from before the start.
+    pub(super) fn continue_from(&mut self, tick: Timestamp, route: &Route, now: Timestamp) {
         self.phase = Phase::Waiting;
-        self.due = due.into();
+        self.due = time::next_step(tick, route.group_interval, now).into();
+        self.since = tick.into();
+        self.has_ticked = true;
+    }
+
+    /// Continues a timer from before a reload. A shorter `group_interval` applies at once.
+    pub(super) fn inherit(&mut self, former: &Self, route: &Route, now: Timestamp) {
+        *self = Self { phase: Phase::Waiting, flushes: 0, ..*former };
+
+        if former.is_flushing() {
+            // The reload has discarded the queued flush.
+            self.due = former.since;
+        } else if let Some(tick) = former.last_tick() {
+            self.due = self.due.min(time::next_step(tick, route.group_interval, now).into());
+        }
     }
 
     /// Another node has flushed. This node follows at once, unless it has run that flush too.
@@ -106,9 +113,7 @@ impl Timer {
             return;
         }
 
-        let is_same =
-            time::since(flush_at, self.since.get()) < TICKS_DIFFER.min(group_interval / 2);
-        if !self.has_ticked || !is_same {
+        if !self.has_ticked || !is_same_tick(flush_at, self.since.get(), group_interval) {
             self.due = flush_at.into();
         } else if self.due == Nanos::after(self.since.get(), group_interval) {
             self.since = flush_at.into();
@@ -116,17 +121,11 @@ impl Timer {
         }
     }
 
-    /// The end of a restarted `group_wait` that the last flush has not reached.
-    pub(super) fn waits_until(&self) -> Option<Nanos> {
-        (self.woken != Nanos::LAST).then_some(self.woken)
-    }
-
     /// Makes the group due now if it would wait for longer than its route allows.
     pub(super) fn bring_forward(&mut self, route: &Route, now: Timestamp) {
         let interval = if self.has_ticked { route.group_interval } else { Duration::ZERO };
         if Some(Nanos::after(now, route.timer_wait().max(interval))) < self.due() {
             self.due = now.into();
-            self.woken = Nanos::LAST;
         }
     }
 
@@ -138,11 +137,8 @@ impl Timer {
         }
 
         self.phase = Phase::Flushing;
-        self.since = self.due.min(self.woken);
+        self.since = self.due;
         self.has_ticked = true;
-        if self.woken <= now.into() {
-            self.woken = Nanos::LAST;
-        }
         self.due = time::next_step(self.since.get(), group_interval, now).into();
         self.flushes = self.flushes.saturating_add(1);
         true
@@ -154,30 +150,10 @@ impl Timer {
         }
     }
 
-    pub(super) fn rest(&mut self, is_quiet: bool) {
-        self.is_quiet = is_quiet;
-        self.woken = Nanos::LAST;
-    }
-
-    /// Makes a quiet group due then; the earliest of several times counts. Only a `group_wait`
-    /// above the `group_interval` holds new alerts back beyond the next regular flush.
-    pub(super) fn wake(&mut self, due: Nanos, route: &Route) {
-        if !self.is_quiet || self.due().is_none() {
-            return;
-        }
-
-        if route.timer_wait() > route.group_interval {
-            self.woken = self.woken.min(due);
-        } else {
+    /// Makes a quiet group due then, unless its next flush is sooner.
+    pub(super) fn wake(&mut self, due: Nanos) {
+        if self.activity == Activity::Quiet && self.due().is_some() {
             self.due = self.due.min(due);
         }
     }
-}
-
-/// An alert that had been firing for longer than the wait when it came makes its group due at once.
-fn first_due(first: &Member, group_wait: Duration) -> Timestamp {
-    if time::add(first.starts_at, group_wait) < first.received_at {
-        return first.received_at;
-    }
-    time::add(first.received_at, group_wait)
 }

@@ -128,10 +128,9 @@ impl Sources {
         if now < last.0.get() {
             return Some(last.1.0);
         }
-        if evidence.is_complete() {
-            return None;
-        }
-        let fires = |times: &Times| !ends::has_ended(times, evidence, now);
+
+        evidence.outage?;
+        let fires = |times: &Times| ends::inhibits_while_held(times, evidence, now);
         let held = sides.iter().filter_map(|[_, may_be_held]| {
             let sources = latest_first(may_be_held, id);
             let sources = sources.filter_map(|end| Some((end, self.alerts.get(&end.1.0)?.times)));

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::{Confirmed, Failure, Ledger, Moment, Row, Unconfirmed};
+use super::{Confirmed, Failure, Ledger, Moment, Unconfirmed};
 use crate::nflog::Entry;
 use crate::notification::Content;
 use crate::notified::Notified;
@@ -16,17 +16,17 @@ impl Ledger {
         at: Timestamp,
         moment: Moment,
     ) -> Option<Unconfirmed> {
-        for hash in &content.catch_up {
-            self.update(*hash, moment, |row| row.end_episode(moment));
-        }
-        // The resolution also replaces firing that the other side of a partition has sent.
-        for hash in &content.resolved {
+        // If these fire again, that is news, whatever the other side of a partition has sent.
+        for hash in content.catch_up.iter().chain(&content.resolved) {
             self.update(*hash, moment, |row| row.episode = row.episode.max(moment));
         }
 
-        let catch_up = sorted(&content.catch_up);
-        for hash in content.firing.iter().filter(|hash| catch_up.binary_search(hash).is_err()) {
-            self.update(*hash, moment, Row::owe);
+        self.mark_incident(&content.firing, moment);
+        // A live alert that no flush has owed yet is listed too, but a failure makes it no debt.
+        for hash in &content.firing {
+            if !self.rows.contains_key(hash) {
+                self.update(*hash, moment, |row| row.touched = moment);
+            }
         }
 
         let orphan = self.attempt.clone().filter(|attempt| attempt.failure.is_none());
@@ -60,7 +60,10 @@ impl Ledger {
 
         for hash in firing {
             self.update(*hash, moment, |row| {
-                // A debt from after the message stays.
+                // An episode or a debt from after the message stays.
+                if row.episode < moment {
+                    row.owe();
+                }
                 if row.owed < moment {
                     row.told = row.told.max(row.owed);
                 }
@@ -84,13 +87,6 @@ impl Ledger {
         // Otherwise the entry has only overtaken the ledger that its sender wrote with it.
         let is_foreign = self.attempt.as_ref().is_none_or(|attempt| attempt.moment != moment);
         if is_foreign {
-            for hash in &entry.firing {
-                self.update(*hash, moment, |row| {
-                    if row.episode < moment {
-                        row.owe();
-                    }
-                });
-            }
             for hash in &entry.resolved {
                 self.update(*hash, moment, |row| {
                     if row.owed < moment {
@@ -107,7 +103,7 @@ impl Ledger {
     /// Adds what a release without ledgers stored beside the log entry of `moment`.
     pub fn import_notified(&mut self, notified: &Notified, moment: Moment) {
         self.replace_view(&notified.firing, moment);
-        self.open(&notified.unresolved, moment);
+        self.open(&notified.unresolved, moment.saturating_sub(1));
     }
 
     /// A message that lists only these alerts as firing may have replaced what the receiver knew.

@@ -1,91 +1,182 @@
 //! The message that a ledger calls for.
 
-use super::{Failure, Ledger, Row};
+use super::{Failure, Ledger};
+use crate::group::is_same_tick;
 use crate::nflog::Reason;
-use crate::notification::{Content, GroupState, MemberState, Policy};
+use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status};
 use crate::time;
 
 impl Ledger {
     /// The next message: a catch-up if owed alerts have resolved, otherwise the current state.
     #[must_use]
     pub fn due(&self, group: &GroupState<'_>, policy: &Policy) -> Option<Content> {
-        self.message(group, policy, |member| {
-            member.has_ended()
-                && self.owes(member.hash)
-                && policy.drop_cause(member, group.now).is_none()
-        })
+        // The failure may be a peer's, or from before a restart.
+        if self.attempt.as_ref().is_some_and(|last| last.failure == Some(Failure::Unknown)) {
+            return self.due_after_failure(group, policy, Scope::Everything);
+        }
+        self.message(group, policy, Scope::Everything)
     }
 
-    /// The next message after the receiver has refused the catch-up.
+    /// The next message after a failure that old debts may have caused: the live alerts alone if
+    /// they are due, otherwise a message within `limit`.
     #[must_use]
-    pub fn due_without_catch_up(&self, group: &GroupState<'_>, policy: &Policy) -> Option<Content> {
-        self.message(group, policy, |_| false)
-    }
-
-    fn message(
+    pub fn due_after_failure(
         &self,
         group: &GroupState<'_>,
         policy: &Policy,
-        is_catch_up: impl Fn(&MemberState) -> bool,
+        limit: Scope,
     ) -> Option<Content> {
-        let takes_new = policy.takes_new_alerts(group);
-        let is_active =
-            |member: &MemberState| member.is_active() && (takes_new || self.needs(member.hash));
-        let is_open = |member: &MemberState| policy.send_resolved && self.is_open(member.hash);
-        let firing = group.hashes(|member| is_active(member) || is_catch_up(member));
+        self.message(group, policy, Scope::Live).or_else(|| self.message(group, policy, limit))
+    }
 
-        // A message without firing alerts closes the incident of the whole group.
-        let closes_all = group.members.iter().all(|one| !is_open(one) || policy.resolves(one));
-        let may_resolve = closes_all || !firing.is_empty() || !policy.keeps_incidents;
-        let resolved = group.hashes(|member| {
-            may_resolve && is_open(member) && policy.resolves(member) && !is_catch_up(member)
-        });
-
-        let is_news = |hash: &u64| self.owes(*hash) || (takes_new && !self.knows(*hash));
-        let reason = if firing.iter().any(is_news) {
-            if self.is_between_incidents() { Reason::First } else { Reason::NewAlerts }
-        } else if !resolved.is_empty() {
-            if firing.is_empty() && closes_all { Reason::AllResolved } else { Reason::SomeResolved }
-        } else if !firing.is_empty()
-            && firing.iter().all(|hash| self.knows(*hash))
-            && self.is_repeat_due(group, policy)
-        {
-            Reason::Repeat
-        } else {
-            return None;
+    pub(super) fn message(
+        &self,
+        group: &GroupState<'_>,
+        policy: &Policy,
+        limit: Scope,
+    ) -> Option<Content> {
+        let is_catch_up = |member: &MemberState| {
+            limit == Scope::Everything && self.needs_catch_up(member, group, policy)
         };
+        let catch_up = group.hashes(is_catch_up);
+        let firing =
+            group.hashes(|member| self.is_live(member, group, policy) || is_catch_up(member));
 
-        let content = Content { reason, firing, catch_up: group.hashes(is_catch_up), resolved };
+        let is_resolved = |member: &MemberState| {
+            self.owes_resolution(member, policy)
+                && !is_catch_up(member)
+                && self.scope_of_resolution(member, group, policy) <= limit
+        };
+        let waits = firing.is_empty() && self.keeps_incident_open(group, policy, is_resolved);
+        let resolved = if waits { Vec::new() } else { group.hashes(is_resolved) };
+
+        let reason = self.reason(&firing, &resolved, group, policy)?;
         // A fallback gets its alerts between flushes, whenever an attempt has failed.
         let is_urgent =
             reason == Reason::First || (policy.is_fallback && reason == Reason::NewAlerts);
-        (is_urgent || !self.is_served(group, policy)).then_some(content)
-    }
+        if !is_urgent && self.is_served(group, policy) {
+            return None;
+        }
 
-    fn is_between_incidents(&self) -> bool {
-        let may_be_closed = self.attempt.as_ref().is_some_and(|attempt| match attempt.reason {
-            Reason::First => true,
-            Reason::AllResolved => attempt.failure != Some(Failure::NotDelivered),
-            Reason::NewAlerts | Reason::SomeResolved | Reason::Repeat => false,
+        let scope = if !catch_up.is_empty() {
+            Scope::Everything
+        } else if resolved.iter().any(|hash| !self.is_in_incident(*hash)) {
+            Scope::Resolutions
+        } else if !resolved.is_empty() {
+            Scope::Incident
+        } else {
+            Scope::Live
+        };
+        let is_partial = group.members.iter().any(|member| {
+            self.needs_catch_up(member, group, policy)
+                || (self.owes_resolution(member, policy) && !is_resolved(member))
         });
-        may_be_closed || self.sent.is_none() || !self.rows.values().any(Row::is_open)
+        Some(Content { reason, firing, catch_up, resolved, scope, is_partial })
     }
 
-    /// Whether the flush has had its message. The ticks of two nodes for one flush may differ.
+    /// `None` if a message with these alerts is not due.
+    fn reason(
+        &self,
+        firing: &[u64],
+        resolved: &[u64],
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> Option<Reason> {
+        let repeats = |member: &MemberState| member.is_active() && self.knows(member.hash);
+        let is_due = firing.iter().any(|hash| self.owes(*hash))
+            || !resolved.is_empty()
+            || (self.is_repeat_due(group, policy) && group.members.iter().any(repeats));
+
+        is_due.then(|| {
+            if firing.is_empty() {
+                Reason::AllResolved
+            } else if firing.iter().any(|hash| !self.knows(*hash)) {
+                if self.may_lack_incident() { Reason::First } else { Reason::NewAlerts }
+            } else if resolved.is_empty() {
+                Reason::Repeat
+            } else {
+                Reason::SomeResolved
+            }
+        })
+    }
+
+    /// Whether every message lists the alert as ordinary firing.
+    pub(super) fn is_live(
+        &self,
+        member: &MemberState,
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> bool {
+        let hash = member.hash;
+        member.mute.is_none()
+            && match member.status {
+                Status::Firing => !policy.is_fallback || self.needs(hash),
+                Status::Held(_) => self.knows(hash) || self.still_owes(member, group, policy),
+                Status::Resolved(_) => false,
+            }
+    }
+
+    fn needs_catch_up(
+        &self,
+        member: &MemberState,
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> bool {
+        member.has_ended() && self.still_owes(member, group, policy)
+    }
+
+    /// Whether firing is owed, and is not about to be dropped.
+    fn still_owes(&self, member: &MemberState, group: &GroupState<'_>, policy: &Policy) -> bool {
+        self.owes(member.hash) && policy.drop_cause(member, group.now).is_none()
+    }
+
+    fn owes_resolution(&self, member: &MemberState, policy: &Policy) -> bool {
+        policy.send_resolved && policy.resolves(member) && self.is_open(member.hash)
+    }
+
+    fn scope_of_resolution(
+        &self,
+        member: &MemberState,
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> Scope {
+        if self.is_in_incident(member.hash) {
+            Scope::Incident
+        } else if self.needs_catch_up(member, group, policy) {
+            Scope::Everything
+        } else {
+            Scope::Resolutions
+        }
+    }
+
+    /// Whether a closing message has to wait. Alertmanager does not send the resolution of a muted
+    /// alert, so such a resolution alone must not close an incident in which another alert fires.
+    pub(super) fn keeps_incident_open(
+        &self,
+        group: &GroupState<'_>,
+        policy: &Policy,
+        is_resolved: impl Fn(&MemberState) -> bool,
+    ) -> bool {
+        let members = || group.members.iter();
+        policy.keeps_incidents
+            && members().all(|member| member.mute.is_some() || !is_resolved(member))
+            && members().any(|member| !member.has_ended() && self.may_be_in_incident(member.hash))
+    }
+
+    /// Whether the flush has had its message.
     fn is_served(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
-        self.sent
-            .as_ref()
-            .is_some_and(|sent| !sent.is_partial && policy.is_same_flush(sent.tick, group.tick))
+        let last = self.sent.as_ref().filter(|sent| !sent.is_partial && !group.is_resumed);
+        last.is_some_and(|sent| is_same_tick(sent.tick, group.tick, policy.group_interval))
     }
 
     pub(super) fn is_repeat_due(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
         let Some(sent) = &self.sent else { return true };
         if policy.repeat_interval > policy.group_interval {
-            return !group.is_waiting && sent.at < time::sub(group.tick, policy.repeat_interval);
+            return sent.at < time::sub(group.tick, policy.repeat_interval);
         }
 
-        // Every flush repeats, also after the clock was set back.
-        let is_in_future = sent.tick > time::add(group.now, policy.group_interval);
-        (sent.tick < group.tick || is_in_future) && !policy.is_same_flush(sent.tick, group.tick)
+        // Every regular flush repeats, also after the clock was set back.
+        time::add(sent.tick, policy.group_interval / 2) <= group.tick
+            || sent.tick > time::add(group.now, policy.group_interval)
     }
 }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{Ledger, Moment, Row};
 use crate::nflog::Reason;
-use crate::notification::{Content, GroupState, MemberState, Policy};
+use crate::notification::{Content, GroupState, MemberState, Policy, Scope};
 use crate::time;
 
 /// The failed attempts to deliver firing since the last success. Of two, the greater one stands.
@@ -74,7 +74,7 @@ impl Ledger {
     /// The firing alerts of the due message; empty if it only resolves.
     #[must_use]
     pub fn pending_firing(&self, group: &GroupState<'_>, policy: &Policy) -> Vec<u64> {
-        let content = self.due(group, policy);
+        let content = self.message(group, policy, Scope::Everything);
         let content = content.filter(|content| self.notifies_firing(content, group, policy));
         content.map(|content| content.firing).unwrap_or_default()
     }
@@ -129,7 +129,7 @@ impl Ledger {
 
     /// Keeps the later streak, unless a message has been confirmed since.
     pub(super) fn merge_streak(&mut self, other: Option<Streak>) {
-        let confirmed = self.sent.as_ref().map_or(0, |sent| sent.moment);
+        let confirmed = self.confirmed_at();
         self.streak = self.streak.take().max(other).filter(|streak| streak.moment > confirmed);
     }
 }

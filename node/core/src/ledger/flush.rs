@@ -5,15 +5,12 @@ use std::time::Duration;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 
-use super::{Ledger, Moment, Row};
+use super::{Ledger, Moment, Row, moment_at, time_of};
 use crate::notification::{GroupState, MemberState, MuteCause, Policy};
 use crate::time;
 
 /// How long a finished row overrides older copies of itself.
 const FINISHED_KEEP: Duration = Duration::from_secs(2 * 3600);
-
-/// The bits of a [`Moment`] below its milliseconds.
-const COUNTER_BITS: u32 = 16;
 
 /// A notification about one alert that will not be delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,22 +64,19 @@ impl DropCause {
 impl Policy {
     /// Why an owed firing is no longer sent, if that is so.
     pub(super) fn drop_cause(&self, member: &MemberState, now: Timestamp) -> Option<DropCause> {
-        let is_too_old = time::add(member.resolved_at?, self.max_delay) < now;
-        member.mute.map(|_| DropCause::Muted).or(is_too_old.then_some(DropCause::MaxDelay))
+        let is_too_old = member.ends_at().is_some_and(|at| time::add(at, self.max_delay) < now);
+        if member.is_resolved() && member.mute.is_some() {
+            Some(DropCause::Muted)
+        } else {
+            is_too_old.then_some(DropCause::MaxDelay)
+        }
     }
 }
 
 impl Ledger {
-    /// Owes firing for alerts that were active at `tick` and resolved before its flush could run.
-    pub fn owe_missed(&mut self, alerts: &[u64], tick: Timestamp, moment: Moment) {
-        for hash in alerts {
-            self.update(*hash, moment, |row| {
-                // Otherwise an earlier run of this flush, or a peer, has dealt with the alert.
-                if millis(row.episode).cast_signed() < tick.as_millisecond() {
-                    row.owe();
-                }
-            });
-        }
+    /// Owes firing outside a regular flush, unless the receiver knows the alert.
+    pub fn owe(&mut self, hash: u64, moment: Moment) {
+        self.update(hash, moment, Row::owe);
     }
 
     /// Roughly since when an owed firing could have been sent. An alert that has missed the message
@@ -90,7 +84,7 @@ impl Ledger {
     #[must_use]
     pub fn due_since(&self, hash: u64, group_interval: std::time::Duration) -> Option<Timestamp> {
         let row = self.rows.get(&hash).filter(|row| row.is_owed())?;
-        let owed_at = Timestamp::from_millisecond(millis(row.touched).cast_signed()).ok()?;
+        let owed_at = time_of(row.touched);
 
         let next_flush = self.sent.as_ref().map(|sent| time::add(sent.tick, group_interval));
         let due_at = next_flush.map_or(owed_at, |next| next.max(owed_at));
@@ -100,7 +94,7 @@ impl Ledger {
     /// An acknowledgement has ended `at`: what the receiver was told before that is stale.
     pub fn end_acknowledged(&mut self, hash: u64, at: Timestamp, moment: Moment) {
         // Every node computes the same episode, so the alert is owed only once.
-        let ended = at.as_millisecond().max(0).cast_unsigned() << COUNTER_BITS;
+        let ended = moment_at(at);
         self.update(hash, moment, |row| {
             if row.is_known() && row.opened.max(row.episode) < ended {
                 row.end_episode(ended);
@@ -110,11 +104,23 @@ impl Ledger {
 
     /// Records what a flush finds.
     pub fn flush(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
+        if !policy.send_resolved && self.would_close_incident(group, policy) {
+            group.members.iter().for_each(|member| self.forget(member.hash, moment));
+        }
+
+        let confirmed_at = self.confirmed_at();
         for member in group.members {
-            if member.is_active() && policy.takes_new_alerts(group) {
-                self.update(member.hash, moment, Row::owe);
+            // The other side of a partition has sent a later message without the alert.
+            self.update(member.hash, moment, |row| {
+                if row.is_known() && row.opened < confirmed_at {
+                    row.end_episode(confirmed_at);
+                }
+            });
+
+            if member.is_active() && !policy.is_fallback {
+                self.owe(member.hash, moment);
             } else if member.has_ended() || member.mute == Some(MuteCause::Acknowledged) {
-                self.update(member.hash, moment, |row| row.end_episode(moment));
+                self.end_episode(member.hash, moment);
             } else if member.mute == Some(MuteCause::Moved) {
                 self.update(member.hash, moment, |row| row.waive(moment));
             }
@@ -161,7 +167,31 @@ impl Ledger {
         dropped
     }
 
-    /// Closes an incident without a message.
+    /// Whether an unmuted resolution leaves no live alert. As in Alertmanager, the next alert is then
+    /// a first notification even if resolutions are not sent.
+    fn would_close_incident(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
+        let members = || group.members.iter();
+        members().any(|one| one.is_resolved() && one.mute.is_none() && self.is_open(one.hash))
+            && !members().any(|member| self.is_live(member, group, policy))
+    }
+
+    /// Treats the alert as resolved without a message.
+    pub fn forget(&mut self, hash: u64, moment: Moment) {
+        self.end_episode(hash, moment);
+        self.close(hash, moment);
+    }
+
+    /// Also keeps a request under way from making the alert known.
+    fn end_episode(&mut self, hash: u64, moment: Moment) {
+        let attempt = self.attempt.as_ref().filter(|_| self.is_in_flight(hash));
+        let listed_at = attempt.map_or(0, |attempt| attempt.moment);
+
+        self.update(hash, moment, |row| {
+            row.end_episode(moment);
+            row.episode = row.episode.max(listed_at);
+        });
+    }
+
     fn close(&mut self, hash: u64, moment: Moment) {
         if self.is_open(hash) {
             self.update(hash, moment, |row| row.closed = moment);
@@ -177,13 +207,14 @@ impl Ledger {
 
         member.has_ended()
             && self.is_open(member.hash)
-            && member.resolved_at.max(unmuted_at) < Some(time::sub(attempt.at, policy.retention))
+            && member.ends_at().max(unmuted_at) < Some(time::sub(attempt.at, policy.retention))
     }
 
     fn note_withheld(&mut self, group: &GroupState<'_>, policy: &Policy) {
-        let open = || group.members.iter().filter(|member| self.is_open(member.hash));
-        let is_withheld = open().any(|member| member.resolved_at.is_some())
-            && open().any(|member| member.mute.is_some() && !policy.resolves(member));
+        let waits = self.keeps_incident_open(group, policy, MemberState::has_ended);
+        let is_withheld = group.members.iter().any(|member| {
+            member.is_resolved() && self.is_open(member.hash) && (waits || !policy.resolves(member))
+        });
 
         if is_withheld && self.withheld_at < Some(time::sub(group.tick, withheld_step(policy))) {
             self.withheld_at = Some(group.tick);
@@ -194,7 +225,7 @@ impl Ledger {
     fn prune(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
         let mut members = None;
         self.rows.retain(|hash, row| {
-            let age = Duration::from_millis(millis(moment.saturating_sub(row.touched)));
+            let age = time::since(time_of(moment), time_of(row.touched));
             let keep =
                 if row.is_finished() { FINISHED_KEEP } else { policy.retention.max(FINISHED_KEEP) };
             let hashes = || group.members.iter().map(|member| member.hash).collect::<HashSet<_>>();
@@ -206,10 +237,6 @@ impl Ledger {
             stays
         });
     }
-}
-
-fn millis(moment: Moment) -> u64 {
-    moment >> COUNTER_BITS
 }
 
 /// `withheld_at` moves in such steps, so that a long mute causes few writes.

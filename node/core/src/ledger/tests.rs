@@ -1,6 +1,7 @@
 //! What people on call need, held against random lives of groups.
 
 mod debts;
+mod floor;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +10,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::nflog::Entry;
-use crate::notification::{Content, GroupState, MemberState, MuteCause, Policy};
+use crate::notification::{Content, GroupState, MemberState, MuteCause, Policy, Scope, Status};
 use crate::notified::Notified;
 use crate::time;
 
@@ -65,13 +66,13 @@ fn moment(look: usize, step: u64) -> Moment {
 }
 
 fn group(look: usize, members: &[MemberState]) -> GroupState<'_> {
-    GroupState { members, tick: at(look), now: at(look), is_waiting: false }
+    GroupState { members, tick: at(look), now: at(look), is_resumed: false }
 }
 
 fn members(look: usize, states: &Look) -> Vec<MemberState> {
     let member = |(hash, state): (u64, &State)| MemberState {
         hash,
-        resolved_at: (!state.fires).then(|| at(look)),
+        status: if state.fires { Status::Firing } else { Status::Resolved(at(look)) },
         mute: state.mute,
     };
     (0..).zip(states).map(member).collect()
@@ -100,7 +101,7 @@ fn flush(
     let mut messages = Vec::new();
     while let Some(content) = ledger.due(&group, policy) {
         messages.push(content.clone());
-        assert!(messages.len() <= 2, "at most a catch-up and the current state");
+        assert!(messages.len() <= 3, "at most live alerts, a catch-up and the current state");
         let moment = moment(look, messages.len() as u64);
         ledger.begin(&content, "node", group.now, moment);
 
@@ -113,7 +114,7 @@ fn flush(
             );
             break;
         }
-        let is_partial = !content.catch_up.is_empty();
+        let is_partial = content.is_partial;
         let sent = Confirmed {
             moment,
             at: group.now,
@@ -261,7 +262,7 @@ impl Flushed<'_> {
         if state.fires {
             return self.is_outage_known(alert);
         }
-        !policy.send_resolved || policy.keeps_incidents || !self.heard.firing.contains(&hash(alert))
+        !policy.send_resolved || !self.heard.firing.contains(&hash(alert))
     }
 
     fn is_incident_right(&self, policy: &Policy) -> bool {
@@ -318,9 +319,8 @@ proptest! {
             let states = flushed.states;
             for (alert, state) in states.iter().enumerate() {
                 assert!(flushed.is_known(alert, &policy), "what nothing mutes");
-                let pages = policy.send_resolved && policy.keeps_incidents && state.fires;
-                let is_open = !pages || !flushed.is_outage_known(alert) || flushed.heard.is_open;
-                assert!(is_open, "the incident of an alert that fires");
+                let is_active = state.fires && state.mute.is_none();
+                assert!(!is_active || flushed.heard.is_open, "the incident of an active alert");
                 let was_taken = flushed.look.checked_sub(1).is_some_and(|last| is_taken(&life[last][alert]));
                 let is_sent = flushed.content.is_some_and(|one| one.firing.contains(&hash(alert)));
                 let is_withdrawn = was_taken && state.fires && state.mute.is_none();
@@ -418,7 +418,7 @@ fn an_outage_after_one_that_ended_while_muted_is_new() {
 }
 
 #[test]
-fn an_incident_stays_open_while_an_alert_of_its_group_fires_muted() {
+fn a_muted_resolution_closes_no_incident_in_which_another_alert_fires() {
     let life = ["F -s -s -s", "F Fs Fs -s", "- - - -"];
     check(&policy(true, true, false), life, &["F01", ".", ".", "R01"]);
 }
@@ -454,13 +454,14 @@ fn check_reason(before: Option<Pair<'_>>, now: Pair<'_>, send_resolved: bool, ex
     let entry = before.map(|(firing, resolved)| entry(0, firing, resolved));
     let member = |hash: &u64, has_ended: bool| MemberState {
         hash: *hash,
-        resolved_at: has_ended.then(|| at(1)),
+        status: if has_ended { Status::Resolved(at(1)) } else { Status::Firing },
         mute: None,
     };
     let firing = now.0.iter().map(|hash| member(hash, false));
     let members: Vec<_> = firing.chain(now.1.iter().map(|hash| member(hash, true))).collect();
-    let due = imported(entry).due(&group(1, &members), &policy(false, send_resolved, false));
-    let reason = due.map_or("none", |content| content.reason.as_str());
+    let policy = policy(false, send_resolved, false);
+    let (messages, _) = flush(&mut imported(entry), 1, &members, &policy, Delivery::Arrives);
+    let reason = messages.first().map_or("none", |content| content.reason.as_str());
     assert_eq!(reason, expected, "{before:?} {now:?}");
 }
 
@@ -484,7 +485,7 @@ fn changes_decide_whether_and_why_to_notify() {
 fn a_repeat_waits_until_the_interval_is_over() {
     let notified_at = time::add(at(0), Duration::from_secs(1));
     let entry = Entry { timestamp: notified_at, ..entry(0, &[1], &[]) };
-    let member = MemberState { hash: 1, resolved_at: None, mute: None };
+    let member = MemberState { hash: 1, status: Status::Firing, mute: None };
     let ledger = imported(Some(entry));
     let due = |look| ledger.due(&group(look, &[member]), &policy(false, true, false));
     assert_eq!(due(REPEAT), None);

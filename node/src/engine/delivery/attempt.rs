@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use tocsin_cluster::Release;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::Reason;
-use tocsin_core::notification::{Content, GroupState};
+use tocsin_core::notification::{Content, GroupState, Policy, Scope};
 use tocsin_service::host;
 use tokio::time::Instant;
 use tracing::error;
@@ -39,7 +39,8 @@ pub(super) struct AttemptTask {
     pub(super) flush: Arc<Flush>,
     /// Which of the receiver's integrations.
     pub(super) index: usize,
-    pub(super) skips_catch_up: bool,
+    /// See [`due`].
+    pub(super) limit: Option<Scope>,
     pub(super) takeover: Option<&'static str>,
     pub(super) series: Option<Box<Series>>,
 }
@@ -62,7 +63,8 @@ pub(super) enum AttemptOutcome {
     NotPermitted,
     Made {
         result: Result<(), SendError>,
-        is_catch_up: bool,
+        scope: Scope,
+        is_partial: bool,
         has_hung: bool,
     },
 }
@@ -77,22 +79,30 @@ impl AttemptReport {
     }
 }
 
-/// The message that is due.
+/// The message that is due. There is a `limit` after a failure that old debts may have caused.
 pub(super) fn due(
     flush: &Flush,
     integration: &ActiveIntegration,
     ledger: &Ledger,
     group: &GroupState<'_>,
-    skips_catch_up: bool,
+    limit: Option<Scope>,
 ) -> Option<Content> {
-    let due = if skips_catch_up { Ledger::due_without_catch_up } else { Ledger::due };
-    let content = due(ledger, group, &flush.policy(integration))?;
+    let due_by = |policy: &Policy| match limit {
+        _ if flush.yields_to_twin => None,
+        Some(limit) => ledger.due_after_failure(group, policy, limit),
+        None => ledger.due(group, policy),
+    };
+    let policy = flush.policy(integration);
+    let content = due_by(&policy)?;
 
     // A fallback gets repeats only while the receiver that it stands in for fails.
     let is_needless = integration.is_fallback()
         && content.reason == Reason::Repeat
         && !Watch::read(flush, integration, group).has_failed();
-    (!is_needless).then_some(content)
+    if is_needless {
+        return due_by(&Policy { repeat_interval: Duration::MAX, ..policy });
+    }
+    Some(content)
 }
 
 impl AttemptTask {
@@ -133,7 +143,7 @@ impl AttemptTask {
         }
 
         let listed = flush.recorded(&attempt.group.members, &attempt.content);
-        let is_catch_up = !attempt.content.catch_up.is_empty();
+        let Content { scope, is_partial, .. } = attempt.content;
         let began = Instant::now();
         let result = Box::pin(self.send(&mut attempt, is_large)).await;
         let has_hung = result.is_err() && began.elapsed() >= HUNG_AFTER;
@@ -153,7 +163,7 @@ impl AttemptTask {
         };
 
         permission.release(if result.is_ok() { Release::Ok } else { Release::Failed });
-        AttemptOutcome::Made { result, is_catch_up, has_hung }
+        AttemptOutcome::Made { result, scope, is_partial, has_hung }
     }
 
     pub(super) fn integration(&self) -> &ActiveIntegration {

@@ -62,10 +62,7 @@ impl Watch {
             let mut view = flush.ledger(fallback);
             let moment = shared.cluster.put(|writer| writer.moment());
             view.ledger.take_over(ledger, members, cause, moment);
-
-            if view.needs_write(shared, route) {
-                shared.cluster.put(|writer| view.write(shared, route, writer));
-            }
+            view.save(shared, route);
         }
     }
 

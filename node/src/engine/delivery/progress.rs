@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::ledger::{Ledger, Moment};
+use tocsin_core::notification::Scope;
 use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::host::random_unit;
@@ -54,8 +55,10 @@ pub(super) struct Progress {
     head_start: Option<(Moment, Instant)>,
     /// How often in a row the claim was refused.
     refused_claims: u8,
-    /// The receiver has refused the catch-up of this flush.
-    skips_catch_up: bool,
+    /// Set after a failure that old debts may have caused: the widest scope to try next.
+    limit: Option<Scope>,
+    /// The receiver has refused a message of this flush, so `limit` holds until the next flush.
+    is_refused: bool,
     /// Why this node notifies in place of the group's owner, if it does.
     takeover: Option<&'static str>,
     /// `None` before the first request, and during an attempt.
@@ -75,7 +78,8 @@ impl Progress {
             not_before: now,
             head_start: None,
             refused_claims: 0,
-            skips_catch_up: false,
+            limit: None,
+            is_refused: false,
             takeover: None,
             series: None,
         }
@@ -83,18 +87,13 @@ impl Progress {
 
     /// Continues with the group's next flush. Returns when a waiting delivery should look again.
     pub(super) fn take_over(&mut self, flush: Arc<Flush>, is_due: bool) -> Instant {
-        let is_overdue = FAILED_AFTER <= self.counted_from.elapsed();
-        if is_due && is_overdue {
+        if is_due && FAILED_AFTER <= self.counted_from.elapsed() {
             self.count_failure(GiveUp::Deadline);
         }
 
         self.flush = flush;
-        self.skips_catch_up = false;
-        match (is_due && self.began.is_some(), is_overdue) {
-            (false, _) => Instant::now(),
-            (true, true) => self.not_before,
-            (true, false) => self.not_before.max(self.counted_from + FAILED_AFTER),
-        }
+        self.is_refused = false;
+        if is_due && self.began.is_some() { self.not_before } else { Instant::now() }
     }
 
     /// Decides on the group as it is now.
@@ -105,7 +104,11 @@ impl Progress {
         watch.hand_over(&self.flush, self.integration());
 
         let ledger = self.flush.ledger(self.integration()).ledger;
-        if due(&self.flush, self.integration(), &ledger, &state, self.skips_catch_up).is_some() {
+        let is_due = |limit| due(&self.flush, self.integration(), &ledger, &state, limit).is_some();
+        let widest = self.limit.filter(|_| !self.is_refused).map(|_| Some(Scope::Everything));
+        if let Some(limit) = std::iter::once(self.limit).chain(widest).find(|limit| is_due(*limit))
+        {
+            self.limit = limit;
             return self.let_peers_go_first(&ledger).unwrap_or_else(|| self.take_turn());
         }
 
@@ -166,7 +169,7 @@ impl Progress {
         AttemptTask {
             flush: Arc::clone(&self.flush),
             index: self.index,
-            skips_catch_up: self.skips_catch_up,
+            limit: self.limit,
             takeover: self.takeover,
             series: self.series.take(),
         }
@@ -180,9 +183,9 @@ impl Progress {
         let is_fallback = self.integration().is_fallback();
         let has_more = match report.outcome {
             AttemptOutcome::NothingDue if is_fallback => return self.wait_for_claim(),
-            AttemptOutcome::NothingDue => false,
+            AttemptOutcome::NothingDue => self.limit.is_some(),
             AttemptOutcome::NotPermitted => return self.wait_for_claim(),
-            AttemptOutcome::Made { result, is_catch_up, has_hung } => {
+            AttemptOutcome::Made { result, scope, is_partial, has_hung } => {
                 // Without a connection, the outage's probes leave room for the peers.
                 let was_connected =
                     result.as_ref().is_err_and(|error| error.unreachable().is_none());
@@ -190,14 +193,23 @@ impl Progress {
                 self.refused_claims = 0;
                 self.retries.note(&self.flush.integrations()[self.index].name, &result);
                 match &result {
-                    Ok(()) => self.reset_retries(),
-                    Err(error) if error.retry() => return self.retry(error, has_new_flush),
-                    Err(_) => {
-                        self.skips_catch_up = is_catch_up && !has_new_flush;
+                    Ok(()) => {
+                        self.reset_retries();
+                        self.limit = self.limit.filter(|_| is_partial);
+                        is_partial || is_fallback
+                    }
+                    Err(error) => {
+                        let narrower = scope.narrower().filter(|_| error.may_depend_on_content());
+                        self.limit = narrower.or(self.limit);
+                        if error.retry() {
+                            return self.retry(error, has_new_flush);
+                        }
+
+                        self.is_refused = !has_new_flush;
                         self.count_failure(GiveUp::Refused);
+                        narrower.is_some()
                     }
                 }
-                is_catch_up || (is_fallback && result.is_ok())
             }
         };
 

@@ -39,7 +39,7 @@ impl AttemptTask {
         let group = self.flush.current(true);
         let mut view = self.flush.ledger(integration);
         let state = self.flush.state(&group.members);
-        let content = due(&self.flush, integration, &view.ledger, &state, self.skips_catch_up)?;
+        let content = due(&self.flush, integration, &view.ledger, &state, self.limit)?;
         let notifies_firing =
             view.ledger.notifies_firing(&content, &state, &self.flush.policy(integration));
         let fallback_cause = view.ledger.fallback_cause.clone().map(|(_, cause)| cause);
@@ -80,7 +80,7 @@ impl AttemptTask {
             .with("alerting.alerts.count", content.firing.len() + content.resolved.len());
 
         let mut view = self.flush.ledger(self.integration());
-        let is_partial = !content.catch_up.is_empty() || batch.is_waiting;
+        let is_partial = content.is_partial;
         let message = Confirmed { moment, at, tick: batch.tick, is_partial, data: data.clone() };
         view.ledger.confirm(&content.firing, &content.resolved, message);
 

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::notification::{Content, MemberState, MuteCause};
+use tocsin_core::time;
 
 use super::Flush;
 use super::life::LookedAt;
@@ -72,8 +73,11 @@ pub(super) struct Findings {
     pub(super) at: Timestamp,
     /// Every member that has ended, muted or not.
     pub(super) ended: Vec<EndedMember>,
-    /// The hashes of the members that were active at the tick, and have resolved since.
-    pub(super) missed: Vec<u64>,
+    /// The hashes of the members that were active at the tick and no longer fire, each with the time
+    /// of its first post.
+    pub(super) missed: Vec<(u64, Timestamp)>,
+    /// A member has fired unmuted for `group_wait`.
+    pub(super) has_waited: bool,
     /// The hashes of members that were acknowledged, each with the end of that.
     pub(super) unacknowledged: Vec<(u64, Timestamp)>,
     /// Silences that end with their alerts.
@@ -127,14 +131,12 @@ impl Flush {
 
     /// Evaluates these members of the group.
     pub(super) fn evaluate(&self, members: &[Fingerprint], with_texts: bool) -> Evaluation {
-        let Self { shared, batch, .. } = self;
-        shared.settle_ends(members, || {
-            self.integrations().iter().map(|one| one.entry_key(&batch.key)).collect()
-        });
+        let Self { shared, active, route, batch, .. } = self;
         let mut evaluation = Evaluation::default();
         evaluation.content.silences_version = shared.tables.silences.version();
         evaluation.found.looked_at.reserve_exact(members.len());
         let mut mutes = Mutes::new(self);
+        let waited_from = time::sub(shared.clock.now(), route.timer_wait());
         shared.tables.alerts.each_ordered(members, |alert| {
             let MutedMember { mut state, suppression, muted_by } = mutes.of(&alert);
             let member = EndedMember {
@@ -150,17 +152,23 @@ impl Flush {
             } else {
                 evaluation.add(member, state, suppression);
                 let hash = state.hash;
-                if state.has_ended() && mutes.was_due(&alert) {
-                    evaluation.found.missed.push(hash);
+                let times = alert.times();
+                if state.ends_at().is_some()
+                    && !batch.moved.contains(&member.alert)
+                    && shared.was_active(active, route, &alert, batch.tick)
+                {
+                    evaluation.found.missed.push((hash, times.received_at));
                 }
+                evaluation.found.has_waited |= state.is_active() && times.starts_at <= waited_from;
+
                 let unacknowledged = mutes.unacknowledged_at(&alert).map(|at| (hash, at));
                 evaluation.found.unacknowledged.extend(unacknowledged);
 
-                let has_ended = state.resolved_at.is_some();
+                let has_ended = state.is_resolved();
                 let alert = member.alert;
                 evaluation.found.looked_at.push(LookedAt { alert, hash, has_ended, muted_by });
             }
-            if with_texts && (state.has_ended() || state.is_active()) {
+            if with_texts && (state.has_ended() || state.mute.is_none()) {
                 let text = alert.message(state.has_ended());
                 evaluation.content.alerts.push(ListedAlert { hash: state.hash, text });
             }
@@ -208,6 +216,8 @@ impl Flush {
 
 #[cfg(test)]
 mod tests {
+    use tocsin_core::notification::Status;
+
     use super::*;
 
     const ALERT: EndedMember = EndedMember { alert: Fingerprint(1), ends_at: None, hash: 7 };
@@ -215,7 +225,9 @@ mod tests {
     #[track_caller]
     fn check(has_ended: bool, suppression: Option<Suppression>, mute: Option<MuteCause>) {
         let mut evaluation = Evaluation::default();
-        let state = MemberState { hash: 7, resolved_at: has_ended.then(Timestamp::default), mute };
+        let status =
+            if has_ended { Status::Resolved(Timestamp::default()) } else { Status::Firing };
+        let state = MemberState { hash: 7, status, mute };
         evaluation.add(ALERT, state, suppression);
         evaluation.add_expired(&[ALERT.alert], &BTreeSet::new());
         assert_eq!(evaluation.content.members, [state]);
@@ -238,7 +250,7 @@ mod tests {
     #[test]
     fn a_member_without_a_record_has_ended() {
         let mut evaluation = Evaluation::default();
-        evaluation.add(ALERT, MemberState { hash: 7, resolved_at: None, mute: None }, None);
+        evaluation.add(ALERT, MemberState { hash: 7, status: Status::Firing, mute: None }, None);
         let expired = Fingerprint(2);
         evaluation.add_expired(&[expired, ALERT.alert], &BTreeSet::new());
         assert_eq!(

@@ -5,15 +5,16 @@
 mod drops;
 mod evaluation;
 mod life;
+mod moved;
 mod mutes;
 mod record;
 
 use std::sync::Arc;
 
-use tocsin_core::group::Batch;
+use tocsin_core::group::{Activity, Batch, Occasion};
 use tocsin_core::label::Labels;
 use tocsin_core::ledger::Ledger;
-use tocsin_core::mute::Suppression;
+use tocsin_core::mute::{Suppression, out_of_hours};
 use tocsin_core::notification::{GroupState, MemberState, Policy};
 use tocsin_core::route::Route;
 use tocsin_core::time;
@@ -42,6 +43,8 @@ pub(super) struct Flush {
     pub(super) batch: Batch,
     pub(super) span: Span,
     found: Findings,
+    /// See [`Flush::has_open_twin`].
+    pub(super) yields_to_twin: bool,
     /// A node that stops waits for the attempts that hold a flush.
     _running: TaskTrackerToken,
 }
@@ -59,6 +62,7 @@ impl Flush {
                 .with("alerting.aggregation_group.key", &*batch.key)
                 .with("alerting.alerts.count", batch.members.len()),
             found: Findings::default(),
+            yields_to_twin: false,
             _running: shared.tasks.token(),
             shared,
             active,
@@ -69,9 +73,14 @@ impl Flush {
     /// Returns for each integration whether a notification is due.
     pub(super) fn run(&mut self) -> Vec<bool> {
         let members = self.evaluate_first();
+        self.yields_to_twin = self.found.closed.is_some() && self.has_open_twin();
+
         let group = self.state(&members);
-        let (ledgers, is_due): (Vec<_>, Vec<_>) =
-            self.integrations().iter().map(|integration| self.record(integration, &group)).unzip();
+        let (ledgers, is_due): (Vec<_>, Vec<_>) = if self.yields_to_twin {
+            self.ledgers().into_iter().map(|ledger| (ledger, false)).unzip()
+        } else {
+            self.integrations().iter().map(|integration| self.record(integration, &group)).unzip()
+        };
 
         // A peer may have sent its message for this flush already.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
@@ -80,17 +89,43 @@ impl Flush {
         self.keep_needed(&ledgers);
         self.remove_finished(&ledgers);
 
-        if !self.batch.is_waiting {
-            let is_quiet = !members.iter().any(MemberState::is_active);
-            self.shared.dispatch.rest(self.batch.id, is_quiet);
-
-            // After a message, the next regular flush is the earliest that the group allows.
-            let may_wait_longer = self.route.timer_wait() > self.route.group_interval;
-            if may_wait_longer || !is_due.contains(&true) {
-                self.shared.wake(&[self.batch.id]);
-            }
-        }
+        self.shared.dispatch.set_activity(self.batch.id, self.activity(&members, &ledgers));
+        self.shared.wake(&[self.batch.id]);
         is_due
+    }
+
+    fn activity(&self, members: &[MemberState], ledgers: &[Ledger]) -> Activity {
+        // Resuming is no flush for alerts that have not become owed.
+        let is_flushed = |member: &MemberState| {
+            self.batch.occasion == Occasion::Tick
+                || ledgers.iter().any(|ledger| ledger.needs(member.hash))
+        };
+        if members.iter().any(|member| member.is_active() && is_flushed(member)) {
+            return Activity::Active;
+        }
+
+        // Moved alerts that still fire are not among those looked at.
+        let ended = self.found.ended.iter().filter(|member| member.ends_at.is_some());
+        if self.found.looked_at.len() == ended.count() {
+            Activity::Ended
+        } else if self.yields_to_twin {
+            // Twins keep the same pace, so that no change falls between them.
+            Activity::Active
+        } else {
+            Activity::Quiet
+        }
+    }
+
+    /// Whether a sibling route with the same matchers and receiver is within its time intervals.
+    /// The two share their ledgers, and the muted one must not drop what the other one owes.
+    fn has_open_twin(&self) -> bool {
+        let Self { shared, active, route, batch, found, .. } = self;
+        shared.dispatch.read(|groups| {
+            let twins = groups.twins(&batch.key, &route.receiver).filter(|one| one.id != batch.id);
+            twins
+                .filter_map(|twin| groups.routes().get(twin.route))
+                .any(|twin| out_of_hours(twin, &active.config.intervals, found.at).is_none())
+        })
     }
 
     /// Evaluates the group, and tells the API, the metrics and the event recorder what is muted.
@@ -100,6 +135,7 @@ impl Flush {
             .inner("notify.MuteStage.Exec", Kind::Internal)
             .with("alerting.alerts.count", batch.members.len());
         shared.store_expiries(Some(&batch.members));
+        shared.settle_resolved(&batch.members, || self.ledgers());
         let evaluation = self.evaluate(&batch.members, false);
 
         for reason in Suppression::ALL {
@@ -135,24 +171,13 @@ impl Flush {
 
     /// Lets the resolved alerts leave for which a delivery has been the last to wait.
     pub(super) fn after_delivery(&self) {
-        let Self { shared, active, route, batch, found, .. } = self;
-        if !found.ended.is_empty() {
-            self.remove_finished(&ledgers::of_group(
-                &shared.tables,
-                active,
-                &batch.key,
-                &route.receiver,
-            ));
+        if !self.found.ended.is_empty() {
+            self.remove_finished(&self.ledgers());
         }
     }
 
     /// Removes the members that this flush found resolved and that no ledger needs.
     fn remove_finished(&self, ledgers: &[Ledger]) {
-        // An alert that flaps keeps its group, and with it the running `group_wait`.
-        if self.batch.is_waiting {
-            return;
-        }
-
         let ended = self.found.ended.iter();
         let finished =
             ended.filter(|member| !ledgers.iter().any(|ledger| ledger.needs(member.hash)));
@@ -162,8 +187,8 @@ impl Flush {
     }
 
     pub(super) fn state<'a>(&self, members: &'a [MemberState]) -> GroupState<'a> {
-        let Batch { tick, is_waiting, .. } = self.batch;
-        GroupState { members, tick, now: self.shared.clock.now(), is_waiting }
+        let is_resumed = self.batch.occasion != Occasion::Tick;
+        GroupState { members, tick: self.batch.tick, now: self.shared.clock.now(), is_resumed }
     }
 
     pub(super) fn labels(&self) -> Arc<Labels> {
@@ -176,6 +201,10 @@ impl Flush {
 
     pub(super) fn ledger(&self, integration: &ActiveIntegration) -> LedgerView {
         LedgerView::read(&self.shared.tables, &self.active, &self.batch.key, integration)
+    }
+
+    fn ledgers(&self) -> Vec<Ledger> {
+        ledgers::of_group(&self.shared.tables, &self.active, &self.batch.key, &self.route.receiver)
     }
 
     pub(super) fn policy(&self, integration: &ActiveIntegration) -> Policy {

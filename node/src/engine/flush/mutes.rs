@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use tocsin_core::ends::{self, Evidence};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression, out_of_hours};
-use tocsin_core::notification::{MemberState, MuteCause};
+use tocsin_core::notification::{MemberState, MuteCause, Status};
 use tocsin_core::outage;
 use tocsin_core::silence::Silence;
 
@@ -44,14 +44,16 @@ impl<'a> Mutes<'a> {
     pub(super) fn new(flush: &'a Flush) -> Self {
         let Flush { shared, active, route, batch, .. } = flush;
         let now = shared.clock.now();
-        let closed = out_of_hours(route, &active.config.intervals, batch.tick.max(now));
+        // The time intervals of a borrowed route are meant for other alerts.
+        let closed = out_of_hours(route, &active.config.intervals, batch.tick.max(now))
+            .filter(|_| route.has_group(&batch.key));
         let evidence = shared.evidence();
         let escalation = Escalation::of(shared, active, route, now);
         Self { flush, now, evidence, escalation, closed, events: Vec::new(), over: Vec::new() }
     }
 
     pub(super) fn of(&mut self, alert: &AlertRef<'_>) -> MutedMember {
-        let has_ended = ends::has_ended(&alert.times(), &self.evidence, self.now);
+        let status = ends::status(&alert.times(), &self.evidence, self.now);
         let (silences, is_acknowledged) = self.silences(alert);
         let (suppression, muted_by) = if let Some(source) = self.inhibitor(alert) {
             (Some(Suppression::Inhibition), Some(MuteSource::Alert(source)))
@@ -68,27 +70,13 @@ impl<'a> Mutes<'a> {
             _ if is_acknowledged => Some(MuteCause::Acknowledged),
             Some(Suppression::Inhibition) => Some(MuteCause::Inhibited),
             Some(_) => Some(MuteCause::Silenced),
-            None if !has_ended && self.is_waiting(alert, self.now) => Some(MuteCause::Waiting),
+            None if !matches!(status, Status::Resolved(_)) && self.is_waiting(alert) => {
+                Some(MuteCause::Waiting)
+            }
             None => None,
         };
-        let resolved_at = has_ended.then(|| alert.times().ends_at);
-        let state = MemberState { hash: alert.hash_xx(), resolved_at, mute };
+        let state = MemberState { hash: alert.hash_xx(), status, mute };
         MutedMember { state, suppression, muted_by }
-    }
-
-    /// Whether the alert was firing and not muted at the tick. Under load, a flush runs later.
-    pub(super) fn was_due(&self, alert: &AlertRef<'_>) -> bool {
-        let Flush { shared, active, route, batch, .. } = self.flush;
-        let times = alert.times();
-        let tick = batch.tick;
-
-        (times.starts_at..times.ends_at).contains(&tick)
-            && !batch.is_waiting
-            && !self.is_waiting(alert, tick)
-            && !batch.moved.contains(&alert.fingerprint())
-            && alert.inhibited_by(tick, &self.evidence).is_none()
-            && out_of_hours(route, &active.config.intervals, tick).is_none()
-            && shared.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
     }
 
     /// When the alert's last acknowledgement was withdrawn or expired.
@@ -97,8 +85,8 @@ impl<'a> Mutes<'a> {
         all.iter().filter_map(|silence| silence.ended_at(self.now)).max()
     }
 
-    fn is_waiting(&self, alert: &AlertRef<'_>, at: Timestamp) -> bool {
-        self.escalation.as_ref().is_some_and(|escalation| at < escalation.due_at(alert, at))
+    fn is_waiting(&self, alert: &AlertRef<'_>) -> bool {
+        self.escalation.as_ref().is_some_and(|one| self.now < one.due_at(alert, self.now))
     }
 
     /// The silences of the alert, without acknowledgements that have ended with it, and whether one of them is an acknowledgement.

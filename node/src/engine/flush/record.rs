@@ -1,6 +1,7 @@
 //! What a flush writes: ledgers, and renewals of the records that are needed.
 
 use tocsin_cluster::kind;
+use tocsin_core::group::Occasion;
 use tocsin_core::label::Labels;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::notification::GroupState;
@@ -29,24 +30,46 @@ impl Flush {
             .log_query(|| self.ledger(integration), |view| view.ledger.sent.is_some());
 
         let moment = shared.cluster.put(|writer| writer.moment());
-        if !policy.is_fallback {
-            view.ledger.owe_missed(&self.found.missed, batch.tick, moment);
-        }
         for (hash, at) in &self.found.unacknowledged {
             view.ledger.end_acknowledged(*hash, *at, moment);
         }
-        view.ledger.flush(group, &policy, moment);
+        for hash in self.resolved_elsewhere(integration, &view.ledger) {
+            view.ledger.forget(hash, moment);
+        }
+
+        if !policy.is_fallback {
+            for hash in self.owed_between_ticks(&view.ledger, group) {
+                view.ledger.owe(hash, moment);
+            }
+        }
+        if !group.is_resumed {
+            view.ledger.flush(group, &policy, moment);
+        }
         // Only one node drops, so that each drop is reported once.
-        if self.is_owner() {
+        if !group.is_resumed && self.is_owner() {
             let dropped = view.ledger.drop_overdue(group, &policy, moment);
             drops::report(shared, &view.key, dropped, |hash| self.labels_of(hash));
         }
-        if view.needs_write(shared, route) {
-            shared.cluster.put(|writer| view.write(shared, route, writer));
-        }
+        view.save(shared, route);
 
         let is_due = view.ledger.due(group, &policy).is_some();
         (view.ledger, is_due)
+    }
+
+    /// The alerts that are owed although no flush has found them active.
+    fn owed_between_ticks(&self, ledger: &Ledger, group: &GroupState<'_>) -> Vec<u64> {
+        match self.batch.occasion {
+            Occasion::Tick => {
+                let missed = self.found.missed.iter();
+                let unseen = missed.filter(|(hash, since)| !ledger.has_seen(*hash, *since));
+                unseen.map(|(hash, _)| *hash).collect()
+            }
+            Occasion::Join if ledger.sent.is_some() => Vec::new(),
+            // Alertmanager notifies these at once when it loads a configuration.
+            Occasion::Load | Occasion::Join => {
+                group.hashes(|member| self.found.has_waited && member.is_active())
+            }
+        }
     }
 
     fn labels_of(&self, hash: u64) -> Option<Labels> {

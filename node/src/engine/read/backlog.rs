@@ -109,7 +109,8 @@ impl Census<'_> {
         let mut members = Vec::new();
         self.shared.tables.alerts.each(&alerts, |alert| {
             if !self.is_muted(&alert) {
-                members.push(Member { hash: alert.hash_xx(), fires: self.fires(&alert) });
+                let fires = !alert.times().is_past_end(self.now);
+                members.push(Member { hash: alert.hash_xx(), fires });
             }
         });
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
-use tocsin_core::ends;
 use tocsin_core::group::{Group, GroupId};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::out_of_hours;
@@ -47,7 +46,7 @@ impl Shared {
         for chunk in alerts.chunks(CHUNK) {
             self.dispatch.read(|groups| {
                 self.tables.alerts.each(chunk, |alert| {
-                    if ends::has_ended(&alert.times(), &evidence, now)
+                    if alert.times().is_past_end(now)
                         || alert.inhibited_by(now, &evidence).is_some()
                     {
                         return;

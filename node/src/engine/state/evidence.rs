@@ -1,14 +1,13 @@
 //! What this node knows of posts that it may have missed: the evidence by which [`tocsin_core::ends`] says whether an
 //! alert has ended.
 
-use std::cell::LazyCell;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
 use tocsin_cluster::kind;
 use tocsin_core::ends::{self, Evidence, Outage};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::nflog::EntryKey;
+use tocsin_core::ledger::Ledger;
 
 use super::Shared;
 use crate::engine::tables::alerts::AlertRef;
@@ -125,29 +124,37 @@ impl Shared {
         }
     }
 
-    /// Settles the ends of these alerts that the integrations of `keys` were notified of: posts that this node may have missed do not undo them.
-    pub(in crate::engine) fn settle_ends(
+    /// Settles held alerts that the ledgers have seen resolve after their last post. After an outage
+    /// of all nodes, such a record may come from a node that stopped before the others.
+    pub(in crate::engine) fn settle_resolved(
         &self,
         members: &[Fingerprint],
-        keys: impl FnOnce() -> Vec<EntryKey>,
+        ledgers: impl FnOnce() -> Vec<Ledger>,
     ) {
-        let (evidence, now) = (self.evidence(), self.clock.now());
-        if evidence.is_complete() {
+        if self.evidence().outage.is_none() {
             return;
         }
-        let (keys, mut notified) = (LazyCell::new(keys), self.tables.notified.reader());
-        let mut expired = Vec::new();
-        self.tables.alerts.settle_ends(members, |alert| {
-            let times = alert.times();
-            let is_settled = times.is_past_end(now) && !times.settled && {
-                let hash = alert.hash_xx();
-                keys.iter().any(|key| notified.settles(key, hash, &times, &evidence))
-            };
-            expired.extend((is_settled && !times.explicit_end).then(|| alert.fingerprint()));
-            is_settled
-        });
 
-        // The entries of the log may expire before the next start.
-        self.store_settled(&expired, |_| false);
+        let now = self.clock.now();
+        let ledgers = ledgers();
+        let has_resolved = |alert: &AlertRef<'_>| {
+            let times = alert.times();
+            ends::may_be_held(&times)
+                && times.is_past_end(now)
+                && ledgers.iter().any(|one| one.has_resolved(alert.hash_xx(), times.updated_at))
+        };
+
+        let mut resolved = Vec::new();
+        self.tables.alerts.each(members, |alert| {
+            resolved.extend(has_resolved(&alert).then(|| alert.fingerprint()));
+        });
+        self.store_settled(&resolved, has_resolved);
+    }
+
+    /// The last time at which a node is known to have run, if this start has found none running.
+    pub(in crate::engine) fn down_since(&self) -> Option<Timestamp> {
+        let is_cold = self.evidence().outage.is_some() || self.cluster.view().live <= 1;
+        let up_until = Timestamp::from_millisecond(self.uptime.up_until_ms.load(Ordering::Relaxed));
+        up_until.ok().filter(|_| is_cold)
     }
 }

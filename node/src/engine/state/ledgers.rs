@@ -1,10 +1,10 @@
-//! Finds an integration's ledger, wherever earlier configurations and releases have left its state.
+//! Finds an integration's ledger, wherever earlier configurations have left its state.
 
 use std::sync::Arc;
 
 use hashbrown::HashMap;
 use tocsin_cluster::{Stamp, Writer};
-use tocsin_core::ledger::Ledger;
+use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::route::Route;
 use tocsin_core::time;
@@ -25,6 +25,8 @@ pub(in crate::engine) struct LedgerView {
     /// The integration's own record.
     pub(in crate::engine) stored: Option<StoredLedger>,
     addressee: Arc<Addressee>,
+    /// The attempt without an outcome that another ledger has recorded, if there is one.
+    foreign_attempt: Option<Moment>,
 }
 
 impl LedgerView {
@@ -39,26 +41,48 @@ impl LedgerView {
         let stored = others.extract_if(.., |one| one.addressee == *own).next();
         let mut ledger = stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
 
+        let own_attempt = pending_attempt(&ledger);
         let (inherited, has_moved) = inherited(&others, own, active);
         for other in inherited {
-            ledger.merge(other.decode());
+            let state = other.decode();
+            if other.addressee.destination == own.destination || supersedes(&state, &ledger) {
+                ledger.merge(state);
+            }
         }
 
         let key = integration.entry_key(group_key);
-        if !has_moved {
-            import_log(&mut ledger, tables, &key);
-        }
-        Self { ledger, key, has_moved, stored, addressee: Arc::clone(own) }
+        let foreign_attempt =
+            pending_attempt(&ledger).filter(|moment| Some(*moment) != own_attempt);
+        Self { ledger, key, has_moved, stored, addressee: Arc::clone(own), foreign_attempt }
+    }
+
+    /// The ledger to store, if that is not the whole ledger. A copy of another ledger's attempt would
+    /// never get the outcome, and would count as possibly delivered.
+    fn without_foreign_attempt(&self) -> Option<Ledger> {
+        self.foreign_attempt.filter(|moment| pending_attempt(&self.ledger) == Some(*moment))?;
+
+        let mut own = self.stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
+        own.merge(Ledger { attempt: None, ..self.ledger.clone() });
+        Some(own)
     }
 
     /// Whether the ledger differs from its record, or is needed beyond that record's half-life.
     pub(in crate::engine) fn needs_write(&self, shared: &Shared, route: &Route) -> bool {
-        let Some(stored) = &self.stored else { return self.ledger != Ledger::default() };
+        let own = self.without_foreign_attempt();
+        let ledger = own.as_ref().unwrap_or(&self.ledger);
+        let Some(stored) = &self.stored else { return *ledger != Ledger::default() };
         let renew_by = time::add(shared.clock.now(), lifetime(shared, route) / 2);
 
-        stored.decode() != self.ledger
+        stored.decode() != *ledger
             || (stored.expires_at_ms < renew_by.as_millisecond()
-                && self.ledger.needed().next().is_some())
+                && ledger.needed().next().is_some())
+    }
+
+    /// Writes the ledger if that is needed, without waiting for the disk or a peer.
+    pub(in crate::engine) fn save(&mut self, shared: &Shared, route: &Route) {
+        if self.needs_write(shared, route) {
+            shared.cluster.put(|writer| self.write(shared, route, writer));
+        }
     }
 
     pub(in crate::engine) fn write(
@@ -70,8 +94,26 @@ impl LedgerView {
         let key = (&*self.addressee, self.key.group_key());
         let known: Option<Stamp> = self.stored.as_ref().map(|stored| stored.stamp);
         let expires_at = time::add(shared.clock.now(), lifetime(shared, route));
-        shared.tables.ledgers.write(writer, key, &mut self.ledger, known, expires_at);
+
+        let mut own = self.without_foreign_attempt();
+        let ledger = own.as_mut().unwrap_or(&mut self.ledger);
+        shared.tables.ledgers.write(writer, key, ledger, known, expires_at);
     }
+}
+
+fn pending_attempt(ledger: &Ledger) -> Option<Moment> {
+    ledger
+        .attempt
+        .as_ref()
+        .filter(|attempt| attempt.failure.is_none())
+        .map(|attempt| attempt.moment)
+}
+
+/// Whether the ledger of a predecessor by position was in use after the integration's own last
+/// message. Otherwise the predecessor's view is stale, and could hide a new outage.
+fn supersedes(predecessor: &Ledger, own: &Ledger) -> bool {
+    let attempted_at = predecessor.attempt.as_ref().map_or(0, |attempt| attempt.moment);
+    own.sent.is_none() || attempted_at.max(predecessor.confirmed_at()) > own.confirmed_at()
 }
 
 /// A record outlives several flushes, however short the retention.
@@ -100,8 +142,15 @@ fn inherited<'a>(
         let mut siblings = active.integrations(&own.receiver).iter();
         siblings.any(|sibling| sibling.addressee.destination == other.addressee.destination)
     };
-    let predecessor = here().filter(|other| !is_of_sibling(other)).max_by_key(|other| other.stamp);
-    (Vec::from_iter(predecessor), here().any(is_of_sibling))
+    let has_moved_on = |other: &StoredLedger| {
+        is_of_sibling(other)
+            || others.iter().any(|newer| {
+                newer.addressee.destination == other.addressee.destination
+                    && newer.stamp > other.stamp
+            })
+    };
+    let predecessor = here().filter(|other| !has_moved_on(other)).max_by_key(|other| other.stamp);
+    (Vec::from_iter(predecessor), here().any(has_moved_on))
 }
 
 /// The ledgers of a group that no integration reads, and that no newer ledger has continued.
@@ -128,20 +177,6 @@ pub(in crate::engine) fn abandoned(
     all.iter().filter(|ledger| !is_read(ledger) && !is_continued(ledger)).cloned().collect()
 }
 
-/// Adds what Alertmanager or an older release has sent.
-fn import_log(ledger: &mut Ledger, tables: &Tables, key: &EntryKey) {
-    let is_first_read = *ledger == Ledger::default();
-    let logged = tables.log.get_if(key, |at, stamp| ledger.lacks(at, stamp.hlc));
-    let moment = logged.as_ref().map_or(1, |logged| logged.stamp.hlc);
-
-    if let Some(logged) = logged {
-        ledger.import(logged.entry, moment);
-    }
-    if is_first_read {
-        ledger.import_notified(&tables.notified.get(key), moment);
-    }
-}
-
 /// The ledgers of all integrations of a group's receiver.
 pub(in crate::engine) fn of_group(
     tables: &Tables,
@@ -159,23 +194,13 @@ pub(super) fn needed_by_hash(
     active: &ActiveConfig,
 ) -> HashMap<u64, Vec<EntryKey>> {
     let mut needed = HashMap::<u64, Vec<EntryKey>>::new();
-    let mut add = |group_key: &str, receiver: &str| {
-        for integration in active.integrations(receiver) {
-            let view = LedgerView::read(tables, active, group_key, integration);
+    for group_key in tables.ledgers.groups() {
+        let receivers = receivers(tables, active, &group_key);
+        for integration in receivers.iter().flat_map(|name| active.integrations(name)) {
+            let view = LedgerView::read(tables, active, &group_key, integration);
             for hash in view.ledger.needed() {
                 needed.entry(hash).or_default().push(view.key.clone());
             }
-        }
-    };
-
-    for group_key in tables.ledgers.groups() {
-        for receiver in receivers(tables, active, &group_key) {
-            add(&group_key, receiver);
-        }
-    }
-    for (key, _) in tables.log.all() {
-        if !receivers(tables, active, key.group_key()).contains(&key.receiver()) {
-            add(key.group_key(), key.receiver());
         }
     }
 

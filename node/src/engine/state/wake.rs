@@ -1,20 +1,16 @@
 //! When groups are due in which the last flush found nothing that fires and is not muted.
 //!
-//! Once that changes, such a group waits as a new one: the end of a silence or of a time interval
-//! is notified after `group_wait`, or at the next regular flush if that is sooner and `group_wait`
-//! is at most `group_interval`. On an escalation route the group is due with its first alert.
+//! Once that changes, such a group is due after `group_wait`, or at its next regular flush if that
+//! is sooner. On an escalation route the group is due with its first alert.
 //! The end of an inhibition waits for the next flush: the inhibited alerts may resolve just then.
 
 use jiff::Timestamp;
-use tocsin_core::ends;
 use tocsin_core::group::{Group, GroupId};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::opens_at;
-use tocsin_core::time;
 
 use super::Shared;
 use super::config::ActiveConfig;
-use super::dispatch;
 use super::escalation::Escalation;
 use crate::engine::tables::alerts::AlertRef;
 
@@ -41,7 +37,7 @@ impl Shared {
             self.unmuted_at(group, &members(group), &active, (now, group.due()?))
         });
         if let Some(at) = at {
-            self.wake_at(id, at, &active);
+            self.dispatch.wake(id, at);
         }
     }
 
@@ -51,49 +47,6 @@ impl Shared {
             groups.iter().filter(|group| group.is_quiet()).map(|group| group.id).collect()
         });
         self.wake(&quiet);
-    }
-
-    /// After a start or a reload: groups that were quiet within the last `group_wait` are due when they would have been without it.
-    pub(in crate::engine) fn wake_restored(&self) {
-        let (active, now) = (self.active.load_full(), self.clock.now());
-        let quiet: Vec<_> = self.dispatch.read(|groups| {
-            let was_quiet = |group: &Group| {
-                let route = active.routes().get(group.route)?;
-                let from = time::sub(now, route.timer_wait());
-                let from = group.last_tick().map_or(from, |tick| from.max(tick));
-                let members = Vec::from_iter(group.own_members());
-                let at = self.unmuted_at(group, &members, &active, (from, now));
-                let was_quiet = at != Some(from) && self.fires(&members);
-                was_quiet.then_some((group.id, at))
-            };
-            let was_due = |group: &&Group| group.last_tick().is_some() || group.due() <= Some(now);
-            groups.iter().filter(was_due).filter_map(was_quiet).collect()
-        });
-        for (group, at) in quiet {
-            self.dispatch.rest(group, true);
-            match at {
-                Some(at) => self.wake_at(group, at, &active),
-                None => self.wake(&[group]),
-            }
-        }
-    }
-
-    /// Whether one of the alerts fires that no other one inhibits.
-    fn fires(&self, members: &[Fingerprint]) -> bool {
-        let (now, evidence) = (self.clock.now(), self.evidence());
-        let mut fires = false;
-        self.tables.alerts.each(members, |alert| {
-            fires |= !ends::has_ended(&alert.times(), &evidence, now)
-                && alert.inhibited_by(now, &evidence).is_none();
-        });
-        fires
-    }
-
-    /// Something fires in a quiet group that is not muted from `at` on.
-    fn wake_at(&self, group: GroupId, at: Timestamp, active: &ActiveConfig) {
-        self.dispatch.wake(group, at, |key, receiver| {
-            dispatch::notified_at(key, receiver, active, &self.tables.log)
-        });
     }
 
     /// The earliest moment of a time at which one of these members of a group fires that no silence and no interval mutes, if none of them changes.
@@ -110,7 +63,7 @@ impl Shared {
         let escalation = Escalation::of(self, active, route, opens_at);
         let mut earliest = None;
         self.tables.alerts.each(members, |alert| {
-            let fires = !ends::has_ended(&alert.times(), &evidence, now);
+            let fires = !alert.times().is_past_end(now);
             let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
             if fires && !was_inhibited && alert.inhibited_by(now, &evidence).is_none() {
                 let due_at =

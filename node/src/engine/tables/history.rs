@@ -111,6 +111,10 @@ impl HistoryTable {
         entries.filter(|entry| last.is_none_or(|last| last.timestamp < entry.timestamp)).collect()
     }
 
+    pub(super) fn keys(&self) -> impl Iterator<Item = String> {
+        self.lock().keys()
+    }
+
     /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
     pub fn all(&self) -> impl Iterator<Item = (String, History)> {
         let keys = self.lock().keys();

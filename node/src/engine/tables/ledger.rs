@@ -106,6 +106,18 @@ impl LedgerTable {
         needed
     }
 
+    /// For each alert, when any ledger last dealt with it.
+    pub(in crate::engine) fn last_seen(&self) -> HashMap<u64, Timestamp> {
+        let mut last_seen = HashMap::new();
+        for stored in self.groups().iter().flat_map(|key| self.of_group(key)) {
+            for (hash, at) in stored.decode().last_seen() {
+                let last = last_seen.entry(hash).or_insert(at);
+                *last = at.max(*last);
+            }
+        }
+        last_seen
+    }
+
     /// Writes a ledger that was read at the stamp `known`. What has arrived since is merged in.
     pub(in crate::engine) fn write(
         &self,

@@ -1,6 +1,6 @@
 //! The table of the notification log: the last notification of each integration for each group.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -11,22 +11,14 @@ use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
 use tocsin_core::time::PackedTime;
 use tocsin_service::clock::Clock;
-use tokio::sync::Notify;
 
 use super::body::{self, DataBody, DataValueBody, LogBody, ReceiverBody};
 use super::keyed::{KeyedRow, KeyedRows};
 
 /// The entries by key. The `flush_at` of an entry is never later than its arrival here.
 pub struct LogTable {
-    inner: Mutex<LogRows>,
+    rows: Mutex<KeyedRows<PackedEntry>>,
     clock: Arc<dyn Clock>,
-    changed: Notify,
-}
-
-struct LogRows {
-    rows: KeyedRows<PackedEntry>,
-    /// Keys of entries that peers have written; never more than there are rows. `None` until [`LogTable::list_changes`].
-    changed: Option<BTreeSet<EntryKey>>,
 }
 
 /// An entry with the data of its record.
@@ -42,14 +34,13 @@ pub struct Logged {
 
 impl LogTable {
     pub(in crate::engine) fn new(clock: Arc<dyn Clock>, group_keys: &Arc<GroupKeys>) -> Self {
-        let rows = LogRows { rows: KeyedRows::new(Arc::clone(group_keys)), changed: None };
-        Self { inner: Mutex::new(rows), clock, changed: Notify::new() }
+        Self { rows: Mutex::new(KeyedRows::new(Arc::clone(group_keys))), clock }
     }
 
     /// The last notification of an integration for a group.
     #[must_use]
     pub fn get(&self, key: &EntryKey) -> Option<Logged> {
-        self.lock().rows.get(key.text()).map(logged)
+        self.lock().get(key.text()).map(logged)
     }
 
     /// The same, if its time and stamp are wanted.
@@ -58,23 +49,20 @@ impl LogTable {
         key: &EntryKey,
         is_wanted: impl Fn(Timestamp, Stamp) -> bool,
     ) -> Option<Logged> {
-        let inner = self.lock();
-        inner
-            .rows
+        self.lock()
             .get(key.text())
             .filter(|row| is_wanted(row.value.timestamp.get(), row.stamp))
             .map(logged)
     }
 
-    /// The tick that led to that notification.
-    pub(in crate::engine) fn flush_at(&self, key: &EntryKey) -> Option<Timestamp> {
-        Some(self.lock().rows.get(key.text())?.value.flush_at.get())
+    pub(super) fn keys(&self) -> impl Iterator<Item = String> {
+        self.lock().keys()
     }
 
     /// How many entries there are.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.lock().rows.len()
+        self.lock().len()
     }
 
     /// Whether there are none.
@@ -85,21 +73,20 @@ impl LogTable {
 
     /// Every entry, each as it is when it is read.
     pub fn all(&self) -> impl Iterator<Item = (EntryKey, Logged)> {
-        let keys = self.lock().rows.keys();
+        let keys = self.lock().keys();
         keys.filter_map(|key| {
-            self.lock().rows.get(&key).and_then(|row| Some((row.value.key(&key)?, logged(row))))
+            self.lock().get(&key).and_then(|row| Some((row.value.key(&key)?, logged(row))))
         })
     }
 
     /// The hashes of all alerts that some integration was notified of as firing.
     pub(in crate::engine) fn firing(&self) -> HashSet<u64> {
-        self.lock().rows.values().flat_map(|entry| entry.hashes().0).copied().collect()
+        self.lock().values().flat_map(|entry| entry.hashes().0).copied().collect()
     }
 
     /// The last notification before that moment, of any group.
     pub(in crate::engine) fn last(&self, before: Timestamp) -> Option<Timestamp> {
-        let inner = self.lock();
-        inner.rows.values().map(|entry| entry.timestamp.get()).filter(|at| *at < before).max()
+        self.lock().values().map(|entry| entry.timestamp.get()).filter(|at| *at < before).max()
     }
 
     /// Writes a notification of this node, whose request was written at `moment`.
@@ -113,61 +100,41 @@ impl LogTable {
     ) {
         writer.put_decoded(draft(key, &entry, expires_at), moment, |record| {
             let entry = PackedEntry::new(key, entry, self.clock.now());
-            self.lock().rows.put(key.text(), record, entry);
+            self.lock().put(key.text(), record, entry);
         });
     }
 
-    /// From now on [`LogTable::take_changed`] lists what peers write.
-    pub(in crate::engine) fn list_changes(&self) {
-        self.lock().changed.get_or_insert_default();
-    }
-
-    /// Waits until [`LogTable::take_changed`] has something.
-    pub(in crate::engine) async fn wait_changed(&self) {
-        self.changed.notified().await;
-    }
-
-    /// The keys of the entries that peers have written since the last call.
-    pub(in crate::engine) fn take_changed(&self) -> BTreeSet<EntryKey> {
-        self.lock().changed.as_mut().map(std::mem::take).unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, LogRows> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, KeyedRows<PackedEntry>> {
+        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Table for LogTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
-        self.lock().rows.stamp(key)
+        self.lock().stamp(key)
     }
 
-    fn put(&self, record: &Record, local: bool) -> Result<(), Malformed> {
+    fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let (key, entry) = from_body(body::decode(&record.body)?)?;
         if key.text().as_bytes() != record.key {
             return Err(Malformed("entry has another key than its record".to_owned()));
         }
         let entry = PackedEntry::new(&key, entry, self.clock.now());
-        let mut inner = self.lock();
-        inner.rows.put(key.text(), record, entry);
-        if let Some(changed) = inner.changed.as_mut().filter(|_| !local) {
-            changed.insert(key);
-            self.changed.notify_one();
-        }
+        self.lock().put(key.text(), record, entry);
         Ok(())
     }
 
     fn read(&self, key: &[u8]) -> Option<Record> {
         let body = |key: &str, entry: &PackedEntry| Some(encode(&entry.key(key)?, &entry.get()));
-        self.lock().rows.record(kind::LOG, key, body)
+        self.lock().record(kind::LOG, key, body)
     }
 
     fn walk(&self, visit: &mut dyn FnMut(&[u8], Stamp, i64)) {
-        self.lock().rows.walk(visit);
+        self.lock().walk(visit);
     }
 
     fn remove(&self, key: &[u8]) {
-        self.lock().rows.remove(key);
+        self.lock().remove(key);
     }
 }
 

@@ -3,21 +3,16 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, kind};
-use tocsin_core::alert::Times;
-use tocsin_core::ends::{Evidence, NotifiedEnds};
 use tocsin_core::group::GroupKeys;
-use tocsin_core::nflog::{Entry, EntryKey};
+use tocsin_core::nflog::EntryKey;
 use tocsin_core::notified::Notified;
 
 use super::body::{self, NotifiedBody};
 use super::history::HistoryTable;
 use super::keyed::KeyedRows;
 use super::nflog::LogTable;
-
-/// Records that a [`NotifiedReader`] keeps. So many groups cannot all be large.
-const READ_KEPT_MAX: usize = 16 * 1024;
 
 /// What flushes have found since the last notification, where the log's entry does not say it. Most groups have none.
 pub(in crate::engine) struct NotifiedTable {
@@ -39,18 +34,16 @@ impl NotifiedTable {
     pub(in crate::engine) fn get(&self, key: &EntryKey) -> Notified {
         let logged = self.log.get(key);
         let entry = logged.as_ref().map(|logged| &logged.entry);
-        self.since(entry, key).with_unconfirmed(&self.history.unconfirmed(key, entry))
+        let notified = Notified::new(entry, self.lock().get(key.text()).map(|row| &row.value));
+        notified.with_unconfirmed(&self.history.unconfirmed(key, entry))
     }
 
-    /// The log's entry with what flushes have found since.
-    fn since(&self, entry: Option<&Entry>, key: &EntryKey) -> Notified {
-        let rows = self.lock();
-        Notified::new(entry, rows.get(key.text()).map(|row| &row.value))
-    }
-
-    /// For questions about many alerts.
-    pub(in crate::engine) fn reader(&self) -> NotifiedReader<'_> {
-        NotifiedReader { table: self, ends: HashMap::new() }
+    /// The keys for which [`NotifiedTable::get`] may find something. A key may occur twice.
+    pub(in crate::engine) fn keys(&self) -> impl Iterator<Item = String> {
+        let own = self.lock().keys();
+        let unlogged =
+            own.chain(self.history.keys()).filter(|key| self.log.stamp(key.as_bytes()).is_none());
+        self.log.keys().chain(unlogged)
     }
 
     /// The hashes of all alerts whose end some integration is still to be notified of.
@@ -63,40 +56,6 @@ impl NotifiedTable {
     fn lock(&self) -> MutexGuard<'_, KeyedRows<Notified>> {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Answers questions about one alert after the other. Reading a record costs as much as its group is large, so each is read once.
-pub(in crate::engine) struct NotifiedReader<'a> {
-    table: &'a NotifiedTable,
-    ends: HashMap<EntryKey, Option<NotifiedEnds>>,
-}
-
-impl NotifiedReader<'_> {
-    /// See [`NotifiedEnds::settles`].
-    pub(in crate::engine) fn settles(
-        &mut self,
-        key: &EntryKey,
-        hash: u64,
-        alert: &Times,
-        evidence: &Evidence,
-    ) -> bool {
-        let ends = read_once(&mut self.ends, key, || {
-            let entry = self.table.log.get(key)?.entry;
-            Some(NotifiedEnds::new(&entry, self.table.since(Some(&entry), key)))
-        });
-        ends.as_ref().is_some_and(|ends| ends.settles(hash, alert, evidence))
-    }
-}
-
-fn read_once<'a, T>(
-    kept: &'a mut HashMap<EntryKey, T>,
-    key: &EntryKey,
-    read: impl FnOnce() -> T,
-) -> &'a T {
-    if kept.len() == READ_KEPT_MAX {
-        kept.clear();
-    }
-    kept.entry(key.clone()).or_insert_with(read)
 }
 
 impl Table for NotifiedTable {

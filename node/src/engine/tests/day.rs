@@ -312,6 +312,8 @@ struct DayGroup {
     due: i64,
     /// After a flush that found nothing that fires and is not muted: which members were inhibited then.
     quiet: Option<BTreeSet<Id>>,
+    /// The last flush found only resolved alerts.
+    has_ended: bool,
 }
 
 /// What a receiver was notified of.
@@ -321,11 +323,18 @@ struct DayEntry {
     firing: BTreeSet<Id>,
     /// Notified as firing, and their end is not.
     unresolved: BTreeSet<Id>,
+    /// Fired in the last notification.
+    last: BTreeSet<Id>,
 }
 
 impl Default for DayEntry {
     fn default() -> Self {
-        Self { at: i64::MIN, firing: BTreeSet::new(), unresolved: BTreeSet::new() }
+        Self {
+            at: i64::MIN,
+            firing: BTreeSet::new(),
+            unresolved: BTreeSet::new(),
+            last: BTreeSet::new(),
+        }
     }
 }
 
@@ -377,11 +386,8 @@ impl DayModel {
         let minutes = (now / MINUTE + 1..).map(|minute| minute * MINUTE);
         let mut moments = std::iter::once(now).chain(minutes).take_while(|at| *at <= group.due);
         let Some(at) = moments.find(opens) else { return };
-        let last =
-            self.log.get(key).map_or(i64::MIN, |entry| entry.at.saturating_add(route.interval));
-        let due = (at + route.wait).max(last);
         let group = self.groups.get_mut(key).unwrap();
-        group.due = group.due.min(due);
+        group.due = group.due.min(at + route.wait);
     }
 
     fn post(
@@ -408,7 +414,8 @@ impl DayModel {
         for route in routes(id) {
             let key = (route, (ROUTES[route].group)(id));
             let group = self.groups.entry(key.clone()).or_default();
-            if group.members.is_empty() {
+            if group.members.is_empty() || (group.has_ended && now < stored.end) {
+                group.has_ended = false;
                 made.push((key.clone(), stored.start));
             }
             if group.members.insert(id) || !old.is_some_and(prolongs) {
@@ -444,19 +451,27 @@ impl DayModel {
         let muted = (route.mute)((START + now) % DAY);
         let mut entry = self.log.remove(key).unwrap_or_default();
         entry.firing.retain(fires);
-        // Who is sent no ends waits for none.
-        entry.unresolved.retain(|id| route.send_resolved || fires(id));
         let is_loud =
             |id: &Id| !muted && !self.is_inhibited(*id, now) && !self.is_silenced(*id, now);
         let firing: BTreeSet<_> = members.iter().copied().filter(fires).filter(is_loud).collect();
+        if !route.send_resolved {
+            // The incident closes all the same.
+            if firing.is_empty() && entry.unresolved.iter().any(|id| !fires(id) && is_loud(id)) {
+                entry.firing.clear();
+                entry.unresolved.clear();
+            }
+            entry.unresolved.retain(fires);
+        }
+
         let open: BTreeSet<_> = members.intersection(&entry.unresolved).copied().collect();
-        // A webhook keeps an incident for the group: it hears of ends in a silence, but not that all is over as long as something fires.
+        // A webhook gets silenced resolutions too, unless only those would close a live incident.
         let ends = |id: &Id| !fires(id) && !self.is_inhibited(*id, now);
         let mut resolved: BTreeSet<_> = open.iter().copied().filter(ends).collect();
-        if firing.is_empty() && resolved != open {
+        if firing.is_empty() && !resolved.iter().any(is_loud) && entry.last.iter().any(fires) {
             resolved.clear();
         }
-        let is_quiet = firing.is_empty();
+        let has_ended = !members.iter().any(fires);
+        let is_quiet = firing.is_empty() && !has_ended;
         let is_repeat = !firing.is_empty() && entry.at < now - route.repeat;
         if !firing.is_subset(&entry.firing) || !resolved.is_empty() || is_repeat {
             let mut ids: Vec<_> = firing.iter().map(Id::to_string).collect();
@@ -465,7 +480,7 @@ impl DayModel {
             self.heard.push(format!("{now} /{} {}", route.receiver, ids.join(" ")));
             entry.unresolved.retain(|id| !resolved.contains(id));
             entry.unresolved.extend(&firing);
-            entry = DayEntry { at: now, firing, ..entry };
+            entry = DayEntry { at: now, last: firing.clone(), firing, ..entry };
         }
         let stays = |id: &Id| fires(id) || entry.unresolved.contains(id);
         let left: BTreeSet<Id> = members.into_iter().filter(stays).collect();
@@ -475,7 +490,7 @@ impl DayModel {
         } else {
             let inhibited = left.iter().copied().filter(|id| self.is_inhibited(*id, now));
             let quiet = is_quiet.then(|| inhibited.collect());
-            let group = DayGroup { members: left, due: now + route.interval, quiet };
+            let group = DayGroup { members: left, due: now + route.interval, quiet, has_ended };
             self.groups.insert(key.clone(), group);
             self.wake(key, now);
         }

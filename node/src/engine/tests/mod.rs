@@ -7,6 +7,7 @@ mod ends;
 mod escalation;
 mod events;
 mod fallback;
+mod floor;
 mod growth;
 mod heartbeats;
 #[cfg(feature = "kafka")]

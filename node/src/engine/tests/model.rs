@@ -108,6 +108,8 @@ struct ScriptGroup {
     due: i64,
     /// After a flush that found nothing that fires and is not muted: which alerts were inhibited then.
     quiet: Option<BTreeSet<Name>>,
+    /// The last flush found only resolved alerts.
+    has_ended: bool,
 }
 
 /// What the receiver was notified of.
@@ -118,6 +120,8 @@ struct ScriptEntry {
     firing: BTreeSet<Name>,
     /// Notified as firing, and their end is not.
     unresolved: BTreeSet<Name>,
+    /// Fired in the last notification.
+    last: BTreeSet<Name>,
 }
 
 fn alertname(alert: &str) -> String {
@@ -137,7 +141,8 @@ impl ScriptModel {
         let merged = old.map_or(new, |old| merge(old, new, now));
         self.alerts.insert(alert.clone(), merged);
         let group = self.groups.entry(alertname(alert)).or_default();
-        if group.members.is_empty() {
+        if group.members.is_empty() || (group.has_ended && now < merged.1) {
+            group.has_ended = false;
             // An alert that had been firing for longer than the wait is notified at once.
             group.due = if merged.0 + WAIT < now { now } else { now + WAIT };
         }
@@ -169,10 +174,8 @@ impl ScriptModel {
         let loud: Vec<_> = group.members.iter().filter(is_loud).collect();
         let opens = |at: &i64| loud.iter().any(|alert| !self.is_silenced(alert, *at));
         let Some(at) = (now..=group.due).find(opens) else { return };
-        let last = self.log.get(name).map_or(i64::MIN, |entry| entry.at.saturating_add(INTERVAL));
-        let due = (at + WAIT).max(last);
         let group = self.groups.get_mut(name).unwrap();
-        group.due = group.due.min(due);
+        group.due = group.due.min(at + WAIT);
     }
 
     /// Everything that falls due until then.
@@ -203,14 +206,16 @@ impl ScriptModel {
         let firing = of(&|alert| {
             fires(alert) && !self.is_inhibited(alert, now) && !self.is_silenced(alert, now)
         });
-        // A webhook keeps an incident for the group: it hears of ends in a silence, but not that all is over as long as something fires.
+        // A webhook gets silenced resolutions too, unless only those would close a live incident.
         let mut resolved =
             of(&|alert| is_open(alert) && !fires(alert) && !self.is_inhibited(alert, now));
-        if firing.is_empty() && resolved != of(&is_open) {
+        let is_muted = resolved.iter().all(|alert| self.is_silenced(alert, now));
+        if firing.is_empty() && is_muted && entry.last.iter().any(fires) {
             resolved.clear();
         }
         let inhibited = of(&|alert| self.is_inhibited(alert, now));
-        let quiet = firing.is_empty().then_some(inhibited);
+        let has_ended = !members.iter().any(fires);
+        let quiet = (firing.is_empty() && !has_ended).then_some(inhibited);
         let is_repeat = !firing.is_empty() && entry.at < now - REPEAT;
         if !firing.is_subset(&entry.firing) || !resolved.is_empty() || is_repeat {
             let line = |alert: &Name| {
@@ -222,14 +227,14 @@ impl ScriptModel {
             self.heard.push(format!("{now} {}", lines.join(" ")));
             entry.unresolved.retain(|alert| !resolved.contains(alert));
             entry.unresolved.extend(firing.iter().cloned());
-            entry = ScriptEntry { at: now, firing, ..entry };
+            entry = ScriptEntry { at: now, last: firing.clone(), firing, ..entry };
         }
         let left: BTreeSet<Name> = of(&|alert| fires(alert) || entry.unresolved.contains(alert));
         self.log.insert(name.to_owned(), entry);
         if left.is_empty() {
             self.groups.remove(name);
         } else if let Some(group) = self.groups.get_mut(name) {
-            *group = ScriptGroup { members: left, due: now + INTERVAL, quiet };
+            *group = ScriptGroup { members: left, due: now + INTERVAL, quiet, has_ended };
             self.wake(name, now);
         }
     }

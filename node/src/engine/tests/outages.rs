@@ -80,7 +80,7 @@ async fn an_outage_after_a_silenced_end_is_new_on_the_node_that_is_left() {
     assert_eq!(heard(&world), ["chat: firing", "incident: firing Down/a"]);
 }
 
-/// Its group by another label is new: it is notified there, and its end in both.
+/// The alert is notified in its new group. Both incidents are resolved, and the chat is told once.
 #[tokio::test(start_paused = true)]
 async fn the_end_of_an_alert_that_a_reload_has_moved_is_notified_in_its_old_group() {
     let world = World::new().await;
@@ -95,9 +95,8 @@ async fn the_end_of_an_alert_that_a_reload_has_moved_is_notified_in_its_old_grou
     assert_eq!(heard(&world), ["chat: firing", "incident: firing Down/a"]);
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
-    let resolved = ["chat: resolved", "chat: resolved"];
-    let incidents = ["incident: resolved Down/a!", "incident: resolved Down/a!"];
-    assert_eq!(heard(&world), [resolved, incidents].concat());
+    let incident = "incident: resolved Down/a!";
+    assert_eq!(heard(&world), ["chat: resolved", incident, incident]);
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
     assert_eq!(heard(&world), ["chat: firing", "incident: firing Down/a"]);
@@ -157,7 +156,7 @@ async fn an_acknowledged_alert_is_over_when_it_has_been_so_for_a_quarter_of_an_h
     let taken = acknowledge(&node, &["Down", "a"]).await;
     node.resolve(&["Down/b"]).await;
     world.run(&[&node], hms(0, 6, 0)).await;
-    assert_eq!(heard(&world), ["chat: resolved"]);
+    assert_eq!(heard(&world), ["chat: resolved", "incident: resolved Down/b!"]);
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
     node.fire(&["Down/a"]).await;
@@ -166,7 +165,7 @@ async fn an_acknowledged_alert_is_over_when_it_has_been_so_for_a_quarter_of_an_h
     world.run(&[&node], hms(0, 14, 0)).await;
     assert_eq!(heard(&world), [""; 0]);
     world.run(&[&node], hms(0, 6, 0)).await;
-    assert_eq!(heard(&world), ["chat: resolved", "incident: resolved Down/a! Down/b!"]);
+    assert_eq!(heard(&world), ["chat: resolved", "incident: resolved Down/a!"]);
     let silence = node.handle.silence(&taken).unwrap();
     assert!(silence.ends_at <= node.handle.now(), "it has ended with the alert");
     node.fire(&["Down/a"]).await;

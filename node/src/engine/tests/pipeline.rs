@@ -6,12 +6,10 @@ use super::receiver::HANGING;
 use super::world::{TestNode, World, epoch, hms, input};
 use crate::access::Actor;
 use crate::engine::reload::this_node;
-use crate::engine::tables::nflog;
 use crate::engine::{AlertQuery, ApiVersion, GroupQuery, SilenceError};
 use crate::options::Options;
 use tocsin_core::alert::AlertInput;
 use tocsin_core::mute::Suppression;
-use tocsin_core::nflog::Entry;
 use tocsin_core::time;
 use tocsin_go::regex::Regex;
 
@@ -181,26 +179,6 @@ async fn changes_since_an_unconfirmed_attempt_are_notified() {
     world.run(&[&node], hms(0, 4, 0)).await;
     let heard = Vec::from_iter(world.sink.take().iter().map(|heard| heard.text()));
     assert_eq!(heard, ["firing Down/a", "resolved Down/a!"]);
-}
-
-/// A node that stood still holds ends, and reads in the log which of them its peers have notified meanwhile.
-#[tokio::test(start_paused = true)]
-async fn an_alert_that_a_peer_notified_as_resolved_does_not_fire_again_while_ends_are_held() {
-    let world = World::new().await;
-    world.configure(PLAIN);
-    let node = world.node().await;
-    let alert = AlertInput { ends_at: None, ..input("Down/a", epoch()) };
-    node.handle.post_alerts(ApiVersion::V2, vec![alert]).await;
-    world.run(&[&node], hms(0, 5, 10)).await;
-    let shared = &node.shared;
-    let (key, logged) = node.handle.log().all().next().unwrap();
-    let (firing, resolved) = (Vec::new(), logged.entry.firing.clone());
-    let entry = Entry { timestamp: node.handle.now(), firing, resolved, ..logged.entry };
-    let expires_at = time::add(node.handle.now(), hms(8, 0, 0));
-    shared.cluster.put(|writer| writer.put(nflog::draft(&key, &entry, expires_at)));
-    shared.cluster.clock_leaps(hms(0, 0, 0));
-    world.run(&[&node], hms(0, 15, 0)).await;
-    assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
 }
 
 /// The receiver may have got the first message, and waits for the end.
@@ -767,7 +745,7 @@ async fn trap_22_an_alert_that_fires_again_while_its_end_is_notified_is_a_new_ou
     world.run(&[&node], hms(0, 10, 0)).await;
     let heard = world.heard();
     assert_eq!(heard.len(), 1, "{heard:?}");
-    assert!(heard[0].starts_with("33") && heard[0].ends_with("firing Down/a"), "{heard:?}");
+    assert_eq!(heard[0], "360 /a: firing Down/a", "after group_wait");
     assert!(node.shared.dispatch.read(|groups| !groups.is_empty()));
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 6, 0)).await;

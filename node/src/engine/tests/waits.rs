@@ -87,7 +87,7 @@ async fn a_reload_and_a_stop_end_all_waits_at_once() {
 
 /// Only the flush that waits knows that the alert was over.
 #[tokio::test(start_paused = true)]
-async fn a_new_outage_during_a_wait_is_notified_at_once_after_a_reload() {
+async fn a_new_outage_during_a_wait_is_notified_after_group_wait_despite_a_reload() {
     let world = World::new().await;
     configure(&world, "URL/a");
     let node = world.node().await;
@@ -100,6 +100,6 @@ async fn a_new_outage_during_a_wait_is_notified_at_once_after_a_reload() {
     world.until(&[&node], |node| node.count(failed) == Some(1)).await;
     fire(&node, 1).await;
     node.handle.reload().await.unwrap();
-    world.until(&[&node], |_| world.sink.heard().len() == 2).await;
-    assert_eq!(world.heard(), ["30 /a: firing Down/0", "90 /a: firing Down/0"]);
+    world.run(&[&node], hms(0, 1, 0)).await;
+    assert_eq!(world.heard(), ["30 /a: firing Down/0", "120 /a: firing Down/0"]);
 }

@@ -5,18 +5,23 @@
 
 use std::ops::Range;
 
-use super::faults::ClusterFaults;
+use super::faults::{ClusterFaults, Witness};
+use super::routing::Membership;
 use super::spans::{NEVER, Spans};
-use crate::sim::config::INHIBITOR;
-use crate::sim::scenario::{MINUTE, Ms, Scenario, Target};
+use crate::sim::config::{INHIBITOR, Route};
+use crate::sim::scenario::{Change, MINUTE, Ms, Scenario, Target};
 use crate::sim::trace::{Call, Exchange, Trace};
 
 /// `--cluster.expiry-hold`.
 const EXPIRY_HOLD: Ms = 5 * MINUTE;
+/// The hold on a node that has no peer and gets no posts.
+const LONE_HOLD: Ms = 60 * MINUTE;
+/// After a cold start, a held alert inhibits for this long.
+const INHIBITION_HOLD: Ms = 2 * MINUTE;
 /// An alert that has been resolved for this long fires as a new outage.
 const OUTAGE_GAP: Ms = 15 * MINUTE;
 
-/// The times at which each state is certain.
+/// The times at which each state is certain or, where the name says so, possible.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AlertFacts {
     pub(super) firing: Spans,
@@ -26,8 +31,19 @@ pub(super) struct AlertFacts {
     pub(super) unreported: Spans,
     pub(super) muted: Spans,
     pub(super) unmuted: Spans,
-    /// The earliest `startsAt`.
-    pub(super) starts_at: Ms,
+    pub(super) may_be_inhibited: Spans,
+    pub(super) may_be_acknowledged: Spans,
+    /// A post may begin a new outage.
+    pub(super) may_fire_anew: Spans,
+    pub(super) reports: Vec<Report>,
+    /// See [`Membership`].
+    pub(super) routed: Spans,
+    pub(super) unrouted: Spans,
+    /// The alert may fire in other groups only.
+    pub(super) may_be_moved: Spans,
+    /// For each node, around partitions: the states that follow from its own posts.
+    firing_on: Vec<Spans>,
+    resolved_on: Vec<Spans>,
     /// When acknowledgements began. After each, the alert has to be notified again.
     pub(super) acknowledged_at: Vec<Ms>,
     /// When each silence certainly matched, before any blurring.
@@ -36,16 +52,52 @@ pub(super) struct AlertFacts {
 }
 
 impl AlertFacts {
+    pub(super) fn firing_for(&self, witness: &Witness) -> &Spans {
+        witness.node.map_or(&self.firing, |node| &self.firing_on[node])
+    }
+
+    pub(super) fn resolved_for(&self, witness: &Witness) -> &Spans {
+        witness.node.map_or(&self.resolved, |node| &self.resolved_on[node])
+    }
+
+    /// The facts in one group, where the route may mute the alert or lead elsewhere.
+    pub(super) fn on_route(
+        &self,
+        route: &Route,
+        escalates: bool,
+        Membership { routed, unrouted }: Membership,
+        faults: &ClusterFaults,
+    ) -> Self {
+        let mut facts =
+            if escalates { self.escalated(route.group_wait, faults) } else { self.clone() };
+
+        if let Some(during) = route.muted.clone() {
+            let outside = Spans::from(during.clone()).not();
+            let near = |at: Ms| at - faults.margin..at + faults.margin;
+            let mut may_be_muted = Spans::from_iter([during.start, during.end].map(near));
+            if !route.has_twin {
+                may_be_muted = may_be_muted.or(&during.into());
+                // A group whose route a reload has removed is not muted.
+                facts.muted = facts.muted.or(&faults.blur(&outside.or(&unrouted)).not());
+            }
+            facts.unmuted = facts.unmuted.without(&may_be_muted);
+        }
+
+        facts.may_be_moved = unrouted.without(&facts.resolved);
+        facts.muted = facts.muted.or(&facts.firing.without(&routed));
+        facts.unmuted = facts.unmuted.without(&facts.may_be_moved);
+        Self { routed, unrouted, ..facts }
+    }
+
     /// The facts on an escalation route, where a firing alert counts as muted until it has waited.
-    pub(super) fn escalated(&self, wait: Ms, faults: &ClusterFaults) -> Self {
-        let extend =
-            |spans: Spans| Spans::from_iter(spans.iter().map(|span| span.start..span.end + wait));
+    fn escalated(&self, wait: Ms, faults: &ClusterFaults) -> Self {
+        let starts_at = self.reports.iter().map(|report| report.starts_at).min().unwrap_or(NEVER);
         // The time before the first post is one of the gaps.
-        let causes = self.silences.iter().cloned().chain(Some(-NEVER..self.starts_at));
+        let causes = self.silences.iter().cloned().chain(Some(-NEVER..starts_at));
         // A node may know of only one of two silences that overlap.
-        let uncertain = causes.map(|span| faults.blur(&extend(Spans::from_iter(Some(span))).not()));
+        let uncertain = causes.map(|span| faults.blur(&Spans::from(span).extended(wait).not()));
         let certain = uncertain.fold(Spans::default(), |any, spans| any.or(&spans.not()));
-        let possible = extend(self.may_be_silenced.or(&gaps(&self.firing.not()).collect()));
+        let possible = self.may_be_silenced.or(&gaps(&self.firing.not()).collect()).extended(wait);
 
         Self {
             muted: self.muted.or(&self.firing.without(&certain.not())),
@@ -81,17 +133,17 @@ pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) 
         add_silences(facts, index, scenario, trace, faults);
     }
     if scenario.config.inhibits {
-        add_inhibition(&mut alerts, scenario);
+        add_inhibition(&mut alerts, scenario, faults);
     }
     alerts
 }
 
 /// One alert of a post.
-#[derive(Clone)]
-struct Report {
-    exchange: Exchange,
-    starts_at: Ms,
-    ends_at: Ms,
+#[derive(Clone, Debug)]
+pub(super) struct Report {
+    pub(super) exchange: Exchange,
+    pub(super) starts_at: Ms,
+    pub(super) ends_at: Ms,
 }
 
 /// Each post holds until the next one that is certain to replace it. `flush`: the longest time
@@ -121,24 +173,56 @@ fn by_posts(reports: &[Report], faults: &ClusterFaults, flush: Ms) -> AlertFacts
         }
     }
 
+    let firing = faults.blur(&may_be_resolved.into_iter().collect()).not();
+    let firing_posts = reports.iter().filter(|one| one.exchange.at < one.ends_at + faults.skew);
+    let anew = firing_posts.map(|one| one.exchange.at).filter(|at| !firing.contains(*at));
+
+    let on_nodes =
+        |fires| (0..faults.exits.len()).map(|node| on_node(reports, node, fires, faults)).collect();
     AlertFacts {
-        firing: faults.blur(&may_be_resolved.into_iter().collect()).not(),
         resolved: faults.blur(&held.into_iter().collect()).not(),
         unreported: faults.blur(&reported.into_iter().collect()).not(),
         unmuted: Spans::default().not(),
-        starts_at: reports.iter().map(|report| report.starts_at).min().unwrap_or(NEVER),
+        may_fire_anew: faults.blur(&anew.map(|at| at..at + 1).collect()),
+        firing,
+        reports: reports.to_vec(),
+        firing_on: on_nodes(true),
+        resolved_on: on_nodes(false),
         ..AlertFacts::default()
     }
 }
 
-/// An expired alert counts as firing while a member is missing, and for a while after a cold start.
-fn held_until(expiry: Ms, faults: &ClusterFaults, flush: Ms) -> Ms {
-    let holds = faults.incomplete.iter().map(|span| {
-        let is_cold = faults.stalled.touches(span.start, span.end)
-            && faults.any_exit.touches(span.start, span.end);
-        span.start - flush - faults.margin..span.end + if is_cold { EXPIRY_HOLD } else { 0 }
+/// When a node's own posts say that the alert fires, or that it is resolved, and no post to any node
+/// may have said otherwise since.
+fn on_node(reports: &[Report], node: usize, fires: bool, faults: &ClusterFaults) -> Spans {
+    let says = |report: &Report, fires: bool| {
+        let remaining = report.ends_at - report.exchange.at;
+        if fires { remaining > faults.skew } else { remaining <= -faults.skew }
+    };
+
+    let own = reports.iter().filter(|one| one.exchange.node == node && says(one, fires));
+    let spans = own.filter_map(|report| {
+        let later =
+            reports.iter().filter(|one| one.exchange.at + faults.margin >= report.exchange.at);
+        let contradicted_at =
+            later.filter(|one| !says(one, fires)).map(|one| one.exchange.at).min();
+        let end = if fires { report.ends_at } else { NEVER }.min(contradicted_at.unwrap_or(NEVER));
+        Some(report.exchange.confirmed_at?..end - faults.margin)
     });
-    Spans::from_iter(holds).around(expiry).map_or(expiry, |hold| hold.end)
+    Spans::from_iter(spans).iter().filter(|span| faults.touches_partition(span)).collect()
+}
+
+/// An expired alert is held while a member is missing, and for a while after a cold start.
+fn held_until(expiry: Ms, faults: &ClusterFaults, flush: Ms) -> Ms {
+    // An expiry is final once a flush has found it.
+    let holds = faults.incomplete.or(&faults.cold.extended(EXPIRY_HOLD));
+    let holds =
+        Spans::from_iter(holds.iter().map(|span| span.start - flush - faults.margin..span.end));
+    let Some(hold) = holds.around(expiry) else { return expiry };
+
+    let longest = if faults.alone.touches(hold.start, hold.end) { LONE_HOLD } else { EXPIRY_HOLD };
+    let cold = faults.cold.iter().rfind(|span| span.start < hold.end && hold.start < span.end);
+    hold.end.min((expiry + longest).max(cold.map_or(expiry, |span| span.end + EXPIRY_HOLD)))
 }
 
 fn add_silences(
@@ -148,15 +232,27 @@ fn add_silences(
     trace: &Trace,
     faults: &ClusterFaults,
 ) {
-    let targets = [Target::Name(scenario.alerts[alert].name), Target::Acknowledge(alert)];
+    let name = scenario.alerts[alert].name;
+    let targets = [Target::Name(name), Target::Alert(alert), Target::Acknowledge(alert)];
     for (index, silence) in scenario.silences.iter().enumerate() {
         let created = trace.calls.get(&Call::Silence(index));
         let Some(created) = created.filter(|_| targets.contains(&silence.target)) else { continue };
-        let expired = trace.calls.get(&Call::Expire(index));
 
-        let mut latest_end =
-            expired.and_then(|call| call.confirmed_at).unwrap_or(NEVER).min(silence.during.end);
-        let mut earliest_end = expired.map_or(NEVER, |call| call.at).min(silence.during.end);
+        let end = silence.during.end;
+        let (mut earliest_end, mut latest_end) =
+            match silence.change.zip(trace.calls.get(&Call::Change(index))) {
+                Some((Change::Expire(_), call)) => {
+                    (call.at.min(end), call.confirmed_at.unwrap_or(NEVER).min(end))
+                }
+                // The extension may not reach every node before the old end.
+                Some((Change::Extend { until, .. }, call)) => {
+                    let is_known = call.confirmed_at.is_some_and(|at| {
+                        at + faults.margin < end && !faults.divergent.touches(at, end)
+                    });
+                    (if is_known { until } else { end }, until)
+                }
+                None => (end, end),
+            };
         // To a clock that is behind, a very short silence ends before it has begun.
         let began_at = created.confirmed_at.filter(|at| at + faults.margin < earliest_end);
         if silence.target == Target::Acknowledge(alert) {
@@ -165,7 +261,10 @@ fn add_silences(
             facts.acknowledged_at.extend(began_at.map(|_| created.at));
         }
 
-        let possible = Spans::from_iter(Some(created.at..latest_end));
+        let possible = Spans::from(created.at..latest_end);
+        if silence.target == Target::Acknowledge(alert) {
+            facts.may_be_acknowledged = facts.may_be_acknowledged.or(&faults.blur(&possible));
+        }
         facts.unmuted = facts.unmuted.without(&faults.blur(&possible));
         facts.may_be_silenced = facts.may_be_silenced.or(&possible);
 
@@ -175,15 +274,22 @@ fn add_silences(
     }
 }
 
-fn add_inhibition(alerts: &mut [AlertFacts], scenario: &Scenario) {
+fn add_inhibition(alerts: &mut [AlertFacts], scenario: &Scenario, faults: &ClusterFaults) {
     let labels = || scenario.alerts.iter().enumerate();
     for (source, inhibitor) in labels().filter(|(_, alert)| alert.name == INHIBITOR) {
-        let AlertFacts { firing, resolved, .. } = alerts[source].clone();
+        let AlertFacts { firing, resolved, unreported, .. } = alerts[source].clone();
+        let held = faults.cold.extended(INHIBITION_HOLD).without(&resolved);
+        let possible = unreported.not().or(&held);
+
+        // A node that is cut off sees the inhibitor expire.
+        let certain = firing.without(&faults.divergent);
         let targets =
             labels().filter(|(_, alert)| alert.name != INHIBITOR && alert.team == inhibitor.team);
         for (target, _) in targets {
-            alerts[target].muted = alerts[target].muted.or(&firing);
-            alerts[target].unmuted = alerts[target].unmuted.without(&resolved.not());
+            let facts = &mut alerts[target];
+            facts.muted = facts.muted.or(&certain);
+            facts.unmuted = facts.unmuted.without(&possible);
+            facts.may_be_inhibited = facts.may_be_inhibited.or(&possible);
         }
     }
 }

@@ -2,97 +2,89 @@
 
 use std::ops::Range;
 
-use super::faults::{ClusterFaults, DeliveryFaults};
+use super::delivery::RESUME;
+use super::spans::Spans;
 use super::{Breach, Finding, Stream};
-use crate::sim::config::Route;
-use crate::sim::scenario::{Behaviour, FaultKind, Ms, SECOND, Scenario};
-
-/// A delivery that is backing off tries the alerts of a new flush within this time.
-const RETRY: Ms = 10 * SECOND;
-
-/// A fault of an endpoint that the fallback stands in for.
-pub(super) struct OriginalFault {
-    /// Every attempt fails at once.
-    certain: Option<Range<Ms>>,
-    /// The fallback may get firing.
-    possible: Range<Ms>,
-    after: Ms,
-}
-
-pub(super) fn originals(
-    scenario: &Scenario,
-    cluster: &ClusterFaults,
-    route: &Route,
-    groups: usize,
-) -> Vec<OriginalFault> {
-    let Some(after) = scenario.config.fallback_after else { return Vec::new() };
-    let faults = Vec::from_iter(scenario.faults.iter().filter_map(|fault| {
-        let FaultKind::Receiver { endpoint, only_node, behaviour } = fault.kind else {
-            return None;
-        };
-        let is_original = scenario.config.endpoints[endpoint].receiver == route.receiver;
-        is_original.then_some((endpoint, only_node, behaviour, &fault.during))
-    }));
-
-    let mut originals = Vec::new();
-    for &(endpoint, only_node, behaviour, during) in &faults {
-        let (fails_at_once, patience) = match behaviour {
-            Behaviour::Slow(_) => continue,
-            Behaviour::Reject => (true, 0),
-            Behaviour::Unavailable | Behaviour::RefuseConnections => (true, after),
-            Behaviour::Hang | Behaviour::DropPackets | Behaviour::RateLimit(_) => (false, after),
-        };
-        let is_only_fault = faults.iter().filter(|other| other.0 == endpoint).count() == 1;
-        let delivery = DeliveryFaults::new(scenario, cluster, route, groups, endpoint);
-
-        // The fault may cut off a request that another fault has slowed down.
-        let earliest = during.start + if is_only_fault { patience } else { 0 };
-        originals.push(OriginalFault {
-            certain: (fails_at_once && is_only_fault && only_node.is_none())
-                .then(|| during.clone()),
-            possible: earliest - cluster.margin..delivery.deadline(during.end),
-            after,
-        });
-    }
-    originals
-}
+use crate::sim::scenario::{Ms, SECOND};
 
 impl Stream<'_> {
-    pub(super) fn fallback(&self, originals: &[OriginalFault]) -> Vec<Finding> {
+    /// `originals`: the streams of the same group that this fallback stands in for.
+    pub(super) fn fallback(&self, originals: &[&Stream<'_>]) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for &alert in self.members.iter().filter(|_| self.is_fallback) {
-            findings.extend(originals.iter().filter_map(|fault| self.misses(alert, fault)));
-            findings.extend(self.is_needless(alert, originals));
+        for (&alert, facts) in &self.alerts {
+            for span in facts.firing.and(&facts.unmuted).iter() {
+                findings.extend(originals.iter().filter_map(|one| self.misses(alert, &span, one)));
+            }
+        }
+
+        let firing = self.accepted().filter(|request| request.resolved.is_empty());
+        for request in firing.filter(|request| !self.may_be_needed(request.at, originals)) {
+            findings.push((Breach::NeedlessFallback, request.at, request.firing[0]));
         }
         findings
     }
 
-    /// Checks an alert that first fires during the fault, so that the original cannot know it.
-    fn misses(&self, alert: usize, fault: &OriginalFault) -> Option<Finding> {
-        let facts = &self.alerts[alert];
-        let during = fault.certain.as_ref()?;
-        let span = facts.firing.iter().next()?;
+    /// `span`: the alert fires and is not muted.
+    fn misses(&self, alert: usize, span: &Range<Ms>, original: &Stream<'_>) -> Option<Finding> {
+        let whole = &self.cluster.witnesses[0];
+        let is_news = |stream: &Stream<'_>| stream.is_news(alert, span.start, whole);
+        let flush = self.flushed_by(span.start, self.any_wait(), whole);
+        if !is_news(original)
+            || !is_news(self)
+            || self.cluster.failovers.gap_end(flush, 0) >= span.end
+            || self.is_routed_to_fallback(alert)
+        {
+            return None;
+        }
 
-        let flush =
-            self.flushed_by(span.start, self.route.group_wait.max(self.route.group_interval));
-        let failed = self.delivery.deadline(flush + RETRY);
-        let deadline = self.delivery.deadline(failed + fault.after);
-        let is_owed = during.start < facts.starts_at
-            && deadline < during.end.min(self.end)
-            && self.cluster.any_exit.gap_end(flush, 0) < span.end
-            && !facts.unmuted.not().touches(span.start, deadline);
+        // After a refusal, each node tries once. Otherwise a delivery may still be backing off.
+        let after = self.config.fallback_after?;
+        let refused = (&original.delivery.refusals, 2 * SECOND);
+        let failed = (&original.delivery.failures, original.delivery.longest_pause + after);
+        [refused, failed].into_iter().find_map(|(failing, patience)| {
+            let due = whole.stalled.or(&self.cluster.incomplete).gap_end(flush, patience);
+            let deadline = self.firing_deadline(alert, due, whole)?;
 
-        let is_told = self.mentions(alert).any(|(at, fires)| fires && at <= deadline);
-        (is_owed && !is_told).then_some((Breach::MissedFallback, deadline, alert))
+            let facts = &original.alerts[&alert];
+            let is_owed = failing.covers(span.start - 3 * self.cluster.margin, deadline)
+                && facts.unmuted.without(&facts.may_be_moved).covers(span.start, deadline)
+                && (facts.firing.covers(span.start, deadline)
+                    || deadline < span.end + self.max_delay);
+            let is_told = self
+                .mentions(alert)
+                .any(|(at, fires)| fires && (span.start..=deadline).contains(&at));
+            (is_owed && !is_told).then_some((Breach::MissedFallback, deadline, alert))
+        })
     }
 
-    fn is_needless(&self, alert: usize, originals: &[OriginalFault]) -> Option<Finding> {
-        let (at, _) = self.mentions(alert).find(|(_, fires)| *fires)?;
-        let excuses = |OriginalFault { possible, .. }: &OriginalFault| {
-            // A mute may have held back the original's next attempt.
-            let was_muted = self.alerts[alert].unmuted.not().touches(possible.start, at);
-            possible.start <= at && (at <= self.delivery.deadline(possible.end) || was_muted)
+    /// Such an alert is left out of the fallback's messages.
+    fn is_routed_to_fallback(&self, alert: usize) -> bool {
+        let team = self.scenario.alerts[alert].team;
+        let mut routes = self.config.routes.iter();
+        routes.any(|route| route.receiver == self.endpoint.receiver && route.team == Some(team))
+    }
+
+    /// Whether an original may have been failing for long enough when a message at `at` was due.
+    fn may_be_needed(&self, at: Ms, originals: &[&Stream<'_>]) -> bool {
+        let whole = &self.cluster.witnesses[0];
+        let after = self.config.fallback_after.unwrap_or_default();
+        let mutes = self.alerts.values().map(|facts| facts.unmuted.not());
+        let may_be_muted = mutes.fold(Spans::default(), |any, muted| any.or(&muted));
+
+        let is_explained_by = |failing: Range<Ms>| {
+            // What the fallback is owed waits for its own faults, and for the end of a mute.
+            let mut until = self.debt_deadline(failing.end + RESUME, whole);
+            for mute in may_be_muted.iter() {
+                if mute.start <= until && failing.start < mute.end && mute.end < self.end {
+                    let flush = self.flushed_by(mute.end, self.any_wait(), whole);
+                    until = until.max(self.debt_deadline(flush, whole));
+                }
+            }
+            (failing.start - self.cluster.margin..=until).contains(&at)
         };
-        (!originals.iter().any(excuses)).then_some((Breach::NeedlessFallback, at, alert))
+
+        originals.iter().any(|original| {
+            original.delivery.may_fall_back(after, whole).into_iter().any(is_explained_by)
+        })
     }
 }

@@ -1,26 +1,19 @@
-//! What the injected faults excuse, and for how long. docs/dev/simulation.md states these limits.
+//! What faults of nodes, clocks and the network excuse, and for how long.
 
 use std::ops::Range;
 
 use super::spans::Spans;
-use crate::sim::config::Route;
-use crate::sim::scenario::{Behaviour, Exit, Fault, FaultKind, MINUTE, Ms, SECOND, Scenario};
+use crate::sim::scenario::{Exit, Fault, FaultKind, Ms, SECOND, Scenario};
+use crate::sim::trace::Request;
 
 /// After a start or the end of a partition, nodes find each other and sync within this time.
-const REJOIN: Ms = 15 * SECOND;
+pub(super) const REJOIN: Ms = 15 * SECOND;
 /// Peers replace a process that died within this time.
 const FAILOVER: Ms = SECOND;
+/// Peers replace a node that they can no longer reach within this time.
+const SUSPICION: Ms = 5 * SECOND;
 /// A node that gets SIGTERM finishes its requests within this time.
 const SHUTDOWN: Ms = 12 * SECOND;
-/// Delivery resumes within this time once a receiver is back.
-const RESUME: Ms = 10 * SECOND;
-/// `--cluster.peer-timeout`.
-const PEER_TIMEOUT: Ms = 15 * SECOND;
-const CONNECT_TIMEOUT: Ms = 15 * SECOND;
-/// A node whose claim was refused asks again within this time.
-const CLAIM_PAUSE: Ms = 4 * SECOND;
-/// Concurrent requests of a node to one integration.
-const REQUESTS_MAX: usize = 64;
 
 /// The effects of faults of nodes, clocks and the network.
 pub(super) struct ClusterFaults {
@@ -32,63 +25,117 @@ pub(super) struct ClusterFaults {
     pub(super) incomplete: Spans,
     /// Running nodes may have different states.
     pub(super) divergent: Spans,
-    /// Flushes may not happen: nodes diverge, or none of them is running.
-    pub(super) stalled: Spans,
+    /// No node is running, or a node has started without finding one.
+    pub(super) cold: Spans,
+    /// A node starts with a clock that it has yet to correct.
+    pub(super) wrong_clocks: Spans,
+    /// A node may have no live peer.
+    pub(super) alone: Spans,
     /// When each node's process ends.
     pub(super) exits: Vec<Spans>,
     pub(super) any_exit: Spans,
-    pub(super) reloads: Spans,
-    /// A node starts with a clock that it has yet to correct.
-    pub(super) wrong_clocks: Spans,
+    /// A node is being replaced.
+    pub(super) failovers: Spans,
+    /// The moments at which partitions begin.
+    pub(super) cuts: Spans,
+    /// For each reload, the time in which the nodes load it.
+    pub(super) reloads: Vec<Range<Ms>>,
+    pub(super) any_reload: Spans,
+    /// The whole cluster, then each node that a partition affects.
+    pub(super) witnesses: Vec<Witness>,
+    /// When each node is down or has just returned.
+    down: Vec<Spans>,
+    /// Each partition with one of its sides.
+    partitions: Vec<(Range<Ms>, Vec<usize>)>,
+}
+
+/// A point of view from which deadlines are judged. During a partition, each node must still notify
+/// the posts that it has accepted itself.
+pub(super) struct Witness {
+    /// `None` for the whole cluster.
+    pub(super) node: Option<usize>,
+    /// Flushes may not happen.
+    pub(super) stalled: Spans,
+    /// Nothing has to be delivered.
+    pub(super) blocked: Spans,
 }
 
 impl ClusterFaults {
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let mut down = vec![Vec::new(); scenario.nodes().len()];
+        let mut down = vec![Spans::default(); scenario.nodes().len()];
         let mut exits = down.clone();
-        let mut wrong_clocks = Vec::new();
+        let mut failovers = Spans::default();
         let mut partitions = Vec::new();
+        let mut wrong_clocks = Vec::new();
         for Fault { during, kind } in &scenario.faults {
-            match *kind {
-                FaultKind::Down { node, exit, clock_error } => {
+            match kind {
+                &FaultKind::Down { node, exit, clock_error } => {
+                    let takes = if exit == Exit::Terminate { SHUTDOWN } else { FAILOVER };
+                    exits[node] = exits[node].or(&(during.start..during.start + takes).into());
+                    down[node] = down[node].or(&(during.start..during.end + REJOIN).into());
+                    failovers = failovers.or(&(during.start..during.start + FAILOVER).into());
                     wrong_clocks
                         .extend((clock_error != 0).then_some(during.end..during.end + REJOIN));
-                    let takes = if exit == Exit::Terminate { SHUTDOWN } else { FAILOVER };
-                    exits[node].push(during.start..during.start + takes);
-                    down[node].push(during.start..during.end + REJOIN);
                 }
-                FaultKind::Partition { .. } => partitions.push(during.start..during.end + REJOIN),
-                FaultKind::Join { .. } | FaultKind::Receiver { .. } => {}
+                FaultKind::Partition { side, .. } => {
+                    partitions.push((during.clone(), side.clone()))
+                }
+                FaultKind::Join { .. }
+                | FaultKind::FullDisk { .. }
+                | FaultKind::Receiver { .. } => {}
             }
         }
 
-        let partitions = Spans::from_iter(partitions);
-        let incomplete = Spans::from_iter(down.concat()).or(&partitions);
-        let up = down.into_iter().map(|spans| Spans::from_iter(spans).not());
-        let blackouts = up.fold(Spans::default(), |any, node| any.or(&node)).not();
+        let split =
+            Spans::from_iter(partitions.iter().map(|(span, _)| span.clone())).extended(REJOIN);
+        let any_down = union(&down);
+        let incomplete = any_down.or(&split);
+        let blackouts = at_least(down.len(), down.iter().cloned());
 
         // After a blackout, a node with an old state may start first.
-        let causes = partitions.or(&blackouts);
-        let diverges =
-            |span: &Range<Ms>| scenario.nodes().len() > 1 && causes.touches(span.start, span.end);
+        let causes = split.or(&blackouts);
+        let diverges = |span: &Range<Ms>| down.len() > 1 && causes.touches(span.start, span.end);
         let divergent: Spans = incomplete.iter().filter(diverges).collect();
 
         // A node corrects a wrong clock only as exactly as the latency allows.
         let residue = if wrong_clocks.is_empty() { 0 } else { scenario.latency };
         let skew = 2 * scenario.skews.iter().map(|skew| skew.abs()).max().unwrap() + residue;
         let margin = skew + 100 + 10 * scenario.latency;
-        let nodes = Ms::try_from(scenario.nodes().len()).unwrap();
+        let nodes = Ms::try_from(down.len()).unwrap();
         let reloads = scenario.reloads.iter().map(|one| one.at..one.at + one.gap * nodes + margin);
+        let reloads = Vec::from_iter(reloads);
+
+        // While nodes have different routes or integrations, an owner may lack a group.
+        let has_edits = scenario.reloads.iter().any(|reload| reload.edit.is_some());
+        let edits = Spans::from_iter(reloads.iter().filter(|_| has_edits).cloned());
+        let stalled = divergent.or(&blackouts).or(&edits);
+        let mut witnesses = vec![Witness { node: None, blocked: stalled.or(&failovers), stalled }];
+
+        let edges = partitions.iter().flat_map(|(during, _)| [during.start, during.end]);
+        let suspicions = Spans::from_iter(edges.map(|at| at..at + SUSPICION));
+        for node in scenario.nodes().filter(|_| !partitions.is_empty()) {
+            let stalled = down[node].or(&blackouts).or(&edits);
+            let blocked = stalled.or(&failovers.extended(SUSPICION)).or(&suspicions);
+            witnesses.push(Witness { node: Some(node), stalled, blocked });
+        }
+
         Self {
             skew,
             margin,
             incomplete,
-            stalled: divergent.or(&blackouts),
             divergent,
-            any_exit: exits.concat().into_iter().collect(),
-            exits: exits.into_iter().map(Spans::from_iter).collect(),
-            reloads: reloads.collect(),
+            cold: blackouts.or(&any_down.and(&split)),
+            alone: at_least(down.len().max(2) - 1, down.iter().cloned()).or(&split),
             wrong_clocks: wrong_clocks.into_iter().collect(),
+            any_exit: union(&exits),
+            exits,
+            failovers,
+            cuts: partitions.iter().map(|(during, _)| during.start..during.start + 1).collect(),
+            any_reload: reloads.iter().cloned().collect(),
+            reloads,
+            witnesses,
+            down,
+            partitions,
         }
     }
 
@@ -100,151 +147,40 @@ impl ClusterFaults {
         };
         spans.iter().map(blur).collect()
     }
-}
 
-/// The effects of all faults on the deliveries of one route to one endpoint.
-pub(super) struct DeliveryFaults {
-    /// The time for which a node must wait for a response.
-    pub(super) timeout: Ms,
-    /// The endpoint fails for all nodes, or has just recovered.
-    pub(super) outages: Spans,
-    /// The endpoint fails for one node.
-    pub(super) partial: Spans,
-    /// The endpoint closes its connections.
-    pub(super) resets: Spans,
-    /// A request may have waited for its connection.
-    slow_connects: Spans,
-    dropped_packets: Spans,
-    /// Nothing has to be delivered.
-    blocked: Spans,
-    /// Times during which a delivery may take longer, each with the additional time.
-    delays: Vec<(Range<Ms>, Ms)>,
-    /// The time for a delivery without faults.
-    usual: Ms,
-}
+    /// Whether a node may, at that time, not have learnt the outcome of an earlier request.
+    pub(super) fn hides(&self, earlier: &Request, node: usize, at: Ms) -> bool {
+        let recorded_at = earlier.closed_at.unwrap_or(at) + self.margin;
+        let is_apart = |(during, side): &(Range<Ms>, Vec<usize>)| {
+            side.contains(&node) != side.contains(&earlier.node)
+                && during.start <= recorded_at
+                && (during.start..during.end + REJOIN).contains(&at.max(recorded_at))
+        };
+        let was_down = earlier.node != node
+            && self.down[node].touches(earlier.at, recorded_at)
+            && self.divergent.contains(at);
 
-impl DeliveryFaults {
-    /// `groups`: how many groups the route has.
-    pub(super) fn new(
-        scenario: &Scenario,
-        cluster: &ClusterFaults,
-        route: &Route,
-        groups: usize,
-        endpoint: usize,
-    ) -> Self {
-        let configured = scenario.config.endpoints[endpoint].timeout;
-        let timeout = configured.unwrap_or(route.group_interval.max(MINUTE));
-        // A message may wait for a request in flight, for a catch-up, and for its own route's queue.
-        let rounds = Ms::try_from(1 + 2 * groups.div_ceil(REQUESTS_MAX)).unwrap();
-        let turns = Ms::try_from(scenario.nodes().len()).unwrap() * PEER_TIMEOUT;
-
-        let mut outages = Vec::new();
-        let mut partial = Vec::new();
-        let mut resets = Vec::new();
-        let mut slow_connects = Vec::new();
-        let mut dropped_packets = Vec::new();
-        let mut delays = Vec::new();
-        for Fault { during, kind } in &scenario.faults {
-            let FaultKind::Receiver { endpoint: faulty, only_node, behaviour } = *kind else {
-                continue;
-            };
-            if faulty != endpoint {
-                continue;
-            }
-
-            if matches!(behaviour, Behaviour::RefuseConnections | Behaviour::DropPackets) {
-                resets.push(during.start..during.start + 1);
-            }
-            if behaviour == Behaviour::DropPackets {
-                dropped_packets.push(during.clone());
-                slow_connects.push(during.end..during.end + CONNECT_TIMEOUT);
-            }
-            let recovery = match behaviour {
-                Behaviour::Slow(delay) => {
-                    delays.push((during.start..during.end + delay + CLAIM_PAUSE, rounds * delay));
-                    continue;
-                }
-                Behaviour::Reject => route.group_interval.max(route.group_wait),
-                Behaviour::Hang => timeout + RESUME,
-                Behaviour::DropPackets => CONNECT_TIMEOUT + RESUME,
-                Behaviour::RateLimit(wait) => wait + RESUME,
-                Behaviour::RefuseConnections | Behaviour::Unavailable => RESUME,
-            };
-            let span = during.start..during.end + recovery;
-            match only_node {
-                None => outages.push(span),
-                Some(node) => {
-                    let lost =
-                        if behaviour == Behaviour::Hang { timeout } else { 2 * CONNECT_TIMEOUT };
-                    delays.push((span.clone(), turns + lost));
-                    partial.push((node, span));
-                }
-            }
-        }
-
-        let outages = Spans::from_iter(outages).or(&unreachable(scenario, &partial));
-        Self {
-            timeout,
-            blocked: outages.or(&cluster.stalled).or(&cluster.any_exit),
-            outages,
-            partial: partial.into_iter().map(|(_, span)| span).collect(),
-            resets: resets.into_iter().collect(),
-            slow_connects: slow_connects.into_iter().collect(),
-            dropped_packets: dropped_packets.into_iter().collect(),
-            delays,
-            usual: SECOND + cluster.skew + rounds * (30 + 10 * scenario.latency),
-        }
+        was_down || self.partitions.iter().any(is_apart)
     }
 
-    /// When a notification that became due at `due` must have arrived.
-    pub(super) fn deadline(&self, due: Ms) -> Ms {
-        let mut deadline = due;
-        loop {
-            let delays =
-                self.delays.iter().filter(|(span, _)| span.start <= deadline && due < span.end);
-            let time = self.usual + delays.map(|(_, delay)| delay).sum::<Ms>();
-            let next = self.blocked.gap_end(due, time);
-            if next == deadline {
-                return deadline;
-            }
-            deadline = next;
-        }
-    }
-
-    /// Whether something held from when a request may have been rendered until it arrived.
-    pub(super) fn held_throughout(&self, state: &Spans, arrival: Ms) -> bool {
-        state.around(arrival).is_some_and(|span| span.start <= self.rendered_from(arrival))
-    }
-
-    /// The earliest time at which a request was rendered.
-    pub(super) fn rendered_from(&self, arrival: Ms) -> Ms {
-        arrival - if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 }
-    }
-
-    /// Whether an attempt in or just before `span` may have been connecting at one of `events`.
-    pub(super) fn is_connecting_during(&self, events: &Spans, span: Range<Ms>) -> bool {
-        let both = events.without(&self.dropped_packets.or(&self.slow_connects).not());
-        both.touches(span.start - CONNECT_TIMEOUT - RESUME, span.end)
-    }
-
-    /// Whether a fault may have delayed a request that arrived at this time.
-    pub(super) fn may_delay(&self, at: Ms) -> bool {
-        self.deadline(at - self.usual) > at
+    pub(super) fn touches_partition(&self, span: &Range<Ms>) -> bool {
+        self.partitions.iter().any(|(during, _)| during.start < span.end && span.start < during.end)
     }
 }
 
-/// The times at which no running node reaches an endpoint, given when single nodes do not.
-fn unreachable(scenario: &Scenario, partial: &[(usize, Range<Ms>)]) -> Spans {
-    let reaches = |node: usize| {
-        let cut_off = partial.iter().filter(|(of, _)| *of == node).map(|(_, span)| span.clone());
-        let absent = scenario.faults.iter().filter_map(|Fault { during, kind }| match *kind {
-            FaultKind::Down { node: of, .. } if of == node => {
-                Some(during.start..during.end + REJOIN)
-            }
-            FaultKind::Join { node: of } if of == node => Some(0..during.end + REJOIN),
-            _ => None,
-        });
-        Spans::from_iter(cut_off.chain(absent)).not()
-    };
-    scenario.nodes().fold(Spans::default(), |any, node| any.or(&reaches(node))).not()
+fn union(all: &[Spans]) -> Spans {
+    all.iter().flat_map(Spans::iter).collect()
+}
+
+/// The times that lie in `count` or more of the sets.
+pub(super) fn at_least(count: usize, sets: impl Iterator<Item = Spans>) -> Spans {
+    let mut levels = vec![Spans::default(); count];
+    for set in sets {
+        for level in (0..count).rev() {
+            let reached =
+                level.checked_sub(1).map_or_else(|| set.clone(), |below| levels[below].and(&set));
+            levels[level] = levels[level].or(&reached);
+        }
+    }
+    levels.pop().unwrap_or_default()
 }

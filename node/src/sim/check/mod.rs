@@ -4,24 +4,27 @@
 //! mistake there cannot hide itself; `tests/repo/tidy.rs` checks that.
 
 mod alerts;
+mod delivery;
 mod fallback;
 mod faults;
 mod liveness;
+mod receiver;
 mod report;
+mod routing;
 mod safety;
 mod spans;
 
-use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 pub(super) use report::report;
 
-use super::config::{FALLBACK, Route};
-use super::scenario::{Ms, Scenario};
-use super::trace::{Request, Trace};
+use super::config::{Config, Endpoint, Route};
+use super::scenario::{MINUTE, Ms, Scenario};
+use super::trace::{GroupKey, Request, Trace};
 use alerts::AlertFacts;
-use faults::{ClusterFaults, DeliveryFaults};
+use delivery::DeliveryFaults;
+use faults::ClusterFaults;
+use routing::{Routing, StreamId};
 use spans::Spans;
 
 /// The ways in which a promise can be broken.
@@ -46,8 +49,18 @@ pub(super) enum Breach {
     RefusalRetried,
     FalseFiring,
     FalseResolution,
-    /// A group was sent as resolved while a notified member fired.
+    /// A resolution without a firing notification since the last resolution.
+    NeedlessResolution,
+    /// Expired alerts alone have caused a message.
+    HeldAlertSent,
+    /// A message lacks an alert that fires and is not muted.
+    LiveAlertOmitted,
+    /// Muted resolutions have closed an incident in which another alert fires.
     ClosedWhileFiring,
+    /// No closing message has fitted the receiver's size limit.
+    LeftOpen,
+    /// The message after a closing message is not a first notification.
+    NotFirst,
     MutedAlertSent,
     /// The alert does not belong to the route, the group or the receiver.
     Misrouted,
@@ -63,8 +76,7 @@ pub(super) struct Violation {
     /// The time of the wrong request, or the deadline that was missed.
     pub(super) at: Ms,
     pub(super) alert: usize,
-    pub(super) route: usize,
-    pub(super) endpoint: usize,
+    stream: StreamId,
 }
 
 /// A breach, its time and its alert.
@@ -72,151 +84,133 @@ type Finding = (Breach, Ms, usize);
 
 /// The notifications of one group to one endpoint.
 struct Stream<'a> {
-    route: &'a Route,
-    send_resolved: bool,
-    is_fallback: bool,
+    id: StreamId,
+    scenario: &'a Scenario,
+    config: &'a Config,
+    trace: &'a Trace,
+    endpoint: &'a Endpoint,
+    /// The route with the longest intervals that any reload gives it.
+    route: Route,
+    shortest_repeat: Ms,
     escalates: bool,
-    members: &'a [usize],
+    max_delay: Ms,
+    /// The members of the group, with the mutes of its route.
+    alerts: BTreeMap<usize, AlertFacts>,
+    /// All members are certainly resolved.
+    all_ended: Spans,
+    /// No member certainly fires.
+    may_be_vacant: Spans,
+    /// Some node may lack the integration.
+    removed: Spans,
+    /// The live alerts alone may exceed the endpoint's size limit.
+    oversized: Spans,
     requests: Vec<&'a Request>,
-    alerts: &'a [AlertFacts],
     cluster: &'a ClusterFaults,
-    delivery: &'a DeliveryFaults,
+    delivery: DeliveryFaults,
     /// The end of the run.
     end: Ms,
-    raced_at: OnceCell<Option<Ms>>,
 }
 
-impl Stream<'_> {
-    fn accepted(&self) -> impl DoubleEndedIterator<Item = &Request> {
-        self.requests.iter().copied().filter(|request| request.is_accepted())
-    }
+/// What all streams of a run share.
+struct Run<'a> {
+    scenario: &'a Scenario,
+    trace: &'a Trace,
+    cluster: &'a ClusterFaults,
+    alerts: Vec<AlertFacts>,
+}
 
-    /// When the receiver was told about an alert, and whether it was told that the alert fires.
-    fn mentions(&self, alert: usize) -> impl DoubleEndedIterator<Item = (Ms, bool)> {
-        self.accepted()
-            .filter(move |request| request.alerts().any(|listed| listed == alert))
-            .map(move |request| (request.at, request.firing.contains(&alert)))
-    }
+impl<'a> Run<'a> {
+    /// `groups`: how many groups the route has.
+    fn stream(
+        &self,
+        id: StreamId,
+        routing: Routing,
+        requests: Vec<&'a Request>,
+        groups: usize,
+    ) -> Stream<'a> {
+        let Self { scenario, trace, cluster, .. } = *self;
+        let Routing { route, shortest_repeat, members, removed } = routing;
+        let config = &scenario.config;
+        let escalates = config.escalates(&route);
+        let alerts = BTreeMap::from_iter(members.into_iter().map(|(alert, membership)| {
+            (alert, self.alerts[alert].on_route(&route, escalates, membership, cluster))
+        }));
 
-    /// Whether a restarted `group_wait` may end within `span`, which shifts the group's flushes.
-    fn may_end_group_wait(&self, span: Range<Ms>) -> bool {
-        let wait = self.route.group_wait;
-        let was_active = |alert: &usize| {
-            let AlertFacts { firing, unmuted, .. } = &self.alerts[*alert];
-            !firing.not().or(&unmuted.not()).touches(span.start - wait, span.end - wait)
+        let in_all = |state: fn(&AlertFacts) -> Spans| {
+            alerts.values().fold(Spans::default().not(), |all, facts| all.and(&state(facts)))
         };
-        wait > self.route.group_interval && !self.members.iter().any(was_active)
-    }
+        let delivery = DeliveryFaults::new(scenario, cluster, &route, groups, id.endpoint);
+        let may_be_live = alerts.values().map(|facts| facts.resolved.or(&facts.muted).not());
 
-    /// How far the nodes' flushes may be apart. If an alert fires just as a flush empties its
-    /// group, some nodes keep the group's timer and others start a new `group_wait`.
-    fn tick_spread(&self, at: Ms) -> Ms {
-        let since = self.raced_at.get_or_init(|| self.first_race_with_flush());
-        let spread = self.route.group_wait.min(self.route.group_interval / 2);
-        if self.cluster.exits.len() > 1 && since.is_some_and(|since| since <= at) {
-            spread
-        } else {
-            0
+        Stream {
+            id,
+            scenario,
+            config,
+            trace,
+            endpoint: &config.endpoints[id.endpoint],
+            shortest_repeat,
+            escalates,
+            max_delay: config.max_delay.unwrap_or(60 * MINUTE),
+            all_ended: in_all(|facts| facts.resolved.without(&facts.may_be_acknowledged)),
+            may_be_vacant: in_all(|facts| facts.firing.not().or(&facts.may_be_moved)),
+            removed,
+            oversized: delivery.oversized(may_be_live, &route),
+            requests,
+            cluster,
+            delivery,
+            end: scenario.length,
+            route,
+            alerts,
         }
-    }
-
-    fn first_race_with_flush(&self) -> Option<Ms> {
-        let interval = self.route.group_interval;
-        let near = 3 * self.cluster.margin;
-        let is_at_flush = |start: Ms| {
-            let previous = self.requests.iter().rfind(|request| request.at + near < start);
-            previous.is_some_and(|request| (start + near - request.at) % interval <= 2 * near)
-        };
-
-        let firing = self.members.iter().map(|member| &self.alerts[*member].firing);
-        let any_fires = firing.fold(Spans::default(), |any, spans| any.or(spans));
-        any_fires.iter().map(|span| span.start).find(|start| is_at_flush(*start))
-    }
-
-    fn last_mention(&self, alert: usize, before: Ms) -> Option<(Ms, bool)> {
-        self.mentions(alert).rfind(|(at, _)| *at < before)
     }
 }
 
 /// All violations, the earliest first.
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
-    let cluster = ClusterFaults::new(scenario);
-    let alerts = alerts::facts(scenario, trace, &cluster);
+    let cluster = &ClusterFaults::new(scenario);
+    let run = Run { scenario, trace, cluster, alerts: alerts::facts(scenario, trace, cluster) };
 
     let mut requests = BTreeMap::<_, Vec<_>>::new();
     for request in &trace.requests {
         let first = request.alerts().next().expect("a notification lists an alert");
-        let group = group_of(scenario, request.route, first);
-        requests.entry((request.route, request.endpoint, group)).or_default().push(request);
+        let id = StreamId::new(scenario, request.key, first, request.endpoint);
+        requests.entry(id).or_default().push(request);
     }
+
+    let routings = routing::streams(scenario, cluster);
+    let mut groups = BTreeMap::<_, usize>::new();
+    for id in routings.keys() {
+        *groups.entry((id.key.route, id.endpoint)).or_default() += 1;
+    }
+    let streams = Vec::from_iter(routings.into_iter().map(|(id, routing)| {
+        let requests = requests.remove(&id).unwrap_or_default();
+        run.stream(id, routing, requests, groups[&(id.key.route, id.endpoint)])
+    }));
 
     let mut violations = Vec::new();
-    for (index, route) in scenario.config.routes.iter().enumerate() {
-        let groups = groups(scenario, index);
-        let escalates = scenario.config.escalates(route);
-        let escalated = escalates.then(|| {
-            Vec::from_iter(alerts.iter().map(|facts| facts.escalated(route.group_wait, &cluster)))
-        });
-        let originals = fallback::originals(scenario, &cluster, route, groups.len());
-        let endpoints = scenario.config.endpoints.iter().enumerate();
-        for (endpoint, config) in
-            endpoints.filter(|(_, one)| [route.receiver, FALLBACK].contains(&one.receiver))
-        {
-            let delivery = DeliveryFaults::new(scenario, &cluster, route, groups.len(), endpoint);
-            for (group, members) in &groups {
-                let stream = Stream {
-                    route,
-                    send_resolved: config.send_resolved,
-                    is_fallback: config.receiver == FALLBACK,
-                    escalates,
-                    members,
-                    requests: requests.remove(&(index, endpoint, *group)).unwrap_or_default(),
-                    alerts: escalated.as_ref().unwrap_or(&alerts),
-                    cluster: &cluster,
-                    delivery: &delivery,
-                    end: scenario.length,
-                    raced_at: OnceCell::new(),
-                };
-                let findings = [stream.safety(), stream.liveness(), stream.fallback(&originals)];
-                for (breach, at, alert) in findings.concat() {
-                    violations.push(Violation { breach, at, alert, route: index, endpoint });
-                }
-            }
+    for stream in &streams {
+        let mut findings = [stream.safety(), stream.liveness()].concat();
+        if stream.id.key.is_fallback {
+            let key = GroupKey { is_fallback: false, ..stream.id.key };
+            let is_original =
+                |other: &&Stream<'_>| other.id.key == key && other.id.group == stream.id.group;
+            findings.extend(stream.fallback(&Vec::from_iter(streams.iter().filter(is_original))));
         }
+
+        let stream = stream.id;
+        violations.extend(findings.into_iter().map(|(breach, at, alert)| Violation {
+            breach,
+            at,
+            alert,
+            stream,
+        }));
+    }
+    for (stream, stray) in requests {
+        let breach = Breach::Misrouted;
+        violations.push(Violation { breach, at: stray[0].at, alert: stream.group, stream });
     }
 
-    for ((route, endpoint, alert), stray) in requests {
-        violations.push(Violation {
-            breach: Breach::Misrouted,
-            at: stray[0].at,
-            alert,
-            route,
-            endpoint,
-        });
-    }
+    violations.retain(|violation| violation.at < scenario.length);
     violations.sort_by_key(|violation| violation.at);
     violations
-}
-
-/// The members of each group of a route.
-fn groups(scenario: &Scenario, route: usize) -> BTreeMap<usize, Vec<usize>> {
-    let routes = &scenario.config.routes;
-    let mut groups = BTreeMap::<_, Vec<_>>::new();
-
-    for (index, alert) in scenario.alerts.iter().enumerate() {
-        let matches = |route: &Route| route.team.is_none_or(|team| team == alert.team);
-        let is_taken = routes[..route].iter().any(|earlier| matches(earlier) && !earlier.continues);
-        if matches(&routes[route]) && !is_taken {
-            groups.entry(group_of(scenario, route, index)).or_default().push(index);
-        }
-    }
-    groups
-}
-
-/// Names an alert's group by the first alert that has the same group labels.
-fn group_of(scenario: &Scenario, route: usize, alert: usize) -> usize {
-    if !scenario.config.routes[route].groups_by_name {
-        return alert;
-    }
-    scenario.alerts.iter().position(|other| other.name == scenario.alerts[alert].name).unwrap()
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::{Violation, group_of};
+use super::Violation;
+use super::routing::StreamId;
 use crate::sim::config::INHIBITOR;
 use crate::sim::scenario::{FaultKind, Ms, Scenario, Target};
 use crate::sim::trace::{Call, Trace};
@@ -12,14 +13,22 @@ const LINES_BEFORE: usize = 20;
 const LINES_AFTER: usize = 4;
 
 pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Violation) -> String {
-    let Violation { breach, at, alert, route, endpoint } = *violation;
+    let Violation { breach, at, alert, stream } = *violation;
+    let endpoint = stream.endpoint;
+    let config = &scenario.config;
+    let route = &config.routes[stream.key.route];
     let mut text = format!(
-        "{breach:?}: alert {alert}, route {route}, endpoint {endpoint}; times in ms\n  \
-         {:?}\n  {:?}, clock errors {:?}, latency {}\n",
-        scenario.config.routes[route],
-        scenario.config.endpoints[endpoint],
+        "{breach:?}: alert {alert}, {stream:?}; times in ms\n  \
+         {route:?}\n  {:?}\n  escalates {}, fallback after {:?}, max delay {:?}, retention {:?}, \
+         clock errors {:?}, latency {}, disk delay {}\n",
+        config.endpoints[endpoint],
+        config.escalates(route),
+        config.fallback_after,
+        config.max_delay,
+        config.retention,
         scenario.skews,
         scenario.latency,
+        scenario.disk_delay,
     );
 
     let mut events =
@@ -29,7 +38,7 @@ pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Vio
     events.truncate(position + LINES_AFTER);
     events.drain(..position.saturating_sub(LINES_BEFORE));
 
-    events.extend(faults(scenario, endpoint).filter(|(start, _)| *start <= at));
+    events.extend(faults(scenario, stream).filter(|(start, _)| *start <= at));
     events.push((at, format!("*** {breach:?}")));
     events.sort_by_key(|(at, _)| *at);
     for (at, event) in events {
@@ -39,13 +48,13 @@ pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Vio
 }
 
 fn is_member(scenario: &Scenario, violation: &Violation, alert: usize) -> bool {
-    group_of(scenario, violation.route, alert)
-        == group_of(scenario, violation.route, violation.alert)
+    let stream = violation.stream;
+    StreamId::new(scenario, stream.key, alert, stream.endpoint) == stream
 }
 
-fn faults(scenario: &Scenario, shown: usize) -> impl Iterator<Item = (Ms, String)> {
+fn faults(scenario: &Scenario, shown: StreamId) -> impl Iterator<Item = (Ms, String)> {
     let faults = scenario.faults.iter().filter(move |fault| match fault.kind {
-        FaultKind::Receiver { endpoint, .. } => endpoint == shown,
+        FaultKind::Receiver { endpoint, .. } => endpoint == shown.endpoint || shown.key.is_fallback,
         _ => true,
     });
     faults
@@ -56,14 +65,16 @@ fn faults(scenario: &Scenario, shown: usize) -> impl Iterator<Item = (Ms, String
 /// Of a series of failed requests, only the first is listed.
 fn requests(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, String)> {
     let mut requests = Vec::from_iter(trace.requests.iter().filter(|request| {
-        (request.route, request.endpoint) == (violation.route, violation.endpoint)
+        (request.key, request.endpoint) == (violation.stream.key, violation.stream.endpoint)
             && request.alerts().any(|alert| is_member(scenario, violation, alert))
     }));
-    requests.dedup_by(|next, first| next.status > 400 && next.status == first.status);
+    requests.dedup_by(|next, first| {
+        next.status > 400 && next.status == first.status && next.alerts().eq(first.alerts())
+    });
     requests.iter().map(|request| (request.at, request.to_string())).collect()
 }
 
-/// The calls that change the alert, its silences or its inhibitors. Resends are left out.
+/// The calls that change the members, their silences or its inhibitors. Resends are left out.
 fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, String)> {
     let labels = scenario.alerts[violation.alert];
     let inhibits = |alert: usize| {
@@ -73,6 +84,7 @@ fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, 
 
     let mut events = Vec::new();
     let mut ends = BTreeMap::new();
+    let mut expiries = Vec::new();
     for (call, exchange) in &trace.calls {
         let doubt = if exchange.confirmed_at.is_none() { " (unconfirmed)" } else { "" };
         let at = exchange.at;
@@ -82,29 +94,37 @@ fn calls(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, 
             Call::Post(index) => {
                 let posted = scenario.posts[index].alerts.iter();
                 for (alert, times) in
-                    posted.filter(|(one, _)| *one == violation.alert || inhibits(*one))
+                    posted.filter(|(one, _)| is_member(scenario, violation, *one) || inhibits(*one))
                 {
-                    let fired =
-                        ends.insert(*alert, (at, times.end)).is_some_and(|(_, end)| at < end);
+                    let last = ends.insert(*alert, (at, times.end));
+                    let fired = last.is_some_and(|(_, end)| at < end);
+                    if let Some((_, end)) =
+                        last.filter(|(posted_at, end)| posted_at < end && !fired)
+                    {
+                        expiries.push((*alert, end));
+                    }
                     if fired != (at < times.end) {
                         add(format!("alert {alert} {}", if fired { "resolved" } else { "firing" }));
                     }
                 }
             }
-            Call::Silence(index) | Call::Expire(index) => {
+            Call::Silence(index) | Call::Change(index) => {
                 let silence = &scenario.silences[index];
                 let is_relevant = match silence.target {
                     Target::Name(name) => name == labels.name,
-                    Target::Acknowledge(alert) => is_member(scenario, violation, alert),
+                    Target::Alert(alert) | Target::Acknowledge(alert) => {
+                        is_member(scenario, violation, alert)
+                    }
                 };
                 if is_relevant {
-                    add(format!("{call:?}: {:?} until {}", silence.target, silence.during.end));
+                    add(format!("{call:?}: {silence:?}"));
                 }
             }
         }
     }
 
-    let expiries = ends.into_iter().filter(|(_, (at, end))| at < end);
-    events.extend(expiries.map(|(alert, (_, end))| (end, format!("alert {alert} expires"))));
+    let unresolved = ends.into_iter().filter(|(_, (at, end))| at < end);
+    expiries.extend(unresolved.map(|(alert, (_, end))| (alert, end)));
+    events.extend(expiries.into_iter().map(|(alert, end)| (end, format!("alert {alert} expires"))));
     events
 }

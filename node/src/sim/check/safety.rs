@@ -1,6 +1,8 @@
 //! What a receiver must not get.
 
-use super::spans::Spans;
+use super::alerts::{AlertFacts, Report};
+use super::delivery::PEER_TIMEOUT;
+use super::spans::{NEVER, Spans};
 use super::{Breach, Finding, Stream};
 use crate::sim::scenario::{Ms, SECOND};
 use crate::sim::trace::Request;
@@ -14,71 +16,202 @@ impl Stream<'_> {
             let mut flag = |is_broken: bool, breach, alert| {
                 findings.extend(is_broken.then_some((breach, request.at, alert)));
             };
+            if let Some(stray) = request.alerts().find(|alert| !self.alerts.contains_key(alert)) {
+                flag(true, Breach::Misrouted, stray);
+                continue;
+            }
 
             flag(self.is_early(request), Breach::Early, first);
             flag(self.is_cut_off(request), Breach::RequestCutOff, first);
             flag(self.is_duplicate(request, earlier), Breach::Duplicate, first);
             flag(self.retries_refusal(request, earlier), Breach::RefusalRetried, first);
-            for alert in request.alerts() {
-                flag(!self.members.contains(&alert), Breach::Misrouted, alert);
-            }
+            flag(self.continues_closed_incident(request), Breach::NotFirst, first);
+            flag(self.is_caused_by_held_alerts(request, earlier), Breach::HeldAlertSent, first);
+
             for &alert in &request.firing {
-                flag(self.is_false_firing(request, alert), Breach::FalseFiring, alert);
-                flag(
-                    self.delivery.held_throughout(&self.alerts[alert].muted, request.at),
-                    Breach::MutedAlertSent,
-                    alert,
-                );
+                let is_muted = self.was_throughout(&self.alerts[&alert].muted, request);
+                flag(is_muted, Breach::MutedAlertSent, alert);
+                flag(self.is_false_firing(request, alert, earlier), Breach::FalseFiring, alert);
             }
             for &alert in request.resolved.iter().chain(&request.catch_up) {
-                let is_unwanted = !self.send_resolved && request.resolved.contains(&alert);
-                let fires = self.delivery.held_throughout(&self.alerts[alert].firing, request.at);
+                let is_unwanted = !self.endpoint.send_resolved && request.resolved.contains(&alert);
+                let fires = self.was_throughout(&self.alerts[&alert].firing, request);
                 flag(is_unwanted || fires, Breach::FalseResolution, alert);
             }
-            for &alert in self.members {
+            for &alert in &request.resolved {
+                flag(!self.may_be_open(request, alert, earlier), Breach::NeedlessResolution, alert);
+            }
+            for &alert in self.alerts.keys().filter(|alert| !request.firing.contains(alert)) {
+                flag(self.omits_live_alert(request, alert), Breach::LiveAlertOmitted, alert);
                 flag(self.closes_over(request, alert), Breach::ClosedWhileFiring, alert);
             }
         }
         findings
     }
 
+    /// Whether something held from when a request may have been rendered until it arrived.
+    fn was_throughout(&self, state: &Spans, request: &Request) -> bool {
+        state.covers(self.delivery.rendered_from(request.at), request.at)
+    }
+
+    /// Whether the first message of an outage comes before `group_wait` has passed.
     fn is_early(&self, request: &Request) -> bool {
-        let starts_at = self.members.iter().map(|member| self.alerts[*member].starts_at).min();
-        request.at + self.cluster.margin < starts_at.unwrap() + self.route.group_wait
-            && !self.cluster.wrong_clocks.touches(starts_at.unwrap(), request.at)
+        let Some(began) = self.vacancy_ends().filter(|at| *at <= request.at).last() else {
+            return false;
+        };
+        let reports = || self.alerts.values().flat_map(|facts| &facts.reports);
+
+        // An escalation continues across a short gap, and debts may be sent at any time.
+        let is_first_outage = reports().all(|one| one.exchange.at >= began);
+        let last = self.requests.iter().rfind(|other| other.at < request.at);
+        if (self.escalates && !is_first_outage)
+            || self.id.key.is_fallback
+            || last.is_some_and(|last| !self.is_confirmed(last))
+            || self.cluster.wrong_clocks.touches(began, request.at)
+            || !request.resolved.is_empty()
+            || !request.catch_up.is_empty()
+        {
+            return false;
+        }
+
+        // As in Alertmanager, a resent resolution may create the group, with its old `startsAt`.
+        let recent = reports().filter(|one| one.exchange.at + self.route.group_wait >= began);
+        let starts_at =
+            recent.filter(|one| one.exchange.at <= request.at).map(|one| one.starts_at).min();
+        starts_at.is_some_and(|at| request.at + self.cluster.margin < at + self.route.group_wait)
     }
 
     fn is_cut_off(&self, request: &Request) -> bool {
         request.closed_at.is_some_and(|at| {
             !request.has_response
-                && at + SECOND < request.at + self.delivery.timeout
+                && at + SECOND < request.at + self.delivery.shortest_timeout
                 && !self.cluster.exits[request.node].contains(at)
                 && !self.delivery.resets.contains(at)
         })
     }
 
-    fn is_false_firing(&self, request: &Request, alert: usize) -> bool {
-        let facts = &self.alerts[alert];
+    fn is_false_firing(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+        let facts = &self.alerts[&alert];
         if request.catch_up.contains(&alert) {
-            return facts.resolved.around(request.at).is_some_and(|span| span.start < 0);
+            return !self.may_be_owed(request, alert, earlier);
+        }
+        if !self.was_throughout(&facts.unreported, request) {
+            return false;
         }
 
-        // Only a post can undo a resolution that the receiver has got.
-        let is_revived = self.last_mention(alert, request.at).is_some_and(|(at, fires)| {
-            !fires
-                && !facts.unreported.not().touches(at, request.at)
-                && !self.cluster.divergent.or(&self.cluster.any_exit).touches(at, at + SECOND)
-        });
-        is_revived || self.delivery.held_throughout(&facts.resolved, request.at)
+        // A held alert is listed only if it is owed, or if the receiver knows it.
+        let mut known = earlier.iter().rev().filter(|other| self.is_known_to(other, request));
+        let last = known.find(|other| other.alerts().any(|listed| listed == alert));
+        let is_known = match last {
+            Some(last) => last.firing.contains(&alert),
+            None => self.mentions(alert).any(|(at, _)| at < request.at),
+        };
+        self.was_throughout(&facts.resolved, request)
+            || !(is_known || self.may_be_owed(request, alert, earlier))
     }
 
-    /// Whether the request resolves the group although the receiver rightly thinks that `alert` fires.
+    /// Whether the alert may have been active, and unknown to the receiver, since its last mention.
+    fn may_be_owed(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+        let facts = &self.alerts[&alert];
+        let reported = facts.unreported.not();
+        let may_be_active = reported.without(&facts.muted).and(&facts.routed);
+        let oldest = self.delivery.rendered_from(request.at) - self.max_delay;
+        let has_just_ended =
+            |one: &Report| (oldest - self.cluster.skew..request.at).contains(&one.ends_at);
+        if !reported.touches(oldest, request.at)
+            && !facts
+                .reports
+                .iter()
+                .any(|one| one.ends_at <= one.exchange.at && has_just_ended(one))
+        {
+            return false;
+        }
+
+        let is_told =
+            |other: &&Request| other.firing.contains(&alert) && self.is_known_to(other, request);
+        let Some(told) = earlier.iter().rposition(is_told) else {
+            return may_be_active.touches(-NEVER, request.at);
+        };
+
+        let since = self.delivery.rendered_from(earlier[told].at) - self.cluster.margin;
+        let is_stale = facts.may_fire_anew.or(&facts.unmuted.not()).touches(since, request.at)
+            || earlier[told..].iter().any(|other| {
+                !other.firing.contains(&alert) && self.cluster.divergent.contains(other.at)
+            });
+        is_stale && may_be_active.touches(since, request.at)
+    }
+
+    /// Whether nothing but expired alerts explains the message, as with a false ping of a dead man's
+    /// switch.
+    fn is_caused_by_held_alerts(&self, request: &Request, earlier: &[&Request]) -> bool {
+        request.resolved.is_empty()
+            && request.catch_up.is_empty()
+            && request.firing.iter().all(|alert| {
+                self.was_throughout(&self.alerts[alert].unreported, request)
+                    && !self.may_be_owed(request, *alert, earlier)
+            })
+    }
+
+    /// Whether firing may have arrived since the alert's last resolution.
+    fn may_be_open(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+        let closed = earlier
+            .iter()
+            .rposition(|other| other.resolved.contains(&alert) && self.is_known_to(other, request));
+        let since = closed.map_or(-NEVER, |closed| earlier[closed].at - self.cluster.margin);
+        let opens = |other: &&Request| {
+            other.firing.contains(&alert)
+                && (other.may_have_arrived() || self.may_lack_outcome(other, request))
+                && closed.is_none_or(|closed| {
+                    other.at >= earlier[closed].at
+                        || self.cluster.hides(other, earlier[closed].node, earlier[closed].at)
+                })
+        };
+
+        // A node records an attempt before the request, and may die in between.
+        let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
+        earlier.iter().any(opens)
+            || (interruptions.touches(since, request.at)
+                && self.may_be_owed(request, alert, earlier))
+    }
+
+    /// Whether the sender of `request` may know of the attempt `earlier`, but not of its failure.
+    fn may_lack_outcome(&self, earlier: &Request, request: &Request) -> bool {
+        let until = earlier.closed_at.unwrap_or(self.end) + self.cluster.margin;
+        let interruptions = self.cluster.exits[earlier.node].or(&self.cluster.divergent);
+        earlier.at < request.at && interruptions.touches(earlier.at, until)
+    }
+
+    /// Every message lists all live alerts. A fallback gets only the alerts that have failed.
+    fn omits_live_alert(&self, request: &Request, alert: usize) -> bool {
+        let facts = &self.alerts[&alert];
+        !self.id.key.is_fallback
+            && self.was_throughout(&facts.firing, request)
+            && self.was_throughout(&facts.unmuted, request)
+            && !self.cluster.divergent.touches(self.delivery.rendered_from(request.at), request.at)
+    }
+
+    /// Whether muted resolutions alone close a pager's incident in which `alert` fires.
     fn closes_over(&self, request: &Request, alert: usize) -> bool {
-        request.firing.is_empty()
-            && !request.resolved.contains(&alert)
-            && self.delivery.held_throughout(&self.alerts[alert].firing, request.at)
+        let is_muted = |one: &usize| self.was_throughout(&self.alerts[one].muted, request);
+        !self.endpoint.is_chat
+            && request.firing.is_empty()
+            && request.resolved.iter().all(is_muted)
+            && self.was_throughout(&self.alerts[&alert].firing, request)
             && !self.cluster.divergent.contains(request.at)
-            && self.last_mention(alert, request.at).is_some_and(|(_, fires)| fires)
+            && self.incident(request.at).is_some_and(|incident| {
+                incident.firing.contains(&alert) && self.is_known_to(incident, request)
+            })
+    }
+
+    /// After a closing message, any reason but "first notification" makes a chat edit an old message.
+    fn continues_closed_incident(&self, request: &Request) -> bool {
+        !request.firing.is_empty()
+            && !request.is_first
+            && self.incident(request.at).is_some_and(|last| {
+                last.firing.is_empty()
+                    && self.is_known_to(last, request)
+                    && !self.cluster.divergent.contains(last.at)
+            })
     }
 
     fn retries_refusal(&self, request: &Request, earlier: &[&Request]) -> bool {
@@ -93,63 +226,68 @@ impl Stream<'_> {
                 && other.resolved == request.resolved
         };
         earlier.iter().filter(is_same).count() > 1
-            && !self.cluster.reloads.or(&self.cluster.incomplete).touches(since, request.at)
+            && !self.cluster.any_reload.or(&self.cluster.incomplete).touches(since, request.at)
     }
 
+    /// Compares with the last message that the sender must know, and with any later message that the
+    /// sender may know. So each side of a partition may send a change once.
     fn is_duplicate(&self, request: &Request, earlier: &[&Request]) -> bool {
-        let Some(previous) = earlier.iter().rfind(|other| other.is_accepted()) else {
-            return false;
-        };
-        if !request.is_accepted() || self.may_be_unknown(previous, request) {
-            return false;
-        }
+        let accepted = Vec::from_iter(earlier.iter().copied().filter(|other| other.is_accepted()));
+        let is_visible = |other: &&Request| !self.cluster.hides(other, request.node, request.at);
+        let Some(visible) = accepted.iter().rposition(is_visible) else { return false };
 
-        let resolves_again = request.resolved.iter().any(|alert| previous.resolved.contains(alert));
-        let has_news = !request.resolved.is_empty()
-            || request.firing.iter().any(|alert| self.may_be_new(*alert, previous, request));
-        let is_repeat =
-            request.catch_up.is_empty() && self.earliest_repeat(previous, request) <= request.at;
-        resolves_again || !(has_news || is_repeat)
-    }
-
-    /// Whether a fault may hide from the sender of `request` that `previous` was the last to arrive.
-    fn may_be_unknown(&self, previous: &Request, request: &Request) -> bool {
-        let cluster = self.cluster;
-        let has_failed =
-            !previous.has_response && previous.closed_at.is_some_and(|at| at <= request.at);
-        let from = previous.at - cluster.margin;
-
-        has_failed
-            || cluster.exits[previous.node]
-                .touches(from, previous.closed_at.unwrap_or(self.end) + SECOND)
-            || cluster.divergent.touches(from, request.at)
-            // A node that starts runs the last flush again, and may owe a catch-up anew.
-            || (!request.catch_up.is_empty() && cluster.any_exit.touches(from, request.at))
-            // A reload may hide that an earlier attempt has got no connection.
-            || self.delivery.is_connecting_during(&cluster.reloads, previous.at..request.at)
+        request.is_accepted()
+            && request.resolved.is_empty()
+            && accepted[visible..].iter().all(|previous| {
+                let is_repeat =
+                    request.catch_up.is_empty() && self.earliest_repeat(previous) <= request.at;
+                self.is_confirmed(previous)
+                    && !is_repeat
+                    && !request
+                        .firing
+                        .iter()
+                        .any(|alert| self.may_be_new(*alert, previous, request))
+            })
     }
 
     fn may_be_new(&self, alert: usize, previous: &Request, request: &Request) -> bool {
-        let facts = &self.alerts[alert];
-        let since = self.delivery.rendered_from(previous.at);
-        let stayed = |state: &Spans| !state.not().touches(since, request.at);
+        let facts = &self.alerts[&alert];
+        let since = self.delivery.rendered_from(previous.at) - self.cluster.margin;
 
         !previous.firing.contains(&alert)
-            || !stayed(&facts.unmuted)
-            || !(stayed(&facts.firing) || stayed(&facts.resolved))
+            || facts.may_fire_anew.or(&facts.unmuted.not()).touches(since, request.at)
     }
 
-    /// Repeats count from the flush, which a delayed request follows by up to `group_interval`.
-    fn earliest_repeat(&self, previous: &Request, request: &Request) -> Ms {
-        let is_off_beat = previous.node != request.node
-            || self.is_fallback
-            || self.tick_spread(previous.at) > 0
-            || self.cluster.incomplete.contains(previous.at)
-            || self.may_end_group_wait(request.at..request.at)
-            || self.delivery.may_delay(previous.at)
-            || self.cluster.reloads.touches(previous.at - SECOND, previous.at);
-        let delay = if is_off_beat { self.route.group_interval } else { SECOND };
-        self.delivery.rendered_from(previous.at) + self.route.repeat_interval
+    /// If a flush coincides with a change, the owner may find nothing due while a peer does. The peer
+    /// then sends when its turn comes.
+    fn may_be_takeover(&self, request: &Request) -> bool {
+        let is_changing = |at: Ms| {
+            let (from, to) = (at - SECOND - self.cluster.margin, at + self.cluster.margin);
+            let is_settled = |facts: &AlertFacts| {
+                [facts.firing.and(&facts.unmuted), facts.resolved.or(&facts.muted)]
+                    .iter()
+                    .any(|state| state.covers(from, to))
+            };
+            !self.alerts.values().all(is_settled)
+                || self.cluster.any_reload.touches(from - self.route.group_interval, to)
+        };
+        self.scenario
+            .nodes()
+            .skip(1)
+            .any(|rank| is_changing(request.at - PEER_TIMEOUT * Ms::try_from(rank).unwrap()))
+    }
+
+    /// Where every flush repeats, a delayed message may be followed at once by the next flush.
+    fn earliest_repeat(&self, previous: &Request) -> Ms {
+        let since = previous.at - SECOND;
+        let is_off_beat = self.id.key.is_fallback
+            || self.cluster.incomplete.or(&self.cluster.any_reload).touches(since, previous.at)
+            || self.may_be_takeover(previous)
+            || self.delivery.may_delay(previous.at, &self.cluster.witnesses[0]);
+        let counts_flushes = self.route.repeat_interval <= self.route.group_interval;
+
+        let delay = if counts_flushes && is_off_beat { self.route.group_interval } else { SECOND };
+        self.delivery.rendered_from(previous.at) + self.shortest_repeat
             - delay
             - self.cluster.margin
     }

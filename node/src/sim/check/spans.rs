@@ -27,6 +27,12 @@ impl FromIterator<Range<Ms>> for Spans {
     }
 }
 
+impl From<Range<Ms>> for Spans {
+    fn from(range: Range<Ms>) -> Self {
+        Self::from_iter(Some(range))
+    }
+}
+
 impl Spans {
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = Range<Ms>> {
         self.0.iter().cloned()
@@ -42,6 +48,15 @@ impl Spans {
         starts.zip(ends).map(|(start, end)| start..end).collect()
     }
 
+    pub(super) fn and(&self, other: &Self) -> Self {
+        self.not().or(&other.not()).not()
+    }
+
+    /// The same spans, each ending that much later.
+    pub(super) fn extended(&self, by: Ms) -> Self {
+        self.iter().map(|span| span.start..span.end + by).collect()
+    }
+
     pub(super) fn without(&self, other: &Self) -> Self {
         self.not().or(other).not()
     }
@@ -52,6 +67,11 @@ impl Spans {
 
     pub(super) fn contains(&self, at: Ms) -> bool {
         self.around(at).is_some()
+    }
+
+    /// Whether the set has all times from `from` to `to`, both included.
+    pub(super) fn covers(&self, from: Ms, to: Ms) -> bool {
+        self.around(to).is_some_and(|span| span.start <= from)
     }
 
     /// Whether the set has a time from `from` to `to`, both included.

@@ -42,7 +42,9 @@ fn missing_and_late_notifications_are_found() {
 fn wrong_notifications_are_found() {
     finds(&[Breach::Early], |_, trace| trace.requests[0].at -= SECOND);
     finds(&[Breach::Duplicate], |_, trace| firing_again(trace, 30 * SECOND, 200));
-    finds(&[Breach::FalseFiring], |_, trace| firing_again(trace, 90 * SECOND, 503));
+    finds(&[Breach::HeldAlertSent, Breach::FalseFiring], |_, trace| {
+        firing_again(trace, 90 * SECOND, 503)
+    });
     finds(&[Breach::FalseResolution], |_, trace| trace.requests[1].at = 40 * SECOND);
     finds(&[Breach::RequestCutOff], |_, trace| trace.requests[0].has_response = false);
     finds(&[Breach::Misrouted], |scenario, _| scenario.config.routes[0].team = Some("web"));
@@ -51,7 +53,18 @@ fn wrong_notifications_are_found() {
     });
     finds(&[Breach::MutedAlertSent], |scenario, trace| {
         let during = seconds(20, 30);
-        scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+        scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
         trace.calls.insert(Call::Silence(0), trace.calls[&Call::Post(0)]);
+    });
+}
+
+#[test]
+fn faults_of_the_incident_are_found() {
+    finds(&[Breach::NeedlessResolution], |_, trace| {
+        trace.requests.push(Request { at: 70 * SECOND, ..trace.requests[1].clone() });
+    });
+    finds(&[Breach::FalseFiring, Breach::LostResolution], |_, trace| {
+        let first = trace.requests[0].clone();
+        trace.requests.push(Request { at: 70 * SECOND, catch_up: vec![0], ..first });
     });
 }

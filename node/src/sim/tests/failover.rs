@@ -128,7 +128,7 @@ fn an_outage_after_a_muted_resolution_is_notified_once() {
         let mut scenario = plain(3, GROUPS, &[seconds(20, 30), seconds(50, 120)], true);
         scenario.config.endpoints[0].send_resolved = false;
         let during = seconds(30, 60);
-        scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+        scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
         scenario.faults.push(power_loss(random.pick(3), after(random, 42, 5_000)..2 * MINUTE));
         Scenario { latency: 200, ..scenario }
     };

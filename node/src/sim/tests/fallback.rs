@@ -2,7 +2,8 @@
 
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::seconds;
-use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Reload, SECOND, Scenario};
+use crate::sim::config::Reload;
+use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, SECOND, Scenario};
 
 /// One alert is due at second 22, and its receiver fails throughout.
 fn failing(nodes: usize, behaviour: Behaviour) -> Scenario {

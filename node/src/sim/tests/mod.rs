@@ -18,21 +18,21 @@ use super::scenario::{Alert, MINUTE, Ms, SECOND, Scenario};
 /// times. Prometheus posts every two seconds, so an alert expires eight seconds after its last post.
 fn plain(nodes: usize, alerts: usize, during: &[Range<Ms>], expires: bool) -> Scenario {
     let route = Route {
-        team: None,
-        receiver: 0,
-        continues: false,
-        groups_by_name: false,
         group_wait: 2 * SECOND,
         group_interval: 2 * SECOND,
         repeat_interval: 240 * MINUTE,
+        ..Route::default()
     };
-    let endpoint = Endpoint { receiver: 0, send_resolved: true, timeout: None };
+    let endpoint = Endpoint { send_resolved: true, ..Endpoint::default() };
 
     let outages = Vec::from_iter((0..alerts).flat_map(|alert| {
         during.iter().map(move |during| Outage { alert, during: during.clone(), expires })
     }));
-    let prometheus =
-        Prometheus { first_evaluation: 0, evaluation_interval: 2 * SECOND, resend_delay: SECOND };
+    let prometheus = Prometheus {
+        evaluation_interval: 2 * SECOND,
+        resend_delay: SECOND,
+        ..Prometheus::default()
+    };
 
     Scenario {
         length: 2 * MINUTE,

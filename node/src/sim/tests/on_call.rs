@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::scripts::{delivered, down, firing, post};
 use super::seconds;
-use crate::sim::scenario::{MINUTE, Ms, SECOND, Scenario, Silence, Target};
+use crate::sim::scenario::{Change, MINUTE, Ms, SECOND, Scenario, Silence, Target};
 
 /// The alerts are one group on one node, fire from second 20 on, and are flushed every ten minutes.
 fn half_an_hour(alerts: usize) -> Scenario {
@@ -24,7 +24,7 @@ fn escalation(alerts: usize) -> Scenario {
 }
 
 fn acknowledge(alert: usize, during: Range<Ms>) -> Silence {
-    Silence { target: Target::Acknowledge(alert), during, expired_at: None }
+    Silence { target: Target::Acknowledge(alert), during, change: None }
 }
 
 /// Compares the second and the firing alerts of each message.
@@ -48,9 +48,9 @@ fn an_alert_with_more_labels_is_neither_muted_by_an_acknowledgement_nor_ends_it(
 
 #[test]
 fn an_acknowledgement_that_ends_between_two_flushes_notifies_again() {
-    for expired_at in [None, Some(40 * SECOND)] {
+    for change in [None, Some(Change::Expire(40 * SECOND))] {
         let mut scenario = half_an_hour(1);
-        scenario.silences.push(Silence { expired_at, ..acknowledge(0, seconds(30, 50)) });
+        scenario.silences.push(Silence { change, ..acknowledge(0, seconds(30, 50)) });
         check(scenario, &["22 [0]", "622 [0]"]);
     }
 }
@@ -92,7 +92,7 @@ fn the_shortest_mute_restarts_the_clock_in_both_kinds_of_escalation_route() {
         let mut scenario = escalation(1);
         scenario.config.escalation_receiver = has_flag.then_some(0);
         scenario.config.routes[0].groups_by_name = has_flag;
-        scenario.silences.push(Silence { target, during: seconds(100, 101), expired_at: None });
+        scenario.silences.push(Silence { target, during: seconds(100, 101), change: None });
         scenario.faults.push(down(0, seconds(200, 210), 0));
         check(scenario, &["401 [0]"]);
     }

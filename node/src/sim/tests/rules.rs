@@ -2,9 +2,9 @@
 
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::{plain, seconds};
-use crate::sim::config::Route;
+use crate::sim::config::{Reload, Route};
 use crate::sim::scenario::{
-    Alert, Behaviour, Fault, FaultKind, MINUTE, Ms, Post, Reload, SECOND, Scenario, Silence, Target,
+    Alert, Behaviour, Fault, FaultKind, MINUTE, Ms, Post, SECOND, Scenario, Silence, Target,
 };
 
 /// Adds an alert of another name and team that fires from that second on.
@@ -59,7 +59,7 @@ fn an_incident_is_closed_although_its_sender_dies_during_the_request() {
         // No catch-up is sent for a muted alert, so only the recorded attempt leads to a
         // resolution.
         let during = seconds(23, 120);
-        scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+        scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
 
         assert_eq!(delivered(scenario).iter().flat_map(|one| &one.resolved).count(), 12);
     }
@@ -106,6 +106,7 @@ fn a_rolling_reload_during_requests_repeats_nothing() {
             gap: 20 * SECOND,
             is_reordered,
             is_renamed,
+            edit: None,
         });
 
         assert_eq!(delivered(scenario).len(), 2 * 6);
@@ -116,7 +117,7 @@ fn a_rolling_reload_during_requests_repeats_nothing() {
 fn an_alert_that_expired_in_a_silence_does_not_fire_after_a_restart() {
     let mut scenario = plain(2, 6, &[seconds(20, 30)], true);
     let during = seconds(10, 50);
-    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
     scenario.faults = vec![down(0, seconds(55, 120), 0), down(1, seconds(60, 61), 0)];
 
     assert_eq!(delivered(scenario), []);
@@ -130,7 +131,7 @@ fn a_notified_expiry_outlasts_its_entry_in_the_notification_log() {
     scenario.config.routes[0].repeat_interval = 10 * SECOND;
     scenario.posts = vec![post(20, 0..1, seconds(20, 40)), post(20, 1..2, seconds(20, 3_600))];
     let during = seconds(25, 68);
-    scenario.silences.push(Silence { target: Target::Acknowledge(0), during, expired_at: None });
+    scenario.silences.push(Silence { target: Target::Acknowledge(0), during, change: None });
     scenario.faults =
         [seconds(35, 45), seconds(65, 70), seconds(90, 240)].map(|span| down(0, span, 0)).into();
 
@@ -165,42 +166,23 @@ fn delivery_resumes_soon_behind_groups_that_have_been_silenced() {
         add_page(&mut scenario, 25);
         scenario.faults.push(receiver(behaviour, seconds(0, 100)));
         let during = seconds(99, 120);
-        scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+        scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
 
         assert_eq!(delivered(scenario).len(), 1);
     }
 }
 
 #[test]
-fn a_restarted_group_wait_delays_no_resolution() {
+fn a_long_group_wait_does_not_start_again_after_a_mute() {
     let mut scenario = firing(1, 2, 10 * SECOND);
     scenario.config.routes[0].groups_by_name = true;
     scenario.config.routes[0].group_wait = 40 * SECOND;
-    scenario.posts = vec![
-        post(1, 0..1, seconds(0, 3_600)),
-        post(46, 1..2, seconds(46, 3_600)),
-        post(66, 0..1, seconds(0, 66)),
-    ];
-    let during = seconds(45, 65);
-    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
-
-    let times = Vec::from_iter(delivered(scenario).iter().map(|one| one.at / SECOND));
-    assert_eq!(times, [41, 71, 105]);
-}
-
-#[test]
-fn a_repeat_just_before_the_end_of_a_restarted_group_wait_delays_no_new_alert() {
-    let mut scenario = firing(1, 2, 10 * SECOND);
-    let route = &mut scenario.config.routes[0];
-    route.groups_by_name = true;
-    route.group_wait = 40 * SECOND;
-    route.repeat_interval = route.group_interval;
     scenario.posts = vec![post(1, 0..1, seconds(0, 3_600)), post(46, 1..2, seconds(46, 3_600))];
     let during = seconds(45, 63);
-    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
 
-    let first = delivered(scenario).into_iter().find(|request| request.firing.contains(&1));
-    assert_eq!(first.unwrap().at / SECOND, 103);
+    let times = Vec::from_iter(delivered(scenario).iter().map(|one| one.at / SECOND));
+    assert_eq!(times, [41, 71]);
 }
 
 #[test]
@@ -208,7 +190,7 @@ fn the_end_of_a_mute_never_postpones_a_regular_flush() {
     let mut scenario = firing(1, 1, 30 * SECOND);
     scenario.config.routes[0].group_wait = 30 * SECOND;
     let during = seconds(10, 75);
-    scenario.silences.push(Silence { target: Target::Name("Down"), during, expired_at: None });
+    scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
 
     assert_eq!(delivered(scenario)[0].at / SECOND, 80);
 }

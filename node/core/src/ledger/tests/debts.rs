@@ -2,10 +2,10 @@
 
 use super::*;
 
-const FIRING: MemberState = MemberState { hash: 0, resolved_at: None, mute: None };
+const FIRING: MemberState = MemberState { hash: 0, status: Status::Firing, mute: None };
 
 fn resolved(look: usize) -> MemberState {
-    MemberState { resolved_at: Some(at(look)), ..FIRING }
+    MemberState { status: Status::Resolved(at(look)), ..FIRING }
 }
 
 fn chat() -> Policy {

@@ -1,0 +1,55 @@
+//! What the receiver's incident holds. A ledger knows alerts, but a receiver has one incident for
+//! the whole group, and each message replaces the content of that incident.
+
+use super::{Failure, Ledger, Moment, Row};
+use crate::nflog::Reason;
+
+impl Ledger {
+    /// Whether the last confirmed message, or a later attempt, has listed the alert as firing.
+    pub(super) fn may_be_in_incident(&self, hash: u64) -> bool {
+        let is_listed = |row: &Row| row.is_open() && row.opened >= self.confirmed_at();
+        self.rows.get(&hash).is_some_and(is_listed) || self.is_in_flight(hash)
+    }
+
+    /// Whether the last confirmed message has listed the alert as firing.
+    pub(super) fn is_in_incident(&self, hash: u64) -> bool {
+        let confirmed_at = self.confirmed_at();
+        self.rows.get(&hash).is_some_and(|row| {
+            row.is_open()
+                && (row.opened == confirmed_at || row.closed.saturating_add(1) == confirmed_at)
+        })
+    }
+
+    /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move,
+    /// by putting their `closed` just before the last confirmed message.
+    pub(super) fn mark_incident(&mut self, firing: &[u64], moment: Moment) {
+        let mark = self.confirmed_at().saturating_sub(1);
+        for hash in firing {
+            if self.is_in_incident(*hash) {
+                self.update(*hash, moment, |row| row.closed = row.closed.max(mark));
+            }
+        }
+    }
+
+    /// Whether the next firing message may open an incident.
+    pub(super) fn may_lack_incident(&self) -> bool {
+        let may_be_closed = self.attempt.as_ref().is_some_and(|attempt| match attempt.reason {
+            Reason::First => true,
+            Reason::AllResolved => attempt.failure != Some(Failure::NotDelivered),
+            Reason::NewAlerts | Reason::SomeResolved | Reason::Repeat => false,
+        });
+        may_be_closed || !self.rows.keys().any(|hash| self.is_in_incident(*hash))
+    }
+
+    /// The moment of the last confirmed message.
+    #[must_use]
+    pub fn confirmed_at(&self) -> Moment {
+        self.sent.as_ref().map_or(0, |sent| sent.moment)
+    }
+
+    /// The moment of the last attempt that may have listed the alert as firing.
+    #[must_use]
+    pub fn opened_at(&self, hash: u64) -> Moment {
+        self.rows.get(&hash).map_or(0, |row| row.opened)
+    }
+}

@@ -1,0 +1,53 @@
+//! Builds ledgers from what Alertmanager and releases without ledgers have stored. Runs once, at
+//! the start; afterwards the notification log is only written.
+
+use tocsin_core::ledger::Ledger;
+use tocsin_core::log_key::LogKey;
+
+use super::Shared;
+use super::ledgers::LedgerView;
+
+impl Shared {
+    pub(in crate::engine) fn import_log(&self) {
+        let active = self.active.load_full();
+        let routes = active.routes();
+
+        for text in self.tables.notified.keys() {
+            let Some(key) = LogKey::read(&text) else { continue };
+            let Some(integration) = active.integrations(key.receiver).iter().find(|one| {
+                *one.addressee.kind == *key.integration && one.addressee.index == key.index
+            }) else {
+                continue;
+            };
+
+            let mut view = LedgerView::read(&self.tables, &active, key.group_key, integration);
+            if view.has_moved || !self.import_into(&mut view) {
+                continue;
+            }
+            let route = routes.of_group(key.group_key, key.receiver).into_iter().next();
+            if let Some(route) = route.and_then(|route| routes.get(route)) {
+                view.save(self, route);
+            }
+        }
+    }
+
+    /// Returns whether there may have been something to import.
+    fn import_into(&self, view: &mut LedgerView) -> bool {
+        /// Without a log entry, the imported state predates every message.
+        const EARLIEST_MOMENT: u64 = 2;
+
+        let LedgerView { ledger, key, .. } = view;
+        let is_new = *ledger == Ledger::default();
+        let logged = self.tables.log.get_if(key, |at, stamp| ledger.lacks(at, stamp.hlc));
+        let moment = logged.as_ref().map(|logged| logged.stamp.hlc);
+
+        if let Some(logged) = logged {
+            ledger.import(logged.entry, logged.stamp.hlc);
+        }
+        if is_new {
+            let notified = self.tables.notified.get(key);
+            ledger.import_notified(&notified, moment.unwrap_or(EARLIEST_MOMENT));
+        }
+        is_new || moment.is_some()
+    }
+}

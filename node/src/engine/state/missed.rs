@@ -1,0 +1,151 @@
+//! Alerts that were active when their group was due, and had stopped firing before a flush ran.
+//!
+//! These are the only debts that arise from the past. A late flush owes them for its own tick. If
+//! all nodes were down, the first start owes them for the ticks that never had a flush.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use jiff::Timestamp;
+use tocsin_core::label::Fingerprint;
+use tocsin_core::ledger::Ledger;
+use tocsin_core::mute::out_of_hours;
+use tocsin_core::route::Route;
+use tocsin_core::time;
+
+use super::Shared;
+use super::config::ActiveConfig;
+use super::escalation::Escalation;
+use super::ledgers::{self, LedgerView};
+use crate::engine::tables::alerts::AlertRef;
+
+/// A flush that was due this long before a node's last record may not have run.
+const FLUSH_LAG: Duration = Duration::from_secs(10);
+/// Ticks that are examined for one alert.
+const TICKS_MAX: usize = 16;
+
+/// The time in which no node ran.
+struct Downtime<'a> {
+    shared: &'a Shared,
+    active: &'a ActiveConfig,
+    since: Timestamp,
+    now: Timestamp,
+}
+
+impl Shared {
+    /// Whether the alert was firing and not muted at a past tick, and has not been over for longer
+    /// than `--notify.max-delay`.
+    pub(in crate::engine) fn was_active(
+        &self,
+        active: &ActiveConfig,
+        route: &Route,
+        alert: &AlertRef<'_>,
+        tick: Timestamp,
+    ) -> bool {
+        let times = alert.times();
+        let is_waiting = |escalation: Escalation<'_>| tick < escalation.due_at(alert, tick);
+
+        (times.received_at.max(times.starts_at)..times.ends_at).contains(&tick)
+            && self.clock.now() <= time::add(times.ends_at, self.options.notify_max_delay)
+            && !Escalation::of(self, active, route, tick).is_some_and(is_waiting)
+            && alert.inhibited_by(tick, &self.evidence()).is_none()
+            && out_of_hours(route, &active.config.intervals, tick).is_none()
+            && self.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
+    }
+
+    /// Records the debts of the flushes that were due while all nodes were down, `since` then.
+    pub(in crate::engine) fn owe_missed(&self, since: Timestamp) {
+        let active = self.active.load_full();
+        let downtime = Downtime { shared: self, active: &active, since, now: self.clock.now() };
+
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        self.tables.alerts.scan(|alert| {
+            if !(downtime.first_tick()..=downtime.now).contains(&alert.times().ends_at) {
+                return;
+            }
+            for index in active.routes().matching(&alert) {
+                let Some(route) = active.routes().get(index) else { continue };
+                let key = route.group_key(&route.group_labels(&alert));
+                groups.entry((index, key)).or_default().push(alert.fingerprint());
+            }
+        });
+        if groups.is_empty() {
+            return;
+        }
+
+        let last_seen = self.tables.ledgers.last_seen();
+        for ((index, key), alerts) in groups {
+            if let Some(route) = active.routes().get(index) {
+                downtime.owe(route, &key, &alerts, &last_seen);
+            }
+        }
+    }
+}
+
+impl Downtime<'_> {
+    fn first_tick(&self) -> Timestamp {
+        time::sub(self.since, FLUSH_LAG)
+    }
+
+    /// `last_seen`: when any ledger last dealt with each alert.
+    fn owe(
+        &self,
+        route: &Route,
+        key: &str,
+        alerts: &[Fingerprint],
+        last_seen: &HashMap<u64, Timestamp>,
+    ) {
+        let Self { shared, active, .. } = *self;
+        let ledgers = ledgers::of_group(&shared.tables, active, key, &route.receiver);
+        let in_use = ledgers.iter().filter(|ledger| ledger.needed().next().is_some());
+        let last_tick = in_use.flat_map(Ledger::ticks).max();
+
+        let mut missed = Vec::new();
+        shared.tables.alerts.each(alerts, |alert| {
+            let hash = alert.hash_xx();
+            let received_at = alert.times().received_at;
+            let Some(tick) = self.missed_tick(route, &alert, last_tick) else { return };
+
+            // A tick from before the downtime may have had its flush under another configuration.
+            let is_notified = if tick <= self.since || route.is_escalation() {
+                last_seen.get(&hash).is_some_and(|at| *at >= received_at)
+            } else {
+                ledgers.iter().any(|ledger| ledger.has_seen(hash, received_at))
+            };
+            missed.extend((!is_notified).then_some(hash));
+        });
+
+        for integration in active.own_integrations(&route.receiver) {
+            let mut view = LedgerView::read(&shared.tables, active, key, integration);
+            let moment = shared.cluster.put(|writer| writer.moment());
+            missed.iter().for_each(|hash| view.ledger.owe(*hash, moment));
+            view.save(shared, route);
+        }
+    }
+
+    /// The first tick in the downtime at which the alert was active.
+    fn missed_tick(
+        &self,
+        route: &Route,
+        alert: &AlertRef<'_>,
+        last_tick: Option<Timestamp>,
+    ) -> Option<Timestamp> {
+        let times = alert.times();
+        let interval = route.group_interval;
+        let first = match Escalation::of(self.shared, self.active, route, self.now) {
+            Some(escalation) => escalation.due_at(alert, self.now),
+            None => last_tick.map_or_else(
+                || route.first_due(times.starts_at, times.received_at),
+                |last| time::next_step(last, interval, times.received_at),
+            ),
+        };
+
+        let from = self.first_tick();
+        let first = if first < from { time::next_step(first, interval, from) } else { first };
+        std::iter::successors(Some(first), |tick| Some(time::add(*tick, interval)))
+            .take(TICKS_MAX)
+            .take_while(|tick| *tick < times.ends_at)
+            .find(|tick| self.shared.was_active(self.active, route, alert, *tick))
+    }
+}

@@ -1,0 +1,241 @@
+//! What the faults of a receiver excuse, and for how long.
+
+use std::ops::Range;
+
+use super::faults::{ClusterFaults, REJOIN, Witness, at_least};
+use super::spans::Spans;
+use crate::sim::config::Route;
+use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scenario};
+
+/// Delivery resumes within this time once a receiver is back.
+pub(super) const RESUME: Ms = 10 * SECOND;
+/// `--cluster.peer-timeout`.
+pub(super) const PEER_TIMEOUT: Ms = 15 * SECOND;
+const CONNECT_TIMEOUT: Ms = 15 * SECOND;
+/// A node whose claim was refused asks again within this time.
+const CLAIM_PAUSE: Ms = 4 * SECOND;
+/// A message of live alerts follows a failed message with old debts within this time.
+const SHEDDING: Ms = 2 * SECOND;
+/// A write waits twice this time at most for a disk that has failed.
+const WRITE_TIMEOUT: Ms = SECOND / 2;
+/// Concurrent requests of a node to one integration.
+const REQUESTS_MAX: usize = 64;
+
+/// The effects of all faults on the deliveries of one route to one endpoint.
+#[derive(Default)]
+pub(super) struct DeliveryFaults {
+    /// The time for which a node must wait for a response.
+    pub(super) shortest_timeout: Ms,
+    /// The endpoint fails for all nodes, or has just recovered.
+    pub(super) outages: Spans,
+    /// The endpoint fails for one node.
+    pub(super) partial: Spans,
+    /// The endpoint fails on some messages, or has just stopped doing so.
+    pub(super) content_faults: Spans,
+    /// The most alerts that a message may have during a content fault.
+    pub(super) size_limit: Option<usize>,
+    /// No attempt of any node is confirmed.
+    pub(super) failures: Spans,
+    /// Every attempt of any node gets status 400.
+    pub(super) refusals: Spans,
+    /// The longest time for which an earlier failure may put off an attempt.
+    pub(super) longest_pause: Ms,
+    /// The endpoint closes its connections.
+    pub(super) resets: Spans,
+    /// Some attempt may be refused for good.
+    may_refuse: Spans,
+    /// A request may have waited for its connection.
+    slow_connects: Spans,
+    /// Times during which a delivery may take longer, each with the additional time.
+    delays: Vec<(Range<Ms>, Ms)>,
+    /// The time for a delivery without faults.
+    usual: Ms,
+    /// The time for which a rendered message may wait for the disk.
+    recording: Ms,
+}
+
+impl DeliveryFaults {
+    /// `groups`: how many groups the route has.
+    pub(super) fn new(
+        scenario: &Scenario,
+        cluster: &ClusterFaults,
+        route: &Route,
+        groups: usize,
+        endpoint: usize,
+    ) -> Self {
+        let configured = scenario.config.endpoints[endpoint].timeout;
+        // A message may wait for a request in flight, for a catch-up, and for its own route's queue.
+        let rounds = Ms::try_from(1 + 2 * groups.div_ceil(REQUESTS_MAX)).unwrap();
+        let round = 30 + 10 * scenario.latency + 4 * scenario.disk_delay;
+        let mut faults = Self {
+            shortest_timeout: configured.unwrap_or(MINUTE),
+            usual: SECOND + cluster.skew + rounds * round,
+            recording: 2 * scenario.disk_delay,
+            ..Self::default()
+        };
+
+        let timeout = configured.unwrap_or(scenario.config.longest_interval().max(MINUTE));
+        let turns = Ms::try_from(scenario.nodes().len()).unwrap() * PEER_TIMEOUT;
+        let mut partial = Vec::new();
+        for Fault { during, kind } in &scenario.faults {
+            match *kind {
+                FaultKind::FullDisk { .. } => {
+                    faults.delays.push((during.clone(), rounds * 2 * WRITE_TIMEOUT));
+                }
+                FaultKind::Receiver { endpoint: faulty, only_node, behaviour }
+                    if faulty == endpoint =>
+                {
+                    faults.add_connection_effects(during, behaviour);
+                    let span = during.start..during.end + recovery(behaviour, route, timeout);
+                    let Some(node) = only_node else {
+                        faults.add(during, span, behaviour, rounds);
+                        continue;
+                    };
+
+                    let lost =
+                        if behaviour == Behaviour::Hang { timeout } else { 2 * CONNECT_TIMEOUT };
+                    faults.delays.push((span.clone(), turns + lost));
+                    partial.push((node, span));
+                }
+                _ => {}
+            }
+        }
+
+        faults.outages = faults.outages.or(&unreachable(scenario, &partial));
+        faults.partial = partial.into_iter().map(|(_, span)| span).collect();
+        faults.refusals = faults.refusals.without(&faults.partial);
+        faults
+    }
+
+    fn add_connection_effects(&mut self, during: &Range<Ms>, behaviour: Behaviour) {
+        if matches!(behaviour, Behaviour::RefuseConnections | Behaviour::DropPackets) {
+            self.resets = self.resets.or(&(during.start..during.start + 1).into());
+        }
+        if behaviour == Behaviour::DropPackets {
+            let late = during.end..during.end + CONNECT_TIMEOUT;
+            self.slow_connects = self.slow_connects.or(&late.into());
+        }
+    }
+
+    /// Adds a fault towards all nodes, which overrides earlier faults. `span` includes the recovery.
+    fn add(&mut self, during: &Range<Ms>, span: Range<Ms>, behaviour: Behaviour, rounds: Ms) {
+        let is_overlapped = self.outages.touches(span.start, span.end);
+        let affected = Spans::from(span.clone());
+        self.refusals = self.refusals.without(&affected);
+        if let Behaviour::Reject
+        | Behaviour::LimitSize { status: 400, .. }
+        | Behaviour::RejectResolved { status: 400 } = behaviour
+        {
+            self.may_refuse = self.may_refuse.or(&affected);
+        }
+
+        match behaviour {
+            Behaviour::Slow(delay) => {
+                self.delays.push((during.start..during.end + delay + CLAIM_PAUSE, rounds * delay));
+                self.failures = self.failures.without(&Spans::from(during.clone()).extended(delay));
+                self.longest_pause = self.longest_pause.max(delay);
+            }
+            Behaviour::LimitSize { .. } | Behaviour::RejectResolved { .. } => {
+                self.delays.push((span, SHEDDING));
+                self.content_faults = self.content_faults.or(&affected);
+                if let Behaviour::LimitSize { alerts, .. } = behaviour {
+                    self.size_limit = Some(alerts);
+                }
+            }
+            _ => {
+                if behaviour == Behaviour::Reject && !is_overlapped {
+                    self.refusals = self.refusals.or(&during.clone().into());
+                } else if behaviour != Behaviour::Reject {
+                    self.longest_pause = self.longest_pause.max(span.end - during.end);
+                }
+                self.failures = self.failures.or(&during.clone().into());
+                self.outages = self.outages.or(&affected);
+            }
+        }
+    }
+
+    /// When a group's live alerts may not fit into one message, until the flush after that.
+    pub(super) fn oversized(&self, live: impl Iterator<Item = Spans>, route: &Route) -> Spans {
+        let Some(limit) = self.size_limit else { return Spans::default() };
+        let wait = route.group_interval.max(route.group_wait);
+        at_least(limit + 1, live).extended(wait + SECOND).and(&self.content_faults)
+    }
+
+    /// When a notification that became due at `due` must have arrived. The endpoint may fail on this
+    /// particular message during `unacceptable`.
+    pub(super) fn deadline(&self, due: Ms, witness: &Witness, unacceptable: &Spans) -> Ms {
+        let mut blocked = witness.blocked.or(&self.outages).or(unacceptable);
+        if witness.node.is_some() {
+            // No peer may be able to step in.
+            blocked = blocked.or(&self.partial);
+        }
+
+        let mut deadline = due;
+        loop {
+            let delays =
+                self.delays.iter().filter(|(span, _)| span.start <= deadline && due < span.end);
+            let time = self.usual + delays.map(|(_, delay)| delay).sum::<Ms>();
+            let next = blocked.gap_end(due, time);
+            if next == deadline {
+                return deadline;
+            }
+            deadline = next;
+        }
+    }
+
+    /// The earliest time at which a request was rendered.
+    pub(super) fn rendered_from(&self, arrival: Ms) -> Ms {
+        arrival
+            - self.recording
+            - if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 }
+    }
+
+    /// Whether a fault may have delayed a request that arrived at this time.
+    pub(super) fn may_delay(&self, at: Ms, witness: &Witness) -> bool {
+        self.deadline(at - self.usual, witness, &self.content_faults) > at
+    }
+
+    /// The times at which a fallback may be owed the endpoint's alerts.
+    pub(super) fn may_fall_back(&self, after: Ms, witness: &Witness) -> Vec<Range<Ms>> {
+        let slow = self.delays.iter().map(|(span, _)| span.clone()).collect();
+        let faulty = self.outages.or(&self.partial).or(&self.content_faults);
+        let ended =
+            |span: Range<Ms>| span.start..self.deadline(span.end, witness, &self.content_faults);
+
+        // A failed request may have begun while the endpoint was only slow.
+        let streaks = faulty.or(&slow);
+        let streaks = streaks.iter().filter(|span| faulty.touches(span.start, span.end));
+        let long = streaks.map(ended).map(|span| span.start + after..span.end);
+        long.chain(self.may_refuse.iter().map(ended)).filter(|span| !span.is_empty()).collect()
+    }
+}
+
+/// The time from the end of a fault until the next attempt.
+fn recovery(behaviour: Behaviour, route: &Route, timeout: Ms) -> Ms {
+    match behaviour {
+        Behaviour::Slow(_) => 0,
+        Behaviour::Reject
+        | Behaviour::LimitSize { status: 400, .. }
+        | Behaviour::RejectResolved { status: 400 } => route.group_interval.max(route.group_wait),
+        Behaviour::Hang => timeout + RESUME,
+        Behaviour::DropPackets => CONNECT_TIMEOUT + RESUME,
+        Behaviour::RateLimit(wait) => wait + RESUME,
+        _ => RESUME,
+    }
+}
+
+/// The times at which no running node reaches an endpoint, given when single nodes do not.
+fn unreachable(scenario: &Scenario, partial: &[(usize, Range<Ms>)]) -> Spans {
+    let reaches = |node: usize| {
+        let cut_off = partial.iter().filter(|(of, _)| *of == node).map(|(_, span)| span.clone());
+        let absent = scenario.faults.iter().filter_map(|Fault { during, kind }| match *kind {
+            FaultKind::Down { node: of, .. } if of == node => {
+                Some(during.start..during.end + REJOIN)
+            }
+            FaultKind::Join { node: of } if of == node => Some(0..during.end + REJOIN),
+            _ => None,
+        });
+        Spans::from_iter(cut_off.chain(absent)).not()
+    };
+    scenario.nodes().fold(Spans::default(), |any, node| any.or(&reaches(node))).not()
+}
