@@ -155,7 +155,8 @@ impl Group {
     }
 }
 
-/// Why a group is flushed. Only a tick is a full flush; otherwise deliveries resume from the ledgers.
+/// Why a group is flushed. Only a tick is a full flush; otherwise deliveries resume from the
+/// ledgers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occasion {
     /// The group's timer.

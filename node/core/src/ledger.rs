@@ -1,15 +1,17 @@
 //! What one integration has been told about one group, and what it is still owed.
 //!
-//! A pure state machine whose versions merge without loss; see docs/design/delivery.md. This file has
-//! the state and its merge, `flush` what a flush records, `incident` what the receiver holds, `due` the
-//! next message, and `attempt` the effect of sending it. Alerts are named by their hashes in the
-//! notification log.
+//! A pure state machine whose versions merge without loss; see docs/design/delivery.md. This file
+//! has the state and its merge, `flush` what a flush records, `incident` what the receiver holds,
+//! `due` the next message, and `attempt` the effect of sending it. Alerts are named by their hashes
+//! in the notification log.
 
 mod attempt;
+mod catch_up;
 mod due;
 mod fallback;
 mod flush;
 mod incident;
+mod pace;
 #[cfg(test)]
 mod tests;
 
@@ -44,10 +46,16 @@ pub struct Ledger {
     pub attempt: Option<Unconfirmed>,
     /// The last confirmed message.
     pub sent: Option<Confirmed>,
+    /// The last attempt that may have delivered a message whose firing alerts were all catch-ups.
+    pub catch_up_at: Moment,
+    /// Of an integration with a [`Pace`](crate::notification::Pace): when the last request ended.
+    pub ended_at: Option<Timestamp>,
     /// Of an integration that has a fallback: the failures since that message.
     pub streak: Option<Streak>,
     /// Of a fallback: when and why it last took over.
     pub fallback_cause: Option<(Moment, String)>,
+    /// Of a fallback: since when its incident key ends with that text, to differ from another one.
+    pub key_suffix: Option<(Moment, String)>,
 }
 
 /// The state of one alert. Every field only grows.
@@ -124,12 +132,15 @@ impl Ledger {
         self.pruned = self.pruned.max(other.pruned);
         self.flushed_at = self.flushed_at.max(other.flushed_at);
         self.withheld_at = self.withheld_at.max(other.withheld_at);
+        self.catch_up_at = self.catch_up_at.max(other.catch_up_at);
+        self.ended_at = self.ended_at.max(other.ended_at);
         if let Some(attempt) = other.attempt.take() {
             self.merge_attempt(attempt);
         }
         self.merge_sent(other.sent);
         self.merge_streak(other.streak);
         self.fallback_cause = self.fallback_cause.take().max(other.fallback_cause);
+        self.key_suffix = self.key_suffix.take().max(other.key_suffix);
     }
 
     /// Whether the receiver knows that the alert fires.

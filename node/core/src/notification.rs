@@ -115,6 +115,29 @@ pub struct Policy {
     pub retention: Duration,
 }
 
+/// The pauses that a service needs between two requests about one group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Pace {
+    /// After any failure.
+    pub after_failure: Duration,
+    /// After a firing message whose outcome is unknown, if the service cannot deduplicate at once.
+    pub after_unknown: Duration,
+    /// Before and after the close of a catch-up, if the service may reorder requests.
+    pub around_close: Duration,
+}
+
+impl Pace {
+    /// No pauses.
+    pub const NONE: Self = Self {
+        after_failure: Duration::ZERO,
+        after_unknown: Duration::ZERO,
+        around_close: Duration::ZERO,
+    };
+
+    /// For a service that responds first and processes the request later.
+    pub const ASYNCHRONOUS: Self = Self { around_close: Duration::from_secs(4), ..Self::NONE };
+}
+
 /// A notification that is due.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Content {
@@ -128,8 +151,29 @@ pub struct Content {
     pub resolved: Vec<u64>,
     /// The narrowest scope that holds its alerts.
     pub scope: Scope,
+    /// Its place among the messages of other groups.
+    pub urgency: Urgency,
     /// Another message is to follow at once.
     pub is_partial: bool,
+}
+
+impl Content {
+    /// Whether it lists a firing alert that is no catch-up.
+    #[must_use]
+    pub fn has_live_alert(&self) -> bool {
+        self.firing.len() > self.catch_up.len()
+    }
+}
+
+/// Which messages go first when not all can be sent at once: those of the earlier variants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    /// The receiver has yet to hear of an alert that fires.
+    News,
+    /// A resolution or a repeat.
+    Update,
+    /// Only a catch-up is due.
+    CatchUp,
 }
 
 /// Which old debts a message carries beside the live alerts. Each scope includes those before it.

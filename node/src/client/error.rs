@@ -11,7 +11,7 @@ pub(crate) type BoxError = Box<dyn StdError + Send + Sync>;
 /// Reason of a failed notification: the label `reason` of `alertmanager_notifications_failed_total`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FailureReason {
-    /// All else: network, templates, everything of e-mail.
+    /// All else: network, templates, most of e-mail.
     Other,
     /// 4xx, or an answer that reports an error.
     ClientError,
@@ -21,7 +21,7 @@ pub enum FailureReason {
     ContextCanceled,
     /// The deadline of the flush has passed.
     ContextDeadlineExceeded,
-    /// 401, 403.
+    /// 401, 403, or another refusal of the credentials.
     AuthError,
     /// 429.
     RateLimited,
@@ -173,6 +173,16 @@ impl SendError {
         self
     }
 
+    /// Names refused credentials as the reason, for services that do not say so by 401 or 403.
+    pub(crate) fn of_credentials_if(mut self, is_refused: bool) -> Self {
+        if let Self::Unavailable { reason, .. } | Self::Refused { reason, .. } = &mut self
+            && is_refused
+        {
+            *reason = FailureReason::AuthError;
+        }
+        self
+    }
+
     /// Adds that the service wants no attempt before that time has passed.
     pub(crate) fn after(mut self, wait: Duration) -> Self {
         if let Self::Unavailable { retry_after, .. } = &mut self {
@@ -194,6 +204,14 @@ impl SendError {
     pub(crate) fn uncertain(mut self) -> Self {
         if let Self::Unavailable { uncertain, .. } = &mut self {
             *uncertain = true;
+        }
+        self
+    }
+
+    /// Adds that the failed request has changed nothing, whatever its outcome.
+    pub(crate) fn certain(mut self) -> Self {
+        if let Self::Unavailable { uncertain, .. } = &mut self {
+            *uncertain = false;
         }
         self
     }

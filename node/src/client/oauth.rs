@@ -159,7 +159,7 @@ impl Tokens {
                 self.state().in_body = Some(in_body);
                 return Ok(answer);
             }
-            failure = Some(answer.failure(&answer.text()).prefixed("oauth2 token"));
+            failure = Some(token_failure(&answer));
             if answer.status == 429 {
                 break;
             }
@@ -196,7 +196,7 @@ impl Tokens {
         if answer.success() {
             return Ok(answer);
         }
-        Err(answer.failure(&answer.text()).prefixed("oauth2 token"))
+        Err(token_failure(&answer))
     }
 
     /// The form's fields that both grants have.
@@ -263,6 +263,15 @@ impl Tokens {
         claims.extend(config.claims.iter().cloned());
         claims
     }
+}
+
+/// A token endpoint may refuse credentials with status 400. Source: RFC 6749, section 5.2.
+fn token_failure(answer: &Answer) -> SendError {
+    let text = answer.text();
+    let codes = ["invalid_client", "invalid_grant", "unauthorized_client"];
+    let is_refused = answer.status == 400 && codes.iter().any(|code| text.contains(code));
+
+    answer.failure(&text).of_credentials_if(is_refused).prefixed("oauth2 token")
 }
 
 fn retryable(error: &SendError) -> SendError {

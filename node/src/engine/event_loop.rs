@@ -315,7 +315,8 @@ impl Engine {
         }
     }
 
-    /// Peers have written ledgers: the groups here follow their ticks, and waiting deliveries go on.
+    /// Peers have written ledgers: the groups here follow their ticks, and waiting deliveries go
+    /// on.
     fn follow_peers(&mut self) {
         let active = self.shared.active.load_full();
         for group_key in self.shared.tables.ledgers.take_changed() {
@@ -352,7 +353,7 @@ impl Engine {
                 continue;
             };
             match catch_unwind(AssertUnwindSafe(|| flush.run())) {
-                Ok(is_due) => self.deliveries.flushed(flush, &is_due),
+                Ok(due) => self.deliveries.flushed(flush, &due),
                 Err(_) => error!(
                     group = flush.batch.id.0,
                     "flush panicked, the group goes on at its next interval"

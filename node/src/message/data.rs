@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde::Serialize;
 use serde::ser::{SerializeStruct, Serializer};
 use tocsin_core::time::OffsetTime;
@@ -63,6 +64,12 @@ impl Alert {
             ends_at: None,
             ..self.annotated(ALREADY_RESOLVED, &note)
         }
+    }
+
+    /// The alert as resolved, by `now` if it fires.
+    #[must_use]
+    pub fn into_resolved(self, now: Timestamp) -> Self {
+        Self { status: AlertStatus::Resolved, ends_at: self.ends_at.or(Some(now.into())), ..self }
     }
 
     /// The alert for a fallback receiver, with the failure that has brought it there.

@@ -17,6 +17,7 @@ use futures_util::{FutureExt as _, TryFutureExt as _};
 use tocsin_core::label::Labels;
 use tocsin_core::message_id::group_sum;
 use tocsin_core::nflog::DataValue;
+use tocsin_core::notification::Pace;
 use tocsin_service::clock::Clock;
 use tocsin_service::yaml::Expanded;
 use tokio::time::Instant;
@@ -52,6 +53,10 @@ pub(crate) trait Notify: Sized {
     const SEND_RESOLVED: bool = true;
     /// The service opens an incident for a group, and `resolved` closes it.
     const KEEPS_INCIDENTS: bool = false;
+    /// The pauses that the service needs between two requests about one group.
+    const PACE: Pace = Pace::NONE;
+    /// How many concurrent requests the service allows from one address, if it has a limit.
+    const REQUESTS_MAX: Option<usize> = None;
 
     /// Whether an own `http_config` without a proxy still uses the global `proxy_url`.
     const INHERITS_PROXY_URL: bool = false;
@@ -182,12 +187,17 @@ impl Context {
 
     /// The context for the fallback of `receiver`, which has an incident key of its own.
     #[must_use]
-    pub fn into_fallback(self, receiver: &str) -> Self {
+    pub fn into_fallback(self, receiver: &str, key_suffix: &str) -> Self {
         Self {
             original_group: Some(group_sum(&self.group_key, receiver)),
-            group_key: format!("{}:fallback", self.group_key).into(),
+            group_key: format!("{}:fallback{key_suffix}", self.group_key).into(),
             ..self
         }
+    }
+
+    /// What the service counted the last attempt's requests by.
+    pub(crate) fn destination(&self) -> Option<u64> {
+        *self.destination.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Keeps a receiver's data for further attempts, though this one may fail.
@@ -302,6 +312,18 @@ impl Notifier {
         self.sender.keeps_incidents()
     }
 
+    /// The pauses that the service needs between two requests about one group.
+    #[must_use]
+    pub fn pace(&self) -> Pace {
+        self.sender.pace()
+    }
+
+    /// How many concurrent requests the service allows from one address, if it has a limit.
+    #[must_use]
+    pub fn requests_max(&self) -> Option<usize> {
+        self.sender.requests_max()
+    }
+
     /// The configured timeout of an attempt.
     #[must_use]
     pub fn timeout(&self) -> Option<Duration> {
@@ -312,6 +334,7 @@ impl Notifier {
     /// # Errors
     /// [`SendError`] says whether another attempt may succeed, and the reason for the metric.
     pub async fn send(&self, context: &Context, mut batch: Batch) -> Result<Sent, SendError> {
+        *context.destination.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let alerts = std::mem::take(&mut batch.alerts);
         let names = (self.receiver.as_str(), self.kind);
         let call = Call::new(names, context, &batch, alerts, &self.parts);
@@ -319,11 +342,10 @@ impl Notifier {
         let scrubbed = |error: SendError| error.scrubbed(|text| self.parts.scrub(text));
         let result = scrub::scope(self.sender.send(call).map_err(scrubbed)).await;
 
-        let destination = context.destination.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Err(SendError::Unavailable {
             reason: FailureReason::RateLimited, retry_after, ..
         }) = &result
-            && let Some(destination) = destination
+            && let Some(destination) = context.destination()
         {
             self.parts.waits.begin(destination, *retry_after, Instant::now());
         }

@@ -46,6 +46,7 @@ impl Ledger {
     pub fn fail(&mut self, content: &Content, moment: Moment, failure: Failure) {
         if failure == Failure::Unknown {
             self.replace_view(&content.firing, moment);
+            self.note_catch_up(content, moment);
         }
         if let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.moment == moment) {
             attempt.failure = Some(failure);
@@ -53,8 +54,13 @@ impl Ledger {
         }
     }
 
-    /// Records that the receiver has accepted a message with these alerts.
-    pub fn confirm(&mut self, firing: &[u64], resolved: &[u64], message: Confirmed) {
+    /// Records that the receiver has accepted a message.
+    pub fn confirm(&mut self, content: &Content, message: Confirmed) {
+        self.note_catch_up(content, message.moment);
+        self.accept(&content.firing, &content.resolved, message);
+    }
+
+    fn accept(&mut self, firing: &[u64], resolved: &[u64], message: Confirmed) {
         let moment = message.moment;
         self.replace_view(firing, moment);
 
@@ -97,7 +103,7 @@ impl Ledger {
         }
 
         let Entry { timestamp: at, flush_at: tick, firing, resolved, data } = entry;
-        self.confirm(&firing, &resolved, Confirmed { moment, at, tick, is_partial: false, data });
+        self.accept(&firing, &resolved, Confirmed { moment, at, tick, is_partial: false, data });
     }
 
     /// Adds what a release without ledgers stored beside the log entry of `moment`.

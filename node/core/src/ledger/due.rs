@@ -3,7 +3,7 @@
 use super::{Failure, Ledger};
 use crate::group::is_same_tick;
 use crate::nflog::Reason;
-use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status};
+use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status, Urgency};
 use crate::time;
 
 impl Ledger {
@@ -14,7 +14,9 @@ impl Ledger {
         if self.attempt.as_ref().is_some_and(|last| last.failure == Some(Failure::Unknown)) {
             return self.due_after_failure(group, policy, Scope::Everything);
         }
-        self.message(group, policy, Scope::Everything)
+
+        self.close_of_catch_up(group, policy)
+            .or_else(|| self.message(group, policy, Scope::Everything))
     }
 
     /// The next message after a failure that old debts may have caused: the live alerts alone if
@@ -26,7 +28,10 @@ impl Ledger {
         policy: &Policy,
         limit: Scope,
     ) -> Option<Content> {
-        self.message(group, policy, Scope::Live).or_else(|| self.message(group, policy, limit))
+        let close = self.close_of_catch_up(group, policy).filter(|close| close.scope <= limit);
+        close
+            .or_else(|| self.message(group, policy, Scope::Live))
+            .or_else(|| self.message(group, policy, limit))
     }
 
     pub(super) fn message(
@@ -71,7 +76,20 @@ impl Ledger {
             self.needs_catch_up(member, group, policy)
                 || (self.owes_resolution(member, policy) && !is_resolved(member))
         });
-        Some(Content { reason, firing, catch_up, resolved, scope, is_partial })
+        let urgency = self.urgency(&resolved, group, policy);
+        Some(Content { reason, firing, catch_up, resolved, scope, urgency, is_partial })
+    }
+
+    fn urgency(&self, resolved: &[u64], group: &GroupState<'_>, policy: &Policy) -> Urgency {
+        let live = || group.members.iter().filter(|member| self.is_live(member, group, policy));
+        if live().any(|member| !self.knows(member.hash) || self.owes(member.hash)) {
+            Urgency::News
+        } else if !resolved.is_empty() || (live().count() > 0 && self.is_repeat_due(group, policy))
+        {
+            Urgency::Update
+        } else {
+            Urgency::CatchUp
+        }
     }
 
     /// `None` if a message with these alerts is not due.

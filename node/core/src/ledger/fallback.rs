@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Ledger, Moment, Row};
+use super::{Ledger, Moment, Row, moment_at};
 use crate::nflog::Reason;
 use crate::notification::{Content, GroupState, MemberState, Policy, Scope};
 use crate::time;
@@ -77,6 +77,33 @@ impl Ledger {
         let content = self.message(group, policy, Scope::Everything);
         let content = content.filter(|content| self.notifies_firing(content, group, policy));
         content.map(|content| content.firing).unwrap_or_default()
+    }
+
+    /// Whether a confirmed message from that time or later has listed the alert as firing.
+    #[must_use]
+    pub fn has_notified(&self, hash: u64, since: Timestamp) -> bool {
+        self.rows.get(&hash).is_some_and(|row| {
+            !row.is_owed() && (moment_at(since)..=self.confirmed_at()).contains(&row.opened)
+        })
+    }
+
+    /// Whether the receiver may have an open incident.
+    #[must_use]
+    pub fn may_have_incident(&self) -> bool {
+        self.rows.keys().any(|hash| self.is_open(*hash))
+    }
+
+    /// What a fallback appends to its incident key.
+    #[must_use]
+    pub fn key_suffix(&self) -> &str {
+        self.key_suffix.as_ref().map_or("", |(_, suffix)| suffix)
+    }
+
+    /// Gives the next incident of a fallback its key. An open incident keeps the one it has.
+    pub fn choose_key_suffix(&mut self, suffix: &str, moment: Moment) {
+        if !self.may_have_incident() && self.key_suffix() != suffix {
+            self.key_suffix = Some((moment, suffix.to_owned()));
+        }
     }
 
     /// Adds one failed attempt to the streak.

@@ -167,8 +167,8 @@ impl Ledger {
         dropped
     }
 
-    /// Whether an unmuted resolution leaves no live alert. As in Alertmanager, the next alert is then
-    /// a first notification even if resolutions are not sent.
+    /// Whether an unmuted resolution leaves no live alert. As in Alertmanager, the next alert is
+    /// then a first notification even if resolutions are not sent.
     fn would_close_incident(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
         let members = || group.members.iter();
         members().any(|one| one.is_resolved() && one.mute.is_none() && self.is_open(one.hash))

@@ -1,5 +1,6 @@
 //! What people on call need, held against random lives of groups.
 
+mod catch_up;
 mod debts;
 mod floor;
 
@@ -10,7 +11,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::nflog::Entry;
-use crate::notification::{Content, GroupState, MemberState, MuteCause, Policy, Scope, Status};
+use crate::notification::{
+    Content, GroupState, MemberState, MuteCause, Policy, Scope, Status, Urgency,
+};
 use crate::notified::Notified;
 use crate::time;
 
@@ -122,7 +125,7 @@ fn flush(
             is_partial,
             data: BTreeMap::new(),
         };
-        ledger.confirm(&content.firing, &content.resolved, sent);
+        ledger.confirm(&content, sent);
     }
     (messages, dropped)
 }
@@ -354,8 +357,9 @@ proptest! {
         policy in any_policy(),
     ) {
         play(&life, &deliveries, &policy, |flushed| {
-            let resolved = flushed.content.into_iter().flat_map(|content| &content.resolved);
-            for alert in resolved {
+            // The close of a catch-up resolves the previous outage of an alert that fires again.
+            let is_ordinary = |one: &&Content| !one.firing.is_empty() || one.urgency != Urgency::News;
+            for alert in flushed.content.filter(is_ordinary).iter().flat_map(|one| &one.resolved) {
                 assert!(!flushed.states[index(*alert)].fires, "resolved only what is over");
             }
             if deliveries[flushed.look] == Delivery::Arrives {

@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use tocsin_cluster::Release;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::Reason;
-use tocsin_core::notification::{Content, GroupState, Policy, Scope};
+use tocsin_core::notification::{Content, GroupState, Policy, Scope, Urgency};
 use tocsin_service::host;
 use tokio::time::Instant;
 use tracing::error;
@@ -49,6 +49,8 @@ pub(super) struct AttemptTask {
 pub(super) struct Series {
     pub(super) span: Span,
     context: Arc<Context>,
+    /// See [`Ledger::key_suffix`].
+    key_suffix: Box<str>,
 }
 
 pub(super) struct AttemptReport {
@@ -61,17 +63,54 @@ pub(super) enum AttemptOutcome {
     NothingDue,
     /// Another attempt is under way, memory is short, or the decision to send is no longer valid.
     NotPermitted,
+    /// The service needs a pause of that length before the message.
+    Paused(Duration),
     Made {
         result: Result<(), SendError>,
-        scope: Scope,
+        shape: Shape,
+        urgency: Urgency,
         is_partial: bool,
         has_hung: bool,
     },
 }
 
+/// What a delivery remembers of a message that has failed.
+#[derive(Clone, Copy)]
+pub(super) struct Shape {
+    pub(super) scope: Scope,
+    /// The number of its firing alerts.
+    pub(super) firing: usize,
+}
+
+impl Shape {
+    pub(super) fn of(content: &Content) -> Self {
+        Self { scope: content.scope, firing: content.firing.len() }
+    }
+}
+
+impl Series {
+    /// What the service counts the requests by, if it has said so.
+    pub(super) fn destination(&self) -> Option<u64> {
+        self.context.destination()
+    }
+}
+
 impl AttemptReport {
     pub(super) fn is_answered(&self) -> bool {
         matches!(self.outcome, AttemptOutcome::Made { has_hung: false, .. })
+    }
+
+    /// Whether the service has refused a request for its rate limit.
+    pub(super) fn is_rate_limited(&self) -> bool {
+        use SendError::Unavailable;
+        let AttemptOutcome::Made { result, .. } = &self.outcome else { return false };
+        matches!(result, Err(Unavailable { reason: FailureReason::RateLimited, .. }))
+    }
+
+    /// Whether a request has got past the service's rate limit.
+    pub(super) fn has_had_turn(&self) -> bool {
+        let AttemptOutcome::Made { result, .. } = &self.outcome else { return false };
+        !result.as_ref().is_err_and(|error| error.reason() == FailureReason::RateLimited)
     }
 
     pub(super) fn is_success(&self) -> bool {
@@ -134,8 +173,9 @@ impl AttemptTask {
         let Some(permission) = permission.filter(|_| self.may_send(stalls)) else {
             return AttemptOutcome::NotPermitted;
         };
-        let Some(mut attempt) = self.record_attempt().await else {
-            return AttemptOutcome::NothingDue;
+        let mut attempt = match self.record_attempt().await {
+            Ok(attempt) => attempt,
+            Err(outcome) => return outcome,
         };
         if !self.may_send(stalls) || flush.is_muted_otherwise(&attempt.group) {
             self.record_failure(&attempt, None).await;
@@ -143,7 +183,8 @@ impl AttemptTask {
         }
 
         let listed = flush.recorded(&attempt.group.members, &attempt.content);
-        let Content { scope, is_partial, .. } = attempt.content;
+        let Content { urgency, is_partial, .. } = attempt.content;
+        let shape = Shape::of(&attempt.content);
         let began = Instant::now();
         let result = Box::pin(self.send(&mut attempt, is_large)).await;
         let has_hung = result.is_err() && began.elapsed() >= HUNG_AFTER;
@@ -163,7 +204,7 @@ impl AttemptTask {
         };
 
         permission.release(if result.is_ok() { Release::Ok } else { Release::Failed });
-        AttemptOutcome::Made { result, scope, is_partial, has_hung }
+        AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung }
     }
 
     pub(super) fn integration(&self) -> &ActiveIntegration {
@@ -193,7 +234,7 @@ impl AttemptTask {
         attempt: &mut RecordedAttempt,
         is_large: bool,
     ) -> Result<Sent, SendError> {
-        let mut alerts = attempt.group.take_texts(&attempt.content);
+        let mut alerts = attempt.group.take_texts(&attempt.content, attempt.at);
         if let Some(cause) = &attempt.fallback_cause {
             alerts = alerts.into_iter().map(|alert| alert.into_fallback(cause)).collect();
         }
@@ -203,7 +244,8 @@ impl AttemptTask {
             reason: attempt.content.reason.as_str(),
             receiver_data: attempt.data.clone(),
         };
-        let series = self.series.take().unwrap_or_else(|| self.begin_series(&batch));
+        let series = self.series.take().filter(|series| series.key_suffix == attempt.key_suffix);
+        let series = series.unwrap_or_else(|| self.begin_series(&batch, &attempt.key_suffix));
         let integration = self.integration();
         let mut span = series
             .span
@@ -266,7 +308,7 @@ impl AttemptTask {
         }
     }
 
-    fn begin_series(&self, message: &notify::Batch) -> Box<Series> {
+    fn begin_series(&self, message: &notify::Batch, key_suffix: &str) -> Box<Series> {
         let Flush { shared, active, route, batch, span, .. } = &*self.flush;
         let kind = self.integration().kind;
         self.flush.metrics(self.integration()).begun();
@@ -278,11 +320,12 @@ impl AttemptTask {
         let route_labels = active.route_labels(route, &labels, &message.alerts);
         let mut context = Context::new(Arc::clone(&batch.key), labels, route_labels);
         if self.integration().is_fallback() {
-            context = context.into_fallback(&route.receiver);
+            context = context.into_fallback(&route.receiver, key_suffix);
         }
 
         Box::new(Series {
             context: Arc::new(context),
+            key_suffix: key_suffix.into(),
             span: span
                 .inner("notify.RetryStage.Exec", Kind::Internal)
                 .with("alerting.group.name", &*route.receiver)

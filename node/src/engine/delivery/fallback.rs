@@ -3,22 +3,21 @@
 //! While one of a group's integrations has firing due, the deliveries of the fallback stand by on
 //! every node. They decide by the replicated ledgers alone, so no restart or failover delays them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_core::ledger::{Ledger, Streak};
-use tocsin_core::mute::out_of_hours;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
-use tocsin_core::route::Route;
 use tocsin_core::time;
 
 use crate::engine::flush::Flush;
-use crate::engine::state::escalation::Escalation;
 use crate::engine::state::integration::ActiveIntegration;
-use crate::engine::tables::alerts::AlertRef;
+use crate::engine::state::ledgers::LedgerView;
+use crate::engine::tables::ledger::Addressee;
 
 /// The state of the integrations that a fallback stands in for.
 #[derive(Default)]
@@ -45,7 +44,7 @@ impl Watch {
         let mut watch = Self::default();
         if fallback.is_fallback() {
             for integration in flush.active.own_integrations(&flush.route.receiver) {
-                watch.add(flush, integration, &fallback.receiver, group);
+                watch.add(flush, integration, fallback, group);
             }
         }
         watch
@@ -70,7 +69,7 @@ impl Watch {
         &mut self,
         flush: &Flush,
         integration: &ActiveIntegration,
-        fallback: &str,
+        fallback: &ActiveIntegration,
         group: &GroupState<'_>,
     ) {
         let ledger = flush.ledger(integration).ledger;
@@ -90,14 +89,7 @@ impl Watch {
 
         let mut failed: HashSet<_> =
             pending.into_iter().filter(|hash| streak.firing.contains(hash)).collect();
-        if flush.active.routes().leads_to(fallback) {
-            let members = flush.shared.dispatch.members(flush.batch.id);
-            flush.shared.tables.alerts.each(&members, |alert| {
-                if is_routed_to(flush, &alert, fallback, group.now) {
-                    failed.remove(&alert.hash_xx());
-                }
-            });
-        }
+        remove_notified(flush, fallback, &mut failed);
         if failed.is_empty() {
             return;
         }
@@ -113,8 +105,16 @@ pub(super) fn has_fallback(flush: &Flush, integration: &ActiveIntegration) -> bo
     !integration.is_fallback() && flush.integrations().iter().any(ActiveIntegration::is_fallback)
 }
 
-/// Counts a message as failed that has `waited` behind requests which get no response.
-pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, waited: Duration) {
+/// Why a message waits without an attempt of its own.
+#[derive(Clone, Copy)]
+pub(super) enum Stall {
+    /// Earlier requests have had no response for that long.
+    NoResponse(Duration),
+    RateLimit,
+}
+
+/// Counts a message as failed that has to wait.
+pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall: Stall) {
     let Flush { shared, route, batch, .. } = flush;
     let group = flush.current(false);
     let state = flush.state(&group.members);
@@ -129,12 +129,17 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, waite
         Some(attempt) if attempt.failure.is_none() => attempt.moment,
         _ => shared.cluster.put(|writer| writer.moment()),
     };
+    let (waited, cause) = match stall {
+        Stall::NoResponse(waited) => (waited, "no response to earlier requests"),
+        Stall::RateLimit => (Duration::ZERO, "too many requests"),
+    };
     view.ledger.extend_streak(Streak {
         moment,
         until: state.now,
         since: time::sub(state.now, waited),
         firing: firing.into_iter().collect(),
-        cause: "no response to earlier requests".to_owned(),
+        is_rate_limited: matches!(stall, Stall::RateLimit),
+        cause: cause.to_owned(),
         ..Streak::default()
     });
 
@@ -150,24 +155,52 @@ fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak
     streak.falls_back_at(shared.options.notify_fallback_after, nodes, latest.sent)
 }
 
-/// Whether a route takes the alert to the receiver anyway. A route that is muted does not count,
-/// nor does one with a long `group_wait` ahead, such as an escalation.
-fn is_routed_to(flush: &Flush, alert: &AlertRef<'_>, receiver: &str, now: Timestamp) -> bool {
-    let config = &flush.active.config;
-    let times = alert.times();
-    let soon = time::add(now, flush.shared.options.notify_fallback_after).min(times.ends_at);
-    let is_due_soon = |route: &Route| {
-        let due_at = match Escalation::of(&flush.shared, &flush.active, route, now) {
-            Some(escalation) => escalation.due_at(alert, now),
-            None => time::add(times.starts_at, route.group_wait),
-        };
-        route.group_wait <= flush.route.group_wait || due_at <= soon
+/// Removes the alerts whose present outage a route of its own has brought to the fallback.
+fn remove_notified(flush: &Flush, fallback: &ActiveIntegration, alerts: &mut HashSet<u64>) {
+    let Flush { shared, active, batch, .. } = flush;
+    let routes = active.routes();
+    let mut integrations = active.own_integrations(&fallback.receiver).iter();
+    let regular = integrations.find(|one| Arc::ptr_eq(&one.notifier, &fallback.notifier));
+    let Some(regular) = regular.filter(|_| routes.leads_to(&fallback.receiver)) else { return };
+
+    let mut by_group = BTreeMap::<String, Vec<(u64, Timestamp)>>::new();
+    shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
+        let matching = routes.matching(&alert).into_iter().filter_map(|index| routes.get(index));
+        for route in matching.filter(|route| *route.receiver == *fallback.receiver) {
+            let group = by_group.entry(route.group_key(&route.group_labels(&alert))).or_default();
+            group.push((alert.hash_xx(), alert.times().received_at));
+        }
+    });
+
+    for (group_key, members) in by_group {
+        let ledger = LedgerView::read(&shared.tables, active, &group_key, regular).ledger;
+        for (hash, since) in members {
+            if ledger.has_notified(hash, since) {
+                alerts.remove(&hash);
+            }
+        }
+    }
+}
+
+/// What sets a new incident of the fallback apart from that of another receiver with the same group
+/// key. The first of such sibling routes keeps the plain key, unless that is still in use.
+pub(super) fn key_suffix(flush: &Flush, fallback: &ActiveIntegration) -> String {
+    let Flush { shared, active, route, batch, .. } = flush;
+    let is_rival = |other: &Addressee| {
+        other.destination == fallback.addressee.destination
+            && other.receiver != fallback.addressee.receiver
+            && active.has_receiver(&other.receiver)
     };
 
-    let matching = config.routes.matching(alert).into_iter();
-    matching.filter_map(|index| config.routes.get(index)).any(|route| {
-        *route.receiver == *receiver
-            && is_due_soon(route)
-            && out_of_hours(route, &config.intervals, now).is_none()
-    })
+    let siblings = active.routes().iter().filter(|(_, other)| other.has_group(&batch.key));
+    let mut earlier = siblings.take_while(|(_, other)| other.receiver != route.receiver);
+    let is_reserved = earlier.any(|(_, other)| {
+        active.integrations(&other.receiver).iter().any(|one| is_rival(&one.addressee))
+    });
+
+    let ledgers = shared.tables.ledgers.of_group(&batch.key);
+    let mut rivals = ledgers.iter().filter(|one| is_rival(&one.addressee)).map(|one| one.decode());
+    let is_in_use = rivals.any(|rival| rival.key_suffix().is_empty() && rival.may_have_incident());
+
+    if is_reserved || is_in_use { format!(":{}", route.receiver) } else { String::new() }
 }

@@ -6,7 +6,9 @@
 mod attempt;
 mod claim;
 mod fallback;
-mod outages;
+mod gates;
+mod lane;
+mod order;
 mod progress;
 mod record;
 mod retry;
@@ -16,23 +18,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_core::group::GroupId;
+use tocsin_core::notification::Urgency;
+use tocsin_core::route::RouteIndex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub(super) use claim::group_key_of;
 
 use super::flush::Flush;
-use super::state::fair_queue::FairQueue;
 use attempt::{AttemptReport, SLOW_REQUEST_MIN};
-use outages::{Outages, Ticket};
+use gates::{GateKey, Gates, Ticket};
+use lane::RequestLane;
+use order::{Class, Order, Place};
 use progress::{Next, Progress};
 
-/// Attempts per integration that may be under way: a crash repeats no more than these.
-const REQUESTS_MAX: usize = 64;
 /// Deliveries that resume before the loop takes another event.
 const RESUMED_MAX: usize = 64;
 /// Stalled deliveries per integration that one call of [`Deliveries::record_stalls`] records.
 const STALLS_MAX: usize = 1_024;
+/// The wait of a delivery that relies on its gate.
+const GATE_WAIT_MAX: Duration = Duration::from_secs(300);
+/// How long a gate keeps the turn of a delivery that a peer may be sending. Otherwise this node's
+/// next message would take the place of that one under a rate limit.
+const PEER_TURN: Duration = Duration::from_secs(1);
+/// So many rate-limited requests in a row count as a turn: the limit may be the message's own.
+const REFUSALS_PER_TURN: u8 = 3;
 
 /// A group, and the index of an integration in the group's receiver.
 type DeliveryId = (GroupId, usize);
@@ -44,61 +54,97 @@ pub(super) struct Deliveries {
     /// The ends of all waits.
     timers: BTreeSet<(Instant, DeliveryId)>,
     lanes: BTreeMap<u64, RequestLane>,
-    outages: Outages<DeliveryId>,
+    gates: Gates<DeliveryId>,
     attempts: JoinSet<Finished>,
+    last_number: u64,
 }
 
 struct Delivery {
     progress: Progress,
-    wait: Option<Wait>,
-    /// The outage that its next attempt probes.
-    probes: Option<u64>,
+    stage: Stage,
+    /// See [`Place::number`]. Renewed after each request that has had its turn.
+    number: u64,
+    /// Requests that have run into a rate limit since the last turn.
+    refusals: u8,
+    /// The gate that has released the delivery for its next attempt.
+    released_by: Option<Ticket>,
 }
 
-struct Wait {
-    until: Instant,
-    /// Set for a retry. Other waits end when a peer makes progress.
-    ticket: Option<Ticket>,
-}
-
-/// The request slots of one integration.
-#[derive(Default)]
-struct RequestLane {
-    running: usize,
-    queue: FairQueue<DeliveryId>,
-    /// Since when requests have been under way without any response.
-    silent_since: Option<Instant>,
-    /// Deliveries with a fallback whose latest message waits for a slot or for an earlier request.
-    held_up: BTreeSet<DeliveryId>,
+#[derive(Clone, Copy)]
+enum Stage {
+    /// Until then at the latest. A wait without a gate also ends when a peer makes progress.
+    Waiting {
+        until: Instant,
+        ticket: Option<Ticket>,
+    },
+    /// For a request slot.
+    Queued(Place),
+    Running,
 }
 
 /// An attempt that has ended.
 pub(super) struct Finished {
     id: DeliveryId,
     lane: u64,
+    route: RouteIndex,
     report: AttemptReport,
 }
 
 impl Deliveries {
-    /// Hands a flush to the deliveries of its group. `is_due` is the result of [`Flush::run`].
-    pub(super) fn flushed(&mut self, flush: Flush, is_due: &[bool]) {
+    /// Hands a flush to the deliveries of its group. `due` is the result of [`Flush::run`].
+    pub(super) fn flushed(&mut self, flush: Flush, due: &[Option<Urgency>]) {
         let flush = Arc::new(flush);
-        for (index, integration) in flush.integrations().iter().enumerate() {
-            let is_fallback = integration.is_fallback();
-            let is_due = if is_fallback { is_due.contains(&true) } else { is_due[index] };
+        let is_any_due = due.iter().any(Option::is_some);
+
+        for (index, (integration, urgency)) in flush.integrations().iter().zip(due).enumerate() {
             let id = (flush.batch.id, index);
-            if let Some(delivery) = self.rows.get_mut(&id) {
-                let at = delivery.progress.take_over(Arc::clone(&flush), is_due);
-                if is_due && delivery.wait.is_none() && delivery.progress.has_fallback() {
-                    self.lanes.entry(integration.lane).or_default().held_up.insert(id);
-                }
-                self.wake(id, at);
+            let is_due = if integration.is_fallback() { is_any_due } else { urgency.is_some() };
+            if self.rows.contains_key(&id) {
+                self.continue_with(id, Arc::clone(&flush), is_due, *urgency);
             } else if is_due {
                 let mut progress = Progress::new(Arc::clone(&flush), index);
-                let next = if is_fallback { progress.review() } else { progress.take_turn() };
-                self.rows.insert(id, Box::new(Delivery { progress, wait: None, probes: None }));
+                let next = match urgency.filter(|_| !integration.is_fallback()) {
+                    Some(urgency) => progress.take_turn(Class::Due(urgency)),
+                    None => progress.review(),
+                };
+
+                self.last_number += 1;
+                let number = self.last_number;
+                let delivery = Delivery {
+                    progress,
+                    stage: Stage::Running,
+                    number,
+                    refusals: 0,
+                    released_by: None,
+                };
+                self.rows.insert(id, Box::new(delivery));
                 self.proceed(id, next);
             }
+        }
+    }
+
+    /// Hands the group's next flush to a delivery that has not finished.
+    fn continue_with(
+        &mut self,
+        id: DeliveryId,
+        flush: Arc<Flush>,
+        is_due: bool,
+        urgency: Option<Urgency>,
+    ) {
+        let Some(delivery) = self.rows.get_mut(&id) else { return };
+        delivery.progress.take_over(flush, is_due);
+
+        let stage = delivery.stage;
+        if is_due && matches!(stage, Stage::Waiting { .. }) {
+            delivery.progress.record_rate_limit();
+        }
+        if is_due && !matches!(stage, Stage::Waiting { .. }) && delivery.progress.has_fallback() {
+            self.lanes.entry(delivery.progress.lane()).or_default().held_up.insert(id);
+        }
+        match stage {
+            Stage::Waiting { .. } => self.wake(id, Instant::now()),
+            Stage::Queued(place) if Some(place.class) != urgency.map(Class::Due) => self.review(id),
+            Stage::Queued(_) | Stage::Running => {}
         }
     }
 
@@ -108,7 +154,7 @@ impl Deliveries {
         let last = (group.unwrap_or(GroupId(u64::MAX)), usize::MAX);
         let rows = self.rows.range(first..=last);
         let waiting =
-            rows.filter(|(_, one)| one.wait.as_ref().is_some_and(|wait| wait.ticket.is_none()));
+            rows.filter(|(_, one)| matches!(one.stage, Stage::Waiting { ticket: None, .. }));
 
         for id in Vec::from_iter(waiting.map(|(id, _)| *id)) {
             self.wake(id, Instant::now() + delay);
@@ -122,11 +168,11 @@ impl Deliveries {
             delivery.progress.cancel();
         }
         self.timers.clear();
-        self.outages = Outages::default();
+        self.gates = Gates::default();
         self.lanes.retain(|_, lane| {
-            lane.queue = FairQueue::default();
+            lane.queue = Order::default();
             lane.held_up.clear();
-            lane.running > 0
+            !lane.is_idle()
         });
     }
 
@@ -147,7 +193,7 @@ impl Deliveries {
 
     /// When [`Deliveries::resume`] has work.
     pub(super) fn next_due(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at).into_iter().chain(self.outages.next_probe()).min()
+        self.timers.first().map(|(at, _)| *at).into_iter().chain(self.gates.next_release()).min()
     }
 
     /// Continues the deliveries whose waits are over.
@@ -155,18 +201,31 @@ impl Deliveries {
         let now = Instant::now();
         for _ in 0..RESUMED_MAX {
             let timer = self.timers.first().filter(|(at, _)| *at <= now).map(|(_, id)| (*id, None));
-            let probe = || self.outages.take_probe(now).map(|(id, outage)| (id, Some(outage)));
-            let Some((id, probes)) = timer.or_else(probe) else { return };
+            let released = || self.gates.release(now).map(|(id, ticket)| (id, Some(ticket)));
+            let Some((id, released_by)) = timer.or_else(released) else { return };
             let Some(delivery) = self.rows.get_mut(&id) else { return };
 
-            if let Some(wait) = delivery.wait.take() {
-                self.timers.remove(&(wait.until, id));
-                self.outages.leave(wait.ticket);
-            }
-            delivery.probes = probes;
-            let next = delivery.progress.review();
-            self.proceed(id, next);
+            delivery.released_by = released_by;
+            self.review(id);
         }
+    }
+
+    /// Takes a delivery out of its wait or queue, and decides anew.
+    fn review(&mut self, id: DeliveryId) {
+        let Some(delivery) = self.rows.get_mut(&id) else { return };
+        match std::mem::replace(&mut delivery.stage, Stage::Running) {
+            Stage::Waiting { until, ticket } => {
+                self.timers.remove(&(until, id));
+                ticket.into_iter().for_each(|ticket| self.gates.leave(ticket));
+            }
+            Stage::Queued(place) => {
+                self.lanes.entry(delivery.progress.lane()).or_default().queue.remove(place);
+            }
+            Stage::Running => {}
+        }
+
+        let next = delivery.progress.review();
+        self.proceed(id, next);
     }
 
     /// Waits for the end of an attempt; `None` if there is none.
@@ -175,91 +234,150 @@ impl Deliveries {
         self.attempts.join_next().await?.ok()
     }
 
-    pub(super) fn conclude(&mut self, Finished { id, lane, report }: Finished) {
+    pub(super) fn conclude(&mut self, Finished { id, lane, route, report }: Finished) {
         if let Some(lane) = self.lanes.get_mut(&lane) {
-            lane.running -= 1;
-            lane.held_up.remove(&id);
+            lane.finish(id, route);
             if report.is_answered() {
                 lane.silent_since = None;
             }
         }
 
-        match self.rows.get_mut(&id) {
-            Some(delivery) => {
-                let recovered = delivery.probes.take_if(|_| report.is_success());
-                let next = delivery.progress.conclude(report);
-                self.proceed(id, next);
-                for (id, at) in recovered.map(|outage| self.outages.end(outage)).unwrap_or_default()
-                {
-                    self.wake(id, at);
-                }
-            }
+        if self.rows.contains_key(&id) {
+            self.conclude_delivery(id, report);
+        } else {
             // The attempt began before a reload, and the group's successor may wait for its claim.
-            None => {
-                let Flush { shared, batch, .. } = &*report.flush;
-                for group in shared.dispatch.ids_by_key(&batch.key) {
-                    self.peer_progressed(Some(group), Duration::ZERO);
-                }
+            let Flush { shared, batch, .. } = &*report.flush;
+            for group in shared.dispatch.ids_by_key(&batch.key) {
+                self.peer_progressed(Some(group), Duration::ZERO);
             }
         }
         self.fill_slots(lane);
     }
 
-    fn proceed(&mut self, id: DeliveryId, next: Next) {
+    fn conclude_delivery(&mut self, id: DeliveryId, report: AttemptReport) {
         let Some(delivery) = self.rows.get_mut(&id) else { return };
-        // A probe that makes no request passes the job on.
-        if let Some(outage) = delivery.probes.take_if(|_| matches!(next, Next::End | Next::Wait(_)))
-        {
-            self.outages.probe_now(outage);
+        let mut recovered = Vec::new();
+        delivery.refusals += u8::from(report.is_rate_limited());
+        if report.has_had_turn() || delivery.refusals == REFUSALS_PER_TURN {
+            delivery.refusals = 0;
+            self.last_number += 1;
+            delivery.number = self.last_number;
+            if let Some(ticket) = delivery.released_by.take() {
+                recovered = self.gates.count_request(ticket, report.is_success());
+            }
         }
 
-        let wait = match next {
+        let next = delivery.progress.conclude(report);
+        self.proceed(id, next);
+
+        // Timers that end at the same instant would not keep the order.
+        let mut at = Instant::now();
+        for id in recovered {
+            if let Some(delivery) = self.rows.get_mut(&id) {
+                delivery.progress.forgive_failure();
+            }
+            at += Duration::from_nanos(1);
+            self.wake(id, at);
+        }
+    }
+
+    fn proceed(&mut self, id: DeliveryId, next: Next) {
+        let Some(delivery) = self.rows.get_mut(&id) else { return };
+        let released_by = delivery.released_by.take();
+        let place =
+            |class| Place { class, route: delivery.progress.route(), number: delivery.number };
+        let now = Instant::now();
+        let pass_on_at = if matches!(next, Next::Wait(_)) { now + PEER_TURN } else { now };
+
+        match next {
             Next::End => {
                 delivery.progress.end();
                 self.rows.remove(&id);
-                return;
             }
-            Next::Attempt => {
-                let (key, route) = delivery.progress.lane_and_route();
-                let lane = self.lanes.entry(key).or_default();
-                lane.queue.push(route, id);
-                lane.held_up.extend(delivery.progress.has_fallback().then_some(id));
-                return self.fill_slots(key);
+            Next::Wait(until) => self.wait(id, until, None),
+            Next::Retry { class, outage, at, is_unreachable } => {
+                // One delivery is enough to find out whether an address takes connections again.
+                let gate = GateKey::Outage(outage);
+                let relies_on_gate = is_unreachable && self.gates.has_waiters(gate);
+                let until = if relies_on_gate { now + GATE_WAIT_MAX } else { at };
+                let ticket = Ticket { gate, place: place(class) };
+                self.wait(id, until, Some(ticket));
             }
-            Next::Wait(until) => Wait { until, ticket: None },
-            Next::Retry(retry) => {
-                let (until, ticket) = self.outages.join(id, &retry);
-                Wait { until, ticket: Some(ticket) }
+            Next::Throttled { class, destination, until } => {
+                let ticket = Ticket { gate: GateKey::RateLimit(destination), place: place(class) };
+                self.wait(id, until + GATE_WAIT_MAX, Some(ticket));
+                self.gates.pause(ticket.gate, until);
             }
+            Next::Attempt(class) => {
+                let place = place(class);
+                // The turn that a gate has given is not valid for a less urgent message.
+                let has_turn = released_by.is_some_and(|ticket| class <= ticket.place.class);
+                let limit = delivery.progress.limited_destination().map(GateKey::RateLimit);
+                match limit.filter(|gate| !has_turn && self.gates.has_waiters(*gate)) {
+                    Some(gate) => self.wait(id, now + GATE_WAIT_MAX, Some(Ticket { gate, place })),
+                    None => {
+                        delivery.released_by = released_by;
+                        return self.enqueue(id, place);
+                    }
+                }
+            }
+        }
+
+        if let Some(ticket) = released_by {
+            self.gates.pass_on(ticket.gate, pass_on_at);
+        }
+    }
+
+    fn wait(&mut self, id: DeliveryId, until: Instant, ticket: Option<Ticket>) {
+        let Some(delivery) = self.rows.get_mut(&id) else { return };
+        delivery.stage = Stage::Waiting { until, ticket };
+
+        self.timers.insert((until, id));
+        ticket.into_iter().for_each(|ticket| self.gates.join(ticket, id));
+    }
+
+    fn enqueue(&mut self, id: DeliveryId, place: Place) {
+        let Some(Delivery { progress, stage, .. }) = self.rows.get_mut(&id).map(Box::as_mut) else {
+            return;
         };
-        self.timers.insert((wait.until, id));
-        delivery.wait = Some(wait);
+        *stage = Stage::Queued(place);
+
+        let key = progress.lane();
+        let lane = self.lanes.entry(key).or_default();
+        lane.service_max = progress.requests_max();
+        lane.queue.insert(place, id);
+        lane.held_up.extend(progress.has_fallback().then_some(id));
+        self.fill_slots(key);
     }
 
     /// Shortens the wait of a delivery, if it waits.
     fn wake(&mut self, id: DeliveryId, at: Instant) {
-        let wait = self.rows.get_mut(&id).and_then(|delivery| delivery.wait.as_mut());
-        if let Some(wait) = wait.filter(|wait| at < wait.until) {
-            self.timers.remove(&(wait.until, id));
+        if let Some(delivery) = self.rows.get_mut(&id)
+            && let Stage::Waiting { until, .. } = &mut delivery.stage
+            && at < *until
+        {
+            self.timers.remove(&(*until, id));
             self.timers.insert((at, id));
-            wait.until = at;
+            *until = at;
         }
     }
 
     fn fill_slots(&mut self, key: u64) {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
-        while lane.running < REQUESTS_MAX
-            && let Some(id) = lane.queue.pop()
-            && let Some(delivery) = self.rows.get_mut(&id)
-        {
+        while let Some((id, route)) = lane.start_next() {
+            let Some(delivery) = self.rows.get_mut(&id) else {
+                lane.finish(id, route);
+                continue;
+            };
+
+            delivery.stage = Stage::Running;
             let attempt = delivery.progress.attempt();
-            self.attempts
-                .spawn(async move { Finished { id, lane: key, report: attempt.run().await } });
-            lane.running += 1;
-            lane.held_up.remove(&id);
+            self.attempts.spawn(async move {
+                Finished { id, lane: key, route, report: attempt.run().await }
+            });
         }
 
         let silent_since = lane.silent_since.unwrap_or_else(Instant::now);
-        lane.silent_since = (lane.running > 0).then_some(silent_since);
+        lane.silent_since = (!lane.is_idle()).then_some(silent_since);
     }
 }

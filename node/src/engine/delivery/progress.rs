@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::ledger::{Ledger, Moment};
-use tocsin_core::notification::Scope;
+use tocsin_core::notification::{Scope, Urgency};
 use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::host::random_unit;
@@ -13,12 +13,12 @@ use tokio::time::Instant;
 use tracing::{debug, error};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Series, due};
+use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Series, Shape, due};
 use super::claim::all_better_failed;
-use super::fallback::{Watch, has_fallback, record_stall};
-use super::outages::RetryPlan;
+use super::fallback::{Stall, Watch, has_fallback, record_stall};
+use super::order::Class;
 use super::retry::{GiveUp, Retries};
-use crate::client::SendError;
+use crate::client::{FailureReason, SendError};
 use crate::engine::flush::Flush;
 use crate::engine::state::integration::ActiveIntegration;
 use crate::notify::WAIT_MAX;
@@ -27,13 +27,29 @@ use crate::notify::WAIT_MAX;
 const FAILED_AFTER: Duration = Duration::from_secs(10);
 /// After any node's failure, a node whose own request has hung waits once to twice this time.
 const HEAD_START: Duration = Duration::from_secs(1);
+/// A maintenance page may ask for hours, although the service is back in minutes.
+const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(30);
+/// The wait after a rate limit that names no time grows within these bounds.
+const RATE_LIMIT_WAITS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 
 pub(super) enum Next {
     End,
-    Attempt,
-    /// For a peer, or as a fallback for a failure; until then at the latest.
+    Attempt(Class),
+    /// For a peer, a pause, or as a fallback for a failure; until then at the latest.
     Wait(Instant),
-    Retry(RetryPlan),
+    /// At that time, or sooner if the outage ends.
+    Retry {
+        class: Class,
+        outage: u64,
+        at: Instant,
+        is_unreachable: bool,
+    },
+    /// For its turn under the rate limit of a destination, which allows no request until then.
+    Throttled {
+        class: Class,
+        destination: u64,
+        until: Instant,
+    },
 }
 
 pub(super) struct Progress {
@@ -50,6 +66,10 @@ pub(super) struct Progress {
     counted_from: Instant,
     /// The end of the wait that the service has asked for.
     not_before: Instant,
+    /// Set if the last request has run into the rate limit of that destination.
+    limited_destination: Option<u64>,
+    /// Covers the messages that may have failed for their content since the last success.
+    failed: Option<Shape>,
     /// Set if this node's last request has hung: the last failed attempt of any node, and until
     /// when the peers go first.
     head_start: Option<(Moment, Instant)>,
@@ -76,6 +96,8 @@ impl Progress {
             retries: Retries::default(),
             counted_from: now,
             not_before: now,
+            limited_destination: None,
+            failed: None,
             head_start: None,
             refused_claims: 0,
             limit: None,
@@ -85,15 +107,14 @@ impl Progress {
         }
     }
 
-    /// Continues with the group's next flush. Returns when a waiting delivery should look again.
-    pub(super) fn take_over(&mut self, flush: Arc<Flush>, is_due: bool) -> Instant {
+    /// Continues with the group's next flush.
+    pub(super) fn take_over(&mut self, flush: Arc<Flush>, is_due: bool) {
         if is_due && FAILED_AFTER <= self.counted_from.elapsed() {
             self.count_failure(GiveUp::Deadline);
         }
 
         self.flush = flush;
         self.is_refused = false;
-        if is_due && self.began.is_some() { self.not_before } else { Instant::now() }
     }
 
     /// Decides on the group as it is now.
@@ -104,12 +125,16 @@ impl Progress {
         watch.hand_over(&self.flush, self.integration());
 
         let ledger = self.flush.ledger(self.integration()).ledger;
-        let is_due = |limit| due(&self.flush, self.integration(), &ledger, &state, limit).is_some();
+        let due =
+            |limit| Some((limit, due(&self.flush, self.integration(), &ledger, &state, limit)?));
         let widest = self.limit.filter(|_| !self.is_refused).map(|_| Some(Scope::Everything));
-        if let Some(limit) = std::iter::once(self.limit).chain(widest).find(|limit| is_due(*limit))
-        {
+        if let Some((limit, content)) = std::iter::once(self.limit).chain(widest).find_map(due) {
             self.limit = limit;
-            return self.let_peers_go_first(&ledger).unwrap_or_else(|| self.take_turn());
+            let pause = ledger.pause(&content, self.integration().notifier.pace(), state.now);
+            let class = self.class_of(Shape::of(&content), content.urgency);
+
+            let wait = self.wait_for_service(pause).or_else(|| self.let_peers_go_first(&ledger));
+            return wait.unwrap_or_else(|| self.take_turn(class));
         }
 
         let Some(until) = watch.until else { return Next::End };
@@ -117,6 +142,23 @@ impl Progress {
             self.note_lives();
         }
         Next::Wait(Instant::now() + time::since(until, state.now))
+    }
+
+    /// A narrower message, or one with more firing alerts, has not failed yet.
+    fn class_of(&self, Shape { scope, firing }: Shape, urgency: Urgency) -> Class {
+        let has_failed =
+            self.failed.is_some_and(|last| last.scope <= scope && firing <= last.firing);
+        if has_failed { Class::Failed(urgency) } else { Class::Due(urgency) }
+    }
+
+    /// The gate of a rate limit keeps its own time.
+    fn wait_for_service(&mut self, pause: Duration) -> Option<Next> {
+        let now = Instant::now();
+        let asked = if self.limited_destination.is_some() { now } else { self.not_before };
+        let until = asked.max(now + pause);
+
+        self.began.get_or_insert(now);
+        (now < until).then_some(Next::Wait(until))
     }
 
     /// Keeps nodes whose requests hang from winning every claim over a peer that gets through.
@@ -134,7 +176,7 @@ impl Progress {
     }
 
     /// It is this node's turn if it owns the group, has waited for its rank, or is next to try.
-    pub(super) fn take_turn(&mut self) -> Next {
+    pub(super) fn take_turn(&mut self, class: Class) -> Next {
         let cluster = &self.flush.shared.cluster;
         let rank = cluster.rank(self.flush.batch.key.as_bytes());
         let turn_at = *self.began.get_or_insert_with(Instant::now) + cluster.rank_wait(rank.own);
@@ -148,11 +190,32 @@ impl Progress {
         } else {
             return Next::Wait(turn_at);
         };
-        Next::Attempt
+
+        match self.limited_destination.filter(|_| Instant::now() < self.not_before) {
+            Some(destination) => Next::Throttled { class, destination, until: self.not_before },
+            None => Next::Attempt(class),
+        }
     }
 
-    pub(super) fn lane_and_route(&self) -> (u64, RouteIndex) {
-        (self.integration().lane, self.flush.batch.route)
+    pub(super) fn lane(&self) -> u64 {
+        self.integration().lane
+    }
+
+    pub(super) fn route(&self) -> RouteIndex {
+        self.flush.batch.route
+    }
+
+    pub(super) fn requests_max(&self) -> Option<usize> {
+        self.integration().notifier.requests_max()
+    }
+
+    pub(super) fn limited_destination(&self) -> Option<u64> {
+        self.limited_destination
+    }
+
+    /// The service has recovered, so the failures were not the message's fault.
+    pub(super) fn forgive_failure(&mut self) {
+        self.failed = None;
     }
 
     pub(super) fn has_fallback(&self) -> bool {
@@ -162,7 +225,14 @@ impl Progress {
     /// The integration has answered no request `since` then.
     pub(super) fn record_stall(&self, since: Instant) {
         let waited = self.began.map_or(since, |began| began.max(since)).elapsed();
-        record_stall(&self.flush, self.integration(), waited);
+        record_stall(&self.flush, self.integration(), Stall::NoResponse(waited));
+    }
+
+    /// Lets the fallback know of alerts that have joined a message which waits for a rate limit.
+    pub(super) fn record_rate_limit(&self) {
+        if self.has_fallback() && self.limited_destination.is_some() {
+            record_stall(&self.flush, self.integration(), Stall::RateLimit);
+        }
     }
 
     pub(super) fn attempt(&mut self) -> AttemptTask {
@@ -185,24 +255,27 @@ impl Progress {
             AttemptOutcome::NothingDue if is_fallback => return self.wait_for_claim(),
             AttemptOutcome::NothingDue => self.limit.is_some(),
             AttemptOutcome::NotPermitted => return self.wait_for_claim(),
-            AttemptOutcome::Made { result, scope, is_partial, has_hung } => {
+            AttemptOutcome::Paused(pause) => return Next::Wait(Instant::now() + pause),
+            AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung } => {
                 // Without a connection, the outage's probes leave room for the peers.
                 let was_connected =
                     result.as_ref().is_err_and(|error| error.unreachable().is_none());
                 self.head_start = (has_hung && was_connected).then(|| (0, Instant::now()));
                 self.refused_claims = 0;
+                self.limited_destination = None;
                 self.retries.note(&self.flush.integrations()[self.index].name, &result);
                 match &result {
                     Ok(()) => {
                         self.reset_retries();
+                        self.failed = None;
                         self.limit = self.limit.filter(|_| is_partial);
                         is_partial || is_fallback
                     }
                     Err(error) => {
-                        let narrower = scope.narrower().filter(|_| error.may_depend_on_content());
-                        self.limit = narrower.or(self.limit);
+                        let narrower = self.blame_content(error, shape);
                         if error.retry() {
-                            return self.retry(error, has_new_flush);
+                            let class = self.class_of(shape, urgency);
+                            return self.retry(error, class, has_new_flush);
                         }
 
                         self.is_refused = !has_new_flush;
@@ -246,24 +319,51 @@ impl Progress {
         Next::Wait(Instant::now() + pause.mul_f64(0.75 + random_unit() / 2.0))
     }
 
-    fn retry(&mut self, error: &SendError, has_new_flush: bool) -> Next {
+    /// Returns the scope to try next, if the message's old debts may have caused the failure.
+    fn blame_content(&mut self, error: &SendError, shape: Shape) -> Option<Scope> {
+        if !error.may_depend_on_content() {
+            return None;
+        }
+
+        let last = self.failed.unwrap_or(shape);
+        self.failed = Some(Shape {
+            scope: last.scope.min(shape.scope),
+            firing: last.firing.max(shape.firing),
+        });
+        self.limit = shape.scope.narrower().or(self.limit);
+        shape.scope.narrower()
+    }
+
+    fn retry(&mut self, error: &SendError, class: Class, has_new_flush: bool) -> Next {
         let now = Instant::now();
-        let at = now + self.retries.pause(error.retry_after(), random_unit());
-        self.not_before = now + error.retry_after().min(WAIT_MAX);
+        let backoff = self.retries.pause(random_unit());
+        let destination = self.series.as_ref().and_then(|series| series.destination());
         if has_new_flush && FAILED_AFTER <= self.counted_from.elapsed() {
             self.count_failure(GiveUp::Deadline);
         }
 
+        if error.reason() == FailureReason::RateLimited {
+            let [least, most] = RATE_LIMIT_WAITS;
+            let asked = Some(error.retry_after().min(WAIT_MAX)).filter(|wait| !wait.is_zero());
+            let destination = destination.unwrap_or(self.lane());
+
+            self.not_before = now + asked.unwrap_or(backoff.clamp(least, most));
+            self.limited_destination = Some(destination);
+            if has_new_flush {
+                self.record_rate_limit();
+            }
+            // The message may have changed during the request.
+            return self.review();
+        }
+
+        self.not_before = now + error.retry_after().min(OUTAGE_WAIT_MAX);
         let address = error.unreachable();
-        Next::Retry(RetryPlan {
-            outage: xxh3_64_with_seed(
-                address.unwrap_or_default().as_bytes(),
-                self.integration().lane,
-            ),
+        Next::Retry {
+            class,
+            outage: xxh3_64_with_seed(address.unwrap_or_default().as_bytes(), self.lane()),
+            at: self.not_before.max(now + backoff),
             is_unreachable: address.is_some(),
-            at,
-            not_before: self.not_before,
-        })
+        }
     }
 
     /// Counts the failed attempts so far as one failed notification. What is owed stays owed.

@@ -11,8 +11,8 @@ use tocsin_core::nflog::{Entry, Reason};
 use tocsin_core::notification::Content;
 use tracing::warn;
 
-use super::attempt::{AttemptTask, due};
-use super::fallback::has_fallback;
+use super::attempt::{AttemptOutcome, AttemptTask, due};
+use super::fallback::{has_fallback, key_suffix};
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::flush::{Flush, GroupContent};
 use crate::notify::{ReceiverData, Sent};
@@ -25,23 +25,40 @@ pub(super) struct RecordedAttempt {
     pub(super) data: ReceiverData,
     /// Why a fallback gets the message.
     pub(super) fallback_cause: Option<String>,
+    /// See [`Ledger::key_suffix`].
+    pub(super) key_suffix: Box<str>,
+    pub(super) at: Timestamp,
     /// The message is more than a resolution.
     notifies_firing: bool,
-    at: Timestamp,
+    /// With a fallback: the firing alerts that do not get through if the attempt fails.
+    pending: Vec<u64>,
     moment: Moment,
 }
 
 impl AttemptTask {
     /// Decides what to send, and makes sure that a crash of this node does not hide it.
-    pub(super) async fn record_attempt(&self) -> Option<RecordedAttempt> {
+    pub(super) async fn record_attempt(&self) -> Result<RecordedAttempt, AttemptOutcome> {
         let Flush { shared, route, .. } = &*self.flush;
         let integration = self.integration();
         let group = self.flush.current(true);
         let mut view = self.flush.ledger(integration);
         let state = self.flush.state(&group.members);
-        let content = due(&self.flush, integration, &view.ledger, &state, self.limit)?;
-        let notifies_firing =
-            view.ledger.notifies_firing(&content, &state, &self.flush.policy(integration));
+        let content = due(&self.flush, integration, &view.ledger, &state, self.limit)
+            .ok_or(AttemptOutcome::NothingDue)?;
+
+        let pause = view.ledger.pause(&content, integration.notifier.pace(), state.now);
+        if !pause.is_zero() {
+            return Err(AttemptOutcome::Paused(pause));
+        }
+
+        let policy = self.flush.policy(integration);
+        let notifies_firing = view.ledger.notifies_firing(&content, &state, &policy);
+        let pending = match has_fallback(&self.flush, integration) {
+            true if notifies_firing => content.firing.clone(),
+            // Live alerts may wait for this message to close a catch-up.
+            true => view.ledger.pending_firing(&state, &policy),
+            false => Vec::new(),
+        };
         let fallback_cause = view.ledger.fallback_cause.clone().map(|(_, cause)| cause);
 
         // An incident may be opened again; a chat begins a new thread for each outage.
@@ -51,6 +68,12 @@ impl AttemptTask {
 
         let at = shared.clock.now();
         let moment = shared.cluster.put(|writer| writer.moment());
+        if integration.is_fallback() {
+            view.ledger.choose_key_suffix(&key_suffix(&self.flush, integration), moment);
+        }
+        let key_suffix = view.ledger.key_suffix().into();
+
+        view.ledger.owe_unlisted(&content, &state, &policy, moment);
         let orphan = view.ledger.begin(&content, shared.cluster.name(), at, moment);
         let write = shared.cluster.write(Need::Attempt, move |writer| {
             view.write(shared, route, writer);
@@ -60,7 +83,17 @@ impl AttemptTask {
         });
         write.await;
 
-        Some(RecordedAttempt { content, group, data, fallback_cause, notifies_firing, at, moment })
+        Ok(RecordedAttempt {
+            content,
+            group,
+            data,
+            fallback_cause,
+            key_suffix,
+            at,
+            notifies_firing,
+            pending,
+            moment,
+        })
     }
 
     pub(super) async fn record_success(&self, attempt: RecordedAttempt, sent: &mut Sent) {
@@ -82,7 +115,8 @@ impl AttemptTask {
         let mut view = self.flush.ledger(self.integration());
         let is_partial = content.is_partial;
         let message = Confirmed { moment, at, tick: batch.tick, is_partial, data: data.clone() };
-        view.ledger.confirm(&content.firing, &content.resolved, message);
+        view.ledger.confirm(&content, message);
+        view.ledger.end_request(self.integration().notifier.pace(), shared.clock.now());
 
         // Alertmanager would send every resolution that the log does not list.
         let state = self.flush.state(&group.members);
@@ -120,6 +154,7 @@ impl AttemptTask {
         let failure = if is_uncertain { Failure::Unknown } else { Failure::NotDelivered };
         view.ledger.fail(&attempt.content, attempt.moment, failure);
         if let Some(error) = error {
+            view.ledger.end_request(self.integration().notifier.pace(), shared.clock.now());
             self.extend_streak(&mut view.ledger, attempt, error);
         }
 
@@ -148,19 +183,20 @@ impl AttemptTask {
     fn extend_streak(&self, ledger: &mut Ledger, attempt: &RecordedAttempt, error: &SendError) {
         let shared = &self.flush.shared;
         let is_shutdown = error.reason() == FailureReason::ContextCanceled;
-        if !has_fallback(&self.flush, self.integration()) || !attempt.notifies_firing || is_shutdown
-        {
+        if attempt.pending.is_empty() || is_shutdown {
             return;
         }
 
         let is_rate_limited = error.reason() == FailureReason::RateLimited;
+        // Some integrations retry every error, as they do in Alertmanager.
+        let is_final = !error.retry() || error.reason() == FailureReason::AuthError;
         ledger.extend_streak(Streak {
             moment: attempt.moment,
             until: shared.clock.now(),
             since: attempt.at,
-            firing: attempt.content.firing.iter().copied().collect(),
+            firing: attempt.pending.iter().copied().collect(),
             nodes: [shared.cluster.name().to_owned()].into(),
-            is_refused: !error.retry() && !is_rate_limited,
+            is_refused: is_final && !is_rate_limited,
             is_rate_limited,
             cause: error.summary(),
         });

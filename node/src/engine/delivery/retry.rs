@@ -6,7 +6,6 @@ use std::time::Duration;
 use tracing::{debug, info, warn};
 
 use crate::client::{FailureReason, SendError, report};
-use crate::notify::WAIT_MAX;
 
 /// The attempts so far.
 #[derive(Debug, Default)]
@@ -38,19 +37,23 @@ impl Retries {
             Err(error) => {
                 let text = report(error);
                 let is_new = self.last_error.as_ref().is_none_or(|(_, last)| **last != text);
-                if is_new && error.retry() {
+                // The response that has asked for a wait was logged.
+                let is_waiting = matches!(error, SendError::Waiting(_));
+                if is_new && error.retry() && !is_waiting {
                     warn!(integration, attempt, error = %text, "Notify attempt failed, will retry later");
                 }
-                self.last_error = Some((error.reason(), text.as_str().into()));
+                if !is_waiting || self.last_error.is_none() {
+                    self.last_error = Some((error.reason(), text.as_str().into()));
+                }
             }
         }
     }
 
-    /// 500 ms after the first attempt, then each time 1.5 times as long up to 60 s, all ±50 % by `random` in 0..1. No less than the
-    /// service has `asked` for.
-    pub(super) fn pause(&self, asked: Duration, random: f64) -> Duration {
+    /// 500 ms after the first attempt, then each time 1.5 times as long up to 60 s, all ±50 % by
+    /// `random` in 0..1.
+    pub(super) fn pause(&self, random: f64) -> Duration {
         let seconds = 0.5 * 1.5_f64.powf(f64::from(self.attempts) - 1.0);
-        Duration::from_secs_f64(seconds.min(60.0) * (0.5 + random)).max(asked.min(WAIT_MAX))
+        Duration::from_secs_f64(seconds.min(60.0) * (0.5 + random))
     }
 
     /// The label of the metric, and upstream's text; `None` if no attempt has failed.
@@ -91,13 +94,11 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_to_a_minute_unless_the_service_asks_for_more() {
-        let pause = |attempts, asked, random| {
-            let retries = Retries { attempts, last_error: None };
-            retries.pause(Duration::from_secs(asked), random).as_millis()
-        };
-        assert_eq!([1, 2, 3].map(|attempts| pause(attempts, 0, 0.5)), [500, 750, 1125]);
-        assert_eq!([pause(20, 0, 0.0), pause(u32::MAX, 0, 0.75)], [30_000, 75_000]);
-        assert_eq!([pause(1, 7, 0.5), pause(1, u64::MAX, 0.5)], [7_000, 3_600_000]);
+    fn pauses_grow_to_a_minute() {
+        let pause = |attempts, random| Retries { attempts, last_error: None }.pause(random);
+        let millis = |attempts, random| pause(attempts, random).as_millis();
+
+        assert_eq!([1, 2, 3].map(|attempts| millis(attempts, 0.5)), [500, 750, 1125]);
+        assert_eq!([millis(20, 0.0), millis(u32::MAX, 0.75)], [30_000, 75_000]);
     }
 }

@@ -36,19 +36,21 @@ pub(super) struct ListedAlert {
 
 impl GroupContent {
     /// The texts of a message's alerts, in order.
-    pub(in crate::engine) fn take_texts(&mut self, content: &Content) -> Vec<message::Alert> {
+    pub(in crate::engine) fn take_texts(
+        &mut self,
+        content: &Content,
+        now: Timestamp,
+    ) -> Vec<message::Alert> {
         let listed = listed(content);
         let catch_up = HashSet::<_>::from_iter(&content.catch_up);
 
         let alerts = std::mem::take(&mut self.alerts).into_iter();
-        alerts
-            .filter(|alert| listed.contains(&alert.hash))
-            .map(
-                |ListedAlert { hash, text }| {
-                    if catch_up.contains(&hash) { text.into_catch_up() } else { text }
-                },
-            )
-            .collect()
+        let texts = alerts.filter(|alert| listed.contains(&alert.hash)).map(|alert| match alert {
+            ListedAlert { hash, text } if catch_up.contains(&hash) => text.into_catch_up(),
+            ListedAlert { text, .. } if content.firing.is_empty() => text.into_resolved(now),
+            ListedAlert { text, .. } => text,
+        });
+        texts.collect()
     }
 }
 
@@ -73,8 +75,8 @@ pub(super) struct Findings {
     pub(super) at: Timestamp,
     /// Every member that has ended, muted or not.
     pub(super) ended: Vec<EndedMember>,
-    /// The hashes of the members that were active at the tick and no longer fire, each with the time
-    /// of its first post.
+    /// The hashes of the members that were active at the tick and no longer fire, each with the
+    /// time of its first post.
     pub(super) missed: Vec<(u64, Timestamp)>,
     /// A member has fired unmuted for `group_wait`.
     pub(super) has_waited: bool,

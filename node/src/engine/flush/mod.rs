@@ -15,7 +15,7 @@ use tocsin_core::group::{Activity, Batch, Occasion};
 use tocsin_core::label::Labels;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::mute::{Suppression, out_of_hours};
-use tocsin_core::notification::{GroupState, MemberState, Policy};
+use tocsin_core::notification::{GroupState, MemberState, Policy, Urgency};
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -70,14 +70,14 @@ impl Flush {
         })
     }
 
-    /// Returns for each integration whether a notification is due.
-    pub(super) fn run(&mut self) -> Vec<bool> {
+    /// Returns for each integration the urgency of the notification that is due, if any.
+    pub(super) fn run(&mut self) -> Vec<Option<Urgency>> {
         let members = self.evaluate_first();
         self.yields_to_twin = self.found.closed.is_some() && self.has_open_twin();
 
         let group = self.state(&members);
-        let (ledgers, is_due): (Vec<_>, Vec<_>) = if self.yields_to_twin {
-            self.ledgers().into_iter().map(|ledger| (ledger, false)).unzip()
+        let (ledgers, due): (Vec<_>, Vec<_>) = if self.yields_to_twin {
+            self.ledgers().into_iter().map(|ledger| (ledger, None)).unzip()
         } else {
             self.integrations().iter().map(|integration| self.record(integration, &group)).unzip()
         };
@@ -91,7 +91,7 @@ impl Flush {
 
         self.shared.dispatch.set_activity(self.batch.id, self.activity(&members, &ledgers));
         self.shared.wake(&[self.batch.id]);
-        is_due
+        due
     }
 
     fn activity(&self, members: &[MemberState], ledgers: &[Ledger]) -> Activity {

@@ -21,10 +21,13 @@ impl Flush {
         ledger: &Ledger,
     ) -> Vec<u64> {
         let own = &integration.addressee;
+        let keeps_incidents = integration.notifier.keeps_incidents();
+        let suffix = ledger.key_suffix();
         let same_destination = |key: &str| {
             let stored = self.shared.tables.ledgers.of_group(key).into_iter();
             let same = stored.filter(|one| one.addressee.destination == own.destination);
-            Vec::from_iter(same.map(|one| one.decode()))
+            let ledgers = same.map(|one| one.decode());
+            Vec::from_iter(ledgers.filter(|other| !keeps_incidents || other.key_suffix() == suffix))
         };
 
         let mut others = HashMap::new();
@@ -34,7 +37,7 @@ impl Flush {
                 continue;
             }
 
-            let keys = if integration.notifier.keeps_incidents() {
+            let keys = if keeps_incidents {
                 vec![Arc::clone(&self.batch.key)]
             } else {
                 self.group_keys_of(member.alert)

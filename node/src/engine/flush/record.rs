@@ -4,7 +4,7 @@ use tocsin_cluster::kind;
 use tocsin_core::group::Occasion;
 use tocsin_core::label::Labels;
 use tocsin_core::ledger::Ledger;
-use tocsin_core::notification::GroupState;
+use tocsin_core::notification::{GroupState, Urgency};
 use tocsin_core::time;
 
 use super::{Flush, drops};
@@ -13,12 +13,12 @@ use crate::engine::tables::alerts::tombstone;
 use crate::trace::Kind;
 
 impl Flush {
-    /// Updates an integration's ledger. Returns it, and whether a notification is due.
+    /// Updates an integration's ledger. Returns it, and the urgency of what is due.
     pub(super) fn record(
         &self,
         integration: &ActiveIntegration,
         group: &GroupState<'_>,
-    ) -> (Ledger, bool) {
+    ) -> (Ledger, Option<Urgency>) {
         let Self { shared, route, batch, span, .. } = self;
         let _span = span
             .inner("notify.DedupStage.Exec", Kind::Internal)
@@ -52,8 +52,8 @@ impl Flush {
         }
         view.save(shared, route);
 
-        let is_due = view.ledger.due(group, &policy).is_some();
-        (view.ledger, is_due)
+        let urgency = view.ledger.due(group, &policy).map(|content| content.urgency);
+        (view.ledger, urgency)
     }
 
     /// The alerts that are owed although no flush has found them active.

@@ -101,7 +101,7 @@ impl ActiveConfig {
         self.receivers.values().flatten().filter(|integration| integration.is_fallback())
     }
 
-    pub(super) fn has_receiver(&self, name: &str) -> bool {
+    pub(in crate::engine) fn has_receiver(&self, name: &str) -> bool {
         self.receivers.contains_key(name)
     }
 

@@ -124,8 +124,8 @@ impl Shared {
         }
     }
 
-    /// Settles held alerts that the ledgers have seen resolve after their last post. After an outage
-    /// of all nodes, such a record may come from a node that stopped before the others.
+    /// Settles held alerts that the ledgers have seen resolve after their last post. After an
+    /// outage of all nodes, such a record may come from a node that stopped before the others.
     pub(in crate::engine) fn settle_resolved(
         &self,
         members: &[Fingerprint],

@@ -71,6 +71,12 @@ impl ActiveIntegration {
             destination = xxh3_64_with_seed(notifier.name().as_bytes(), destination);
         }
 
+        // A service that limits concurrent requests counts them by the sender's address.
+        let lane = match notifier.requests_max() {
+            Some(_) => xxh3_64_with_seed(notifier.kind().as_bytes(), 0),
+            None => xxh3_64_with_seed(receiver.name.as_bytes(), destination),
+        };
+
         let addressee = Addressee {
             receiver: receiver.name.clone(),
             kind: notifier.kind().into(),
@@ -83,7 +89,7 @@ impl ActiveIntegration {
             kind: notifier.kind(),
             send_resolved: notifier.send_resolved(),
             addressee: Arc::new(addressee),
-            lane: xxh3_64_with_seed(receiver.name.as_bytes(), destination),
+            lane,
             notifier: Arc::new(notifier),
         })
     }

@@ -56,8 +56,8 @@ impl LedgerView {
         Self { ledger, key, has_moved, stored, addressee: Arc::clone(own), foreign_attempt }
     }
 
-    /// The ledger to store, if that is not the whole ledger. A copy of another ledger's attempt would
-    /// never get the outcome, and would count as possibly delivered.
+    /// The ledger to store, if that is not the whole ledger. A copy of another ledger's attempt
+    /// would never get the outcome, and would count as possibly delivered.
     fn without_foreign_attempt(&self) -> Option<Ledger> {
         self.foreign_attempt.filter(|moment| pending_attempt(&self.ledger) == Some(*moment))?;
 

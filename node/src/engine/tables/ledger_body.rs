@@ -32,6 +32,14 @@ struct LedgerBody {
     fallback_moment: Option<u64>,
     #[prost(string, optional, tag = "9")]
     fallback_cause: Option<String>,
+    #[prost(uint64, tag = "10")]
+    catch_up_at: u64,
+    #[prost(message, optional, tag = "11")]
+    ended_at: Option<Time>,
+    #[prost(uint64, optional, tag = "12")]
+    key_suffix_moment: Option<u64>,
+    #[prost(string, optional, tag = "13")]
+    key_suffix: Option<String>,
 }
 
 #[derive(Message)]
@@ -117,6 +125,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
     });
 
     let (fallback_moment, fallback_cause) = ledger.fallback_cause.clone().unzip();
+    let (key_suffix_moment, key_suffix) = ledger.key_suffix.clone().unzip();
     body::encode(&LedgerBody {
         rows: rows.collect(),
         pruned: ledger.pruned,
@@ -150,6 +159,10 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
         }),
         fallback_moment,
         fallback_cause,
+        catch_up_at: ledger.catch_up_at,
+        ended_at: ledger.ended_at.map(Time::from),
+        key_suffix_moment,
+        key_suffix,
     })
 }
 
@@ -170,6 +183,9 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
         sent: ledger.sent.map(decode_sent).transpose()?,
         streak: ledger.streak.map(decode_streak).transpose()?,
         fallback_cause: ledger.fallback_moment.zip(ledger.fallback_cause),
+        catch_up_at: ledger.catch_up_at,
+        ended_at: body::optional_moment(ledger.ended_at, "ended_at")?,
+        key_suffix: ledger.key_suffix_moment.zip(ledger.key_suffix),
     })
 }
 

@@ -102,6 +102,7 @@ async fn a_refused_catch_up_does_not_block_the_current_state() {
     configure(&world, &["a"]);
     let node = missed_outage(&world).await;
     node.fire(&["Down/b"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
     world.sink.answer([400]);
 
     let expected = ["firing Down/b", "firing Down/a Down/b", "firing Down/a! Down/b"];

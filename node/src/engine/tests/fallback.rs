@@ -6,8 +6,7 @@ use super::world::{TestNode, World, hms};
 const TEAM: &str = r#""receiver":"team""#;
 
 /// Groups are due at second 30, then each minute. `routes` come before the route to `team`.
-async fn start(routes: &str, flags: &[&str]) -> (World, TestNode) {
-    let world = World::new().await;
+fn configure(world: &World, routes: &str) {
     world.configure(&format!(
         "
 route:
@@ -22,6 +21,11 @@ receivers:
 - {{name: third, webhook_configs: [url: URL/third]}}
 time_intervals: [{{name: always, time_intervals: [weekdays: ['sunday:saturday']]}}]"
     ));
+}
+
+async fn start(routes: &str, flags: &[&str]) -> (World, TestNode) {
+    let world = World::new().await;
+    configure(&world, routes);
     world.sink.answer_by_text(TEAM, 401);
 
     let mut options = world.options();
@@ -83,9 +87,10 @@ async fn a_failing_fallback_stays_owed_and_starts_no_chain() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_route_to_the_fallback_replaces_it_unless_that_route_is_muted_or_waits() {
-    let cases = [("", false), ("group_wait: 30m", true), ("mute_time_intervals: [always]", true)];
-    for (setting, falls_back) in cases {
+async fn a_route_to_the_fallback_replaces_it_only_after_a_notification() {
+    let early = "group_wait: 10s";
+    let muted = "group_wait: 10s, mute_time_intervals: [always]";
+    for (setting, falls_back) in [(early, false), ("group_wait: 30m", true), (muted, true)] {
         let route = format!("{{receiver: backup, continue: true, {setting}}},");
         let (world, node) = start(&route, &["team=backup"]).await;
         world.run(&[&node], hms(0, 2, 0)).await;
@@ -96,6 +101,53 @@ async fn a_route_to_the_fallback_replaces_it_unless_that_route_is_muted_or_waits
         assert_eq!(Vec::from_iter(marks), [falls_back], "{setting}");
         node.stop().await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_digest_about_an_earlier_outage_does_not_replace_the_fallback() {
+    let digest = "{receiver: backup, continue: true, group_wait: 10s, group_interval: 6h},";
+    let (world, node) = start(digest, &["team=backup"]).await;
+    assert_eq!(heard(&world, &node, 1).await, ["10 /backup: firing Down/a"]);
+
+    node.resolve(&["Down/a"]).await;
+    assert_eq!(heard(&world, &node, 1).await, [""; 0]);
+    node.fire(&["Down/a"]).await;
+    assert_eq!(heard(&world, &node, 1).await, ["150 /backup: firing Down/a"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_receivers_with_one_group_key_do_not_share_a_fallback_incident() {
+    let (world, node) = start("{receiver: third, continue: true},", &["*=backup"]).await;
+    let keys = async || {
+        world.run(&[&node], hms(0, 1, 0)).await;
+        let messages = world.sink.take().into_iter().filter(|one| one.path == "/backup");
+        let mut keys = Vec::from_iter(messages.map(|one| one.body["groupKey"].to_string()));
+        keys.sort();
+        keys
+    };
+    let key = r#""{}/{}:{alertname=\"Down\"}:fallback"#;
+    let expected = [format!("{key}\""), format!("{key}:team\"")];
+    world.sink.answer_by_text(r#""receiver":"t"#, 401);
+    assert_eq!(keys().await, expected);
+
+    // An open incident keeps its key when the routes change.
+    configure(&world, "");
+    node.handle.reload().await.unwrap();
+    node.resolve(&["Down/a"]).await;
+    assert_eq!(keys().await, expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_that_joins_a_rate_limited_message_reaches_the_fallback() {
+    let (world, node) = start("", &["team=backup"]).await;
+    world.sink.answer_by_text(TEAM, 429);
+    node.fire(&Vec::from_iter((0..50).map(|group| &*format!("Other{group}/a").leak()))).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+    node.fire(&["Down/b"]).await;
+
+    assert!(
+        heard(&world, &node, 2).await.contains(&"150 /backup: firing Down/a Down/b".to_owned())
+    );
 }
 
 #[tokio::test(start_paused = true)]

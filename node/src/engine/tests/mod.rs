@@ -19,6 +19,7 @@ mod model;
 mod outages;
 mod pipeline;
 mod receiver;
+mod services;
 mod storage;
 mod traps;
 mod waits;

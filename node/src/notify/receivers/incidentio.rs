@@ -6,6 +6,7 @@ use std::time::Duration;
 use http::Method;
 use serde::Deserialize;
 use serde_json::Value;
+use tocsin_core::notification::Pace;
 use tocsin_service::secret::Secret;
 use tracing::error;
 
@@ -84,6 +85,7 @@ pub(crate) struct Sender {
 impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
+    const PACE: Pace = Pace::ASYNCHRONOUS;
 
     /// The token is read once and replaces any other authorization.
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {

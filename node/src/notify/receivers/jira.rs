@@ -8,6 +8,7 @@ use http::header::{ACCEPT_LANGUAGE, HeaderValue};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tocsin_core::notification::Pace;
 use tocsin_core::time;
 use tocsin_go::quote::quoted;
 use tocsin_service::yaml::Kind;
@@ -175,6 +176,8 @@ struct Transition {
 impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
+    /// Only a search finds an issue whose response was lost, and the search index lags.
+    const PACE: Pace = Pace { after_unknown: Duration::from_secs(15), ..Pace::NONE };
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -436,16 +439,9 @@ impl Sender {
         body: Option<&impl Serialize>,
     ) -> Result<Vec<u8>, SendError> {
         let body = body.map_or_else(|| Ok(Vec::new()), json::body)?;
-        let request = Request::json(method, url, body)
-            .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
-        let answer = call.send(&self.client, request).await?;
-        check_login(&answer)?;
-        answer.check()?;
-        Ok(answer.body)
+        self.request(call, method, url, body).await.map_err(SendError::certain)
     }
 
-    /// Sends a change. It may have been made when the network fails, so it is not retried within the
-    /// flush; the next one finds the issue by its label.
     async fn change(
         &self,
         call: &Call<'_>,
@@ -453,12 +449,23 @@ impl Sender {
         url: Url,
         body: &Value,
     ) -> Result<Vec<u8>, SendError> {
-        match self.ask(call, method, url, Some(body)).await {
-            Err(SendError::Unavailable { what, source: source @ Some(_), .. }) => {
-                Err(SendError::Invalid { what, source })
-            }
-            answer => answer,
-        }
+        self.request(call, method, url, json::body(body)?).await
+    }
+
+    async fn request(
+        &self,
+        call: &Call<'_>,
+        method: Method,
+        url: Url,
+        body: Vec<u8>,
+    ) -> Result<Vec<u8>, SendError> {
+        let request = Request::json(method, url, body)
+            .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
+        let answer = call.send(&self.client, request).await?;
+
+        check_login(&answer)?;
+        answer.check()?;
+        Ok(answer.body)
     }
 }
 
@@ -599,6 +606,18 @@ pub(super) mod tests {
     async fn a_search_that_is_cut_off_is_made_again() {
         let text = failure(CONFIG, Reply::json(200, NONE).without_end()).await;
         assert!(text.starts_with("retry other: jira: the answer is not understood"), "{text}");
+    }
+
+    #[tokio::test]
+    async fn only_a_change_can_have_an_unknown_outcome() {
+        let timeout = || Reply::text(504, "");
+        let cases = [(vec![timeout()], false), (vec![Reply::json(200, NONE), timeout()], true)];
+
+        for (replies, is_uncertain) in cases {
+            let server = Server::start(replies);
+            let error = send(&server.notifier(CONFIG), &firing()).await.unwrap_err();
+            assert_eq!((error.retry(), error.is_uncertain()), (true, is_uncertain));
+        }
     }
 
     #[tokio::test]

@@ -301,6 +301,10 @@ impl Sender {
             warn!(priority, "unknown mattermost priority, standard is used");
             "standard".clone_into(&mut priority);
         }
+        if priority == "urgent" && call.is_catch_up() {
+            "standard".clone_into(&mut priority);
+        }
+
         Some(PriorityOut {
             requested_ack: configured.requested_ack && priority != "standard",
             persistent_notifications: configured.persistent_notifications && priority == "urgent",
@@ -350,6 +354,13 @@ pub(super) mod tests {
   props:
     card: c"#;
     pub(crate) const SAMPLES: &[Sample] = &[Sample::new("mattermost", CONFIG, &[(200, "")])];
+
+    #[tokio::test]
+    async fn a_catch_up_is_not_urgent() {
+        let server = Server::start([Reply::text(200, "")]);
+        let json = request_of(&server.notifier(CONFIG), &catch_up(), &server).await.json();
+        assert_eq!(json["priority"]["priority"], "standard");
+    }
 
     #[tokio::test]
     async fn with_attachments_the_text_stands_alone() {

@@ -21,6 +21,8 @@ pub mod wechat;
 
 use std::time::Duration;
 
+use tocsin_core::notification::Pace;
+
 use super::receiver::{IntegrationKind, ReadIntegrations, read_kind};
 use super::support::call::Call;
 use super::support::preview::Previewer;
@@ -106,6 +108,14 @@ macro_rules! receivers {
 
             pub(super) fn keeps_incidents(&self) -> bool {
                 match self { $(Self::$variant(_) => <$module::Sender as Notify>::KEEPS_INCIDENTS,)* }
+            }
+
+            pub(super) fn pace(&self) -> Pace {
+                match self { $(Self::$variant(_) => <$module::Sender as Notify>::PACE,)* }
+            }
+
+            pub(super) fn requests_max(&self) -> Option<usize> {
+                match self { $(Self::$variant(_) => <$module::Sender as Notify>::REQUESTS_MAX,)* }
             }
         }
     };

@@ -6,6 +6,7 @@ use http::Method;
 use http::header::AUTHORIZATION;
 use serde::Serialize;
 use serde_json::json;
+use tocsin_core::notification::Pace;
 use url::Url;
 
 use crate::block::Block;
@@ -163,6 +164,7 @@ struct ResponderOut {
 impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
+    const PACE: Pace = Pace::ASYNCHRONOUS;
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })

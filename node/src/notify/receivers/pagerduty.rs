@@ -5,6 +5,7 @@ use std::time::Duration;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tocsin_core::notification::Pace;
 use url::Url;
 
 use crate::block::global::Global;
@@ -215,6 +216,7 @@ struct LinkOut {
 impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
+    const PACE: Pace = Pace::ASYNCHRONOUS;
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -290,8 +292,11 @@ impl Sender {
         Err(match failure {
             // Version 1 says "too many requests" by 403.
             _ if matches!(answer.status, 403 | 429) => answer.rate_limited(failure.to_string()),
+            _ if answer.status == 401 || answer.status == 503 => failure,
             SendError::Unavailable { what, .. } => {
-                SendError::unavailable(what, FailureReason::Other).after(answer.retry_after)
+                SendError::unavailable(what, FailureReason::Other)
+                    .after(answer.retry_after)
+                    .uncertain()
             }
             SendError::Refused { what, .. } => SendError::refused(what, FailureReason::Other),
             other => other,
@@ -339,7 +344,8 @@ impl Sender {
         call.check_wait(&self.client, (&config.url, &event.routing_key))?;
         let answer = self.post(call, config.url.clone(), body).await?;
         if !answer.success() {
-            return Err(answer.failure(&detail(&answer)));
+            let is_key_refused = answer.text().to_lowercase().contains("invalid routing key");
+            return Err(answer.failure(&detail(&answer)).of_credentials_if(is_key_refused));
         }
         Ok(Sent::default())
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde_json::Value;
+use tocsin_core::notification::Pace;
 use tocsin_go::duration::format_go_duration;
 use url::Url;
 
@@ -106,6 +107,8 @@ pub(crate) struct Sender {
 
 impl Notify for Sender {
     type Config = Config;
+    const PACE: Pace = Pace { after_failure: Duration::from_secs(5), ..Pace::NONE };
+    const REQUESTS_MAX: Option<usize> = Some(2);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let url = Url::parse(URL).map_err(|error| BuildError::new("pushover URL", error))?;
@@ -134,9 +137,11 @@ impl Notify for Sender {
             None => Request::with_body(Method::POST, url, "text/plain", Vec::new()),
         };
         let answer = call.send(&self.client, request).await?;
-        answer.check()?;
+        let reply = json::read::<Value>(&answer.body).unwrap_or_default();
+        let is_login_refused = reply["token"] == "invalid" || reply["user"] == "invalid";
+        answer.check().map_err(|error| error.of_credentials_if(is_login_refused))?;
 
-        if json::read::<Value>(&answer.body).is_ok_and(|reply| reply["status"] == 0) {
+        if reply["status"] == 0 {
             let what = format!("error response from Pushover: {}", answer.text());
             return Err(SendError::refused(what, FailureReason::ClientError));
         }
@@ -159,6 +164,10 @@ impl Sender {
                 Some(known @ ("" | "-2" | "-1" | "0" | "1" | "2")) => known.to_owned(),
                 _ => call.replaced("priority", call.exact(PRIORITY)?),
             };
+        // An emergency rings until somebody acknowledges it.
+        let priority =
+            if priority == "2" && call.is_catch_up() { "0".to_owned() } else { priority };
+
         let mut parameters = BTreeMap::from([
             ("token", call.secret(&config.token)?),
             ("user", call.secret(&config.user_key)?),
@@ -226,6 +235,32 @@ pub(super) mod tests {
         for part in ["priority=0&", "html=1&", "ttl=60&", "message=%28no+details%29&"] {
             assert!(text.contains(part), "{part} in {text}");
         }
+    }
+
+    #[test]
+    fn a_catch_up_is_no_emergency_unless_a_live_alert_comes_with_it() {
+        let mut batch = catch_up();
+        assert!(parameters("  priority: '2'", &batch).contains("&priority=0&"));
+
+        batch.alerts[0] = alert("a:9100", false);
+        assert!(parameters("", &batch).contains("&priority=2&"));
+    }
+
+    #[test]
+    fn a_title_that_is_cut_keeps_the_mark_of_a_catch_up() {
+        let mut batch = catch_up();
+        for alert in &mut batch.alerts {
+            alert.labels =
+                [("alertname", "DiskFull"), ("pod", &"x".repeat(300))].into_iter().collect();
+        }
+
+        let form = parameters("", &batch);
+        let (_, title) =
+            url::form_urlencoded::parse(form.as_bytes()).find(|(name, _)| name == "title").unwrap();
+        assert!(
+            title.ends_with("x… [already resolved]") && title.chars().count() == 250,
+            "{title}"
+        );
     }
 
     #[test]

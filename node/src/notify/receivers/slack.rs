@@ -550,9 +550,8 @@ fn read_reply(answer: &Answer) -> Result<SlackReply, SendError> {
             "service_unavailable" | "internal_error" | "fatal_error" | "request_timeout" => {
                 SendError::unavailable(what, FailureReason::ServerError).uncertain()
             }
-            "invalid_auth" | "not_authed" | "token_expired" | "token_revoked" => {
-                SendError::refused(what, FailureReason::AuthError)
-            }
+            "account_inactive" | "invalid_auth" | "not_authed" | "token_expired"
+            | "token_revoked" => SendError::refused(what, FailureReason::AuthError),
             _ => SendError::refused(what, FailureReason::ClientError),
         })
     };

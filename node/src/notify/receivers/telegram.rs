@@ -213,7 +213,7 @@ impl Sender {
         let reply: TelegramReply = match json::read(&answer.body) {
             Ok(reply) => reply,
             Err(_) if answer.success() && !answer.whole => return Ok(Sent::default()),
-            Err(_) if matches!(answer.status, 413 | 429) => TelegramReply {
+            Err(_) if matches!(answer.status, 401 | 403 | 413 | 429) => TelegramReply {
                 error_code: answer.status,
                 description: answer.text(),
                 ..TelegramReply::default()
@@ -224,7 +224,9 @@ impl Sender {
             return Ok(Sent::default());
         }
         let what = format!("telegram: {} ({})", reply.description, reply.error_code);
-        let error = SendError::unavailable(what, FailureReason::of_status(reply.error_code));
+        let error = SendError::unavailable(what, FailureReason::of_status(reply.error_code))
+            // The token is part of the path, and a malformed one is not found.
+            .of_credentials_if(reply.error_code == 404);
         Err(error.after(answer.retry_after.max(Duration::from_secs(reply.parameters.retry_after))))
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use http::Method;
 use serde_json::Value;
+use tocsin_core::notification::Pace;
 use url::Url;
 
 use crate::block::Block;
@@ -90,6 +91,7 @@ pub(crate) struct Sender {
 impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
+    const PACE: Pace = Pace::ASYNCHRONOUS;
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })

@@ -220,12 +220,16 @@ impl Sender {
             return Err(answer.failure(""));
         }
         let reply: WeChatReply = json::read(&answer.body)
-            .map_err(|error| SendError::network("wechat: token answer is not JSON", error))?;
+            .map_err(|error| SendError::network("wechat: token answer is not JSON", error))
+            .map_err(|error| error.of_credentials_if(matches!(answer.status, 401 | 403)))?;
         if WECOM_BUSY.contains(&reply.errcode) {
             return Err(answer.rate_limited(reply.errmsg));
         }
         if reply.access_token.is_empty() {
-            return Err(SendError::refused("invalid APISecret for CorpID", FailureReason::Other));
+            return Err(SendError::refused(
+                "invalid APISecret for CorpID",
+                FailureReason::AuthError,
+            ));
         }
         let fresh = (reply.access_token, call.now);
         *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(fresh.clone());
@@ -290,7 +294,7 @@ pub(super) mod tests {
     #[tokio::test]
     async fn no_token_is_final() {
         let text = failure(CONFIG, Reply::json(200, r#"{"errcode":40013}"#)).await;
-        assert_eq!(text, "final other: invalid APISecret for CorpID");
+        assert_eq!(text, "final authError: invalid APISecret for CorpID");
     }
 
     #[tokio::test]

@@ -12,6 +12,9 @@ const LISTED_MAX: usize = 20;
 /// For each part of a replacement: the headline, the error, an alert's labels, an annotation.
 const PART_MAX: TextLimit = TextLimit::chars(300);
 
+/// Ends the title of a message whose firing alerts are all catch-ups.
+pub(super) const CATCH_UP_MARK: &str = " [already resolved]";
+
 /// Status and names of the alerts in one line, without tags:
 /// `[FIRING:3] DiskFull, HostDown [RESOLVED:1] Slow`.
 pub(super) fn headline(data: &Data) -> String {
@@ -66,11 +69,11 @@ fn introduction(data: &Data, error: &str) -> Vec<String> {
 }
 
 /// The same mark as the template `__already_resolved` makes.
-fn catch_up_mark(data: &Data) -> &'static str {
+pub(super) fn catch_up_mark(data: &Data) -> &'static str {
     let firing = || data.with_status(AlertStatus::Firing);
     match firing().filter(|alert| alert.annotations.has(ALREADY_RESOLVED)).count() {
         0 => "",
-        count if count == firing().count() => " [already resolved]",
+        count if count == firing().count() => CATCH_UP_MARK,
         _ => " [some already resolved]",
     }
 }

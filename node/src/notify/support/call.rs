@@ -10,7 +10,7 @@ use tocsin_core::message_id::{MessageId, group_sum};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::built_in::{headline, names};
+use super::built_in::{CATCH_UP_MARK, catch_up_mark, headline, names};
 use super::cut::{TextLimit, is_blank};
 use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
@@ -100,6 +100,11 @@ impl<'a> Call<'a> {
         self.data.status == AlertStatus::Firing
     }
 
+    /// Whether all firing alerts have already resolved.
+    pub(crate) fn is_catch_up(&self) -> bool {
+        catch_up_mark(&self.data) == CATCH_UP_MARK
+    }
+
     pub(super) fn rendering(&self) -> &Rendering {
         self.rendering.get_or_init(|| {
             self.parts.templates.over_within(&self.data, self.now, self.parts.text_max_bytes)
@@ -147,8 +152,17 @@ impl<'a> Call<'a> {
         format!(" (cut)\n{}", limit.divided(2).cut(&self.headline(), ""))
     }
 
-    /// Cuts a title; it ends with the headline if it would lose the name of an alert.
+    /// Cuts a title. It keeps the mark of a catch-up, and the names of the alerts.
     pub(crate) fn cut_title(&self, field: &str, text: &str, limit: TextLimit) -> String {
+        let mark = catch_up_mark(&self.data);
+        if limit.fits(text) || mark.is_empty() || !text.contains(mark) {
+            return self.cut_with_names(field, text, limit);
+        }
+        self.cut_with_names(field, &text.replacen(mark, "", 1), limit.after(mark)) + mark
+    }
+
+    /// The cut text ends with the headline if it would lose the name of an alert.
+    fn cut_with_names(&self, field: &str, text: &str, limit: TextLimit) -> String {
         let cut = self.cut_value(field, text, limit);
         if cut == text || names(self.data.alerts.iter()).iter().all(|name| cut.contains(name)) {
             return cut;

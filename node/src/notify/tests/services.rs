@@ -61,6 +61,22 @@ async fn every_service_is_good_busy_or_gone_and_takes_a_storm() {
 }
 
 #[tokio::test]
+async fn every_service_names_refused_credentials() {
+    let own_ways = [
+        ("pushover", Reply::json(400, r#"{"token":"invalid","status":0}"#)),
+        ("pagerduty v2", Reply::text(400, "Invalid routing key")),
+        ("telegram", Reply::json(404, r#"{"ok":false,"error_code":404}"#)),
+    ];
+    let by_status = samples().map(|sample| (sample.name, Reply::text(401, "Unauthorized")));
+
+    for (name, reply) in by_status.chain(own_ways) {
+        let sample = samples().find(|sample| sample.name == name).unwrap();
+        let outcome = outcome(sample, reply).await;
+        assert!(outcome.contains("authError"), "{name}: {outcome}");
+    }
+}
+
+#[tokio::test]
 async fn the_next_group_waits_for_a_busy_service_and_not_for_one_that_is_gone() {
     for sample in samples() {
         let (name, documented) = (sample.name, documented(sample.name));

@@ -120,6 +120,11 @@ pub(crate) fn resolved() -> Batch {
     Batch { alerts, reason: "all alerts resolved", receiver_data: Default::default() }
 }
 
+/// Both alerts of the sample as catch-ups.
+pub(crate) fn catch_up() -> Batch {
+    Batch { alerts: resolved().alerts.into_iter().map(Alert::into_catch_up).collect(), ..firing() }
+}
+
 /// Too much for every service: 600 alerts of 1 KB, of which only the last is named `HostDown`.
 pub(crate) fn storm() -> Batch {
     let summary = "<ü> \"🔥\" & more_\n".repeat(50);

@@ -4,7 +4,7 @@ use super::*;
 
 const LONG_AGO: usize = 0;
 
-fn pager() -> Policy {
+pub(super) fn pager() -> Policy {
     policy(true, true, false)
 }
 
@@ -12,7 +12,7 @@ fn member(hash: u64, status: Status) -> MemberState {
     MemberState { hash, status, mute: None }
 }
 
-fn firing(hash: u64) -> MemberState {
+pub(super) fn firing(hash: u64) -> MemberState {
     member(hash, Status::Firing)
 }
 
@@ -20,7 +20,7 @@ fn held(hash: u64) -> MemberState {
     member(hash, Status::Held(at(LONG_AGO)))
 }
 
-fn resolved(hash: u64) -> MemberState {
+pub(super) fn resolved(hash: u64) -> MemberState {
     member(hash, Status::Resolved(at(LONG_AGO)))
 }
 

@@ -52,6 +52,11 @@ impl SmtpReply {
             || self.mentions(&["too many connections", "concurrent connections"])
     }
 
+    /// Whether the server has refused the login, or demands one. Source: RFC 4954, section 6.
+    pub(super) fn is_login_refused(&self) -> bool {
+        matches!(self.code, 530 | 534 | 535) && !self.mentions(&["starttls"])
+    }
+
     /// Whether the server takes no more recipients for this mail. Source: RFC 3463, X.5.3.
     pub(super) fn is_recipient_limit(&self) -> bool {
         self.mentions(&[" 4.5.3 ", " 5.5.3 ", "too many recipients"])

@@ -147,6 +147,11 @@ impl MailServer<'_> {
         }
         let mail = short.unwrap_or(&letter.bytes);
         let sent = self.converse(&mut dialogue, &letter.from, &letter.to, mail).await;
+        let sent = sent.map_err(|error| {
+            let is_login_refused = refusal(&error).is_some_and(SmtpReply::is_login_refused);
+            error.of_credentials_if(is_login_refused)
+        });
+
         match step("send QUIT command", QUIT_TIMEOUT, dialogue.ask("QUIT", 221)).await {
             Err(error) if sent.is_ok() => {
                 debug!(error = %crate::notify::report(&error), "mail server did not say goodbye");

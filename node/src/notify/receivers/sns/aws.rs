@@ -360,7 +360,8 @@ impl Signer {
     async fn ask_sts(&self, request: Request) -> Result<Credentials, SendError> {
         let answer = Box::pin(self.client.send(request)).await?;
         if !answer.success() {
-            return Err(unavailable(&format!("AWS STS: {}", error_text(&answer))));
+            let error = unavailable(&format!("AWS STS: {}", error_text(&answer)));
+            return Err(error.of_credentials_if(matches!(answer.status, 401 | 403)));
         }
         let body = String::from_utf8_lossy(&answer.body);
         let field = |name: &str| element(&body, name).unwrap_or_default();
