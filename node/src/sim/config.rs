@@ -18,7 +18,7 @@ pub(super) const RESOLVE_TIMEOUT: Ms = 2 * MINUTE;
 /// A chat message: the route and the reason, then a line for each alert.
 const CHAT_TEMPLATE: &str = "{{ routeLabels \"index\" }},{{ .NotificationReason }}\
     {{ range .Alerts }}\n{{ or .Labels.wider .Labels.instance }},{{ .Status }},\
-    {{ if .Annotations.tocsin_already_resolved }}late{{ end }}{{ end }}";
+    {{ if join \"\" .Annotations.Values | match \"already resolved\" }}late{{ end }}{{ end }}";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Config {

@@ -41,7 +41,7 @@ pub(super) fn parse_webhook(body: &[u8]) -> Request {
         route: route.parse().unwrap(),
         is_edited: text.contains("edited!="),
         groups_by_name: !text.contains("instance="),
-        is_fallback: text.ends_with(":fallback"),
+        is_fallback: text.contains("}:fallback"),
     };
 
     let is_first = webhook.notification_reason == FIRST_NOTIFICATION;

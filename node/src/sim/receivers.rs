@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::config::Endpoint;
 use super::message::{parse_chat, parse_webhook};
 use super::run::Stage;
-use super::scenario::{Behaviour, Fault, FaultKind, Ms, SECOND};
+use super::scenario::{Behaviour, Fault, FaultKind, Ms, SECOND, THROTTLE};
 use super::server;
 use super::trace::Request;
 use crate::client::{Dialer, Wire};
@@ -70,6 +70,12 @@ impl Receivers {
         })
     }
 
+    fn has_accepted(&self, endpoint: usize, since: Ms) -> bool {
+        let trace = self.stage.trace();
+        let mut recent = trace.requests.iter().rev().take_while(|request| request.at > since);
+        recent.any(|request| request.endpoint == endpoint && request.is_accepted())
+    }
+
     async fn respond(self: Arc<Self>, endpoint: usize, body: Bytes) -> Response<()> {
         let at = self.stage.now();
         let config = &self.stage.scenario.config;
@@ -77,12 +83,17 @@ impl Receivers {
         let message = if is_chat { parse_chat(&body, config) } else { parse_webhook(&body) };
 
         let fault = self.faults(endpoint).filter(|(fault, _)| fault.during.contains(&at)).last();
-        let behaviour = fault.map(|(_, behaviour)| behaviour);
+        let behaviour = fault.map(|(_, behaviour)| match behaviour {
+            Behaviour::Throttle if self.has_accepted(endpoint, at - THROTTLE) => {
+                Behaviour::RateLimit(THROTTLE)
+            }
+            other => other,
+        });
         let (status, delay) = match behaviour {
             Some(Behaviour::Slow(delay)) => (200, delay),
             Some(Behaviour::Hang) => (200, self.stage.scenario.length),
             Some(Behaviour::RateLimit(_)) => (429, RESPONSE_TIME),
-            Some(Behaviour::Unavailable) => (503, RESPONSE_TIME),
+            Some(Behaviour::Unavailable | Behaviour::Maintenance) => (503, RESPONSE_TIME),
             Some(Behaviour::Reject) => (400, RESPONSE_TIME),
             Some(Behaviour::ServerError(status)) => (status, RESPONSE_TIME),
             Some(Behaviour::GatewayTimeout) => (504, RESPONSE_TIME),
@@ -102,8 +113,12 @@ impl Receivers {
         self.stage.trace().requests[open.index].has_response = true;
 
         let mut response = Response::builder().status(status);
-        if let Some(Behaviour::RateLimit(wait)) = behaviour {
-            response = response.header(RETRY_AFTER, wait / SECOND);
+        match behaviour {
+            Some(Behaviour::RateLimit(wait)) => {
+                response = response.header(RETRY_AFTER, wait / SECOND);
+            }
+            Some(Behaviour::Maintenance) => response = response.header(RETRY_AFTER, 3_600),
+            _ => {}
         }
         response.body(()).unwrap()
     }

@@ -8,6 +8,8 @@ use super::config::{Config, Reload};
 pub(super) type Ms = i64;
 pub(super) const SECOND: Ms = 1_000;
 pub(super) const MINUTE: Ms = 60 * SECOND;
+/// See [`Behaviour::Throttle`].
+pub(super) const THROTTLE: Ms = SECOND;
 
 /// Nodes, alerts, routes and endpoints are named by their indices.
 #[derive(Clone, Debug, Default)]
@@ -121,8 +123,12 @@ pub(super) enum Behaviour {
     DropPackets,
     /// 429 with this `Retry-After`.
     RateLimit(Ms),
+    /// Accepts one message a second, and responds to the others with 429.
+    Throttle,
     /// 503.
     Unavailable,
+    /// 503 with a `Retry-After` of one hour.
+    Maintenance,
     /// 400.
     Reject,
     /// 500 or 502.

@@ -192,8 +192,8 @@ fn by_posts(reports: &[Report], faults: &ClusterFaults, flush: Ms) -> AlertFacts
     }
 }
 
-/// When a node's own posts say that the alert fires, or that it is resolved, and no post to any node
-/// may have said otherwise since.
+/// When a node's own posts say that the alert fires, or that it is resolved, and no post to any
+/// node may have said otherwise since.
 fn on_node(reports: &[Report], node: usize, fires: bool, faults: &ClusterFaults) -> Spans {
     let says = |report: &Report, fires: bool| {
         let remaining = report.ends_at - report.exchange.at;

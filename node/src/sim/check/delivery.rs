@@ -32,6 +32,8 @@ pub(super) struct DeliveryFaults {
     pub(super) partial: Spans,
     /// The endpoint fails on some messages, or has just stopped doing so.
     pub(super) content_faults: Spans,
+    /// Nothing but a rate limit holds messages back.
+    pub(super) throttled: Spans,
     /// The most alerts that a message may have during a content fault.
     pub(super) size_limit: Option<usize>,
     /// No attempt of any node is confirmed.
@@ -49,7 +51,7 @@ pub(super) struct DeliveryFaults {
     /// Times during which a delivery may take longer, each with the additional time.
     delays: Vec<(Range<Ms>, Ms)>,
     /// The time for a delivery without faults.
-    usual: Ms,
+    pub(super) usual: Ms,
     /// The time for which a rendered message may wait for the disk.
     recording: Ms,
 }
@@ -64,7 +66,8 @@ impl DeliveryFaults {
         endpoint: usize,
     ) -> Self {
         let configured = scenario.config.endpoints[endpoint].timeout;
-        // A message may wait for a request in flight, for a catch-up, and for its own route's queue.
+        // A message may wait for a request in flight, for a catch-up, and for its own route's
+        // queue.
         let rounds = Ms::try_from(1 + 2 * groups.div_ceil(REQUESTS_MAX)).unwrap();
         let round = 30 + 10 * scenario.latency + 4 * scenario.disk_delay;
         let mut faults = Self {
@@ -104,6 +107,10 @@ impl DeliveryFaults {
         faults.outages = faults.outages.or(&unreachable(scenario, &partial));
         faults.partial = partial.into_iter().map(|(_, span)| span).collect();
         faults.refusals = faults.refusals.without(&faults.partial);
+
+        let delays = Spans::from_iter(faults.delays.iter().map(|(span, _)| span.clone()));
+        let disturbed = delays.or(&cluster.incomplete).or(&cluster.any_reload.extended(RESUME));
+        faults.throttled = faults.throttled.without(&disturbed);
         faults
     }
 
@@ -117,11 +124,13 @@ impl DeliveryFaults {
         }
     }
 
-    /// Adds a fault towards all nodes, which overrides earlier faults. `span` includes the recovery.
+    /// Adds a fault towards all nodes, which overrides earlier faults. `span` includes the
+    /// recovery.
     fn add(&mut self, during: &Range<Ms>, span: Range<Ms>, behaviour: Behaviour, rounds: Ms) {
         let is_overlapped = self.outages.touches(span.start, span.end);
         let affected = Spans::from(span.clone());
         self.refusals = self.refusals.without(&affected);
+        self.throttled = self.throttled.without(&affected);
         if let Behaviour::Reject
         | Behaviour::LimitSize { status: 400, .. }
         | Behaviour::RejectResolved { status: 400 } = behaviour
@@ -134,6 +143,11 @@ impl DeliveryFaults {
                 self.delays.push((during.start..during.end + delay + CLAIM_PAUSE, rounds * delay));
                 self.failures = self.failures.without(&Spans::from(during.clone()).extended(delay));
                 self.longest_pause = self.longest_pause.max(delay);
+            }
+            Behaviour::Throttle => {
+                self.throttled = Spans::from(during.clone()).without(&self.outages);
+                self.longest_pause = self.longest_pause.max(span.end - during.end);
+                self.outages = self.outages.or(&affected);
             }
             Behaviour::LimitSize { .. } | Behaviour::RejectResolved { .. } => {
                 self.delays.push((span, SHEDDING));
@@ -161,8 +175,8 @@ impl DeliveryFaults {
         at_least(limit + 1, live).extended(wait + SECOND).and(&self.content_faults)
     }
 
-    /// When a notification that became due at `due` must have arrived. The endpoint may fail on this
-    /// particular message during `unacceptable`.
+    /// When a notification that became due at `due` must have arrived. The endpoint may fail on
+    /// this particular message during `unacceptable`.
     pub(super) fn deadline(&self, due: Ms, witness: &Witness, unacceptable: &Spans) -> Ms {
         let mut blocked = witness.blocked.or(&self.outages).or(unacceptable);
         if witness.node.is_some() {
@@ -220,6 +234,7 @@ fn recovery(behaviour: Behaviour, route: &Route, timeout: Ms) -> Ms {
         Behaviour::Hang => timeout + RESUME,
         Behaviour::DropPackets => CONNECT_TIMEOUT + RESUME,
         Behaviour::RateLimit(wait) => wait + RESUME,
+        Behaviour::Maintenance => 30 * SECOND + RESUME,
         _ => RESUME,
     }
 }

@@ -32,7 +32,6 @@ impl Stream<'_> {
         if !is_news(original)
             || !is_news(self)
             || self.cluster.failovers.gap_end(flush, 0) >= span.end
-            || self.is_routed_to_fallback(alert)
         {
             return None;
         }
@@ -53,15 +52,21 @@ impl Stream<'_> {
             let is_told = self
                 .mentions(alert)
                 .any(|(at, fires)| fires && (span.start..=deadline).contains(&at));
+            let is_told = is_told || self.is_told_by_route(alert, span.start, deadline);
             (is_owed && !is_told).then_some((Breach::MissedFallback, deadline, alert))
         })
     }
 
-    /// Such an alert is left out of the fallback's messages.
-    fn is_routed_to_fallback(&self, alert: usize) -> bool {
-        let team = self.scenario.alerts[alert].team;
-        let mut routes = self.config.routes.iter();
-        routes.any(|route| route.receiver == self.endpoint.receiver && route.team == Some(team))
+    /// Whether a route of its own has brought the outage of that time to the fallback's endpoint.
+    fn is_told_by_route(&self, alert: usize, at: Ms, deadline: Ms) -> bool {
+        let began = self.alerts[&alert].resolved.not().around(at).map_or(at, |span| span.start);
+        self.trace.requests.iter().any(|request| {
+            request.endpoint == self.id.endpoint
+                && !request.key.is_fallback
+                && request.is_accepted()
+                && request.firing.contains(&alert)
+                && (began..=deadline).contains(&request.at)
+        })
     }
 
     /// Whether an original may have been failing for long enough when a message at `at` was due.

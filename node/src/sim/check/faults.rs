@@ -38,6 +38,8 @@ pub(super) struct ClusterFaults {
     pub(super) failovers: Spans,
     /// The moments at which partitions begin.
     pub(super) cuts: Spans,
+    /// Packets still get through in one direction.
+    pub(super) one_way: Spans,
     /// For each reload, the time in which the nodes load it.
     pub(super) reloads: Vec<Range<Ms>>,
     pub(super) any_reload: Spans,
@@ -66,6 +68,7 @@ impl ClusterFaults {
         let mut exits = down.clone();
         let mut failovers = Spans::default();
         let mut partitions = Vec::new();
+        let mut one_way = Vec::new();
         let mut wrong_clocks = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             match kind {
@@ -77,8 +80,9 @@ impl ClusterFaults {
                     wrong_clocks
                         .extend((clock_error != 0).then_some(during.end..during.end + REJOIN));
                 }
-                FaultKind::Partition { side, .. } => {
-                    partitions.push((during.clone(), side.clone()))
+                FaultKind::Partition { side, is_one_way } => {
+                    partitions.push((during.clone(), side.clone()));
+                    one_way.extend(is_one_way.then(|| during.clone()));
                 }
                 FaultKind::Join { .. }
                 | FaultKind::FullDisk { .. }
@@ -131,6 +135,7 @@ impl ClusterFaults {
             exits,
             failovers,
             cuts: partitions.iter().map(|(during, _)| during.start..during.start + 1).collect(),
+            one_way: one_way.into_iter().collect(),
             any_reload: reloads.iter().cloned().collect(),
             reloads,
             witnesses,
@@ -146,6 +151,11 @@ impl ClusterFaults {
             span.start - self.margin..self.divergent.around(end).map_or(end, |stale| stale.end)
         };
         spans.iter().map(blur).collect()
+    }
+
+    /// Two messages that are closer than this may be taken in the wrong order.
+    pub(super) fn doubt(&self, at: Ms) -> Ms {
+        if self.divergent.contains(at) { self.margin } else { self.skew }
     }
 
     /// Whether a node may, at that time, not have learnt the outcome of an earlier request.

@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use super::alerts::AlertFacts;
-use super::delivery::RESUME;
+use super::delivery::{PEER_TIMEOUT, RESUME};
 use super::faults::Witness;
 use super::spans::{NEVER, Spans};
 use super::{Breach, Finding, Stream};
-use crate::sim::scenario::Ms;
+use crate::sim::scenario::{Ms, SECOND};
+use crate::sim::trace::Request;
 
 impl Stream<'_> {
     pub(super) fn liveness(&self) -> Vec<Finding> {
@@ -52,7 +53,7 @@ impl Stream<'_> {
     ) -> Vec<Finding> {
         // A message without the alert, as from across a partition, takes it out of the incident.
         let omissions = self.accepted().filter(|request| {
-            let just_before = request.at - self.cluster.skew..request.at;
+            let just_before = request.at - self.cluster.doubt(request.at)..request.at;
             witness.node.is_none()
                 && span.contains(&request.at)
                 && !request.firing.contains(&alert)
@@ -70,8 +71,18 @@ impl Stream<'_> {
         span: Range<Ms>,
         witness: &Witness,
     ) -> Option<Finding> {
-        let flush =
+        let mut flush =
             self.flushed_by(span.start, self.longest_wait(alert, span.start, witness), witness);
+        // A side that still hears the other side may take that side's message for its own.
+        let is_overheard = |one: &Request| {
+            (span.start..flush + SECOND).contains(&one.at)
+                && self.cluster.one_way.contains(one.at)
+                && witness.node.is_some_and(|node| self.cluster.hides(one, node, one.at))
+        };
+        if self.accepted().any(is_overheard) {
+            flush += self.route.group_interval;
+        }
+
         // A sender that dies at the flush takes its knowledge along.
         if self.cluster.failovers.gap_end(flush, 0) >= span.end {
             return None;
@@ -95,8 +106,8 @@ impl Stream<'_> {
         let may_be_over = facts.firing_for(witness).not();
         let may_be_muted = facts.unmuted.not();
         let too_old = may_be_over.iter().map(|span| span.start + self.max_delay..span.end);
-        let may_be_dropped =
-            may_be_over.and(&may_be_muted).or(&too_old.collect()).or(&facts.may_be_moved);
+        let is_gone = facts.may_be_moved.or(&self.removed);
+        let may_be_dropped = may_be_over.and(&may_be_muted).or(&too_old.collect()).or(&is_gone);
 
         let mut due = flush;
         while due < self.end {
@@ -191,7 +202,9 @@ impl Stream<'_> {
         self.mentions(alert).filter(|(at, _)| span.contains(at)).find_map(|(at, _)| {
             let last_quiet_flush = if repeat > interval { at + repeat } else { at };
             let flush = self.flushed_by(last_quiet_flush, interval, witness);
-            let deadline = self.live_deadline(flush, witness);
+            // After a partition, the owner may flush at other moments than the last sender.
+            let turn = if self.cluster.divergent.contains(at) { PEER_TIMEOUT } else { 0 };
+            let deadline = self.live_deadline(flush + turn, witness);
             let is_repeated = self.mentions(alert).any(|(next, _)| at < next && next <= deadline);
             (deadline < span.end && !is_repeated).then_some((Breach::MissedRepeat, deadline, alert))
         })

@@ -4,10 +4,12 @@
 //! mistake there cannot hide itself; `tests/repo/tidy.rs` checks that.
 
 mod alerts;
+mod catch_up;
 mod delivery;
 mod fallback;
 mod faults;
 mod liveness;
+mod order;
 mod receiver;
 mod report;
 mod routing;
@@ -40,6 +42,8 @@ pub(super) enum Breach {
     LateAfterReceiverOutage,
     LateThoughPeerReachesReceiver,
     MissedRepeat,
+    /// Under a rate limit, a new alert has waited for stale messages, or for nothing.
+    OutOfOrder,
     /// A first notification before `group_wait` had passed.
     Early,
     Duplicate,
@@ -61,6 +65,8 @@ pub(super) enum Breach {
     LeftOpen,
     /// The message after a closing message is not a first notification.
     NotFirst,
+    /// A live alert has joined an incident that a catch-up opened.
+    HiddenByCatchUp,
     MutedAlertSent,
     /// The alert does not belong to the route, the group or the receiver.
     Misrouted,
@@ -189,7 +195,7 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
 
     let mut violations = Vec::new();
     for stream in &streams {
-        let mut findings = [stream.safety(), stream.liveness()].concat();
+        let mut findings = [stream.safety(), stream.liveness(), stream.order()].concat();
         if stream.id.key.is_fallback {
             let key = GroupKey { is_fallback: false, ..stream.id.key };
             let is_original =

@@ -21,12 +21,14 @@ impl Stream<'_> {
                 continue;
             }
 
-            flag(self.is_early(request), Breach::Early, first);
+            flag(self.is_early(request, earlier), Breach::Early, first);
             flag(self.is_cut_off(request), Breach::RequestCutOff, first);
             flag(self.is_duplicate(request, earlier), Breach::Duplicate, first);
             flag(self.retries_refusal(request, earlier), Breach::RefusalRetried, first);
             flag(self.continues_closed_incident(request), Breach::NotFirst, first);
             flag(self.is_caused_by_held_alerts(request, earlier), Breach::HeldAlertSent, first);
+            flag(self.joins_catch_up(request, earlier), Breach::HiddenByCatchUp, first);
+            let closes_catch_up = self.closes_catch_up(request, earlier);
 
             for &alert in &request.firing {
                 let is_muted = self.was_throughout(&self.alerts[&alert].muted, request);
@@ -36,12 +38,16 @@ impl Stream<'_> {
             for &alert in request.resolved.iter().chain(&request.catch_up) {
                 let is_unwanted = !self.endpoint.send_resolved && request.resolved.contains(&alert);
                 let fires = self.was_throughout(&self.alerts[&alert].firing, request);
-                flag(is_unwanted || fires, Breach::FalseResolution, alert);
+                flag(is_unwanted || (fires && !closes_catch_up), Breach::FalseResolution, alert);
             }
             for &alert in &request.resolved {
                 flag(!self.may_be_open(request, alert, earlier), Breach::NeedlessResolution, alert);
             }
-            for &alert in self.alerts.keys().filter(|alert| !request.firing.contains(alert)) {
+            for &alert in self
+                .alerts
+                .keys()
+                .filter(|alert| !closes_catch_up && !request.firing.contains(alert))
+            {
                 flag(self.omits_live_alert(request, alert), Breach::LiveAlertOmitted, alert);
                 flag(self.closes_over(request, alert), Breach::ClosedWhileFiring, alert);
             }
@@ -55,7 +61,7 @@ impl Stream<'_> {
     }
 
     /// Whether the first message of an outage comes before `group_wait` has passed.
-    fn is_early(&self, request: &Request) -> bool {
+    fn is_early(&self, request: &Request, earlier: &[&Request]) -> bool {
         let Some(began) = self.vacancy_ends().filter(|at| *at <= request.at).last() else {
             return false;
         };
@@ -64,9 +70,13 @@ impl Stream<'_> {
         // An escalation continues across a short gap, and debts may be sent at any time.
         let is_first_outage = reports().all(|one| one.exchange.at >= began);
         let last = self.requests.iter().rfind(|other| other.at < request.at);
+        let follows_close = earlier.split_last().is_some_and(|(last, rest)| {
+            last.at + self.cluster.margin >= began && self.closes_catch_up(last, rest)
+        });
         if (self.escalates && !is_first_outage)
             || self.id.key.is_fallback
             || last.is_some_and(|last| !self.is_confirmed(last))
+            || follows_close
             || self.cluster.wrong_clocks.touches(began, request.at)
             || !request.resolved.is_empty()
             || !request.catch_up.is_empty()
@@ -111,7 +121,12 @@ impl Stream<'_> {
     }
 
     /// Whether the alert may have been active, and unknown to the receiver, since its last mention.
-    fn may_be_owed(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+    pub(super) fn may_be_owed(
+        &self,
+        request: &Request,
+        alert: usize,
+        earlier: &[&Request],
+    ) -> bool {
         let facts = &self.alerts[&alert];
         let reported = facts.unreported.not();
         let may_be_active = reported.without(&facts.muted).and(&facts.routed);
@@ -138,11 +153,12 @@ impl Stream<'_> {
             || earlier[told..].iter().any(|other| {
                 !other.firing.contains(&alert) && self.cluster.divergent.contains(other.at)
             });
-        is_stale && may_be_active.touches(since, request.at)
+        let is_disputed = self.is_end_disputed(alert, earlier[told], request);
+        (is_stale || is_disputed) && may_be_active.touches(since, request.at)
     }
 
-    /// Whether nothing but expired alerts explains the message, as with a false ping of a dead man's
-    /// switch.
+    /// Whether nothing but expired alerts explains the message, as with a false ping of a dead
+    /// man's switch.
     fn is_caused_by_held_alerts(&self, request: &Request, earlier: &[&Request]) -> bool {
         request.resolved.is_empty()
             && request.catch_up.is_empty()
@@ -169,13 +185,18 @@ impl Stream<'_> {
 
         // A node records an attempt before the request, and may die in between.
         let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
+        // A node that died during a request may return after the resolution, with that attempt.
+        let absence =
+            self.cluster.incomplete.around(request.at).filter(|span| span.contains(&since));
+        let unanswered = self.cluster.any_exit.and(&self.delivery.outages);
         earlier.iter().any(opens)
+            || absence.is_some_and(|span| unanswered.touches(span.start, since))
             || (interruptions.touches(since, request.at)
                 && self.may_be_owed(request, alert, earlier))
     }
 
     /// Whether the sender of `request` may know of the attempt `earlier`, but not of its failure.
-    fn may_lack_outcome(&self, earlier: &Request, request: &Request) -> bool {
+    pub(super) fn may_lack_outcome(&self, earlier: &Request, request: &Request) -> bool {
         let until = earlier.closed_at.unwrap_or(self.end) + self.cluster.margin;
         let interruptions = self.cluster.exits[earlier.node].or(&self.cluster.divergent);
         earlier.at < request.at && interruptions.touches(earlier.at, until)
@@ -203,7 +224,8 @@ impl Stream<'_> {
             })
     }
 
-    /// After a closing message, any reason but "first notification" makes a chat edit an old message.
+    /// After a closing message, any reason but "first notification" makes a chat edit an old
+    /// message.
     fn continues_closed_incident(&self, request: &Request) -> bool {
         !request.firing.is_empty()
             && !request.is_first
@@ -215,8 +237,14 @@ impl Stream<'_> {
     }
 
     fn retries_refusal(&self, request: &Request, earlier: &[&Request]) -> bool {
+        // A group whose route a reload has removed borrows the timers of another route.
+        let is_edited = self.scenario.reloads.iter().any(|reload| reload.edit.is_some());
+        let borrowed = self.config.routes.iter().filter(|_| is_edited);
+        let interval =
+            borrowed.map(|route| route.group_interval).fold(self.route.group_interval, Ms::min);
+
         // A late attempt for one flush may come just before the attempt for the next flush.
-        let since = request.at - self.route.group_interval / 2;
+        let since = request.at - interval / 2;
         let is_same = |other: &&&Request| {
             other.status == 400
                 && self.delivery.rendered_from(other.at) > since
@@ -229,8 +257,8 @@ impl Stream<'_> {
             && !self.cluster.any_reload.or(&self.cluster.incomplete).touches(since, request.at)
     }
 
-    /// Compares with the last message that the sender must know, and with any later message that the
-    /// sender may know. So each side of a partition may send a change once.
+    /// Compares with the last message that the sender must know, and with any later message that
+    /// the sender may know. So each side of a partition may send a change once.
     fn is_duplicate(&self, request: &Request, earlier: &[&Request]) -> bool {
         let accepted = Vec::from_iter(earlier.iter().copied().filter(|other| other.is_accepted()));
         let is_visible = |other: &&Request| !self.cluster.hides(other, request.node, request.at);
@@ -255,11 +283,18 @@ impl Stream<'_> {
         let since = self.delivery.rendered_from(previous.at) - self.cluster.margin;
 
         !previous.firing.contains(&alert)
+            || self.is_end_disputed(alert, previous, request)
             || facts.may_fire_anew.or(&facts.unmuted.not()).touches(since, request.at)
     }
 
-    /// If a flush coincides with a change, the owner may find nothing due while a peer does. The peer
-    /// then sends when its turn comes.
+    /// Whether nodes with different clocks may disagree that the alert has ended between two
+    /// messages.
+    fn is_end_disputed(&self, alert: usize, previous: &Request, request: &Request) -> bool {
+        request.catch_up.contains(&alert) && request.at < previous.at + self.cluster.skew
+    }
+
+    /// If a flush coincides with a change, the owner may find nothing due while a peer does. The
+    /// peer then sends when its turn comes.
     fn may_be_takeover(&self, request: &Request) -> bool {
         let is_changing = |at: Ms| {
             let (from, to) = (at - SECOND - self.cluster.margin, at + self.cluster.margin);
@@ -277,12 +312,20 @@ impl Stream<'_> {
             .any(|rank| is_changing(request.at - PEER_TIMEOUT * Ms::try_from(rank).unwrap()))
     }
 
+    /// A new node sends resolutions between two flushes, as Alertmanager does at its start.
+    fn may_follow_join(&self, request: &Request) -> bool {
+        let turns = PEER_TIMEOUT * Ms::try_from(self.scenario.nodes().len()).unwrap();
+        let joined_at = self.scenario.joins_at(request.node);
+        !request.resolved.is_empty() && joined_at.is_some_and(|at| request.at < at + turns)
+    }
+
     /// Where every flush repeats, a delayed message may be followed at once by the next flush.
     fn earliest_repeat(&self, previous: &Request) -> Ms {
         let since = previous.at - SECOND;
         let is_off_beat = self.id.key.is_fallback
             || self.cluster.incomplete.or(&self.cluster.any_reload).touches(since, previous.at)
             || self.may_be_takeover(previous)
+            || self.may_follow_join(previous)
             || self.delivery.may_delay(previous.at, &self.cluster.witnesses[0]);
         let counts_flushes = self.route.repeat_interval <= self.route.group_interval;
 

@@ -20,6 +20,7 @@ impl Generator {
                 Behaviour::Hang,
                 Behaviour::RateLimit(self.time(1..20) * SECOND),
                 Behaviour::Unavailable,
+                Behaviour::Maintenance,
                 Behaviour::Reject,
                 Behaviour::ServerError(self.random.choose(&[500, 502])),
                 Behaviour::GatewayTimeout,
@@ -38,6 +39,19 @@ impl Generator {
                 during.end += 2 * MINUTE;
             }
             self.fault(during, FaultKind::Receiver { endpoint, only_node, behaviour });
+        }
+    }
+
+    /// An endpoint is down, and then takes one message a second.
+    pub(super) fn throttled_recovery(&mut self) {
+        let endpoint = self.random.pick(self.scenario.config.endpoints.len());
+        let down = self.busy_period();
+        let throttled = down.end..down.end + 3 * MINUTE;
+
+        for (during, behaviour) in
+            [(down, Behaviour::Unavailable), (throttled, Behaviour::Throttle)]
+        {
+            self.fault(during, FaultKind::Receiver { endpoint, only_node: None, behaviour });
         }
     }
 

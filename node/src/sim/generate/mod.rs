@@ -30,7 +30,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
     generator.alerts();
 
     // Features that add routes come before those that refer to routes.
-    let features: [(u64, Feature); 19] = [
+    let features: [(u64, Feature); 20] = [
         (3, Generator::acknowledgements),
         (6, Generator::churn),
         (5, Generator::timeless_alert),
@@ -45,6 +45,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
         (6, Generator::short_max_delay),
         (3, Generator::clock_skew),
         (10, Generator::slow_disks),
+        (5, Generator::throttled_recovery),
         (5, Generator::content_fault),
         (2, Generator::receiver_faults),
         (2, Generator::cluster_faults),

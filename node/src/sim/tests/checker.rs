@@ -1,9 +1,10 @@
 //! The checker accepts a correct trace, and names each kind of tampering.
 
+use super::scripts::receiver;
 use super::{plain, seconds};
 use crate::sim::check::{Breach, check};
 use crate::sim::run::run;
-use crate::sim::scenario::{Ms, SECOND, Scenario, Silence, Target};
+use crate::sim::scenario::{Behaviour, Ms, SECOND, Scenario, Silence, Target};
 use crate::sim::trace::{Call, Request, Trace};
 
 /// An alert fires from second 20 to second 60. The trace has a firing and a resolved request.
@@ -43,9 +44,11 @@ fn wrong_notifications_are_found() {
     finds(&[Breach::Early], |_, trace| trace.requests[0].at -= SECOND);
     finds(&[Breach::Duplicate], |_, trace| firing_again(trace, 30 * SECOND, 200));
     finds(&[Breach::HeldAlertSent, Breach::FalseFiring], |_, trace| {
-        firing_again(trace, 90 * SECOND, 503)
+        firing_again(trace, 90 * SECOND, 503);
     });
-    finds(&[Breach::FalseResolution], |_, trace| trace.requests[1].at = 40 * SECOND);
+    finds(&[Breach::FalseResolution, Breach::LiveAlertOmitted, Breach::LostFiring], |_, trace| {
+        trace.requests[1].at = 40 * SECOND;
+    });
     finds(&[Breach::RequestCutOff], |_, trace| trace.requests[0].has_response = false);
     finds(&[Breach::Misrouted], |scenario, _| scenario.config.routes[0].team = Some("web"));
     finds(&[Breach::RefusalRetried], |_, trace| {
@@ -66,5 +69,23 @@ fn faults_of_the_incident_are_found() {
     finds(&[Breach::FalseFiring, Breach::LostResolution], |_, trace| {
         let first = trace.requests[0].clone();
         trace.requests.push(Request { at: 70 * SECOND, catch_up: vec![0], ..first });
+    });
+}
+
+#[test]
+fn a_live_alert_in_the_incident_of_a_catch_up_is_found() {
+    let mut scenario = plain(1, 1, &[seconds(20, 30), seconds(50, 200)], false);
+    scenario.faults = vec![receiver(Behaviour::Unavailable, seconds(0, 35))];
+    let mut trace = run(&scenario);
+    trace.requests.retain(|request| request.resolved.is_empty());
+
+    assert!(check(&scenario, &trace).iter().any(|one| one.breach == Breach::HiddenByCatchUp));
+}
+
+#[test]
+fn a_new_alert_that_waits_needlessly_under_a_rate_limit_is_found() {
+    finds(&[Breach::OutOfOrder], |scenario, trace| {
+        scenario.faults = vec![receiver(Behaviour::Throttle, seconds(0, 120))];
+        trace.requests[0].at += 10 * SECOND;
     });
 }

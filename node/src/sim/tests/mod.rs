@@ -4,6 +4,7 @@ mod checker;
 mod failover;
 mod fallback;
 mod on_call;
+mod order;
 mod rules;
 mod scripts;
 mod seeds;
