@@ -50,6 +50,8 @@ pub(super) struct DeliveryFaults {
     slow_connects: Spans,
     /// Times during which a delivery may take longer, each with the additional time.
     delays: Vec<(Range<Ms>, Ms)>,
+    /// The time until the last node has had its turn.
+    pub(super) turns: Ms,
     /// The time for a delivery without faults.
     pub(super) usual: Ms,
     /// The time for which a rendered message may wait for the disk.
@@ -73,12 +75,12 @@ impl DeliveryFaults {
         let mut faults = Self {
             shortest_timeout: configured.unwrap_or(MINUTE),
             usual: SECOND + cluster.skew + rounds * round,
+            turns: Ms::try_from(scenario.nodes().len()).unwrap() * PEER_TIMEOUT,
             recording: 2 * scenario.disk_delay,
             ..Self::default()
         };
 
         let timeout = configured.unwrap_or(scenario.config.longest_interval().max(MINUTE));
-        let turns = Ms::try_from(scenario.nodes().len()).unwrap() * PEER_TIMEOUT;
         let mut partial = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             match *kind {
@@ -97,7 +99,7 @@ impl DeliveryFaults {
 
                     let lost =
                         if behaviour == Behaviour::Hang { timeout } else { 2 * CONNECT_TIMEOUT };
-                    faults.delays.push((span.clone(), turns + lost));
+                    faults.delays.push((span.clone(), faults.turns + lost));
                     partial.push((node, span));
                 }
                 _ => {}

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::alerts::AlertFacts;
-use super::delivery::{PEER_TIMEOUT, RESUME};
+use super::delivery::RESUME;
 use super::faults::Witness;
 use super::spans::{NEVER, Spans};
 use super::{Breach, Finding, Stream};
@@ -137,7 +137,14 @@ impl Stream<'_> {
             None => self.incident(at),
             Some(_) => self.accepted().rfind(|one| one.at < at && one.firing.contains(&alert)),
         };
-        last.is_none_or(|last| !last.firing.contains(&alert) || last.at < outage_start)
+        let is_listed = |last: &Request| {
+            let overlap = last.at - self.cluster.margin..last.at;
+            let may_be_later = |(at, fires)| fires && overlap.contains(&at);
+            last.firing.contains(&alert)
+                || (self.cluster.divergent.contains(last.at)
+                    && self.mentions(alert).any(may_be_later))
+        };
+        last.is_none_or(|last| !is_listed(last) || last.at < outage_start)
     }
 
     /// `group_wait` where Alertmanager would create the group, `group_interval` where the group has
@@ -202,8 +209,11 @@ impl Stream<'_> {
         self.mentions(alert).filter(|(at, _)| span.contains(at)).find_map(|(at, _)| {
             let last_quiet_flush = if repeat > interval { at + repeat } else { at };
             let flush = self.flushed_by(last_quiet_flush, interval, witness);
-            // After a partition, the owner may flush at other moments than the last sender.
-            let turn = if self.cluster.divergent.contains(at) { PEER_TIMEOUT } else { 0 };
+            // The owner may flush at other moments than the last sender.
+            let is_takeover = |one: &Request| one.at == at && self.may_be_takeover(one);
+            let is_off_beat = self.cluster.divergent.contains(at)
+                || (self.cluster.skew > 0 && self.accepted().any(is_takeover));
+            let turn = if is_off_beat { self.delivery.turns } else { 0 };
             let deadline = self.live_deadline(flush + turn, witness);
             let is_repeated = self.mentions(alert).any(|(next, _)| at < next && next <= deadline);
             (deadline < span.end && !is_repeated).then_some((Breach::MissedRepeat, deadline, alert))
@@ -253,7 +263,12 @@ impl Stream<'_> {
 
         let from = span.start.max(told.at);
         let flush = self.flushed_by(from, self.resolution_wait(facts, span), witness);
-        let deadline = self.debt_deadline(flush, witness);
+        // Only the side that has notified the alert keeps its former group.
+        let is_unshared =
+            self.cluster.divergent.contains(told.at) && facts.unrouted.touches(told.at, flush);
+        let turn = if is_unshared { self.delivery.turns } else { 0 };
+
+        let deadline = self.debt_deadline(flush + turn, witness);
         if deadline >= span.end
             || self.removed.touches(told.at, deadline)
             || self.is_resolved_in_other_group(alert, told.at)

@@ -76,6 +76,7 @@ impl Stream<'_> {
         if (self.escalates && !is_first_outage)
             || self.id.key.is_fallback
             || last.is_some_and(|last| !self.is_confirmed(last))
+            || last.is_some_and(|last| last.at >= began && !last.firing.is_empty())
             || follows_close
             || self.cluster.wrong_clocks.touches(began, request.at)
             || !request.resolved.is_empty()
@@ -129,8 +130,13 @@ impl Stream<'_> {
     ) -> bool {
         let facts = &self.alerts[&alert];
         let reported = facts.unreported.not();
-        let may_be_active = reported.without(&facts.muted).and(&facts.routed);
         let oldest = self.delivery.rendered_from(request.at) - self.max_delay;
+        let mut may_be_active = reported.without(&facts.muted).and(&facts.routed);
+        if self.cluster.cold.touches(oldest, request.at) {
+            // The flushes of a downtime follow the routes that the nodes start with.
+            may_be_active = may_be_active.or(&reported.without(&facts.routed));
+        }
+
         let has_just_ended =
             |one: &Report| (oldest - self.cluster.skew..request.at).contains(&one.ends_at);
         if !reported.touches(oldest, request.at)
@@ -153,7 +159,7 @@ impl Stream<'_> {
             || earlier[told..].iter().any(|other| {
                 !other.firing.contains(&alert) && self.cluster.divergent.contains(other.at)
             });
-        let is_disputed = self.is_end_disputed(alert, earlier[told], request);
+        let is_disputed = self.is_end_disputed(alert, request);
         (is_stale || is_disputed) && may_be_active.touches(since, request.at)
     }
 
@@ -283,19 +289,28 @@ impl Stream<'_> {
         let since = self.delivery.rendered_from(previous.at) - self.cluster.margin;
 
         !previous.firing.contains(&alert)
-            || self.is_end_disputed(alert, previous, request)
+            || self.is_end_disputed(alert, request)
             || facts.may_fire_anew.or(&facts.unmuted.not()).touches(since, request.at)
     }
 
-    /// Whether nodes with different clocks may disagree that the alert has ended between two
-    /// messages.
-    fn is_end_disputed(&self, alert: usize, previous: &Request, request: &Request) -> bool {
-        request.catch_up.contains(&alert) && request.at < previous.at + self.cluster.skew
+    /// Whether nodes with different clocks may disagree that the alert had ended at a recent flush.
+    fn is_end_disputed(&self, alert: usize, request: &Request) -> bool {
+        let since = request.at - self.any_wait() - self.delivery.turns;
+        let is_at_end = |other: &Request| {
+            let reach = 2 * self.cluster.skew + self.cluster.margin;
+            let mut ends = self.alerts[&alert].unreported.iter();
+            other.key == self.id.key
+                && (since..request.at).contains(&other.at)
+                && ends.any(|span| (span.start - other.at).abs() <= reach)
+        };
+        self.cluster.skew > 0
+            && request.catch_up.contains(&alert)
+            && self.trace.requests.iter().any(is_at_end)
     }
 
     /// If a flush coincides with a change, the owner may find nothing due while a peer does. The
     /// peer then sends when its turn comes.
-    fn may_be_takeover(&self, request: &Request) -> bool {
+    pub(super) fn may_be_takeover(&self, request: &Request) -> bool {
         let is_changing = |at: Ms| {
             let (from, to) = (at - SECOND - self.cluster.margin, at + self.cluster.margin);
             let is_settled = |facts: &AlertFacts| {
@@ -314,16 +329,17 @@ impl Stream<'_> {
 
     /// A new node sends resolutions between two flushes, as Alertmanager does at its start.
     fn may_follow_join(&self, request: &Request) -> bool {
-        let turns = PEER_TIMEOUT * Ms::try_from(self.scenario.nodes().len()).unwrap();
         let joined_at = self.scenario.joins_at(request.node);
-        !request.resolved.is_empty() && joined_at.is_some_and(|at| request.at < at + turns)
+        !request.resolved.is_empty()
+            && joined_at.is_some_and(|at| request.at < at + self.delivery.turns)
     }
 
     /// Where every flush repeats, a delayed message may be followed at once by the next flush.
     fn earliest_repeat(&self, previous: &Request) -> Ms {
         let since = previous.at - SECOND;
         let is_off_beat = self.id.key.is_fallback
-            || self.cluster.incomplete.or(&self.cluster.any_reload).touches(since, previous.at)
+            || self.cluster.incomplete.touches(since - self.delivery.turns, previous.at)
+            || self.cluster.any_reload.touches(since, previous.at)
             || self.may_be_takeover(previous)
             || self.may_follow_join(previous)
             || self.delivery.may_delay(previous.at, &self.cluster.witnesses[0]);
