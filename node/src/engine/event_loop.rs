@@ -180,12 +180,11 @@ impl Engine {
         self.shared.learn_when_up();
         self.shared.tables.ledgers.take_changed();
         self.shared.import_log();
-        if let Some(since) = self.shared.down_since() {
+        if let Some(since) = self.shared.unflushed_since() {
             self.shared.owe_missed(since);
-            self.rebuild(Occasion::Load);
-        } else {
-            self.rebuild(Occasion::Join);
         }
+        let was_down = self.shared.down_since().is_some();
+        self.rebuild(if was_down { Occasion::Load } else { Occasion::Join });
 
         self.shared.dispatch.set_started();
         let groups = self.shared.dispatch.read(|groups| groups.len());

@@ -73,7 +73,7 @@ impl Shared {
         let first =
             outage.and_then(|outage| Timestamp::from_millisecond(outage.first_start_ms).ok());
         let start = first.map_or(self.uptime.started_at, |first| first.min(self.uptime.started_at));
-        if let Some(last) = self.tables.alerts.last_update(start).max(self.tables.log.last(start)) {
+        if let Some(last) = self.last_record(start) {
             self.uptime.up_until_ms.store(last.as_millisecond(), Ordering::Relaxed);
         }
     }
@@ -153,8 +153,22 @@ impl Shared {
 
     /// The last time at which a node is known to have run, if this start has found none running.
     pub(in crate::engine) fn down_since(&self) -> Option<Timestamp> {
-        let is_cold = self.evidence().outage.is_some() || self.cluster.view().live <= 1;
         let up_until = Timestamp::from_millisecond(self.uptime.up_until_ms.load(Ordering::Relaxed));
-        up_until.ok().filter(|_| is_cold)
+        up_until.ok().filter(|_| self.is_cold())
+    }
+
+    /// Since when flushes may have been missed. A new cluster has no record from before its first
+    /// start, but may have been down since.
+    pub(in crate::engine) fn unflushed_since(&self) -> Option<Timestamp> {
+        let in_new_cluster = || self.last_record(self.uptime.started_at).filter(|_| self.is_cold());
+        self.down_since().or_else(in_new_cluster)
+    }
+
+    fn is_cold(&self) -> bool {
+        self.evidence().outage.is_some() || self.cluster.view().live <= 1
+    }
+
+    fn last_record(&self, before: Timestamp) -> Option<Timestamp> {
+        self.tables.alerts.last_update(before).max(self.tables.log.last(before))
     }
 }

@@ -194,3 +194,15 @@ fn the_end_of_a_mute_never_postpones_a_regular_flush() {
 
     assert_eq!(delivered(scenario)[0].at / SECOND, 80);
 }
+
+#[test]
+fn an_alert_that_was_due_in_a_downtime_soon_after_the_first_start_is_sent_at_the_next_start() {
+    for nodes in [1, 3] {
+        let mut scenario = plain(nodes, 1, &[], false);
+        scenario.posts = vec![post(20, 0..1, seconds(20, 30))];
+        scenario.faults = scenario.nodes().map(|node| down(node, seconds(21, 40), 0)).collect();
+
+        let first = delivered(scenario).first().map(|request| request.at);
+        assert!(first.is_some_and(|at| seconds(40, 56).contains(&at)), "{nodes}: {first:?}");
+    }
+}
