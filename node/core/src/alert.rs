@@ -223,6 +223,10 @@ impl Times {
         if !stored.is_past_end(now) || times.is_past_end(now) {
             times.received_at = stored.received_at;
         }
+        if stored.is_past_end(stored.received_at) && times.is_past_end(now) {
+            // Two resolutions with different ends do not make the alert fire in between.
+            times.received_at = times.received_at.max(times.ends_at);
+        }
         times
     }
 
@@ -443,6 +447,13 @@ mod tests {
         let resolved = post(input(Some(1200), Some(1250), ""), Some(&again), 1250);
         assert_eq!((resolved.ends_at, resolved.received_at), (at(1250), at(1200)));
         assert!(resolved.explicit_end);
+    }
+
+    #[test]
+    fn an_alert_that_was_only_posted_as_resolved_was_never_received_as_firing() {
+        let first = post(input(Some(1000), Some(1100), ""), None, 1100);
+        let second = post(input(Some(1002), Some(1102), ""), Some(&first), 1102);
+        assert_eq!((second.received_at, second.ends_at), (at(1102), at(1102)));
     }
 
     #[test]

@@ -153,19 +153,15 @@ impl Shared {
 
     /// The last time at which a node is known to have run, if this start has found none running.
     pub(in crate::engine) fn down_since(&self) -> Option<Timestamp> {
+        let is_cold = self.evidence().outage.is_some() || self.cluster.view().live <= 1;
         let up_until = Timestamp::from_millisecond(self.uptime.up_until_ms.load(Ordering::Relaxed));
-        up_until.ok().filter(|_| self.is_cold())
+        up_until.ok().filter(|_| is_cold)
     }
 
     /// Since when flushes may have been missed. A new cluster has no record from before its first
     /// start, but may have been down since.
     pub(in crate::engine) fn unflushed_since(&self) -> Option<Timestamp> {
-        let in_new_cluster = || self.last_record(self.uptime.started_at).filter(|_| self.is_cold());
-        self.down_since().or_else(in_new_cluster)
-    }
-
-    fn is_cold(&self) -> bool {
-        self.evidence().outage.is_some() || self.cluster.view().live <= 1
+        self.down_since().or_else(|| self.last_record(self.evidence().outage?.over_at))
     }
 
     fn last_record(&self, before: Timestamp) -> Option<Timestamp> {
