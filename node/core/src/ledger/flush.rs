@@ -110,6 +110,10 @@ impl Ledger {
 
         let confirmed_at = self.confirmed_at();
         for member in group.members {
+            if member.is_active() && self.has_ended_at_tick(member.hash, group.tick) {
+                continue;
+            }
+
             // The other side of a partition has sent a later message without the alert.
             self.update(member.hash, moment, |row| {
                 if row.is_known() && row.opened < confirmed_at {
@@ -136,6 +140,13 @@ impl Ledger {
         self.note_withheld(group, policy);
         self.end_idle_streak(group, policy, moment);
         self.prune(group, policy, moment);
+    }
+
+    /// Whether a peer has run the same flush and ended the alert's episode. Its ledger can overtake
+    /// the resolution, which a third node may have accepted.
+    fn has_ended_at_tick(&self, hash: u64, tick: Timestamp) -> bool {
+        self.flushed_at == Some(tick)
+            && self.rows.get(&hash).is_some_and(|row| row.episode >= moment_at(tick))
     }
 
     /// Gives up what may no longer be sent. The caller must report the result.

@@ -21,6 +21,10 @@ impl Ledger {
     /// How long the message still has to wait.
     #[must_use]
     pub fn pause(&self, content: &Content, pace: Pace, now: Timestamp) -> Duration {
+        if pace == Pace::NONE {
+            return Duration::ZERO;
+        }
+
         let length = self.pause_after_attempt(pace).max(self.pause_at_close(content, pace));
         // An attempt whose sender has died has no end.
         let from = self.ended_at.max(self.attempt.as_ref().map(|attempt| attempt.at));

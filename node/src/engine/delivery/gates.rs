@@ -83,11 +83,6 @@ impl<T: Copy> Gates<T> {
         self.schedule(key, until);
     }
 
-    /// A released delivery has made no request, and the next one takes its turn at that time.
-    pub(super) fn pass_on(&mut self, key: GateKey, at: Instant) {
-        self.schedule(key, at);
-    }
-
     /// The request of a released delivery was not refused for a rate limit. Returns all deliveries,
     /// in order, if its success has ended an outage.
     pub(super) fn count_request(&mut self, ticket: Ticket, is_accepted: bool) -> Vec<T> {
@@ -134,7 +129,8 @@ impl<T: Copy> Gates<T> {
         }
     }
 
-    fn schedule(&mut self, key: GateKey, at: Instant) {
+    /// The next release is at that time, or when the pause ends.
+    pub(super) fn schedule(&mut self, key: GateKey, at: Instant) {
         if let Some(gate) = self.by_key.get_mut(&key) {
             self.releases.remove(&(gate.release_at, key));
             gate.release_at = at.max(gate.not_before);

@@ -324,7 +324,7 @@ impl Deliveries {
         }
 
         if let Some(ticket) = released_by {
-            self.gates.pass_on(ticket.gate, pass_on_at);
+            self.gates.schedule(ticket.gate, pass_on_at);
         }
     }
 

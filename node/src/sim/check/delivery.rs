@@ -153,6 +153,7 @@ impl DeliveryFaults {
             }
             Behaviour::LimitSize { .. } | Behaviour::RejectResolved { .. } => {
                 self.delays.push((span, SHEDDING));
+                self.failures = self.failures.without(&during.clone().into());
                 self.content_faults = self.content_faults.or(&affected);
                 if let Behaviour::LimitSize { alerts, .. } = behaviour {
                     self.size_limit = Some(alerts);

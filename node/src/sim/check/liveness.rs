@@ -105,10 +105,19 @@ impl Stream<'_> {
         let facts = &self.alerts[&alert];
         let may_be_over = facts.firing_for(witness).not();
         let may_be_muted = facts.unmuted.not();
-        let too_old = may_be_over.iter().map(|span| span.start + self.max_delay..span.end);
+        // A resolution may have ended long before it was posted.
+        let ended_at = |span: &Range<Ms>| {
+            let posted = facts.reports.iter().filter(|one| span.contains(&one.exchange.at));
+            posted.map(|one| one.ends_at).fold(span.start, Ms::min)
+        };
+        let too_old = may_be_over
+            .iter()
+            .map(|span| span.start.max(ended_at(&span) + self.max_delay)..span.end);
         let is_gone = facts.may_be_moved.or(&self.removed);
         let may_be_dropped = may_be_over.and(&may_be_muted).or(&too_old.collect()).or(&is_gone);
 
+        // After a mute, delivery resumes at some flush from `earliest` to `due`.
+        let mut earliest = flush;
         let mut due = flush;
         while due < self.end {
             let mut deadline = self.live_deadline(due, witness);
@@ -119,10 +128,11 @@ impl Stream<'_> {
                 return None;
             }
 
-            match may_be_muted.iter().find(|mute| mute.start <= deadline && due < mute.end) {
-                Some(mute) => due = self.flushed_by(mute.end, self.any_wait(), witness),
+            match may_be_muted.iter().find(|mute| mute.start <= deadline && earliest < mute.end) {
+                Some(mute) => earliest = mute.end,
                 None => return Some(deadline),
             }
+            due = self.flushed_by(earliest, self.any_wait(), witness);
         }
         None
     }

@@ -78,6 +78,7 @@ impl Stream<'_> {
             || last.is_some_and(|last| !self.is_confirmed(last))
             || last.is_some_and(|last| last.at >= began && !last.firing.is_empty())
             || follows_close
+            || self.resumes_timer_of_sibling(began, request)
             || self.cluster.wrong_clocks.touches(began, request.at)
             || !request.resolved.is_empty()
             || !request.catch_up.is_empty()
@@ -90,6 +91,18 @@ impl Stream<'_> {
         let starts_at =
             recent.filter(|one| one.exchange.at <= request.at).map(|one| one.starts_at).min();
         starts_at.is_some_and(|at| request.at + self.cluster.margin < at + self.route.group_wait)
+    }
+
+    /// A start resumes the group's timer if another integration is still owed something.
+    fn resumes_timer_of_sibling(&self, began: Ms, request: &Request) -> bool {
+        let has_failed = |other: &Request| {
+            other.key == request.key
+                && other.endpoint != request.endpoint
+                && other.status >= 400
+                && (began - self.any_wait()..request.at).contains(&other.at)
+        };
+        self.cluster.incomplete.touches(began, request.at)
+            && self.trace.requests.iter().any(has_failed)
     }
 
     fn is_cut_off(&self, request: &Request) -> bool {
@@ -330,8 +343,7 @@ impl Stream<'_> {
     /// A new node sends resolutions between two flushes, as Alertmanager does at its start.
     fn may_follow_join(&self, request: &Request) -> bool {
         let joined_at = self.scenario.joins_at(request.node);
-        !request.resolved.is_empty()
-            && joined_at.is_some_and(|at| request.at < at + self.delivery.turns)
+        joined_at.is_some_and(|at| request.at < at + self.delivery.turns)
     }
 
     /// Where every flush repeats, a delayed message may be followed at once by the next flush.

@@ -132,3 +132,16 @@ fn an_owed_alert_is_sent_as_ordinary_firing_while_it_is_held() {
     assert_eq!(at_look(12), Some((vec![0], vec![])));
     assert_eq!(at_look(13), None, "beyond --notify.max-delay");
 }
+
+#[test]
+fn a_node_that_has_not_got_the_resolution_yet_owes_nothing_for_the_same_flush() {
+    let mut ledger = Ledger::default();
+    deliver(&mut ledger, 0, &[firing(0)]);
+
+    ledger.flush(&group(1, &[resolved(0)]), &pager(), moment(1, 0));
+    ledger.flush(&group(1, &[firing(0)]), &pager(), moment(1, 1));
+    assert!(!ledger.owes(0));
+
+    ledger.flush(&group(2, &[firing(0)]), &pager(), moment(2, 0));
+    assert!(ledger.owes(0));
+}
