@@ -57,8 +57,8 @@ fn check(options: &Options) -> ExitCode {
         Err(error) => return fail(&format!("cannot start threads: {error}\n")),
     };
     let loaded = runtime.block_on(tocsin_node::check(options, Arc::new(SystemClock)));
-    match loaded.and_then(|()| tocsin_node::trust(options)) {
-        Ok(_) => {
+    match loaded {
+        Ok(()) => {
             let unreadable = crate::migrate::files::unreadable(&options.config_file);
             // These names are as written, with their variables.
             for why in

@@ -1,37 +1,72 @@
 //! `tocsin secret`: makes secrets, and the hashes that files keep of passwords and tokens.
 
-use std::io::Write as _;
+use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::process::ExitCode;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tocsin_node::access::TokenHash;
+use tocsin_service::secret::{self, Line, Secret};
 
-use crate::fail;
+use crate::{fail, say};
 
 /// As long as the key that is derived from it.
 const SECRET_BYTES: usize = 32;
+const INPUT_MAX_BYTES: u64 = 1 << 20;
 
 /// Prints the hash of the password on the first line of standard input.
 pub(crate) fn hash() -> ExitCode {
-    hash_line(tocsin_service::web::hash, "a password has 1 to 72 bytes")
+    let hash = read_input().map(|text| {
+        let password = text.unwrap_or_default();
+        tocsin_service::web::hash(password.reveal().lines().next().unwrap_or_default())
+    });
+
+    print_hash(hash, "a password has 1 to 72 bytes")
 }
 
-/// Prints the hash of the token on the first line of standard input.
+/// Prints the hash of the first token on standard input.
 pub(crate) fn hash_token() -> ExitCode {
+    let hash = read_token().map(|token| Some(TokenHash::of(token?.reveal())?.to_string()));
+
     let least = TokenHash::TOKEN_MIN_BYTES;
     let rule = format!("a token has at least {least} bytes; create one with: tocsin secret new");
-    hash_line(|token| Some(TokenHash::of(token.trim())?.to_string()), &rule)
+    print_hash(hash, &rule)
 }
 
-fn hash_line(hash: fn(&str) -> Option<String>, rule: &str) -> ExitCode {
-    let mut line = String::new();
-    if let Err(error) = std::io::stdin().read_line(&mut line) {
-        return fail(&format!("tocsin secret: error: {error}\n"));
+fn read_token() -> io::Result<Option<Secret>> {
+    while let Some(text) = read_input()? {
+        for line in secret::lines(&text) {
+            match line {
+                Line::Secret(token) => return Ok(Some(token)),
+                Line::Comment => say(
+                    "tocsin secret: warning: a comment was skipped; remove it from the token's \
+                     file, because senders use the whole file as their token\n",
+                ),
+            }
+        }
     }
-    match hash(line.trim_end_matches(['\r', '\n'])) {
-        Some(hash) => print(&hash),
-        None => fail(&format!("tocsin secret: error: {rule}\n")),
+    Ok(None)
+}
+
+/// The next line, so that a terminal needs no end of file; all lines if the input is UTF-16.
+fn read_input() -> io::Result<Option<Secret>> {
+    let mut input = io::stdin().lock().take(INPUT_MAX_BYTES);
+    let mut bytes = Vec::new();
+    if input.read_until(b'\n', &mut bytes)? == 0 {
+        return Ok(None);
+    }
+
+    if matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+        input.read_to_end(&mut bytes)?;
+    }
+    secret::decode(bytes).map(Some)
+}
+
+fn print_hash(hash: io::Result<Option<String>>, rule: &str) -> ExitCode {
+    match hash {
+        Ok(Some(hash)) => print(&hash),
+        Ok(None) => fail(&format!("tocsin secret: error: {rule}\n")),
+        Err(error) => fail(&format!("tocsin secret: error: standard input: {error}\n")),
     }
 }
 
@@ -45,7 +80,7 @@ pub(crate) fn new() -> ExitCode {
 }
 
 fn print(line: &str) -> ExitCode {
-    match writeln!(std::io::stdout(), "{line}") {
+    match writeln!(io::stdout(), "{line}") {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(&format!("tocsin secret: error: {error}\n")),
     }

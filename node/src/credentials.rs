@@ -1,24 +1,46 @@
 //! Reads the cluster's secret or certificates, at the start and whenever their files change.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tocsin_cluster::{Cluster, Trust};
-use tocsin_service::{host, yaml};
+use tocsin_cluster::{Cluster, Options, Trust};
+use tocsin_service::host;
+use tocsin_service::secret::{self, Line};
+use tracing::warn;
 
-use crate::{NodeError, Options, config};
+use crate::config;
 
 const READ_EVERY: Duration = Duration::from_secs(1);
 
+#[derive(Clone, PartialEq)]
+struct Reading {
+    trust: Trust,
+    has_comments: bool,
+}
+
+impl Reading {
+    fn warn_of_comments(&self) {
+        if self.has_comments {
+            warn!(
+                "--cluster.secret-file has comment lines, which are skipped; \
+                 remove them, because older releases take them for secrets"
+            );
+        }
+    }
+}
+
 /// Reads the secret or the certificates by which the nodes of the cluster trust each other.
 /// # Errors
-/// [`NodeError::Trust`] when a file cannot be used.
-pub fn trust(options: &Options) -> Result<Trust, NodeError> {
-    read(&options.cluster).map_err(NodeError::Trust)
+/// Why a file cannot be used.
+pub(crate) fn trust(flags: &Options) -> Result<Trust, String> {
+    let reading = read(flags)?;
+    reading.warn_of_comments();
+    Ok(reading.trust)
 }
 
 /// Passes the content of the files to the cluster until the task is aborted.
-pub(crate) async fn watch(flags: tocsin_cluster::Options, cluster: Arc<Cluster>) {
+pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
     // A pipe can be read only once.
     let file = flags.secret_file.as_ref().or(flags.tls_config.as_ref());
     if flags.listen.is_empty() || !file.is_some_and(|file| file.is_file()) {
@@ -33,9 +55,14 @@ pub(crate) async fn watch(flags: tocsin_cluster::Options, cluster: Arc<Cluster>)
         let cluster = Arc::clone(&cluster);
         let step = host::spawn_blocking(move || {
             let current = read(&flags);
-            // Two equal readings rule out a half-written file, or a certificate without its key.
-            if previous.as_ref() == Some(&current) {
-                cluster.update_trust(current.clone());
+            match (&previous, &current) {
+                // Two equal readings rule out a half-written file, or a certificate without its
+                // key.
+                (Some(previous), _) if *previous == current => {
+                    cluster.update_trust(current.clone().map(|reading| reading.trust));
+                }
+                (Some(_), Ok(changed)) => changed.warn_of_comments(),
+                _ => {}
             }
             current
         });
@@ -43,22 +70,45 @@ pub(crate) async fn watch(flags: tocsin_cluster::Options, cluster: Arc<Cluster>)
     }
 }
 
-fn read(flags: &tocsin_cluster::Options) -> Result<Trust, String> {
-    match (&flags.secret_file, &flags.tls_config) {
-        (Some(_), Some(_)) => Err("--cluster.secret-file and --cluster.tls-config exclude each other: nodes trust either a secret or certificates".to_owned()),
-        (Some(path), None) => {
-            let text = yaml::read_file(path)
-                .map_err(|error| format!("--cluster.secret-file: open {}: {error}", path.display()))?;
-            let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-            Ok(Trust::Secrets(lines.map(str::to_owned).collect()))
+fn read(flags: &Options) -> Result<Reading, String> {
+    let trust = match (&flags.secret_file, &flags.tls_config) {
+        (Some(_), Some(_)) => {
+            return Err("--cluster.secret-file and --cluster.tls-config exclude each other: \
+                        nodes trust either a secret or certificates"
+                .to_owned());
         }
+        (Some(path), None) => return read_secrets(path),
         (None, Some(path)) => {
             // The full report quotes lines of the file, which may hold a key.
             let certificates = config::cluster_tls(path).map_err(|mistakes| {
                 Vec::from_iter(mistakes.iter().map(|mistake| mistake.headline())).join("; ")
             })?;
-            Ok(Trust::Certificates(Box::new(certificates)))
+            Trust::Certificates(Box::new(certificates))
         }
-        (None, None) => Ok(Trust::Anyone),
+        (None, None) => Trust::Anyone,
+    };
+
+    Ok(Reading { trust, has_comments: false })
+}
+
+fn read_secrets(path: &Path) -> Result<Reading, String> {
+    let shown = secret::shown_path(path);
+    let text = secret::read_file(path)
+        .map_err(|error| format!("--cluster.secret-file: open {shown}: {error}"))?;
+
+    let mut secrets = Vec::new();
+    let mut has_comments = false;
+    for line in secret::lines(&text) {
+        match line {
+            Line::Secret(secret) => secrets.push(secret.reveal().to_owned()),
+            Line::Comment => has_comments = true,
+        }
     }
+
+    if secrets.is_empty() && has_comments {
+        return Err(format!(
+            "--cluster.secret-file: {shown} has only comments; a secret must not begin with #"
+        ));
+    }
+    Ok(Reading { trust: Trust::Secrets(secrets), has_comments })
 }

@@ -14,6 +14,7 @@
 //! | `engine` | alerts, groups, silences; when to notify |
 //! | `access` | identities, the access file, the audit trail |
 //! | `events`, `exporter` | the event recorder; spans on their way to a collector |
+//! | `credentials` | the files of the cluster's secret and certificates |
 //! | `config` | `alertmanager.yml` as a whole |
 //! | `notify` | receivers, one file each |
 //! | `client` | the HTTP client |
@@ -64,7 +65,6 @@ use tracing::info;
 
 use client::{BadNetwork, Deny};
 use clock::ClusterClock;
-pub use credentials::trust;
 use engine::{Engine, Handle, ReloadError, Tables};
 use notify::Parts;
 pub use options::Options;
@@ -147,10 +147,12 @@ pub async fn run(
             ..Parts::new(templates, clock, external_url, deny)
         }
     };
-    let access = access::AccessFile::of(&options).map_err(NodeError::Access)?;
+    let gate = web::gate(&options).map_err(NodeError::Web)?;
+    let access = access::AccessFile::of(&options, gate.clone()).map_err(NodeError::Access)?;
     let files = engine::watched_files(&options).await;
     let active =
         engine::load(&options, parts, deliveries.child_token()).await.map_err(NodeError::Config)?;
+    active.log_warnings();
     let tables = Tables::new(&clock);
     let joined = CancellationToken::new();
     let cluster_options = cluster_options(&options)?;
@@ -173,10 +175,17 @@ pub async fn run(
         let system = Arc::clone(&system);
         move || system.ready()
     };
-    let web =
-        tokio::spawn(web::serve(handle.clone(), access, listeners, serving.clone(), on_ready));
+    let web = tokio::spawn(web::serve(
+        handle.clone(),
+        gate,
+        access,
+        listeners,
+        serving.clone(),
+        on_ready,
+    ));
     let reloads = tokio::spawn(reload_on_signal(hangups, handle.clone()));
     let answering = tokio::spawn(handle.clone().answer_reloads());
+    let checking = tokio::spawn(handle.clone().check_files());
     let web = async {
         match web.await {
             Ok(end) => end.map_err(NodeError::Web),
@@ -186,6 +195,7 @@ pub async fn run(
     let end = engine_until(engine, &cluster, stop, web, &system).await;
     reloads.abort();
     answering.abort();
+    checking.abort();
     watching.inspect(|task| task.abort());
     following.abort();
     showing.abort();
@@ -206,13 +216,15 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
     let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
     let parts = |templates| Parts::new(templates, clock, external_url, deny);
     let active = engine::load(options, parts, CancellationToken::new()).await;
-    let mistakes = active.map_err(NodeError::Config)?.flag_mistakes;
-    if !mistakes.is_empty() {
-        return Err(NodeError::Flags(mistakes));
+    let active = active.map_err(NodeError::Config)?;
+    active.log_warnings();
+    if !active.flag_mistakes.is_empty() {
+        return Err(NodeError::Flags(active.flag_mistakes));
     }
 
-    access::AccessFile::of(options).map_err(NodeError::Access)?;
-    web::gate(options).map(drop).map_err(NodeError::Web)
+    let gate = web::gate(options).map_err(NodeError::Web)?;
+    access::AccessFile::of(options, gate).map_err(NodeError::Access)?;
+    credentials::trust(&options.cluster).map(drop).map_err(NodeError::Trust)
 }
 
 /// Bound of sending the last spans when the node stops.
@@ -335,7 +347,7 @@ fn cluster_options(options: &Options) -> Result<tocsin_cluster::Options, NodeErr
     Ok(tocsin_cluster::Options {
         storage: Some(options.storage_path.clone()),
         sync: if options.storage_sync { SyncMode::Group } else { SyncMode::Off },
-        trust: trust(options)?,
+        trust: credentials::trust(&options.cluster).map_err(NodeError::Trust)?,
         version: VERSION.to_owned(),
         ..options.cluster.clone()
     })

@@ -224,14 +224,34 @@ groups:
           summary: No node receives alerts.
           description: 'For half an hour no alert has arrived. Check whether Prometheus can reach the balancer.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinnoalertsarrive
+      - alert: TocsinPostsRefused
+        expr: >-
+          max(tocsin_findings{job=~"tocsin|tocsin-lb", code="posts_refused"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A sender's alerts keep being refused.
+          description: 'These alerts notify nobody. Run tocsin doctor for the sender and the cause.'
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinpostsrefused
+      - alert: TocsinReceiverFileUnusable
+        expr: >-
+          max(tocsin_findings{job="tocsin", code="receiver_file_unusable"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A receiver cannot read its secret.
+          description: 'Its next notification may fail. Run tocsin doctor for the node and the file.'
+          runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinreceiverfileunusable
       - alert: TocsinFindings
         expr: >-
-          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|flags|silence_files)_differ|flag_ineffective|credentials_invalid|advertise_address|member_not_listed"}) > 0
+          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|secret_files|flags|silence_files)_differ|flag_ineffective|(config|credentials)_invalid|disk_nearly_full|advertise_address|member_not_listed"}) > 0
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: The cluster is set up inconsistently.
+          summary: The cluster is set up inconsistently, or will stop working.
           description: 'Run tocsin doctor for the cause and remedy of {{ $labels.code }}.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinfindings
       - alert: TocsinCertificateExpires

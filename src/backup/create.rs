@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal as _, Seek as _, Write as _};
 use std::path::Path;
 
 use tempfile::NamedTempFile;
+use tocsin_service::secret::{is_misplaced, shown_path};
 
 use super::archive::{self, Files, Manifest};
 use super::site::Site;
@@ -70,6 +71,9 @@ fn write(site: &Site, out: &File) -> Result<String> {
             "{} holds no node's data; run this on a node, or give --storage.path and --config.file",
             storage.display()
         ),
+        io::ErrorKind::InvalidData => {
+            format!("{}; no archive was written, so back up another node", at(&storage)(error))
+        }
         _ => at(&storage)(error),
     })?;
     let (files, omitted) = collect_files(site)?;
@@ -111,8 +115,8 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
     let mut files = Files::new();
     let mut room = archive::FILES_MAX_BYTES;
     for path in paths {
-        if !path.try_exists().map_err(at(&path))? || !path.is_file() {
-            omitted.push(format!("{}: no such regular file", path.display()));
+        if is_misplaced(&path) || !path.try_exists().map_err(at(&path))? || !path.is_file() {
+            omitted.push(format!("{}: no such regular file", shown_path(&path)));
         } else if path.canonicalize().is_ok_and(|real| credentials.contains(&real)) {
             omitted.push(format!("{}: also a credential of the cluster", path.display()));
         } else {

@@ -13,7 +13,7 @@ async function state(server) {
 }
 
 const said = (page) => page.locator('p[role=status]').first().textContent();
-const verdict = (page) => page.locator('p.verdict').first();
+const servers = (page) => page.locator('p.servers');
 const fields = (page) => page.locator('input:not([type=hidden]), select, textarea');
 
 /** Asks for an action on a server with the form that has them all. */
@@ -68,7 +68,8 @@ await test(async (t) => {
   assert.equal(await tile('Servers up'), '2 of 2');
   assert.match(await tile('Response time'), /ms · .*ms/);
   assert.equal(await tile('Errors'), '0');
-  assert.equal(await page.locator('main > *').first().textContent(), '2 of 2 nodes up, 0 errors in the last 5 minutes. Healthy: no problems found.');
+  assert.equal(await page.locator('main > *').first().textContent(), 'Healthy: no problems found.');
+  assert.equal(await servers(page).textContent(), '2 of 2 nodes up, 0 errors in the last 5 minutes');
   for (const minutes of [5, 15, 60]) {
     await page.getByRole('link', { name: `${minutes} min`, exact: true }).click();
     await eventually('nine charts', async () => (await page.locator(`svg[aria-label*="last ${minutes} minutes"]`).count()) === 9);
@@ -114,12 +115,12 @@ await test(async (t) => {
   assert.ok(await page.getByRole('button', { name: 'Ready: n1' }).isDisabled());
   assert.equal(await press(page, 'Drain: n1'), 'n1 is draining.');
   assert.equal(await state('n1'), 'DRAIN');
-  assert.match(await verdict(page).textContent(), /^1 of 2 nodes up: n1 has been draining for \d+ (s|min);/);
+  assert.match(await servers(page).textContent(), /^1 of 2 nodes up: n1 has been draining for \d+ (s|min);/);
   assert.equal(await page.locator('.warn, .down').count(), 0);
   assert.match(await press(page, 'Maintenance: n2'), /refused: n2 is the last usable server/);
   assert.equal(await state('n2'), 'UP');
   assert.equal(await press(page, 'Take n2 out anyway'), 'n2 is in maintenance.');
-  assert.match(await verdict(page).textContent(), /^No node accepts requests/);
+  assert.match(await servers(page).textContent(), /^No node accepts requests/);
 
   // A browser that meets no server is led to the page.
   for (const [theme, width] of [['light', 1400], ['dark', 320]]) {
@@ -127,7 +128,7 @@ await test(async (t) => {
     assert.equal((await visitor.goto(front)).status(), 503);
     assert.deepEqual(await flaws(visitor), []);
     await visitor.getByRole('link', { name: 'stats page' }).click();
-    assert.match(await verdict(visitor).textContent(), /^No node accepts requests/);
+    assert.match(await servers(visitor).textContent(), /^No node accepts requests/);
     await t.close(visitor, /503/);
   }
   assert.equal(await (await fetch(front)).text(), 'no server is available\n');

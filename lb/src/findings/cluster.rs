@@ -30,7 +30,9 @@ fn compare<T: PartialEq>(
     value: impl Fn(&NodeStatus) -> T,
 ) -> Option<Vec<(T, String)>> {
     let servers = backend.servers.iter();
-    differing(servers.filter_map(|server| Some((&*server.name, value(server.status.as_ref()?)))))
+    differing(
+        servers.filter_map(|server| Some((&*server.node_name, value(server.status.as_ref()?)))),
+    )
 }
 
 fn versions(backend: &ObservedBackend) -> Option<Finding> {
@@ -67,7 +69,7 @@ fn clock(server: &ObservedServer) -> Option<Finding> {
         Finding::new(
             Code::ClockSkew,
             &server.name,
-            &format!("The clock of {} differs from the balancer's.", server.name),
+            &format!("The clock of {} differs from the balancer's.", server.node_name),
             &format!("It is {} s {side}.", ahead_s.abs()),
             "Check the time service (NTP) of both hosts.",
         )
@@ -117,7 +119,8 @@ fn unseen_peers(backend: &ObservedBackend) -> Option<String> {
 /// Servers are checked at different times, so a count that has just changed is not compared.
 fn member_counts(backend: &ObservedBackend) -> Option<String> {
     let steady = backend.servers.iter().filter(|server| server.has_steady_members);
-    let counts = steady.filter_map(|server| Some((&*server.name, server.status.as_ref()?.members)));
+    let counts =
+        steady.filter_map(|server| Some((&*server.node_name, server.status.as_ref()?.members)));
 
     let groups = differing(counts)?;
     let parts = Vec::from_iter(groups.iter().map(|(count, names)| format!("{count} for {names}")));

@@ -7,17 +7,25 @@ mod servers;
 
 use std::collections::BTreeMap;
 
-use tocsin_service::health::{self, Code, Finding, Flow, Member, Report, merge, relay};
+use tocsin_service::health::{self, Code, Finding, Flow, Member, Report, merge, refusals, relay};
 
 pub(crate) use observation::{Observation, ObservedBackend, ObservedServer};
 
 const OBSERVER: &str = "the balancer";
 
 impl Observation {
-    /// The balancer's own findings that concern the nodes of a backend.
+    /// The balancer's own findings that concern the nodes of a backend, under the nodes' names.
     pub(crate) fn findings_for(&self, backend: &str) -> Vec<Finding> {
         let backends = self.backends.iter().filter(|one| one.name == backend);
-        merge(backends.flat_map(|one| self.of_backend(one)).chain(self.of_process()).collect())
+        let of_servers = backends.flat_map(|one| {
+            let rename = |finding: Finding| Finding {
+                subject: one.node_name(&finding.subject).to_owned(),
+                ..finding
+            };
+            self.of_backend(one).into_iter().map(rename)
+        });
+
+        merge(of_servers.chain(self.of_process()).collect())
     }
 
     pub(crate) fn report(&self) -> Report {
@@ -41,7 +49,7 @@ impl Observation {
     }
 
     fn of_process(&self) -> Vec<Finding> {
-        let mut findings = Vec::new();
+        let mut findings = refusals::findings("The balancer", &self.refusals, self.now);
 
         if !self.is_reloaded {
             findings.push(Finding::new(

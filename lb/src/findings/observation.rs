@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
 use tocsin_service::health::Member;
+use tocsin_service::health::refusals::RefusalStreak;
 
 use crate::backend::node::{NodeReport, NodeStatus};
 use crate::backend::{Backend, Server, ServerSnapshot};
@@ -20,6 +21,7 @@ pub(crate) struct Observation {
     pub(super) is_stats_open: bool,
     /// The certificates in use.
     pub(super) certificates: Vec<Expiry>,
+    pub(super) refusals: Vec<RefusalStreak>,
 }
 
 pub(crate) struct ObservedBackend {
@@ -32,6 +34,8 @@ pub(crate) struct ObservedBackend {
 
 pub(crate) struct ObservedServer {
     pub name: String,
+    /// What the node behind the server calls itself; the server's name if that is not known.
+    pub node_name: String,
     pub(super) state: ServerSnapshot,
     pub(super) is_resolved: bool,
     pub(super) check_path: String,
@@ -68,7 +72,16 @@ impl Observation {
             is_reloaded: lb.process.reloaded.load(Relaxed),
             is_stats_open: topology.config.stats.iter().any(|stats| stats.admin == AdminMode::Any),
             certificates: topology.certificate_expiries(),
+            refusals: lb.alerts.refusals.recent(lb.now()),
         }
+    }
+}
+
+impl ObservedBackend {
+    /// See [`ObservedServer::node_name`].
+    pub(crate) fn node_name<'a>(&'a self, server: &'a str) -> &'a str {
+        let known = self.servers.iter().find(|one| one.name == server);
+        known.map_or(server, |known| &known.node_name)
     }
 }
 
@@ -92,9 +105,11 @@ impl ObservedServer {
         let state = server.snapshot(now_ms);
         // What a node said before it stopped answering is no longer true.
         let is_silent = state.last_check() == Some(false) && state.result.http.is_none();
+        let member = server.last_member().filter(|_| !is_hidden);
 
         Self {
             name: server.name().to_owned(),
+            node_name: member.map_or_else(|| server.name().to_owned(), |node| node.display_name),
             is_resolved: server.target().address.is_some(),
             // A query may hold a key.
             check_path: server.check.path.split('?').next().unwrap_or_default().to_owned(),

@@ -26,7 +26,7 @@ pub(super) fn findings(backend: &ObservedBackend) -> Vec<Finding> {
         if !server.is_resolved || !server.state.up || server.state.last_check() == Some(false) {
             findings.push(failed_check(server));
         } else if let Some(reason) = why_unknown(&server.report).filter(|_| !backend.is_hidden) {
-            unknown.entry(reason).or_default().push(&server.name);
+            unknown.entry(reason).or_default().push(&server.node_name);
         }
     }
 
@@ -66,7 +66,7 @@ fn hidden(backend: &str) -> Finding {
 }
 
 fn failed_check(server: &ObservedServer) -> Finding {
-    let ObservedServer { name, check_path, state, .. } = server;
+    let ObservedServer { name, node_name, check_path, state, .. } = server;
     let (code, problem) = match state.result.http.filter(|_| !state.result.status.passed()) {
         Some(401) => (Code::CheckUnauthorized, "refuses health checks for lack of a password"),
         Some(300..=399 | 404 | 405) => (Code::CheckPath, "does not serve the health check's path"),
@@ -74,7 +74,10 @@ fn failed_check(server: &ObservedServer) -> Finding {
         _ => (Code::ServerDown, "is down"),
     };
 
-    let summary = format!("Server {name} {problem}.");
+    let summary = match node_name == name {
+        true => format!("Server {name} {problem}."),
+        false => format!("Node {node_name} (server {name}) {problem}."),
+    };
     let cause = format!("The last check of {check_path} returned {}.", last_check(server));
     Finding::new(code, name, &summary, &cause, remedy(server, code))
 }

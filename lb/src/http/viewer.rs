@@ -1,12 +1,10 @@
 //! A backend's `viewer_credentials_file`: one line with `user:password` or a bearer token.
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use tocsin_service::secret::Secret;
-use tocsin_service::yaml;
+use tocsin_service::secret::{Secret, read_file};
 
 const FILE_MAX_BYTES: usize = 4096;
 
@@ -19,19 +17,17 @@ pub(crate) fn authorization(path: &Path) -> io::Result<Secret> {
         return Err(io::Error::other("viewer_credentials_file must be a regular file"));
     }
 
-    let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_MAX_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > FILE_MAX_BYTES {
+    let line = read_file(path)?;
+    if line.reveal().len() > FILE_MAX_BYTES {
         return Err(io::Error::other("viewer_credentials_file is larger than 4 KiB"));
     }
 
-    parse(&yaml::decode(bytes)?).ok_or_else(|| {
+    parse(line.reveal()).ok_or_else(|| {
         io::Error::other("viewer_credentials_file must hold one line: USER:PASSWORD, or a token")
     })
 }
 
-fn parse(text: &str) -> Option<Secret> {
-    let line = text.trim_start_matches('\u{feff}').trim();
+fn parse(line: &str) -> Option<Secret> {
     if line.is_empty() || line.contains(char::is_control) {
         return None;
     }
@@ -48,8 +44,8 @@ mod tests {
 
     #[test]
     fn one_line_is_a_password_or_a_token() {
-        assert_eq!(parse("\u{feff}a:b\r\n"), Some("Basic YTpi".into()));
-        assert_eq!(parse("token\n"), Some("Bearer token".into()));
+        assert_eq!(parse("a:b"), Some("Basic YTpi".into()));
+        assert_eq!(parse("token"), Some("Bearer token".into()));
 
         for text in ["", "\n", "a:b\nc:d", "token\r\nHost: x", "two words"] {
             assert_eq!(parse(text), None, "{text:?}");

@@ -1,5 +1,7 @@
 //! What a start and a reload have in common: the configuration is read and tried as a whole before anything changes.
 
+use tocsin_service::secret::shown_path;
+
 use crate::config::{self, Config, Flags};
 use crate::error::LbError;
 use crate::http::tls;
@@ -29,7 +31,7 @@ fn check_files(config: &Config) -> Result<(), LbError> {
     }
     for path in config.backends.iter().flat_map(|backend| &backend.viewer_credentials_file) {
         viewer::authorization(path)
-            .map_err(|source| LbError::File { path: path.clone(), source })?;
+            .map_err(|source| LbError::File { path: shown_path(path).into(), source })?;
     }
     privileges::check(&config.global)
 }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::request::Request;
 use crate::backend::Server;
 use crate::backend::stats::Times;
+use crate::http::head::is_alert_post;
 use crate::log::access::AccessLine;
 use crate::state::clock::us;
 
@@ -105,6 +106,10 @@ impl Request<'_> {
             true => &self.raw[..],
             false => client.head.first_line(&self.raw),
         };
+        if record.own && record.status >= 400 {
+            self.record_refusal(line);
+        }
+
         let h2_line = client.origin.h2.then(|| as_h2(line));
         let (frontend, backend) = (&self.frontend.options.name, self.backend);
         lb.log.line(
@@ -142,6 +147,19 @@ impl Request<'_> {
                 copies: &record.copies,
             },
         );
+    }
+
+    /// Nodes report their own refusals, and a backend without servers has its own finding.
+    fn record_refusal(&self, request_line: &[u8]) {
+        let line = String::from_utf8_lossy(request_line);
+        let mut words = line.split(' ');
+        let is_post = is_alert_post(words.next().unwrap_or(""), words.next().unwrap_or(""));
+
+        let status = self.record.status;
+        if is_post && (status < 500 || self.backend.usable().next().is_some()) {
+            let lb = &self.client.worker.lb;
+            lb.alerts.refusals.record(status, self.client.origin.address, "", lb.now());
+        }
     }
 }
 

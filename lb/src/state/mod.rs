@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
+use tocsin_service::health::refusals::Refusals;
 use tokio::sync::Notify;
 
 use crate::backend::stats::Counters;
@@ -78,6 +79,8 @@ pub(crate) struct AlertPosts {
     pub kept_bytes: AtomicU64,
     /// Uptime in ms at the last one.
     pub last_ms: AtomicU64,
+    /// Those that the balancer itself has refused.
+    pub refusals: Refusals,
 }
 
 /// The listener of the stats page.

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use tocsin_service::secret::{read_file, shown_path};
 
 use crate::config::StatsOptions;
 use crate::error::LbError;
@@ -42,6 +43,9 @@ impl Token {
             Some(path) => Some(read(path)?),
             None => std::env::var(VARIABLE).ok().map(|t| t.trim().to_owned()),
         };
+        if given.as_deref() == Some("") {
+            tracing::warn!("the admin token is empty, so a random token is used");
+        }
         Ok(given.filter(|t| !t.is_empty()))
     }
 
@@ -51,7 +55,9 @@ impl Token {
     pub(crate) fn renew(&self, stats: Option<&StatsOptions>) -> Result<(), LbError> {
         let Some(path) = stats.and_then(|s| s.token_file.as_deref()) else { return Ok(()) };
         match read(path) {
-            Ok(token) if token.is_empty() => {}
+            Ok(token) if token.is_empty() => {
+                tracing::warn!(file = %path.display(), "the admin token's file is empty, the old token stays");
+            }
             Ok(token) => self.token.store(Arc::new(token)),
             Err(LbError::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
                 tracing::warn!(file = %path.display(), "the admin token may not be read any more, the old one stays");
@@ -83,9 +89,8 @@ impl Token {
 }
 
 fn read(path: &Path) -> Result<String, LbError> {
-    let text = std::fs::read_to_string(path);
-    let text = text.map_err(|source| LbError::File { path: path.to_owned(), source })?;
-    Ok(text.trim().to_owned())
+    let failed = |source| LbError::File { path: shown_path(path).into(), source };
+    Ok(read_file(path).map_err(failed)?.reveal().to_owned())
 }
 
 fn same(a: &str, b: &str) -> bool {

@@ -53,14 +53,13 @@ fn the_page_and_its_neighbours_answer() {
 }
 
 #[test]
-fn one_failed_request_is_in_the_verdict() {
+fn one_failed_request_is_shown_below_the_verdict() {
     let fake = Fake::new(|seen| answer(if seen.line().contains("/bad") { 500 } else { 200 }, "x"));
     let lb = Lb::over(&[&fake]);
     eventually("the server is up", || (lb.field("n1", "status") == "UP").then_some(()));
     let is = |class: &str, text: &str| {
-        let verdict =
-            format!("<p class=\"verdict {class}\" role=\"status\">1 of 1 nodes up, {text}");
-        lb.page("/stats").body.contains(&verdict).then_some(())
+        let line = format!("found.</p><p class=\"servers {class}\">1 of 1 nodes up, {text}");
+        lb.page("/stats").body.contains(&line).then_some(())
     };
     eventually("it is known to be no alert node", || is("up", "0 errors in the last 5 minutes"));
     assert_eq!(lb.get("/bad").status, 500);

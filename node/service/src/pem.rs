@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use crate::certificate::{self, Expiry, SUPPORTED_KEYS};
-use crate::secret::Secret;
+use crate::secret::{self, Secret};
 
 /// A text in PEM form.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,14 +81,13 @@ impl Pem {
     /// # Errors
     /// [`PemError::File`].
     pub fn read(path: &Path) -> Result<Self, PemError> {
-        let place = path.display().to_string();
-        match std::fs::read(path) {
-            // Some files have words in other encodings between the blocks.
-            Ok(bytes) => {
-                Ok(Self { text: String::from_utf8_lossy(&bytes).into_owned().into(), place })
-            }
-            Err(source) => Err(PemError::File { place, source }),
-        }
+        let bytes = std::fs::read(path)
+            .map_err(|source| PemError::File { place: secret::shown_path(path), source })?;
+
+        // Some files have words in other encodings between the blocks.
+        let text = secret::decode(bytes.clone())
+            .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned().into());
+        Ok(Self { text, place: path.display().to_string() })
     }
 
     /// All certificates, at least one.

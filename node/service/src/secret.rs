@@ -1,6 +1,10 @@
 //! Text that must never be shown: passwords, tokens, URLs with a key in them.
 
+mod file;
+
 use std::fmt;
+
+pub use file::{Line, decode, is_misplaced, lines, problem, read_file, shown_path};
 
 /// A secret text. It has no `Display`, prints as `<secret>` when debugged and is read with [`Secret::reveal`] alone.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]

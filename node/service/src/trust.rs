@@ -3,6 +3,7 @@
 
 mod clients;
 mod explain;
+mod issuers;
 mod peers;
 mod refused;
 mod servers;
@@ -10,8 +11,13 @@ mod signature;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use rustls::client::VerifierBuilderError;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, RootCertStore};
 
 use crate::certificate;
@@ -33,6 +39,16 @@ fn roots(certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, rust
     let mut roots = RootCertStore::empty();
     certificates.iter().try_for_each(|certificate| roots.add(certificate.clone()))?;
     Ok(roots)
+}
+
+fn client_verifier(
+    authorities: &[CertificateDer<'static>],
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<dyn ClientCertVerifier>, rustls::Error> {
+    let roots = Arc::new(roots(authorities)?);
+    WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(provider))
+        .build()
+        .map_err(unusable)
 }
 
 fn unusable(error: VerifierBuilderError) -> rustls::Error {

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tocsin_service::mistake::Mistakes;
+use tocsin_service::web::Gate;
 use tokio::time::Instant;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use super::policy::AccessPolicy;
 use crate::options::Options;
@@ -21,6 +22,8 @@ type FileVersion = Option<(u64, u64, i64, i64)>;
 
 pub(crate) struct AccessFile {
     path: PathBuf,
+    /// Knows the users of `web.yml`.
+    gate: Option<Arc<Gate>>,
     loaded: Mutex<LoadedPolicy>,
 }
 
@@ -34,13 +37,14 @@ impl AccessFile {
     /// Reads the file of the flag, if the flag is set.
     /// # Errors
     /// All mistakes of the file.
-    pub(crate) fn of(options: &Options) -> Result<Option<Self>, Mistakes> {
+    pub(crate) fn of(options: &Options, gate: Option<Arc<Gate>>) -> Result<Option<Self>, Mistakes> {
         let Some(path) = options.web_access_file.clone() else { return Ok(None) };
 
         let version = version(&path);
-        let policy = Arc::new(AccessPolicy::load(&path)?);
+        let policy = Arc::new(load(&path, gate.as_deref())?);
         Ok(Some(Self {
             path,
+            gate,
             loaded: Mutex::new(LoadedPolicy { policy, version, failed_at: None }),
         }))
     }
@@ -64,7 +68,7 @@ impl AccessFile {
 
     fn reload(&self, loaded: &mut LoadedPolicy, version: FileVersion) {
         let file = self.path.display();
-        match AccessPolicy::load(&self.path) {
+        match load(&self.path, self.gate.as_deref()) {
             Ok(policy) => {
                 info!(%file, "access file loaded");
                 loaded.policy = Arc::new(policy);
@@ -79,6 +83,16 @@ impl AccessFile {
         }
         loaded.version = version;
     }
+}
+
+fn load(path: &Path, gate: Option<&Gate>) -> Result<AccessPolicy, Mistakes> {
+    let users = gate.map(Gate::user_names).unwrap_or_default();
+    let reading = AccessPolicy::load(path, &users)?;
+
+    for warning in &reading.warnings {
+        warn!(component = "configuration", "{}", warning.headline());
+    }
+    Ok(reading.value)
 }
 
 fn version(path: &Path) -> FileVersion {

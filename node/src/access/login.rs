@@ -71,8 +71,8 @@ pub(crate) fn authenticate(
 
 /// Whoever passes `web.yml` may do everything.
 fn without_policy(basic: &BasicLogin, headers: &HeaderMap) -> Result<Actor, LoginFailure> {
+    let identity = basic_user(basic, headers.contains_key(AUTHORIZATION))?;
     let is_unverified = matches!(basic, BasicLogin::Unverified(_));
-    let identity = basic_user(basic, is_unverified && headers.contains_key(AUTHORIZATION))?;
     let rights = if is_unverified { Rights::default() } else { Rights::of(Role::Admin) };
     Ok(actor(identity, rights, basic))
 }
@@ -80,8 +80,11 @@ fn without_policy(basic: &BasicLogin, headers: &HeaderMap) -> Result<Actor, Logi
 fn basic_user(basic: &BasicLogin, has_credentials: bool) -> Result<Principal, LoginFailure> {
     match basic {
         BasicLogin::User { name, .. } => Ok(Principal::User(name.clone())),
-        _ if has_credentials => Err(LoginMethod::Password.failed("wrong user or password")),
-        _ => Ok(Principal::Anonymous),
+        BasicLogin::Unverified(_) if has_credentials => {
+            Err(LoginMethod::Password.failed("wrong user or password"))
+        }
+        // Without users, a password can only be meant for a proxy in front.
+        BasicLogin::Unverified(_) | BasicLogin::NoUsers => Ok(Principal::Anonymous),
     }
 }
 

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use http::HeaderName;
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::{MatchOp, Mode, parse_matchers};
+use tocsin_core::matcher::{MatchOp, MatcherLint, Mode, lint, parse_matchers};
 use tocsin_core::rights::{Rights, Role};
-use tocsin_service::mistake::{Mistake, Mistakes};
-use tocsin_service::yaml::{Field, Section};
+use tocsin_service::mistake::{Mistake, Mistakes, nearest};
+use tocsin_service::yaml::{Field, Reading, Section};
 
 use super::TokenHash;
 use super::actor::Principal;
@@ -44,11 +44,13 @@ struct AccessGrant {
 }
 
 impl AccessPolicy {
+    /// `users`: the names in `web.yml`.
     /// # Errors
     /// All mistakes, without source lines: a line may have a token in place of its hash.
-    pub(super) fn load(path: &Path) -> Result<Self, Mistakes> {
-        let reading = own::document(path).and_then(|document| document.read(Self::read));
-        reading.map(|reading| reading.value).map_err(|mistakes| {
+    pub(super) fn load(path: &Path, users: &[String]) -> Result<Reading<Self>, Mistakes> {
+        let document = own::document(path);
+        let reading = document.and_then(|document| document.read(|root| Self::read(root, users)));
+        reading.map_err(|mistakes| {
             Mistakes::new(mistakes.into_iter().map(|one| Mistake { line: None, ..one }).collect())
         })
     }
@@ -61,7 +63,7 @@ impl AccessPolicy {
             .collect()
     }
 
-    fn read(root: &Section<'_>) -> Self {
+    fn read(root: &Section<'_>, users: &[String]) -> Self {
         let entries = root.field("tokens").map(|field| field.entries()).unwrap_or_default();
         let mut tokens = HashMap::new();
         for (name, field) in &entries {
@@ -77,7 +79,9 @@ impl AccessPolicy {
         let names = Vec::from_iter(entries.iter().map(|(name, _)| *name));
         let proxy = root.section("proxy");
         let read = |field: &Field<'_>| {
-            AccessGrant::read(&field.section_or_empty(), &names, proxy.as_ref())
+            let section = field.section_or_empty();
+            warn_of_unknown_users(&section, users);
+            AccessGrant::read(&section, &names, proxy.as_ref())
         };
         let grants = Vec::from_iter(root.list("grants").iter().map(read));
         if grants.is_empty() {
@@ -173,6 +177,24 @@ impl AccessGrant {
     }
 }
 
+/// No mistake, because `web.yml` may get the user later. The name is not quoted: it may be a
+/// password.
+fn warn_of_unknown_users(grant: &Section<'_>, users: &[String]) {
+    for field in grant.list("users") {
+        let Some(name) = field.text() else { continue };
+        if users.is_empty() {
+            let hint = "add `basic_auth_users` to the file of --web.config.file";
+            field.warn_with_hint("web.yml has no users, so this entry matches nobody", hint);
+        } else if name != EVERY_USER && !users.contains(&name) {
+            let hint = match nearest(&name, users.iter().map(String::as_str)) {
+                Some(user) => format!("did you mean {user:?}?"),
+                None => "write one name from `basic_auth_users` in each entry".to_owned(),
+            };
+            field.warn_with_hint("web.yml has no such user", hint);
+        }
+    }
+}
+
 /// Reads a list of names; `mistake` says what is wrong with one.
 fn names(
     section: &Section<'_>,
@@ -232,18 +254,27 @@ fn scope(field: &Field<'_>, roles: &[Role]) -> Labels {
 
     let mut scope = BTreeMap::new();
     for item in items {
-        if let Some(Err(message)) = item.text().map(|text| add_matchers(&text, &mut scope)) {
-            item.mistake(message);
+        let Some(text) = item.text() else { continue };
+        match add_matchers(&text, &mut scope) {
+            Ok(lints) => {
+                let hint = "a grant compares values exactly; write one grant for each value";
+                lints.into_iter().for_each(|lint| item.warn_with_hint(lint.message, hint));
+            }
+            Err(message) => item.mistake(message),
         }
     }
     Labels::new(scope)
 }
 
-fn add_matchers(text: &str, scope: &mut BTreeMap<String, String>) -> Result<(), &'static str> {
+fn add_matchers(
+    text: &str,
+    scope: &mut BTreeMap<String, String>,
+) -> Result<Vec<MatcherLint>, &'static str> {
     const FORM: &str = "must be an equality matcher with a value, such as team=\"db\"";
 
     let parsed = parse_matchers(text, Mode::default()).ok();
-    for matcher in &parsed.filter(|parsed| !parsed.value.is_empty()).ok_or(FORM)?.value {
+    let matchers = parsed.filter(|parsed| !parsed.value.is_empty()).ok_or(FORM)?.value;
+    for matcher in &matchers {
         let has_wrong_quotes = matcher.value().starts_with(['\'', '‘', '“', '„']);
         if matcher.op() != MatchOp::Equal || matcher.value().is_empty() || has_wrong_quotes {
             return Err(FORM);
@@ -252,7 +283,7 @@ fn add_matchers(text: &str, scope: &mut BTreeMap<String, String>) -> Result<(), 
             return Err("a label is repeated; write one grant for each of its values");
         }
     }
-    Ok(())
+    Ok(lint(&matchers.0, &[]))
 }
 
 #[cfg(test)]
@@ -263,7 +294,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let hash = TokenHash::of("0123456789abcdef").unwrap().to_string();
         std::fs::write(&file, text.replace("HASH", &hash)).unwrap();
-        AccessPolicy::load(file.path())
+        AccessPolicy::load(file.path(), &[]).map(|reading| reading.value)
     }
 
     #[track_caller]

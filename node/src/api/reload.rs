@@ -9,6 +9,7 @@ use tocsin_service::web::Body;
 use super::error::json_response;
 use crate::app::{App, HttpRequest};
 use crate::engine::{ClusterReload, NodeReload};
+use crate::health::called;
 
 /// Answers 200 also when nodes have refused: a balancer would repeat the request after a 5xx.
 pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> {
@@ -19,7 +20,7 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
         |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(..) | NodeReload::Down);
     let reloaded = is_checked && nodes.iter().all(is_done);
     let secrets = compare_secrets(&nodes);
-    let node = |(name, node)| match node {
+    let describe = |name: &str, node| match node {
         NodeReload::Good(hash, warnings, _) => {
             let result = if is_checked { "reloaded" } else { "good" };
             let hash = format!("{hash:016x}");
@@ -31,7 +32,13 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
         NodeReload::Silent => json!({"name": name, "result": "silent"}),
         NodeReload::Down => json!({"name": name, "result": "down"}),
     };
-    let nodes: Vec<_> = nodes.into_iter().map(node).collect();
+
+    let view = app.engine.cluster().view();
+    let nodes = Vec::from_iter(nodes.into_iter().map(|(name, node)| {
+        let mut node = describe(&name, node);
+        node["displayName"] = called(&view, &name).into();
+        node
+    }));
     let answer = json!({
         "checked": is_checked,
         "reloaded": reloaded,
@@ -44,14 +51,16 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
 
 /// Compares the nodes whose files are good. Older releases send no digest.
 fn compare_secrets(nodes: &[(String, NodeReload)]) -> &'static str {
-    let digests = BTreeSet::from_iter(nodes.iter().filter_map(|(_, node)| match node {
-        NodeReload::Good(_, _, digest) => Some(*digest),
-        _ => None,
-    }));
+    let [secrets, file_names] = [0, 1].map(|index| {
+        BTreeSet::from_iter(nodes.iter().filter_map(|(_, node)| match node {
+            NodeReload::Good(_, _, digests) => Some(digests[index]),
+            _ => None,
+        }))
+    });
 
-    if digests.iter().flatten().count() > 1 {
+    if [&secrets, &file_names].iter().any(|digests| digests.iter().flatten().count() > 1) {
         "different"
-    } else if digests.contains(&None) {
+    } else if secrets.contains(&None) {
         "unknown"
     } else {
         "same"

@@ -22,6 +22,7 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy;
 use percent_encoding::percent_decode_str;
 use tocsin_service::clock::{Clock, SystemClock};
+use tocsin_service::secret::{read_file, shown_path};
 use url::{Position, Url};
 
 use crate::block::http::{Auth, HttpConfig, Source};
@@ -343,9 +344,8 @@ pub(crate) fn read_secret(source: &Source) -> Result<String, SendError> {
         Source::None => String::new(),
         Source::Inline(secret) => secret.reveal().to_owned(),
         Source::File(path) => {
-            let text = std::fs::read_to_string(path)
-                .map_err(|error| SendError::network(&format!("read {}", path.display()), error))?;
-            text.trim().to_owned()
+            let failed = |error| SendError::network(&format!("read {}", shown_path(path)), error);
+            read_file(path).map_err(failed)?.reveal().to_owned()
         }
     };
 

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use tocsin_cluster::Certificates;
 use tocsin_service::mistake::Mistakes;
+use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::yaml::{self, Section};
 
 use crate::block::file::{File, file, reason};
@@ -70,12 +71,14 @@ fn pem(
         field.mistake(format!("at most one of {key} & {file_key} must be configured"));
         return (inline, format!("cluster {key}"));
     }
-    let path = rebase(home, &name);
-    let text = std::fs::read_to_string(&path).unwrap_or_else(|error| {
-        field.mistake(format!("open {}: {}", path.display(), reason(&error)));
-        "unreadable".to_owned()
+
+    let pem = Pem::read(&rebase(home, &name)).unwrap_or_else(|error| {
+        if let PemError::File { place, source } = error {
+            field.secret_mistake(format!("open {place}: {}", reason(&source)));
+        }
+        Pem::new("unreadable", "")
     });
-    (text, path.display().to_string())
+    (pem.text.reveal().to_owned(), pem.place)
 }
 
 fn needed(section: &Section<'_>, text: &str, key: &'static str, file_key: &'static str) {

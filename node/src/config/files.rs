@@ -1,20 +1,28 @@
 //! The files that a configuration names, and whether any of them has changed.
 
+use std::collections::BTreeSet;
+use std::hash::Hash as _;
 use std::io::Read as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Access, access};
-use tocsin_service::yaml::{Field, Section};
+use tocsin_service::secret::{self, is_misplaced, shown_path};
+use tocsin_service::yaml::{Field, Section, Value};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
+use super::Config;
 use super::load::parse;
 use crate::block::file::{File, file};
 use crate::block::source::rebase;
 use crate::glob;
+use crate::notify::receiver::Receiver;
 use crate::options::Options;
 
 /// Changes further on in a file are not noticed.
 const HASHED_MAX_BYTES: u64 = 64 << 20;
+
+/// Stands for a file's name that may be the secret itself.
+const MISPLACED: &str = "the file (its name looks like a secret, and is not shown)";
 
 /// Keys of mappings whose names the user chooses: a name such as `log_file` in them is no setting.
 pub const FREE_NAMES: [&str; 9] = [
@@ -68,13 +76,110 @@ fn named_by(options: &Options) -> Option<Vec<PathBuf>> {
     Some(parse(&text, &name, options.features).ok()?.read(read).ok()?.value)
 }
 
-/// Warns of files of secrets that cannot be read. They are read at every use, so they may appear later. Files of TLS are read when the
-/// configuration is loaded, which then fails.
-pub(super) fn warn_of_unreadable(root: &Section<'_>, directory: &Path) {
-    let can_read = |place: &PathBuf| access(place.as_path(), Access::READ_OK).is_ok();
+/// Changes whenever a file that `config` depends on is written, replaced or given other rights.
+/// Reads no file.
+pub(crate) fn files_version(options: &Options, config: &Config) -> u64 {
+    let mut paths = vec![options.config_file.clone()];
+    paths.extend(options.receivers_smtp_oauth2_file.clone());
+    paths.extend(glob::expand(&options.silences_files).unwrap_or_default());
+    paths.extend(glob::expand(&config.templates).unwrap_or_default());
+    paths.extend(config.receiver_files.iter().map(|file| file.path.clone()));
+    paths.sort();
+    paths.dedup();
+
+    let mut hash = Xxh3::new();
+    for path in paths {
+        let file = path.metadata().ok();
+        let version = file.map(|file| (file.ino(), file.size(), file.ctime(), file.ctime_nsec()));
+        (path, version).hash(&mut hash);
+    }
+    hash.digest()
+}
+
+/// A file that a receiver reads.
+#[derive(Clone, Debug)]
+pub(crate) struct ReceiverFile {
+    pub(crate) receiver: Box<str>,
+    /// Such as `url_file`.
+    pub(crate) key: Box<str>,
+    pub(crate) path: PathBuf,
+    /// Files of TLS are read when the configuration is loaded, which fails without them.
+    pub(crate) is_tls: bool,
+}
+
+/// `shown` has the paths as they are resolved, and also the inherited ones.
+pub(super) fn of_receivers(receivers: &[Receiver], shown: &[Value]) -> Vec<ReceiverFile> {
+    let mut files = Vec::new();
+    for (receiver, shown) in receivers.iter().zip(shown) {
+        each_shown(&mut shown.clone(), "", false, &mut |key, is_tls, path| {
+            let receiver = receiver.name.clone();
+            files.push(ReceiverFile {
+                receiver,
+                key: key.into(),
+                path: path.as_str().into(),
+                is_tls,
+            });
+        });
+    }
+    files
+}
+
+/// Keeps the status API from showing a secret that was written where its file's name belongs.
+pub(super) fn hide_misplaced_secrets(shown: &mut Value) {
+    each_shown(shown, "", false, &mut |_, _, path| *path = shown_path(path.as_ref()));
+}
+
+/// Visits the key and the name of each file below `value`, and says whether the file is for TLS.
+fn each_shown(
+    value: &mut Value,
+    key: &str,
+    is_tls: bool,
+    visit: &mut impl FnMut(&str, bool, &mut String),
+) {
+    match value {
+        Value::Text(path) if !path.is_empty() && (key.ends_with("_file") || key == "files") => {
+            visit(key, is_tls, path);
+        }
+        Value::List(items) => {
+            items.iter_mut().for_each(|item| each_shown(item, key, is_tls, visit))
+        }
+        Value::Map(entries) => {
+            for (key, value) in entries.iter_mut().filter(|(key, _)| !FREE_NAMES.contains(&&**key))
+            {
+                each_shown(value, key, is_tls || key == "tls_config", visit);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Covers the names as they are written, so that the configuration's directory may differ.
+pub(super) fn names_digest(root: &Section<'_>) -> u64 {
+    let mut names = BTreeSet::new();
+    each_secret(root, |field, name| {
+        names.insert(format!("{}\0{name}\0", field.path()));
+    });
+
+    xxh3_64(String::from_iter(names).as_bytes())
+}
+
+/// Files of secrets are read at every use, so they may appear later.
+pub(super) fn warn_of_unusable(root: &Section<'_>, directory: &Path) {
+    each_secret(root, |field, name| {
+        let [here, beside] = places(name, directory);
+        let path = if here.exists() { here } else { beside };
+
+        if let Some(problem) = secret::problem(&path) {
+            let name = if is_misplaced(&path) { MISPLACED } else { name };
+            field.warn(format!("{name} {problem}; the file is needed to send"));
+        }
+    });
+}
+
+fn each_secret(root: &Section<'_>, mut visit: impl FnMut(&Field<'_>, &str)) {
     each_named(root, |field, name| {
-        if !field.path().contains("tls_config") && !places(name, directory).iter().any(can_read) {
-            field.warn(format!("{name} cannot be read now, and is needed to send"));
+        if !field.path().contains("tls_config") {
+            visit(field, name);
         }
     });
 }

@@ -1,6 +1,7 @@
 //! `inhibit_rules`: alerts that mute others.
 
 use tocsin_core::inhibit::Rule;
+use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_service::yaml::Value;
 
 use super::matchers;
@@ -15,21 +16,45 @@ pub(crate) fn read(block: &mut Block<'_>) -> Rule {
     let source = matchers::read(block, SOURCE, &[]);
     let target = matchers::read(block, TARGET, &[]);
     let rule = Rule { name: name.into(), source, target, equal: equal(block) };
-    warn_of_blanks(block, &rule);
+    warn_of_gaps(block, &rule);
     rule
 }
 
-fn warn_of_blanks(block: &Block<'_>, rule: &Rule) {
+fn warn_of_gaps(block: &Block<'_>, rule: &Rule) {
     match (rule.source.is_empty(), rule.target.is_empty()) {
         // Alerts that are on both sides do not inhibit each other.
-        (true, true) => block.warn_if_blank(&[SOURCE, TARGET].concat(), "the rule mutes nothing"),
-        (true, false) => block.warn_if_blank(&SOURCE, "alerts of every kind mute others"),
-        (false, true) => block.warn_if_blank(&TARGET, "the rule mutes alerts of every kind"),
+        (true, true) => warn_of_side(block, "source", &SOURCE, "the rule mutes nothing"),
+        (true, false) if is_meant_for_all(&rule.target) => {}
+        (true, false) => warn_of_side(block, "source", &SOURCE, "alerts of every kind mute others"),
+        (false, true) => {
+            warn_of_side(block, "target", &TARGET, "the rule mutes alerts of every kind");
+        }
         (false, false) => {}
     }
+
     if rule.equal.is_empty() {
         block.warn_if_blank(&["equal"], "an alert of one host or cluster mutes those of all");
     }
+}
+
+/// An explicitly empty list is taken as meant.
+fn warn_of_side(block: &Block<'_>, side: &str, keys: &[&'static str], effect: &str) {
+    let fields = Vec::from_iter(keys.iter().filter_map(|key| block.field(key)));
+    let if_meant = format!("write `{side}_matchers: []` if that is meant");
+
+    if let Some(blank) = fields.iter().find(|field| field.is_blank()) {
+        blank.warn_with_hint(format!("nothing is written here, so {effect}"), if_meant);
+    } else if fields.is_empty() {
+        block.section().warn_with_hint(
+            format!("{side} matchers are missing, so {effect}"),
+            format!("look for an extra dash that splits the rule, or {if_meant}"),
+        );
+    }
+}
+
+/// The Helm chart of kube-prometheus has such a rule, because that alert must never notify.
+fn is_meant_for_all(target: &Matchers) -> bool {
+    target.0 == [Matcher::equal("alertname", "InfoInhibitor")]
 }
 
 fn equal(block: &mut Block<'_>) -> Vec<Box<str>> {

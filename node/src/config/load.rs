@@ -140,6 +140,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         all.push(("route".to_owned(), route.shown.clone()));
     }
     let inhibit = listed(root, &mut all, "inhibit_rules", rules, inhibit::read);
+    let receiver_files = files::of_receivers(&receivers, &receivers_shown);
     show_list(&mut all, "receivers", receivers_shown);
     let templates = templates(root, &mut all, rules);
     let names = RefCell::default();
@@ -149,7 +150,8 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
     let tracing = optional(root, &mut all, "tracing", rules, tracing::read);
     let event_recorder = optional(root, &mut all, "event_recorder", rules, events::read);
     if rules.checks_files {
-        files::warn_of_unreadable(root, &rules.directory);
+        files::warn_of_unusable(root, &rules.directory);
+        all.iter_mut().for_each(|(_, section)| files::hide_misplaced_secrets(section));
     }
     match expanded {
         Some(expanded) => hide_variables(&mut all, expanded),
@@ -171,6 +173,8 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         file_hash: 0,
         cfg_hash: 0,
         secrets_digest: secrets_digest(rules),
+        file_names_digest: files::names_digest(root),
+        receiver_files,
         resolve_timeout: global.resolve_timeout,
         routes: Arc::new(routes),
         receivers,

@@ -32,7 +32,7 @@ use tocsin_service::yaml::Expanded;
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
 pub use files::FREE_NAMES;
-pub(crate) use files::files_hash;
+pub(crate) use files::{ReceiverFile, files_hash, files_version};
 #[doc(hidden)]
 pub use load::secret_keys;
 pub use load::{check, expand, load, load_shown, load_unshown};
@@ -56,6 +56,10 @@ pub struct Config {
     pub cfg_hash: u64,
     /// Digest of the inline secrets. Only peers may see it: it would confirm a guessed password.
     pub(crate) secrets_digest: u64,
+    /// Digest of the names in `*_file` keys, except those of TLS, which may differ between nodes.
+    pub(crate) file_names_digest: u64,
+    /// The files that receivers read when they send.
+    pub(crate) receiver_files: Vec<ReceiverFile>,
     /// Time after which alerts end that were posted without an end.
     pub resolve_timeout: Duration,
     /// The tree of routes.

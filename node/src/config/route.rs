@@ -135,6 +135,7 @@ fn children<'a>(
     parent: Parent<'_>,
 ) -> Vec<RouteSpec> {
     let (mut routes, mut shown, mut last) = (Vec::new(), Vec::new(), LastRoutes::default());
+    let mut follows_bare_matchers = false;
     for field in block.section().list("routes") {
         if field.is_null() {
             field.mistake("empty entry in routes");
@@ -151,6 +152,13 @@ fn children<'a>(
             let effect = "the route takes every alert that gets to it";
             child.warn_if_blank(&["match", "match_re", "matchers"], effect);
         }
+        if follows_bare_matchers && spec.matchers.is_empty() && spec.receiver.is_some() {
+            field.warn_with_hint(
+                "this route has no matchers, and the previous route has nothing else",
+                "remove the dash between them, or name the previous route's receiver",
+            );
+        }
+        follows_bare_matchers = !spec.matchers.is_empty() && field.entries().len() == 1;
         if let Some(earlier) = last.covering(&spec.matchers) {
             let message = format!("no alert gets here: {earlier} takes every one of them");
             let hint = "write `continue: true` there if both receivers are meant";

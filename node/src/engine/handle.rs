@@ -22,6 +22,7 @@ use super::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, Gro
 use super::read::totals::Totals;
 use super::read::upcoming::UpcomingNotification;
 use super::reload::all_nodes::{self, ClusterReload};
+use super::reload::file_check::{self, FileProblems};
 use super::reload::this_node::{self, ReloadError, Reloader};
 use super::reload::watcher;
 use super::state::Shared;
@@ -358,6 +359,15 @@ impl Handle {
     /// Reloads whenever files have changed. `at_start` is their hash from before they were first loaded.
     pub(crate) async fn watch_files(self, at_start: u64) {
         watcher::watch(&self.reloader, at_start).await;
+    }
+
+    /// Keeps [`Handle::file_problems`] current; never ends.
+    pub(crate) async fn check_files(self) {
+        file_check::watch(&self.reloader).await;
+    }
+
+    pub(crate) fn file_problems(&self) -> FileProblems {
+        self.reloader.problems.lock().clone()
     }
 
     /// Renders the notifications of the groups that hold these alerts, as if the alerts were not

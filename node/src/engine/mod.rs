@@ -45,6 +45,7 @@ pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 pub use read::totals::{AlertStates, Totals};
 pub use read::upcoming::UpcomingNotification;
 pub use reload::all_nodes::ClusterReload;
+pub(crate) use reload::file_check::FileProblems;
 pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;

@@ -1,14 +1,16 @@
-//! Test notifications, which show whether a receiver can be reached. Only the audit trail has them.
+//! Test notifications, which show whether a receiver can be reached.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tocsin_core::fallback::is_fallback;
+use tocsin_core::history::{Attempt, Outcome};
 use tocsin_core::label::Labels;
-use tocsin_core::nflog::integration_name;
+use tocsin_core::nflog::{Reason, integration_name};
 
 use super::state::Shared;
 use super::state::integration::ActiveIntegration;
+use super::tables::history::TEST_GROUP;
 use crate::access::Actor;
 use crate::client::report;
 use crate::message::{Alert, AlertStatus, Kv};
@@ -39,10 +41,10 @@ pub(super) async fn test(shared: &Shared, actor: &Actor, receiver: &str) -> Opti
 
     actor.audit("test notification requested", receiver);
     let alert = alert(shared, receiver);
-    Some(join_all(integrations.iter().map(|one| send(one, alert.clone()))).await)
+    Some(join_all(integrations.iter().map(|one| send(shared, one, alert.clone()))).await)
 }
 
-async fn send(integration: &ActiveIntegration, alert: Alert) -> Trial {
+async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) -> Trial {
     let labels = Labels::from([("alertname", alert.labels.get("alertname"))]);
     let key = format!("test:{}", integration.name);
     let context = Context::new(key.into(), labels.into(), Kv::default());
@@ -58,8 +60,28 @@ async fn send(integration: &ActiveIntegration, alert: Alert) -> Trial {
         Ok(Err(error)) => Some(report(&error)),
         Err(_) => Some("no answer in time".to_owned()),
     };
+    if error.is_none() {
+        record_success(shared, integration);
+    }
+
     let name = integration_name(integration.kind, integration.addressee.index);
     Trial { integration: integration.name.clone(), name, error }
+}
+
+/// Tells all nodes that the integration's earlier failures are over.
+fn record_success(shared: &Shared, integration: &ActiveIntegration) {
+    let attempt = Attempt {
+        at: shared.clock.now(),
+        node: shared.cluster.name().into(),
+        reason: Reason::First,
+        outcome: Outcome::Sent,
+        text: Box::default(),
+        firing: 0,
+        resolved: 0,
+    };
+
+    let key = integration.addressee.entry_key(TEST_GROUP);
+    shared.cluster.put(|writer| shared.tables.history.write(writer, &key, attempt));
 }
 
 fn alert(shared: &Shared, receiver: &str) -> Alert {

@@ -4,12 +4,13 @@ use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
 use tocsin_service::health::{Code, Finding};
 
-use crate::engine::LimitStatus;
+use crate::engine::{FileProblems, LimitStatus};
 
 pub(super) struct LocalState {
     pub(super) flag_mistakes: Vec<String>,
     pub(super) is_access_file_valid: bool,
     pub(super) limits: Vec<LimitStatus>,
+    pub(super) files: FileProblems,
     /// The certificates in use.
     pub(super) certificates: Vec<Expiry>,
     /// Why a changed cluster secret or certificate was not loaded.
@@ -18,7 +19,7 @@ pub(super) struct LocalState {
 }
 
 pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = file_findings(node, &state.files);
 
     if !state.flag_mistakes.is_empty() {
         findings.push(Finding::new(
@@ -57,9 +58,56 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
         findings.push(invalid_credentials(node, "cluster", error));
     }
     if state.has_invalid_web_files {
-        findings.push(invalid_credentials(node, "web", "The node's log has the error."));
+        findings.push(invalid_credentials(
+            node,
+            "web",
+            "A file is empty or has an error; see the node's log.",
+        ));
     }
     findings
+}
+
+fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
+    let mut findings = Vec::new();
+
+    if let Some(mistake) = first_of(&files.config_mistakes) {
+        findings.push(Finding::new(
+            Code::ConfigInvalid,
+            node,
+            &format!("Node {node} would not start again with its configuration files."),
+            &format!("The loaded configuration stays in use. {mistake}"),
+            "Correct the errors that `tocsin node --config.check` lists, then reload.",
+        ));
+    }
+
+    if !files.receiver_files.is_empty() {
+        findings.push(Finding::new(
+            Code::ReceiverFileUnusable,
+            node,
+            &format!("A receiver on {node} lacks a file that it needs to send."),
+            &format!("{}.", files.receiver_files.join(". ")),
+            "Put the secret into the file, and let the node's user read it. No reload is needed.",
+        ));
+    }
+
+    if let Some(free_bytes) = files.scarce_disk_bytes {
+        findings.push(Finding::new(
+            Code::DiskNearlyFull,
+            node,
+            &format!("The data disk of {node} is nearly full."),
+            &format!("{} MiB are free at `--storage.path`.", free_bytes >> 20),
+            "Free space or enlarge the disk, before alerts and silences cannot be stored.",
+        ));
+    }
+    findings
+}
+
+/// The first line, and the number of further ones.
+pub(super) fn first_of(lines: &[String]) -> Option<String> {
+    Some(match lines.split_first()? {
+        (first, []) => first.clone(),
+        (first, others) => format!("{first} (and {} more)", others.len()),
+    })
 }
 
 fn invalid_credentials(node: &str, port: &str, error: &str) -> Finding {

@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 use tocsin_cluster::{Member, MemberState, PeerFacts, View};
 use tocsin_core::silence::listed::ListedId;
 use tocsin_core::time::span;
+use tocsin_service::health::refusals::RefusalStreak;
 use tocsin_service::health::{self, Code, Finding, Process, differing};
 
 use super::flags;
+use super::local::first_of;
 
 const SKEW_MAX: Duration = Duration::from_secs(2);
 const COPY_FILES: &str =
@@ -23,6 +25,9 @@ pub(super) struct PeerReport {
     /// The configuration that the digest belongs to.
     pub(super) config_hash: u64,
     pub(super) secrets_digest: u64,
+    pub(super) file_names_digest: Option<u64>,
+    #[serde(default)]
+    pub(super) refusals: Vec<RefusalStreak>,
 }
 
 /// Everything that is known about a member.
@@ -80,7 +85,7 @@ pub(super) fn findings(nodes: &[Node]) -> Vec<Finding> {
     for check in [starting, storage, clock, reload, unknown] {
         findings.extend(live.iter().copied().filter_map(check));
     }
-    for compare in [versions, configurations, secrets, silence_files] {
+    for compare in [versions, configurations, secrets, secret_files, silence_files] {
         findings.extend(compare(&live));
     }
     findings
@@ -128,10 +133,7 @@ fn clock(Node { name, clock_offset_ms, .. }: &Node) -> Option<Finding> {
 }
 
 fn reload(Node { name, member, reload_errors, .. }: &Node) -> Option<Finding> {
-    let errors = match reload_errors.split_first()? {
-        (first, []) => first.clone(),
-        (first, others) => format!("{first} (and {} more)", others.len()),
-    };
+    let errors = first_of(reload_errors)?;
     let place = if member.address.is_empty() { String::new() } else { format!(" on {name}") };
 
     Some(Finding::new(
@@ -186,14 +188,31 @@ fn configurations(nodes: &[&Node]) -> Option<Finding> {
     ))
 }
 
-/// Compares only nodes whose configurations are otherwise equal.
-fn secrets(nodes: &[&Node]) -> Option<Finding> {
+/// `a; another on b and c`, if the digests differ among nodes with otherwise equal configurations.
+fn compare_digests(nodes: &[&Node], digest: fn(&PeerReport) -> Option<u64>) -> Option<String> {
     let reports = || nodes.iter().filter_map(|node| Some((&*node.name, node.report.as_ref()?)));
     let groups = reports().find_map(|(_, first)| {
         let alike = reports().filter(|(_, report)| report.config_hash == first.config_hash);
-        differing(alike.map(|(name, report)| (name, report.secrets_digest)))
+        differing(alike.filter_map(|(name, report)| Some((name, digest(report)?))))
     })?;
-    let names = Vec::from_iter(groups.into_iter().map(|(_, names)| names)).join("; another on ");
+
+    Some(Vec::from_iter(groups.into_iter().map(|(_, names)| names)).join("; another on "))
+}
+
+fn secret_files(nodes: &[&Node]) -> Option<Finding> {
+    let names = compare_digests(nodes, |report| report.file_names_digest)?;
+
+    Some(Finding::new(
+        Code::SecretFilesDiffer,
+        "",
+        "The nodes name different files for a destination or a secret.",
+        &format!("A key such as `url_file` or `password_file` has one value on {names}."),
+        COPY_FILES,
+    ))
+}
+
+fn secrets(nodes: &[&Node]) -> Option<Finding> {
+    let names = compare_digests(nodes, |report| Some(report.secrets_digest))?;
 
     Some(Finding::new(
         Code::SecretsDiffer,

@@ -18,6 +18,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tocsin_cluster::{ClusterFacts, MemberState, View};
 use tocsin_service::certificate::Expiry;
+use tocsin_service::health::refusals::{self, Refusals};
 use tocsin_service::health::{Code, Finding, Process, Report, merge};
 use tocsin_service::web::Gate;
 use tokio::time::Instant;
@@ -56,6 +57,7 @@ pub(crate) struct Health {
     /// The findings of each balancer, and when they arrived.
     balancers: Mutex<BTreeMap<IpAddr, (Instant, Vec<Finding>)>>,
     backlog: Mutex<Option<CachedBacklog>>,
+    refusals: Refusals,
     /// Since when some peer has been unreachable in either direction.
     disconnected_since: Mutex<Option<Instant>>,
 }
@@ -76,6 +78,7 @@ impl Health {
             flags,
             balancers: Mutex::default(),
             backlog: Mutex::default(),
+            refusals: Refusals::default(),
             disconnected_since: Mutex::default(),
         }
     }
@@ -121,6 +124,11 @@ impl Health {
         cluster.publish_report(json.into());
     }
 
+    /// Notes a refused post of alerts.
+    pub(crate) fn record_refusal(&self, status: u16, sender: IpAddr, error: &str) {
+        self.refusals.record(status, sender, error, self.engine.now());
+    }
+
     pub(crate) fn set_balancer_findings(&self, balancer: IpAddr, findings: Vec<Finding>) {
         let mut balancers = self.balancers.lock();
         balancers.remove(&balancer);
@@ -133,11 +141,16 @@ impl Health {
     fn diagnose(&self, nodes: &[Node], failing: Failures, backlog: &Backlog) -> Vec<Finding> {
         let view = self.engine.cluster().view();
         let observer = called(&view, &view.name);
-        let derived = [members::findings(nodes), receivers::findings(failing, backlog)];
-        let derived = derived.into_iter().flatten().map(|finding| finding.by(&observer));
+        let reports = nodes.iter().flat_map(|node| &node.report);
+        let refused = Vec::from_iter(reports.clone().flat_map(|one| &one.refusals).cloned());
 
-        let reported = nodes.iter().flat_map(|node| &node.report).flat_map(|one| &one.findings);
-        merge(derived.chain(reported.cloned()).collect())
+        let derived = [
+            members::findings(nodes),
+            refusals::findings("The cluster", &refused, self.engine.now()),
+            receivers::findings(failing, backlog),
+        ];
+        let derived = derived.into_iter().flatten().map(|finding| finding.by(&observer));
+        merge(derived.chain(reports.flat_map(|one| &one.findings).cloned()).collect())
     }
 
     fn nodes(&self) -> Vec<Node> {
@@ -175,6 +188,8 @@ impl Health {
             findings: self.own_findings(view, facts),
             config_hash: config.cfg_hash,
             secrets_digest: config.secrets_digest,
+            file_names_digest: Some(config.file_names_digest),
+            refusals: self.refusals.recent(self.engine.now()),
             process: Process {
                 revision: tocsin_service::revision::get().to_owned(),
                 platform: format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
@@ -192,12 +207,17 @@ impl Health {
             flag_mistakes: self.engine.flag_mistakes(),
             is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
             limits: self.engine.limits(),
+            files: self.engine.file_problems(),
             certificates: self.certificate_expiries(),
             cluster_credentials_error: self.engine.cluster().credentials().error,
             has_invalid_web_files: self.gate.as_ref().is_some_and(|gate| gate.has_invalid_files()),
         };
 
         let mut own = local::findings(&name, &state, self.engine.now());
+        if self.engine.failed_reloads().iter().any(|(node, _)| *node == view.name) {
+            // `reload_failed` says the same.
+            own.retain(|finding| !finding.is(Code::ConfigInvalid));
+        }
         own.extend(self.connection_findings(view, facts));
 
         let mut balancers = self.balancers.lock();

@@ -16,7 +16,7 @@ const REPORTED_FOR: Duration = Duration::from_secs(3600);
 const SEPARATE_MAX: usize = 3;
 const REMEDY: &str = "Check the receiver's address and credentials, and the service behind it. \
     The Routes page lists each receiver's last error. The finding ends with the next \
-    delivery.";
+    delivery, or with a successful test notification.";
 
 /// By the names of receiver and integration.
 pub(super) type Failures = BTreeMap<(String, String), Failing>;

@@ -119,7 +119,7 @@ impl web::Handler for Web {
     }
 
     fn post_refused(&self, path: &str, peer: SocketAddr, response: &Response<Body>) {
-        self.refused_posts.record(path, peer, response);
+        self.refused_posts.record(&self.app.health, path, peer, response);
     }
 }
 
@@ -382,18 +382,18 @@ fn finish(web: &Web, request: &HttpRequest<'_>, answer: &mut Response<Body>) {
 }
 
 /// Serves the node's API and pages until `stop`, and lets running requests end.
-/// Calls `on_ready` when `web.yml` is loaded and the listeners accept.
+/// Calls `on_ready` when the listeners accept.
 ///
 /// # Errors
 /// When a listener cannot be used.
 pub(crate) async fn serve(
     engine: Handle,
+    gate: Option<Arc<Gate>>,
     access: Option<AccessFile>,
     listeners: Vec<std::net::TcpListener>,
     stop: CancellationToken,
     on_ready: impl FnOnce(),
 ) -> Result<(), WebError> {
-    let gate = gate(engine.options())?.map(Arc::new);
     let listeners =
         listeners.into_iter().map(|listener| listen(listener, gate.as_deref(), access.is_some()));
     let listeners = listeners.collect::<Result<_, _>>()?;
@@ -417,8 +417,9 @@ async fn publish_health(web: Web) {
 }
 
 /// TLS and users, as `--web.config.file` says.
-pub(crate) fn gate(options: &Options) -> Result<Option<Gate>, WebError> {
-    options.web_config_file.as_deref().map(Gate::open).transpose().map_err(WebError::from)
+pub(crate) fn gate(options: &Options) -> Result<Option<Arc<Gate>>, WebError> {
+    let gate = options.web_config_file.as_deref().map(Gate::open).transpose()?;
+    Ok(gate.map(Arc::new))
 }
 
 /// Takes a listener over and logs the lines that tools wait for.

@@ -24,6 +24,7 @@ struct Reload {
 #[serde(rename_all = "camelCase")]
 struct Node {
     name: String,
+    display_name: Option<String>,
     result: String,
     config_hash: Option<String>,
     #[serde(default)]
@@ -49,8 +50,8 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
     }
     match secrets.as_deref() {
         Some("different") => context.console.tell(
-            "Warning: the secrets in the nodes' configurations differ (passwords, tokens or \
-             webhook URLs). Copy the files to all nodes.",
+            "Warning: the secrets in the nodes' configurations differ (passwords, tokens, \
+             webhook URLs or the names of their files). Copy the files to all nodes.",
         ),
         Some("same") => {}
         _ => context.console.note("Note: secrets were not compared: a node runs an older release."),
@@ -79,5 +80,6 @@ fn lines(node: &Node) -> String {
     let hash = node.config_hash.as_ref().map(|hash| format!(", configuration {hash}"));
     let mistakes: String = node.mistakes.iter().map(|mistake| format!("  {mistake}\n")).collect();
     let warnings: String = node.warnings.iter().map(|one| format!("  warning: {one}\n")).collect();
-    format!("{}: {result}{}\n{mistakes}{warnings}", node.name, hash.unwrap_or_default())
+    let name = node.display_name.as_ref().unwrap_or(&node.name);
+    format!("{name}: {result}{}\n{mistakes}{warnings}", hash.unwrap_or_default())
 }

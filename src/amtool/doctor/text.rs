@@ -34,7 +34,7 @@ fn members(members: &[Member]) -> String {
     table.end_head("Version");
 
     for member in members {
-        let cells = [&member.name, &member.state, &member.address, &member.version];
+        let cells = [&member.display_name, &member.state, &member.address, &member.version];
         table.row(cells.map(|cell| (cell.clone(), Style::Plain)));
     }
     table.text(false)

@@ -59,6 +59,34 @@ fn a_rejected_group_is_reported_while_other_groups_are_delivered() {
 }
 
 #[test]
+fn a_successful_test_notification_ends_the_finding_on_all_nodes() {
+    let webhook = Server::start([Reply::text(401, ""), Reply::text(200, "")]);
+    let config = format!(
+        "route: {{receiver: ops, group_wait: 0s, group_interval: 1h}}\n\
+         receivers: [{{name: ops, webhook_configs: [{{url: '{}'}}]}}]\n",
+        webhook.url("/")
+    );
+
+    let mut site = Site::new(2);
+    for index in 0..2 {
+        site.write(&format!("n{index}.yml"), &config);
+        site.restart(index, &["--web.enable-receiver-test", "--cluster.peer-timeout=10m"]);
+    }
+    let [first, second] = [0, 1].map(|index| site.nodes[index].web);
+    site.wait_for(&[&url(first)], is_healthy);
+
+    fire(first, "Refused");
+    site.finds(second, "receiver_failing", "401");
+
+    let response = http::post_json(first, "/api/v2/receivers/ops/test", "").expect("responds");
+    assert_eq!(response.status, 200, "{response:?}");
+    site.wait_for(&[&url(second)], is_healthy);
+
+    let history = http::get(second, "/api/v2/history").expect("responds").body;
+    assert!(history.contains("ops") && !history.contains("{test}"), "{history}");
+}
+
+#[test]
 fn a_receiver_that_never_responds_is_reported_before_the_request_times_out() {
     let webhook = Server::start([Reply::hang()]);
     let site = start(&webhook, &["--cluster.peer-timeout=1s"]);

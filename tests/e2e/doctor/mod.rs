@@ -2,9 +2,11 @@
 
 mod balancer;
 mod delivery;
+mod files;
 mod firewall;
 mod network;
 mod nodes;
+mod senders;
 mod site;
 
 use tocsin_service::health::Code;

@@ -101,7 +101,7 @@ fn a_failing_receiver_shows_everywhere_and_no_node_leaves_the_rotation() {
         shows(port, path, "Notifications to ops (webhook) are failing.");
         shows(port, "/metrics", r#"tocsin_findings{code="receiver_failing",severity="error"} 1"#);
     }
-    shows(site.stats, "/stats", r#"verdict down" role="status">2 of 2 nodes up"#);
+    shows(site.stats, "/stats", r#"verdict down" role="status">Unhealthy: 1 problem found.</p>"#);
     shows(site.stats, "/stats", &format!("<a href=\"{}/\">n1</a>", url(node)));
     for (name, count) in
         [("Received", 3), ("Firing", 3), ("Pending", 1), ("Delivered", 0), ("Failing", 2)]

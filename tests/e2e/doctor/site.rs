@@ -1,6 +1,7 @@
 //! Nodes `n0`, `n1`, … behind a balancer, each with its own files and flags, and calls of the
 //! doctor.
 
+use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -70,7 +71,11 @@ impl Site {
     }
 
     pub(super) fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.directory.path().join(name), text).expect("writable");
+        std::fs::write(self.path(name), text).expect("writable");
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
     }
 
     /// Runs in the site's directory, without the user's amtool settings.

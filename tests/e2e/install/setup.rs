@@ -566,7 +566,7 @@ fn wrong_configuration_changes_nothing() {
     let secret =
         "route: {receiver: a}\nreceivers: [{name: a, webhook_configs: [{url_file: gone}]}]\n";
     std::fs::write(&file, secret).expect("writable");
-    host.ends_with(&arguments, 1, "gone cannot be read now");
+    host.ends_with(&arguments, 1, "gone is missing");
     assert_eq!(host.read("etc/tocsin/alertmanager.yml"), "");
 }
 

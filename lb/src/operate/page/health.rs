@@ -11,14 +11,10 @@ use crate::backend::Server;
 use crate::findings::{ObservedBackend, flow, members};
 use crate::text::escape;
 
-/// The CSS class of the verdict: that of the servers, unless a finding is worse.
-pub(super) fn verdict_class(of_servers: &'static str, findings: &[Finding]) -> &'static str {
-    match (of_servers, findings.iter().map(|finding| finding.severity).min()) {
-        ("down", _) | ("warn", Some(Severity::Unknown)) | (_, None | Some(Severity::Note)) => {
-            of_servers
-        }
-        (_, Some(severity)) => class(severity),
-    }
+/// The CSS class of the verdict.
+pub(super) fn verdict_class(findings: &[Finding]) -> &'static str {
+    let worst = findings.iter().map(|finding| finding.severity).min();
+    worst.filter(|severity| *severity != Severity::Note).map_or("up", class)
 }
 
 fn class(severity: Severity) -> &'static str {
@@ -125,13 +121,8 @@ pub(super) fn card_title(
     shows_addresses: bool,
 ) -> String {
     let observed = backend.servers.iter().find(|one| one.name == server.name());
-    let member = server.last_member().filter(|_| !backend.is_hidden);
-    let (name, alias) = match &member {
-        // Findings call a node with a random name by its cluster address.
-        Some(node) if node.display_name != node.name => (server.name(), &*node.display_name),
-        Some(node) => (&*node.name, server.name()),
-        None => (server.name(), server.name()),
-    };
+    let name = backend.node_name(server.name());
+    let alias = server.name();
 
     let mut title = escape(name);
     if shows_addresses && observed.is_some_and(|one| one.may_be_node()) {

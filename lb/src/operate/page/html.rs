@@ -36,10 +36,10 @@ pub(super) fn page(
     let mut backends = lb.topology.load().backends.clone();
     backends.retain(|backend| backend.options.name.contains(&view.scope));
     let now_ms = lb.clock.now_ms();
-    let Summary { class, up, all, text } = Summary::new(&backends, now_ms);
+    let servers = Summary::new(&backends, &observation.backends, now_ms);
+    let Summary { up, all, .. } = servers;
     let findings = observation.report().findings;
-    let class = health::verdict_class(class, &findings);
-    let text = format!("{text}. {}", headline(&findings));
+    let class = health::verdict_class(&findings);
     let colour = match class {
         "up" => "2f9e5b",
         "off" => "7a8699",
@@ -60,7 +60,13 @@ pub(super) fn page(
         env!("CARGO_PKG_VERSION"),
     );
     result.into_iter().for_each(|code| forms.result(&mut out, code));
-    let _ = write!(out, "<p class=\"verdict {class}\" role=\"status\">{}</p>", escape(&text));
+    let _ = write!(
+        out,
+        "<p class=\"verdict {class}\" role=\"status\">{}</p><p class=\"servers {}\">{}</p>",
+        headline(&findings),
+        servers.class,
+        escape(&servers.text)
+    );
     forms.section(&mut out, &backends);
     health::findings(&mut out, &findings);
     let minutes = view.minutes.unwrap_or_else(|| overview::default_range(now_ms));

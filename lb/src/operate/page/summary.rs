@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::format::{counted, spoken};
 use crate::backend::{AdminState, Backend, Server, ServerSnapshot};
+use crate::findings::ObservedBackend;
 
 /// Servers that the sentence names; further ones are counted.
 const NAMED_MAX: usize = 3;
@@ -93,12 +94,20 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    pub(super) fn new(backends: &[Arc<Backend>], now_ms: u64) -> Self {
+    pub(super) fn new(
+        backends: &[Arc<Backend>],
+        observed: &[ObservedBackend],
+        now_ms: u64,
+    ) -> Self {
         let mut servers = Vec::new();
         for backend in backends {
-            let name = |server: &Server| match backends.len() {
-                1 => server.name().to_owned(),
-                _ => format!("{}/{}", backend.options.name, server.name()),
+            let observed = observed.iter().find(|one| one.name == backend.options.name);
+            let name = |server: &Server| {
+                let node = observed.map_or(server.name(), |one| one.node_name(server.name()));
+                match backends.len() {
+                    1 => node.to_owned(),
+                    _ => format!("{}/{node}", backend.options.name),
+                }
             };
             for server in &backend.servers {
                 let now = server.snapshot(now_ms);
@@ -167,7 +176,7 @@ mod tests {
 
     #[track_caller]
     fn check(words: &[&str], class: &str, beginning: &str) {
-        let summary = Summary::new(&[backend("b", words)], 26_000);
+        let summary = Summary::new(&[backend("b", words)], &[], 26_000);
         let text = format!("{beginning} 0 errors in the last 5 minutes");
         assert_eq!((summary.class, summary.text), (class, text));
     }
@@ -186,7 +195,7 @@ mod tests {
         check(&["d", "f", "p"], "warn", text);
         check(&["pf"], "warn", "0 of 1 nodes up: n1 is failing checks;");
         check(&["d"], "down", "No node accepts requests: n1 has been draining for 26 s;");
-        let text = Summary::new(&[backend("a", &["p"]), backend("b", &["f"; 5])], 0).text;
+        let text = Summary::new(&[backend("a", &["p"]), backend("b", &["f"; 5])], &[], 0).text;
         assert!(text.starts_with("No node of b accepts requests: b/n1 has been down"), "{text}");
         assert!(text.contains("b/n3 has been down for 0 s, and 2 more;"), "{text}");
     }

@@ -66,8 +66,9 @@ pub fn open(storage: &Path) -> io::Result<Vec<RecordFile>> {
     let mut counts = RecordCounts::default();
 
     for (age, file) in files.iter_mut().rev().enumerate() {
-        let may_be_torn = age == 0 && file.name.starts_with("wal-");
-        file.bytes = counts.scan(&file.name, &file.file, may_be_torn)?;
+        let is_being_written = age == 0 && file.name.starts_with("wal-");
+        let is_torn = |valid| Ok(is_being_written && !segment::is_damaged(&file.file, valid)?);
+        file.bytes = counts.scan(&file.name, &file.file, is_torn)?;
     }
     Ok(files)
 }
@@ -108,7 +109,7 @@ impl RecordCounts {
     /// # Errors
     /// When the file is unreadable, damaged or incomplete.
     pub fn add(&mut self, name: &str, content: impl Read) -> io::Result<()> {
-        self.scan(name, content, false).map(drop)
+        self.scan(name, content, |_| Ok(false)).map(drop)
     }
 
     /// The number of records of one kind.
@@ -118,7 +119,12 @@ impl RecordCounts {
     }
 
     /// Returns the length up to the end of the last whole entry.
-    fn scan(&mut self, name: &str, content: impl Read, may_be_torn: bool) -> io::Result<u64> {
+    fn scan(
+        &mut self,
+        name: &str,
+        content: impl Read,
+        is_torn: impl Fn(u64) -> io::Result<bool>,
+    ) -> io::Result<u64> {
         let mut bytes = 0;
         let mut seen = 0;
         let mut footer = None;
@@ -135,8 +141,11 @@ impl RecordCounts {
 
         match end {
             End::Clean if name.starts_with("wal-") || footer == Some(seen) => Ok(bytes as u64),
-            End::Broken { valid } if may_be_torn => Ok(valid),
-            _ => Err(io::Error::other(format!("{name} is damaged after byte {bytes}"))),
+            End::Broken { valid } if is_torn(valid)? => Ok(valid),
+            _ => Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("{name} is damaged after byte {bytes}"),
+            )),
         }
     }
 }
@@ -181,6 +190,25 @@ mod tests {
             counts.add(&name, file.take(bytes)).unwrap();
         }
         assert_eq!(counts.of(kind::ALERT), 2);
+    }
+
+    #[test]
+    fn any_damaged_byte_before_the_last_entry_fails_the_backup_and_is_reported_at_a_start() {
+        let storage = tempfile::tempdir().unwrap();
+        let dir = directory(storage.path());
+        let path = dir::wal_path(&dir, 1);
+        write_segment(&dir, 1, b"");
+        let first = std::fs::read(&path).unwrap();
+
+        for at in MAGIC.len()..first.len() {
+            let mut bytes = [&first, &first[MAGIC.len()..], &[0; 100]].concat();
+            bytes[at] ^= 0x10;
+            std::fs::write(&path, bytes).unwrap();
+            assert!(open(storage.path()).is_err(), "byte {at}");
+
+            let found = crate::store::load::load(&dir, &mut drop).unwrap();
+            assert_eq!(found.loaded.corrupt_files, 1, "byte {at}");
+        }
     }
 
     #[test]

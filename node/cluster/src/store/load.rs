@@ -84,7 +84,7 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
     found.sizes.segments += 1;
     match end {
         Ok(End::Clean) => {}
-        Ok(End::Broken { valid }) if last => {
+        Ok(End::Broken { valid }) if last && !is_damaged(path, valid) => {
             found.loaded.torn_bytes += length.saturating_sub(valid);
             cut(path, valid);
         }
@@ -99,6 +99,10 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
             dir::set_aside(path);
         }
     }
+}
+
+fn is_damaged(path: &Path, valid: u64) -> bool {
+    File::open(path).and_then(|file| segment::is_damaged(&file, valid)).unwrap_or(true)
 }
 
 /// Reads the segment again for the bases of its short records; returns whether all were found.

@@ -1,6 +1,7 @@
 //! Framing of log segments and snapshots: a magic, then entries `u32 length | u32 crc32c | batch`.
 
-use std::io::{self, BufReader, Read};
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 
 use bytes::Bytes;
 
@@ -77,6 +78,37 @@ pub(crate) fn read(file: impl Read, mut entry: impl FnMut(Bytes) -> bool) -> io:
         }
         valid += (HEAD + length) as u64;
     }
+}
+
+/// Whether a segment that is [`End::Broken`] after `valid` bytes is damaged, and not only torn by
+/// an unfinished write: a whole entry follows the broken one.
+/// # Errors
+/// When the file cannot be read.
+pub(super) fn is_damaged(mut file: &File, valid: u64) -> io::Result<bool> {
+    let mut read_rest = || {
+        let mut rest = Vec::new();
+        file.seek(SeekFrom::Start(valid))?;
+        file.take(2 * (HEAD + ENTRY_MAX) as u64).read_to_end(&mut rest)?;
+        io::Result::Ok(rest)
+    };
+
+    let rest = read_rest()?;
+    let has_later_entry = (1..rest.len()).any(|at| begins_with_entry(&rest[at..]));
+    drop(rest);
+
+    // A running node may have finished the write meanwhile.
+    let first = if valid == 0 { MAGIC.len() } else { 0 };
+    Ok(has_later_entry && !read_rest()?.get(first..).is_some_and(begins_with_entry))
+}
+
+fn begins_with_entry(bytes: &[u8]) -> bool {
+    let Some((&[l0, l1, l2, l3, c0, c1, c2, c3], rest)) = bytes.split_first_chunk() else {
+        return false;
+    };
+
+    let length = [l0, l1, l2, l3];
+    let batch = rest.get(..u32::from_le_bytes(length) as usize).filter(|batch| !batch.is_empty());
+    batch.is_some_and(|batch| checksum(length, batch) == u32::from_le_bytes([c0, c1, c2, c3]))
 }
 
 fn fill(reader: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {

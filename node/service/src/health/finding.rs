@@ -64,18 +64,25 @@ codes! {
     VersionsDiffer = "versions_differ", Warning, "Nodes run different releases.";
     ConfigDiffers = "config_differs", Warning, "Nodes run different configurations.";
     SecretsDiffer = "secrets_differ", Warning, "The secrets in the nodes' configurations differ.";
+    SecretFilesDiffer = "secret_files_differ", Warning,
+        "The nodes name different files for a destination or a secret.";
     FlagsDiffer = "flags_differ", Warning, "A flag that must match differs between nodes.";
     SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
     ReloadFailed = "reload_failed", Error, "The last reload failed.";
+    ConfigInvalid = "config_invalid", Error, "The configuration on disk would not load.";
     FlagIneffective = "flag_ineffective", Error, "A flag names a receiver that cannot be used.";
     AccessFileInvalid = "access_file_invalid", Error, "The access file is invalid.";
     CredentialsInvalid = "credentials_invalid", Error,
         "A changed secret or certificate file is invalid.";
     CertificateExpiring = "certificate_expiring", Warning,
         "A certificate in use expires soon or has expired.";
+    PostsRefused = "posts_refused", Error, "Posts of alerts keep being refused.";
+    ReceiverFileUnusable = "receiver_file_unusable", Error,
+        "A file that a receiver needs cannot be used.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
+    DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
     StatusUnknown = "status_unknown", Unknown, "A report is missing.";
 }

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 use x509_parser::oid_registry::OID_X509_EXT_NAME_CONSTRAINTS;
-use x509_parser::prelude::{X509Certificate, X509Version};
+use x509_parser::prelude::X509Certificate;
 
 use super::explain::{REISSUE_AS_V3, Side};
-use super::{roots, signature, system_certificates, unusable, verify_validity};
+use super::issuers::PresentedChain;
+use super::{client_verifier, signature, system_certificates, verify_validity};
 use crate::certificate;
 
 /// The clients that a TLS server trusts. Each must prove that it has the key of its certificate.
@@ -20,8 +20,9 @@ use crate::certificate;
 pub struct Clients {
     /// `None`: verification is switched off.
     webpki: Option<Arc<dyn ClientCertVerifier>>,
-    /// The configured CAs, which alone may issue X.509 v1 certificates.
     authorities: Vec<CertificateDer<'static>>,
+    /// Only configured CAs may issue X.509 v1 certificates.
+    accepts_v1: bool,
     is_mandatory: bool,
     allowed_names: Vec<String>,
     provider: Arc<CryptoProvider>,
@@ -34,6 +35,7 @@ impl Clients {
         Self {
             webpki: None,
             authorities: Vec::new(),
+            accepts_v1: true,
             is_mandatory: true,
             allowed_names: Vec::new(),
             provider,
@@ -47,9 +49,7 @@ impl Clients {
         authorities: Vec<CertificateDer<'static>>,
         provider: Arc<CryptoProvider>,
     ) -> Result<Self, rustls::Error> {
-        let roots = Arc::new(roots(&authorities)?);
-        let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
-        let webpki = Some(builder.build().map_err(unusable)?);
+        let webpki = Some(client_verifier(&authorities, &provider)?);
         Ok(Self { webpki, authorities, ..Self::any(provider) })
     }
 
@@ -57,7 +57,7 @@ impl Clients {
     /// # Errors
     /// If the system trusts no CA.
     pub fn known_to_system(provider: Arc<CryptoProvider>) -> Result<Self, rustls::Error> {
-        Ok(Self { authorities: Vec::new(), ..Self::signed_by(system_certificates(), provider)? })
+        Ok(Self { accepts_v1: false, ..Self::signed_by(system_certificates(), provider)? })
     }
 
     /// Sets whether a client without a certificate is refused, which is the default.
@@ -72,13 +72,31 @@ impl Clients {
         Self { allowed_names, ..self }
     }
 
+    fn verify_chain(
+        &self,
+        chain: &PresentedChain<'_>,
+        webpki: &dyn ClientCertVerifier,
+        authorities: &[CertificateDer<'_>],
+    ) -> Result<(), rustls::Error> {
+        if certificate::is_v1(chain.leaf) {
+            return self.verify_v1(chain.leaf, authorities, chain.now);
+        }
+        webpki.verify_client_cert(chain.leaf, chain.intermediates, chain.now).map(drop)
+    }
+
     /// Verifies an X.509 v1 certificate, which webpki refuses. Builds no path.
-    fn verify_v1(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), rustls::Error> {
+    fn verify_v1(
+        &self,
+        leaf: &CertificateDer<'_>,
+        authorities: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), rustls::Error> {
         verify_validity(leaf, now)?;
 
         let parsed = certificate::parse(leaf).ok_or(rustls::CertificateError::BadEncoding)?;
         let algorithms = &self.provider.signature_verification_algorithms;
-        let issuers = self.authorities.iter().filter_map(|ca| certificate::parse(ca));
+        let issuers =
+            authorities.iter().filter(|_| self.accepts_v1).filter_map(|ca| certificate::parse(ca));
 
         let mut result = Err(Side::Client.refused(
             leaf,
@@ -111,8 +129,7 @@ impl Clients {
 
 /// A v1 certificate has no subjectAltName, so name constraints could not be enforced.
 fn may_issue_v1(ca: &X509Certificate<'_>) -> bool {
-    let is_constrained = ca.iter_extensions().any(|one| one.oid == OID_X509_EXT_NAME_CONSTRAINTS);
-    !is_constrained && (ca.is_ca() || ca.version() == X509Version::V1)
+    ca.iter_extensions().all(|one| one.oid != OID_X509_EXT_NAME_CONSTRAINTS)
 }
 
 impl ClientCertVerifier for Clients {
@@ -130,14 +147,16 @@ impl ClientCertVerifier for Clients {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let result = match &self.webpki {
-            None => Ok(()),
-            Some(_) if certificate::is_v1(end_entity) => self.verify_v1(end_entity, now),
-            Some(webpki) => webpki.verify_client_cert(end_entity, intermediates, now).map(drop),
-        };
-        result.map_err(|error| {
-            Side::Client.bad_chain(error, end_entity, intermediates, &self.authorities)
-        })?;
+        if let Some(webpki) = &self.webpki {
+            let chain = PresentedChain { side: Side::Client, leaf: end_entity, intermediates, now };
+            self.verify_chain(&chain, &**webpki, &self.authorities).map_err(|error| {
+                Side::Client.bad_chain(error, end_entity, intermediates, &self.authorities)
+            })?;
+
+            chain.verify_issuer(&self.authorities, |usable| {
+                self.verify_chain(&chain, &*client_verifier(usable, &self.provider)?, usable)
+            })?;
+        }
 
         self.verify_names(end_entity)?;
         Ok(ClientCertVerified::assertion())

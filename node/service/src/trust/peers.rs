@@ -5,17 +5,19 @@ use std::sync::Arc;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 
-use super::{roots, unusable, verify_validity};
+use super::explain::Side;
+use super::issuers::PresentedChain;
+use super::{client_verifier, verify_validity};
 
 /// The counterpart of [`super::Servers::strict`].
 #[derive(Debug)]
 pub struct Peers {
     certificates: Vec<CertificateDer<'static>>,
     signed: Arc<dyn ClientCertVerifier>,
+    provider: Arc<CryptoProvider>,
 }
 
 impl Peers {
@@ -26,9 +28,8 @@ impl Peers {
         certificates: Vec<CertificateDer<'static>>,
         provider: Arc<CryptoProvider>,
     ) -> Result<Self, rustls::Error> {
-        let roots = Arc::new(roots(&certificates)?);
-        let signed = WebPkiClientVerifier::builder_with_provider(roots, provider).build();
-        Ok(Self { certificates, signed: signed.map_err(unusable)? })
+        let signed = client_verifier(&certificates, &provider)?;
+        Ok(Self { certificates, signed, provider })
     }
 }
 
@@ -47,7 +48,14 @@ impl ClientCertVerifier for Peers {
             verify_validity(end_entity, now)?;
             return Ok(ClientCertVerified::assertion());
         }
-        self.signed.verify_client_cert(end_entity, intermediates, now)
+        let verified = self.signed.verify_client_cert(end_entity, intermediates, now)?;
+
+        let chain = PresentedChain { side: Side::Client, leaf: end_entity, intermediates, now };
+        chain.verify_issuer(&self.certificates, |usable| {
+            let verifier = client_verifier(usable, &self.provider)?;
+            verifier.verify_client_cert(end_entity, intermediates, now).map(drop)
+        })?;
+        Ok(verified)
     }
 
     fn verify_tls12_signature(

@@ -10,6 +10,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{DigitallySignedStruct, SignatureScheme};
 
 use super::explain::Side;
+use super::issuers::PresentedChain;
 use super::{roots, signature, system_certificates, unusable, verify_validity};
 
 /// The servers that a TLS client trusts. Each must prove that it has the key of its certificate.
@@ -112,11 +113,21 @@ impl ServerCertVerifier for Servers {
             Trusted::KnownToSystem => (TrustStore::system(&self.provider)?, !self.is_strict),
         };
 
+        let verify = |store: &TrustStore| {
+            store.webpki.verify_server_cert(end_entity, intermediates, name, ocsp_response, now)
+        };
         let result = if may_be_listed && store.certificates.contains(end_entity) {
             verify_itself(end_entity, name, now)
         } else {
-            store.webpki.verify_server_cert(end_entity, intermediates, name, ocsp_response, now)
+            verify(store)
         };
+
+        if result.is_ok() {
+            let chain = PresentedChain { side: Side::Server, leaf: end_entity, intermediates, now };
+            chain.verify_issuer(&store.certificates, |usable| {
+                verify(&TrustStore::new(usable.to_vec(), &self.provider)?).map(drop)
+            })?;
+        }
         if self.is_strict {
             return result;
         }

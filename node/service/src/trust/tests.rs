@@ -182,9 +182,7 @@ fn a_v1_client_gets_no_path_and_passes_no_rule_about_names() {
         params.name_constraints =
             Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
     });
-    for issuer in [constrained, ca.sign("no-ca", usual)] {
-        check_client(clients(&issuer), own(&issuer.sign_v1(NAME, usual)), refused);
-    }
+    check_client(clients(&constrained), own(&constrained.sign_v1(NAME, usual)), refused);
 
     for trusted in [clients(&ca), Clients::any(provider())] {
         let named = trusted.named(vec![NAME.to_owned()]);
@@ -279,4 +277,43 @@ fn only_known_tls_errors_are_explained() {
     assert!(explain(alert).unwrap().contains("P-521"));
     assert_eq!(explain(Error::DecryptError), None);
     assert_eq!(refusal(&io::Error::other("x")), None);
+}
+
+#[test]
+fn an_issuer_must_be_a_valid_ca() {
+    let no_signing = |params: &mut CertificateParams| {
+        params.key_usages = vec![rcgen::KeyUsagePurpose::DigitalSignature];
+    };
+
+    for (ca, reason) in [
+        (Issued::ca("ca", expired), "depends on the CA \"ca\", which has expired"),
+        (Issued::ca("ca", no_signing), "may not sign certificates"),
+        (Issued::ca("root", usual).sign("leaf", usual), "may not sign certificates"),
+    ] {
+        let peers = Peers::signed_by(vec![ca.der.clone()], provider()).unwrap();
+        let issued = own(&ca.sign(NAME, usual));
+
+        check_server(servers(&ca), issued.clone(), Err(reason));
+        check_server(servers(&ca).strict(), issued.clone(), Err(reason));
+        check_client(clients(&ca), issued.clone(), Err(reason));
+        check_client(clients(&ca), own(&ca.sign_v1(NAME, usual)), Err(reason));
+        check_client(peers, issued, Err(reason));
+    }
+}
+
+#[test]
+fn an_expired_ca_does_no_harm_beside_its_successor() {
+    let old = Issued::ca("ca", expired);
+    let new = Issued::ca("ca", usual);
+    let both = vec![old.der.clone(), new.der.clone()];
+
+    for (ca, expected) in [(&new, Ok(())), (&old, Err("has expired"))] {
+        let issued = own(&ca.sign(NAME, usual));
+        check_server(
+            Servers::signed_by(both.clone(), provider()).unwrap(),
+            issued.clone(),
+            expected,
+        );
+        check_client(Clients::signed_by(both.clone(), provider()).unwrap(), issued, expected);
+    }
 }

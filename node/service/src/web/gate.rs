@@ -43,6 +43,11 @@ pub enum GateError {
     /// Certificate or key.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The file of a protected server has become empty.
+    #[error(
+        "the file is empty; to serve without TLS and passwords, write `basic_auth_users: {{}}`"
+    )]
+    Emptied,
 }
 
 struct Loaded {
@@ -88,6 +93,12 @@ impl Gate {
     #[must_use]
     pub fn has_invalid_files(&self) -> bool {
         self.current().failed.is_some()
+    }
+
+    /// The names in `basic_auth_users`.
+    #[must_use]
+    pub fn user_names(&self) -> Vec<String> {
+        self.current().settings.users.iter().map(|(name, _)| name.clone()).collect()
     }
 
     /// Whether HTTP/2 is offered over TLS.
@@ -148,7 +159,7 @@ impl Gate {
         if stamps == current.stamps && !is_due {
             return Arc::clone(&current);
         }
-        match load(&self.path) {
+        match reload(&self.path, &current.settings) {
             Ok(loaded) => *current = Arc::new(loaded),
             Err(error) => {
                 let cause = std::error::Error::source(&error).map(ToString::to_string);
@@ -177,6 +188,22 @@ fn load(path: &Path) -> Result<Loaded, GateError> {
         None => None,
     };
     Ok(Loaded { settings, tls, stamps, failed: None })
+}
+
+fn reload(path: &Path, previous: &WebSettings) -> Result<Loaded, GateError> {
+    let loaded = load(path)?;
+
+    let mut lost = previous.protections();
+    lost.retain(|protection| !loaded.settings.protections().contains(protection));
+    if lost.is_empty() {
+        return Ok(loaded);
+    }
+    if loaded.settings.is_empty {
+        return Err(GateError::Emptied);
+    }
+
+    warn!(file = %path.display(), removed = lost.join(", "), "web configuration protects less than before");
+    Ok(loaded)
 }
 
 fn stamps(files: &[PathBuf]) -> Vec<Stamp> {

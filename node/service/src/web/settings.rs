@@ -33,6 +33,21 @@ pub struct WebSettings {
     pub rate_limit: Option<RateLimit>,
     /// Files that this depends on, `web.yml` first.
     pub files: Vec<PathBuf>,
+    /// No key has a value, as after a failed write.
+    pub(super) is_empty: bool,
+}
+
+impl WebSettings {
+    /// What keeps strangers out.
+    pub(super) fn protections(&self) -> Vec<&'static str> {
+        let client_auth = self.tls.as_ref().map(|tls| tls.client_auth);
+        let all = [
+            ("TLS", self.tls.is_some()),
+            ("client certificates", client_auth == Some(ClientAuth::RequireAndVerify)),
+            ("passwords", !self.users.is_empty()),
+        ];
+        all.into_iter().filter_map(|(name, is_on)| is_on.then_some(name)).collect()
+    }
 }
 
 /// How often requests may come, all clients together.
@@ -117,7 +132,10 @@ fn read(root: &Section<'_>, folder: &Path) -> WebSettings {
     let read_only = read_only(root, &names);
     let users = entries.into_iter().filter_map(user).collect();
     let rate_limit = root.section("rate_limit").and_then(|section| rate_limit(&section));
-    WebSettings { tls, http2, headers, users, read_only, rate_limit, files }
+
+    let keys = ["tls_server_config", "http_server_config", "basic_auth_users", "rate_limit"];
+    let is_empty = keys.into_iter().all(|key| root.given(key).is_none());
+    WebSettings { tls, http2, headers, users, read_only, rate_limit, files, is_empty }
 }
 
 fn header((name, value): (&str, Field<'_>)) -> Option<(HeaderName, HeaderValue)> {
@@ -201,7 +219,7 @@ fn material(
             let path = folder.join(path);
             let read = Pem::read(&path);
             if let Err(PemError::File { place, source }) = &read {
-                field.mistake(format!("open {place}: {source}"));
+                field.secret_mistake(format!("open {place}: {source}"));
             }
             files.push(path);
             read.ok()

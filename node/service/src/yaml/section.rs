@@ -277,6 +277,13 @@ impl<'a> Section<'a> {
         self.report.warnings.borrow_mut().push(warning);
     }
 
+    /// As [`Section::warn`], with what may help.
+    pub fn warn_with_hint(&self, message: impl Into<String>, hint: impl Into<String>) {
+        let warning =
+            self.report.at(Some(self.place), &self.path, message.into(), Some(hint.into()));
+        self.report.warnings.borrow_mut().push(warning);
+    }
+
     /// As [`Field::mark`], for a key that is absent.
     #[must_use]
     pub fn mark_absent(&self, key: &str) -> Mistake {

@@ -34,8 +34,16 @@ fn a_side_of_an_inhibition_that_matches_every_alert() {
         "  source_matchers:\n  target_matchers:",
         &["inhibit_rules[0].source_matchers: nothing is written here, so the rule mutes nothing"],
     );
+    check(
+        "  source_matchers: [a=b]\n- target_matchers: [a=c]",
+        &[
+            "inhibit_rules[0]: target matchers are missing, \
+             so the rule mutes alerts of every kind",
+            "inhibit_rules[1]: source matchers are missing, so alerts of every kind mute others",
+        ],
+    );
     for meant in [
-        "  source_matchers: [a=b]",
+        "  target_matchers: [alertname=InfoInhibitor]",
         "  source_matchers: [a=b]\n  target_matchers: []",
         "  source_match: {a: b}\n  target_match: {}",
         "  source_match: {a: b}\n  target_match: {a: c}\n  target_matchers:",

@@ -266,3 +266,39 @@ fn cc_and_bcc_headers_add_no_recipients() {
         check(&mail(&format!("to: '{to}', headers: {{{header}}}")), expected);
     }
 }
+
+#[test]
+fn a_route_that_an_extra_dash_has_split() {
+    check(&routes("{matchers: [a=b]}, {receiver: 'null'}"), &["previous route has nothing else"]);
+    check(&routes("{matchers: [a=b], receiver: r}, {receiver: 'null'}"), &[]);
+}
+
+#[test]
+fn an_smtp_password_that_cannot_be_sent() {
+    let login = |more: &str| mail(&format!("to: t@x.org, auth_password: p, {more}"));
+
+    check(&login("auth_username: u, require_tls: false"), &["require_tls: true"]);
+    check(&login("require_tls: true"), &["add `auth_username`"]);
+
+    check(&login("auth_username: u"), &[]);
+    check(&login("auth_username: u, require_tls: false, force_implicit_tls: true"), &[]);
+    check(&login("auth_username: u, require_tls: false, auth_secret: s"), &[]);
+    check(&login("auth_username: u, require_tls: false").replace("x.org:25", "localhost:25"), &[]);
+}
+
+#[test]
+fn a_chat_service_as_a_webhook_without_a_payload() {
+    let webhook = |url: &str, more: &str| integration("webhook", &format!("url: '{url}', {more}"));
+
+    for (url, fix) in [
+        ("https://ptb.discord.com/api/webhooks/1/a", "discord_configs"),
+        ("https://hooks.slack.com/services/a", "slack_configs"),
+        ("https://chat.googleapis.com/v1/spaces/a", "add a `payload`"),
+    ] {
+        check(&webhook(url, ""), &[fix]);
+        check(&webhook(url, "payload: {text: a}"), &[]);
+    }
+
+    check(&webhook("https://hooks.slack.com/triggers/a", ""), &[]);
+    check(&webhook("https://nodiscord.com/api/a", ""), &[]);
+}

@@ -6,7 +6,6 @@
 //! | `answer/STEP-ID/NODE` | each of these | what is wrong with its files |
 //! | `failed/NODE` | every node | why its last reload failed, so that all show the same warning |
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +16,7 @@ use tocsin_core::time;
 use super::this_node::{self, Reloader};
 use crate::block::Warning;
 use crate::engine::state::Shared;
+use crate::engine::state::config::ActiveConfig;
 use crate::engine::tables::body::ReloadBody;
 use crate::engine::tables::reloads::NodeReload;
 
@@ -86,20 +86,11 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
                 continue;
             }
             let result = match step == LOAD {
-                true => this_node::reload(reloader, None)
-                    .await
-                    .map(|()| Arc::clone(&shared.active.load().config)),
+                true => this_node::reload(reloader, None).await.map(|()| shared.active.load_full()),
                 false => this_node::check(shared).await,
             };
             let body = match result {
-                Ok(config) => ReloadBody {
-                    config_hash: config.cfg_hash,
-                    secrets_digest: Some(config.secrets_digest),
-                    warnings: this_node::bounded(
-                        config.warnings.iter().map(Warning::headline).collect(),
-                    ),
-                    ..ReloadBody::default()
-                },
+                Ok(active) => good_answer(&active),
                 Err(error) => ReloadBody { mistakes: error.lines(), ..ReloadBody::default() },
             };
             // Before the answer, so that who gets it finds the warning too.
@@ -111,6 +102,21 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
         publish_failure(shared);
         // Also now and then, to renew the failure.
         let _ = tokio::time::timeout(FAILURE_KEEP / 4, changes.changed()).await;
+    }
+}
+
+fn good_answer(active: &ActiveConfig) -> ReloadBody {
+    let config = &active.config;
+    let warnings = config.warnings.iter().map(Warning::headline);
+
+    ReloadBody {
+        config_hash: config.cfg_hash,
+        secrets_digest: Some(config.secrets_digest),
+        file_names_digest: Some(config.file_names_digest),
+        warnings: this_node::bounded(
+            active.flag_mistakes.iter().cloned().chain(warnings).collect(),
+        ),
+        ..ReloadBody::default()
     }
 }
 

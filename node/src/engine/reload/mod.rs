@@ -1,5 +1,6 @@
 //! Configuration reloads: of this node, of all nodes, and when files change.
 
 pub(super) mod all_nodes;
+pub(super) mod file_check;
 pub(super) mod this_node;
 pub(super) mod watcher;

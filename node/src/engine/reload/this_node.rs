@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use tocsin_go::duration::format_go_duration;
+use parking_lot::Mutex;
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tokio::sync::{Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
+use super::file_check::FileProblems;
 use super::watcher::watched_files;
 use crate::client::{BuildError, report};
 use crate::config::{self, Config};
@@ -30,11 +30,17 @@ pub(in crate::engine) struct Reloader {
     turn: Semaphore,
     /// The hash of the watched files at the last reload, successful or not.
     pub(super) files_tried: AtomicU64,
+    pub(in crate::engine) problems: Mutex<FileProblems>,
 }
 
 impl Reloader {
     pub(in crate::engine) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, turn: Semaphore::new(1), files_tried: AtomicU64::default() }
+        Self {
+            shared,
+            turn: Semaphore::new(1),
+            files_tried: AtomicU64::default(),
+            problems: Mutex::default(),
+        }
     }
 }
 
@@ -94,10 +100,6 @@ pub(crate) async fn load(
         if let Ok(templates) = &templates {
             config.warnings.extend(config.try_out(templates));
         }
-        for warning in &config.warnings {
-            warning.log();
-        }
-        warn_of_repeats(&config);
         Ok::<_, ReloadError>((Arc::new(config), Arc::new(templates?)))
     };
     let read = tocsin_service::host::spawn_blocking(read).await;
@@ -119,24 +121,6 @@ fn templates(config: &Config) -> Result<Templates, ReloadError> {
     Templates::load(&config.templates).map_err(|error| ReloadError::Templates(error.to_string()))
 }
 
-/// Warns of routes whose repeat interval has no effect, in upstream's words.
-fn warn_of_repeats(config: &Config) {
-    let shown = |time: Duration| format_go_duration(time.try_into().unwrap_or_default());
-    for (_, route) in config.routes.iter() {
-        let repeat_interval = shown(route.repeat_interval);
-        if route.repeat_interval < route.group_interval {
-            warn!(
-                component = "configuration",
-                repeat_interval,
-                group_interval = shown(route.group_interval),
-                route = %route.key,
-                "repeat_interval is less than group_interval. \
-                 Notifications will not repeat until the next group_interval."
-            );
-        }
-    }
-}
-
 /// See [`crate::engine::Handle::reload`]. With `settled`, the hash of files that had stopped changing, nothing happens if they change again.
 pub(in crate::engine) async fn reload(
     reloader: &Reloader,
@@ -147,7 +131,7 @@ pub(in crate::engine) async fn reload(
     let file = shared.options.config_file.display();
     info!(component = "configuration", file = %file, "Loading configuration file");
     let before = watched_files(&shared.options).await;
-    let loaded = load_again(shared).await;
+    let loaded = load_again(shared).await.inspect(ActiveConfig::log_warnings);
     if settled.is_some() && [before, watched_files(&shared.options).await] != [settled; 2] {
         info!(component = "configuration", file = %file, "files changed while they were read, will retry");
         return Ok(());
@@ -160,17 +144,23 @@ pub(in crate::engine) async fn reload(
             Ok(())
         }
         Err(failure) => {
-            shared.metrics.reload_failed();
-            shared.tables.reloads.set_own(failure.lines());
-            error!(component = "configuration", file = %file, err = %failure, "Loading configuration file failed");
+            record_failure(shared, &failure);
             Err(failure)
         }
     }
 }
 
-/// Whether a reload would succeed now, and with which configuration. Changes nothing.
-pub(in crate::engine) async fn check(shared: &Shared) -> Result<Arc<Config>, ReloadError> {
-    Ok(Arc::clone(&load_again(shared).await?.config))
+/// The first step of a reload of all nodes. Loads nothing, but a failure counts as a failed reload.
+pub(super) async fn check(shared: &Shared) -> Result<Arc<ActiveConfig>, ReloadError> {
+    load_again(shared).await.map(Arc::new).inspect_err(|failure| record_failure(shared, failure))
+}
+
+fn record_failure(shared: &Shared, failure: &ReloadError) {
+    shared.metrics.reload_failed();
+    shared.tables.reloads.set_own(failure.lines());
+
+    let file = shared.options.config_file.display();
+    error!(component = "configuration", file = %file, err = %failure, "Loading configuration file failed");
 }
 
 pub(in crate::engine) async fn load_again(shared: &Shared) -> Result<ActiveConfig, ReloadError> {

@@ -7,11 +7,13 @@ use hashbrown::HashMap;
 use tocsin_core::fallback::is_fallback;
 use tocsin_core::label::Labels;
 use tocsin_core::route::{Route, Routes};
+use tocsin_go::duration::format_go_duration;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::integration::{ActiveIntegration, ambiguous_destinations};
 use super::{fallback, flag_mistakes};
+use crate::block::Warning;
 use crate::client::{BuildError, report};
 use crate::config::Config;
 use crate::engine::tables::ledger::Addressee;
@@ -53,7 +55,6 @@ impl ActiveConfig {
                 |integration| ActiveIntegration::build(receiver, integration, &ambiguous, &parts);
             let built = receiver.integrations.iter().map(build);
             if !config.routes.leads_to(&receiver.name) && !is_fallback(fallbacks, &receiver.name) {
-                info!(receiver = %receiver.name, "no route references the receiver: no new alerts get to it");
                 receivers.extend(
                     built.collect::<Result<_, _>>().map(|all| (receiver.name.clone(), all)),
                 );
@@ -79,6 +80,19 @@ impl ActiveConfig {
             return Err(failures);
         }
         Ok(Self { largest_group_interval, stop, flag_mistakes, receivers, parts, spans, config })
+    }
+
+    /// Logs what is odd in the configuration.
+    pub(crate) fn log_warnings(&self) {
+        self.config.warnings.iter().for_each(Warning::log);
+        warn_of_repeats(&self.config);
+
+        let is_fallback = |name: &str| self.fallbacks().any(|one| *one.receiver == *name);
+        for receiver in &self.config.receivers {
+            if !self.routes().leads_to(&receiver.name) && !is_fallback(&receiver.name) {
+                info!(receiver = %receiver.name, "no route references the receiver: no new alerts get to it");
+            }
+        }
     }
 
     pub(in crate::engine) fn routes(&self) -> &Arc<Routes> {
@@ -157,5 +171,23 @@ impl ActiveConfig {
 
     pub(in crate::engine) fn parts(&self) -> &Parts {
         &self.parts
+    }
+}
+
+/// Warns of routes whose repeat interval has no effect, in upstream's words.
+fn warn_of_repeats(config: &Config) {
+    let shown = |time: Duration| format_go_duration(time.try_into().unwrap_or_default());
+    for (_, route) in config.routes.iter() {
+        let repeat_interval = shown(route.repeat_interval);
+        if route.repeat_interval < route.group_interval {
+            warn!(
+                component = "configuration",
+                repeat_interval,
+                group_interval = shown(route.group_interval),
+                route = %route.key,
+                "repeat_interval is less than group_interval. \
+                 Notifications will not repeat until the next group_interval."
+            );
+        }
     }
 }

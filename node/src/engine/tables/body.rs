@@ -637,6 +637,9 @@ pub(in crate::engine) struct ReloadBody {
     /// Of an answer without mistakes: the digest of the secrets. Older nodes send none.
     #[prost(fixed64, optional, tag = "5")]
     pub(in crate::engine) secrets_digest: Option<u64>,
+    /// Of an answer without mistakes: the digest of the names of files. Older nodes send none.
+    #[prost(fixed64, optional, tag = "6")]
+    pub(in crate::engine) file_names_digest: Option<u64>,
 }
 
 /// The source of a heartbeat, without its [`LABELS`]. Nodes that do not know the kind pass it on.

@@ -18,6 +18,9 @@ use super::ledger::Addressee;
 use super::nflog;
 use crate::notify::Integration;
 
+/// The group key under which successful test notifications are kept. No route has it.
+pub(in crate::engine) const TEST_GROUP: &str = "{test}:{}";
+
 /// The last attempts by key. They stay encoded, since only people read them.
 pub struct HistoryTable {
     rows: Mutex<KeyedRows<Box<[u8]>>>,
@@ -31,6 +34,8 @@ pub struct HistoryTable {
 pub struct Latest {
     /// When a notification last arrived.
     pub sent: Option<Timestamp>,
+    /// When a test notification last arrived.
+    tested: Option<Timestamp>,
     /// Set while the last attempt of all has failed.
     pub failing: Option<Failing>,
 }
@@ -55,13 +60,14 @@ impl Failing {
 
 impl Latest {
     /// Histories come in any order.
-    fn add(&mut self, history: &History) {
+    fn add(&mut self, history: &History, is_test: bool) {
         let last = history.iter().filter(|attempt| attempt.outcome != Outcome::Dropped).last();
         let Some(Attempt { at, text, .. }) = last else { return };
         let known = self.failing.take();
         let failing = match (history.failing_since(), known) {
             (None, known) => {
-                self.sent = self.sent.max(Some(*at));
+                let success = if is_test { &mut self.tested } else { &mut self.sent };
+                *success = Some(*at).max(*success);
                 known
             }
             (Some(since), Some(known)) if *at < known.at => {
@@ -72,7 +78,7 @@ impl Latest {
                 Some(Failing { since, at: *at, why: text.clone() })
             }
         };
-        let sent = self.sent.unwrap_or(Timestamp::MIN);
+        let sent = self.sent.max(self.tested).unwrap_or(Timestamp::MIN);
         let failing = failing.filter(|failing| sent < failing.at);
         self.failing = failing.map(|failing| Failing { since: failing.since.max(sent), ..failing });
     }
@@ -90,11 +96,14 @@ impl HistoryTable {
         stored(&self.lock().get(key.text())?.value)
     }
 
-    /// The failure of an integration's last attempt for one group.
+    /// The failure of an integration's last attempt for one group, unless a test has succeeded
+    /// since.
     pub(in crate::engine) fn failing(&self, key: &EntryKey) -> Option<Failing> {
         let mut latest = Latest::default();
-        latest.add(&self.get(key)?);
-        latest.failing
+        latest.add(&self.get(key)?, false);
+
+        let tested = self.latest_by_key(keyed::split(key.text()).1).and_then(|all| all.tested);
+        latest.failing.filter(|failing| tested < Some(failing.at))
     }
 
     /// Of older releases: attempts since the entry `last` that may have arrived although they
@@ -117,7 +126,7 @@ impl HistoryTable {
 
     /// Every history with the text of its key, `<group key>:<receiver>/<integration>/<index>`.
     pub fn all(&self) -> impl Iterator<Item = (String, History)> {
-        let keys = self.lock().keys();
+        let keys = self.lock().keys().filter(|key| keyed::split(key).0 != TEST_GROUP);
         keys.filter_map(|key| {
             let history = stored(&self.lock().get(&key)?.value)?;
             Some((key, history))
@@ -176,12 +185,13 @@ impl HistoryTable {
 
     /// `history` is what the record says.
     fn store(&self, key: &str, record: &Record, history: &History) {
-        let (_, integration) = keyed::split(key);
+        let (group, integration) = keyed::split(key);
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        match latest.get_mut(integration) {
-            Some(known) => known.add(history),
-            None => latest.entry(integration.into()).or_default().add(history),
-        }
+        let known = match latest.get_mut(integration) {
+            Some(known) => known,
+            None => latest.entry(integration.into()).or_default(),
+        };
+        known.add(history, group == TEST_GROUP);
         drop(latest);
         let old = self.lock().put(key, record, record.body[..].into());
         let fails = |history: &History| history.failing_since().is_some();

@@ -8,9 +8,9 @@ use super::body::{self, ReloadBody};
 /// What a node has answered last.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeReload {
-    /// Its files are good; the hash of their configuration, the warnings, and the digest of their
-    /// secrets, which must not be shown.
-    Good(u64, Vec<String>, Option<u64>),
+    /// Its files are good; the hash of their configuration, the warnings, and the digests of their
+    /// secrets and of the names of secret files, which must not be shown.
+    Good(u64, Vec<String>, [Option<u64>; 2]),
     /// What is wrong with them.
     Refused(Vec<String>),
     /// It is live and has not answered in time, as older versions never do.
@@ -60,10 +60,11 @@ impl ReloadTable {
     }
 
     pub(in crate::engine) fn answer(&self, request: &str, node: &str) -> Option<NodeReload> {
-        let ReloadBody { mistakes, config_hash, warnings, secrets_digest, .. } =
-            self.get(&format!("answer/{request}/{node}"))?;
+        let ReloadBody {
+            mistakes, config_hash, warnings, secrets_digest, file_names_digest, ..
+        } = self.get(&format!("answer/{request}/{node}"))?;
         Some(if mistakes.is_empty() {
-            NodeReload::Good(config_hash, warnings, secrets_digest)
+            NodeReload::Good(config_hash, warnings, [secrets_digest, file_names_digest])
         } else {
             NodeReload::Refused(mistakes)
         })

@@ -24,6 +24,22 @@ use crate::notify::{
     BuildError, Notify, Parts, SendError, Sent, parse_url, secret, some_time, within,
 };
 
+/// Domain, beginning of the path, and the key of the service's own integration if there is one.
+const CHAT_SERVICES: [(&str, &str, &str); 12] = [
+    ("discord.com", "/api/", "discord_configs"),
+    ("discordapp.com", "/api/", "discord_configs"),
+    ("hooks.slack.com", "/services/", "slack_configs"),
+    ("slack.com", "/api/", "slack_configs"),
+    ("api.telegram.org", "/bot", "telegram_configs"),
+    ("webhook.office.com", "/", "msteams_configs"),
+    ("webexapis.com", "/v1/", "webex_configs"),
+    ("chat.googleapis.com", "/v1/", ""),
+    ("oapi.dingtalk.com", "/robot/", ""),
+    ("open.feishu.cn", "/open-apis/bot/", ""),
+    ("open.larksuite.com", "/open-apis/bot/", ""),
+    ("qyapi.weixin.qq.com", "/cgi-bin/webhook/", ""),
+];
+
 /// Settings of a webhook integration.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the names are those of the file")]
@@ -56,6 +72,8 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let payload = block.given("payload").map(|field| Tree::of(field.node()));
     if let Some(payload) = &payload {
         block.show("payload", payload.show());
+    } else {
+        warn_of_chat_service(block, &url);
     }
     Config { url, max_alerts, timeout, payload, http }
 }
@@ -73,6 +91,25 @@ fn check_url(block: &Block<'_>, url: &Source) {
     } else if let Err(message) = Link::parse(url.reveal()) {
         field.mistake(message);
     }
+}
+
+/// Chat services refuse the default document.
+fn warn_of_chat_service(block: &Block<'_>, url: &Source) {
+    let (Source::Inline(url), Some(field)) = (url, block.given("url")) else { return };
+    let Ok(url) = Url::parse(url.reveal()) else { return };
+
+    let host = url.host_str().unwrap_or_default();
+    let is_service = |(domain, path, _): &&(&str, &str, &str)| {
+        host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+            && url.path().starts_with(path)
+    };
+
+    let hint = match CHAT_SERVICES.iter().find(is_service) {
+        Some((_, _, "")) => "add a `payload` in the service's format".to_owned(),
+        Some((_, _, key)) => format!("use `{key}`, or add a `payload` in the service's format"),
+        None => return,
+    };
+    field.warn_with_hint("this chat service refuses the webhook's default message", hint);
 }
 
 pub(crate) struct Sender {

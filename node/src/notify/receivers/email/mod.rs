@@ -102,7 +102,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let tls = tls(block, smtp);
     let force_implicit_tls = block.choice("force_implicit_tls", smtp.force_implicit_tls);
     let threading = threading(block, &headers);
-    Config {
+    let config = Config {
         to,
         from,
         hello,
@@ -118,6 +118,34 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         tls,
         force_implicit_tls,
         threading,
+    };
+
+    warn_of_unusable_password(block, &config);
+    config
+}
+
+fn warn_of_unusable_password(block: &Block<'_>, config: &Config) {
+    if config.auth_password.is_none() || !config.auth_secret.is_none() {
+        return;
+    }
+
+    if config.auth_username.is_empty() {
+        block.section().warn_with_hint("the password is never sent", "add `auth_username`");
+    } else if !smtp::is_private(config.security(), &config.smarthost.host) {
+        block
+            .section()
+            .warn_with_hint("the login fails if the server offers PLAIN", smtp::NEEDS_TLS);
+    }
+}
+
+impl Config {
+    fn security(&self) -> Security {
+        let is_implicit = self.force_implicit_tls.unwrap_or(self.smarthost.port == "465");
+        match (is_implicit, self.require_tls) {
+            (true, _) => Security::Implicit,
+            (false, true) => Security::StartTls,
+            (false, false) => Security::None,
+        }
     }
 }
 
@@ -308,16 +336,11 @@ impl Sender {
     async fn deliver(&self, letter: &Letter) -> Result<MailDelivery, SendError> {
         let config = &self.config;
         let port = config.smarthost.port.as_str();
-        let implicit = config.force_implicit_tls.unwrap_or(port == "465");
         let server = MailServer {
             host: &config.smarthost.host,
             port,
             hello: if config.hello.is_empty() { "localhost" } else { &config.hello },
-            security: match (implicit, config.require_tls) {
-                (true, _) => Security::Implicit,
-                (false, true) => Security::StartTls,
-                (false, false) => Security::None,
-            },
+            security: config.security(),
             tls: &config.tls,
             login: self.login()?,
         };
@@ -329,17 +352,12 @@ impl Sender {
         if config.auth_username.is_empty() {
             return Ok(None);
         }
-        // The CRAM-MD5 secret is used as the file has it, upstream does not trim it.
-        let secret = match &config.auth_secret {
-            Source::File(path) => std::fs::read_to_string(path)
-                .map_err(|error| SendError::network("read auth_secret_file", error))?,
-            source => read_secret(source)?,
-        };
+
         Ok(Some(Login {
             username: config.auth_username.clone(),
             identity: config.auth_identity.clone(),
             password: read_secret(&config.auth_password)?,
-            secret,
+            secret: read_secret(&config.auth_secret)?,
             tokens: self.tokens.clone(),
         }))
     }

@@ -276,12 +276,19 @@ impl MailServer<'_> {
     }
 
     fn check_private(&self, mechanism: &str) -> Result<(), SendError> {
-        let local = ["localhost", "127.0.0.1", "::1"].contains(&self.host);
-        if self.security == Security::None && !local {
-            return Err(failure(&format!("{mechanism} auth: unencrypted connection")));
+        if !is_private(self.security, self.host) {
+            return Err(failure(&format!("{mechanism} auth: unencrypted connection: {NEEDS_TLS}")));
         }
         Ok(())
     }
+}
+
+pub(super) const NEEDS_TLS: &str =
+    "credentials are not sent in plain text; set `require_tls: true`, or remove the login";
+
+/// Whether nobody on the network can read the connection.
+pub(super) fn is_private(security: Security, host: &str) -> bool {
+    security != Security::None || ["localhost", "127.0.0.1", "::1"].contains(&host)
 }
 
 /// Names the recipients of a mail, and returns those that the server has not accepted.

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use ring::{digest, hmac};
 use serde::Deserialize;
 use tocsin_service::clock::Clock;
+use tocsin_service::secret::read_file;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use url::Url;
@@ -323,8 +324,9 @@ impl Signer {
         file: &str,
         role: Role,
     ) -> Result<Credentials, SendError> {
-        let token = std::fs::read_to_string(file)
+        let token = read_file(file.as_ref())
             .map_err(|error| SendError::network("read the AWS web identity token", error))?;
+        let token = token.reveal().to_owned();
         scrub::note(&token);
 
         let form = [
@@ -387,7 +389,8 @@ impl Signer {
 
     async fn container(&self, url: &Url) -> Result<Credentials, SendError> {
         let env = |name: &str| (self.env)(name);
-        let from_file = |path: String| std::fs::read_to_string(path).unwrap_or_default();
+        let from_file =
+            |path: String| read_file(path.as_ref()).unwrap_or_default().reveal().to_owned();
         let token = env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
             .map(from_file)
             .or_else(|| env("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
