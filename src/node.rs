@@ -8,7 +8,7 @@ use tocsin_node::NodeError;
 use tocsin_node::engine::ReloadError;
 use tocsin_node::options::Options;
 use tocsin_service::clock::SystemClock;
-use tocsin_service::listen::{listen, listen_everywhere};
+use tocsin_service::listen::{is_everywhere, listen, listen_everywhere};
 use tocsin_service::memory;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -134,7 +134,7 @@ fn listeners(options: &Options) -> Result<Vec<TcpListener>, String> {
     options.web_listen_addresses.iter().map(|address| bind(address)).collect()
 }
 
-/// Binds one `host:port`; without a host all addresses of both families.
+/// Binds one `host:port`. As in Go, no host and `0.0.0.0` mean all addresses of both families.
 fn bind(address: &str) -> Result<TcpListener, String> {
     let wrong = |error: &dyn std::fmt::Display| format!("listen tcp {address}: {error}");
     if address.starts_with("vsock:") {
@@ -142,7 +142,7 @@ fn bind(address: &str) -> Result<TcpListener, String> {
     }
     let (host, port) = address.rsplit_once(':').ok_or_else(|| wrong(&"missing port in address"))?;
     let number: u16 = port.parse().map_err(|_| wrong(&format!("{port:?} is not a port number")))?;
-    if host.is_empty() {
+    if is_everywhere(host) {
         return listen_everywhere(number).map_err(|error| wrong(&bind_text(&error)));
     }
     let mut addresses = address.to_socket_addrs().map_err(|error| wrong(&error))?;

@@ -61,7 +61,7 @@ use tocsin_service::memory;
 use tocsin_service::systemd::Notifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
-use tracing::info;
+use tracing::{info, warn};
 
 use client::{BadNetwork, Deny};
 use clock::ClusterClock;
@@ -141,7 +141,9 @@ pub async fn run(
         let (clock, external_url) = (Arc::clone(&clock), Arc::clone(&external_url));
         let has_pages = !options.web_external_url.is_empty();
         let text_max_bytes = options.memory.rendered_text();
+        let is_dry_run = options.notify_dry_run;
         move |templates| Parts {
+            is_dry_run,
             has_pages,
             text_max_bytes,
             ..Parts::new(templates, clock, external_url, deny)
@@ -153,6 +155,12 @@ pub async fn run(
     let active =
         engine::load(&options, parts, deliveries.child_token()).await.map_err(NodeError::Config)?;
     active.log_warnings();
+    if options.notify_dry_run {
+        warn!(
+            "dry run: nobody is notified, and this node joins only other dry-run nodes, because a \
+             live node would take its records for sent notifications"
+        );
+    }
     let tables = Tables::new(&clock);
     let joined = CancellationToken::new();
     let cluster_options = cluster_options(&options)?;

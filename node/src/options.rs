@@ -19,6 +19,9 @@ use tocsin_service::duration::flag_duration as duration;
 
 use crate::budget::MemoryBudget;
 
+/// The directory of a dry run below `--storage.path`, and the prefix of its cluster label.
+const DRY_RUN: &str = "dry-run";
+
 /// All flags of `tocsin node` but those of the process itself.
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
@@ -103,6 +106,10 @@ pub struct Options {
     /// When people are notified that a muted alert has resolved. now: at once; auto: when the mute ends, but a silence does not keep incidents open
     #[arg(help_heading = OWN_FLAGS, long = "notify.muted-ends", value_name = "WHEN", default_value = "auto", value_parser = at_once(), action = ArgAction::Set)]
     pub muted_ends_now: bool,
+    /// Route, render and record notifications, but send none; state is kept in dry-run/ below
+    /// --storage.path
+    #[arg(help_heading = OWN_FLAGS, long = "notify.dry-run", value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
+    pub notify_dry_run: bool,
     /// How long after an alert has resolved its undelivered firing notification is still sent
     #[arg(help_heading = OWN_FLAGS, long = "notify.max-delay", value_name = "TIME", default_value = "1h", value_parser = duration)]
     pub notify_max_delay: Duration,
@@ -199,7 +206,14 @@ impl Options {
         }
         self.check_cluster()?;
         let features = Features { expand_env: self.config_expand_env, ..features };
-        Ok(Self { features, ..self.clone() })
+        let mut options = Self { features, ..self.clone() };
+
+        // Live nodes would take a dry run's ledgers for notifications that were delivered.
+        if self.notify_dry_run {
+            options.storage_path.push(DRY_RUN);
+            options.cluster.label = format!("{DRY_RUN}:{}", self.cluster.label);
+        }
+        Ok(options)
     }
 
     /// What is asked of posted silences.
@@ -305,6 +319,8 @@ pub struct Features {
     pub utf8_strict_mode: bool,
     /// `auto-gomemlimit`, a flag since 0.35: accepted, without effect.
     pub auto_gomemlimit: bool,
+    /// `muted-alerts-in-nflog`: accepted, without effect, since ledgers always track muted alerts.
+    pub muted_alerts_in_nflog: bool,
     /// `event-recorder`.
     pub event_recorder: bool,
     /// `--config.expand-env`: a flag of its own, which like the modes decides how a configuration is read.
@@ -348,6 +364,7 @@ impl Features {
             "classic-mode" => &mut self.classic_mode,
             "utf8-strict-mode" => &mut self.utf8_strict_mode,
             "auto-gomemlimit" => &mut self.auto_gomemlimit,
+            "muted-alerts-in-nflog" => &mut self.muted_alerts_in_nflog,
             "event-recorder" => &mut self.event_recorder,
             _ => return None,
         })
@@ -376,6 +393,7 @@ mod tests {
         check("", Ok(Features::default()));
         let both = Features { classic_mode: true, event_recorder: true, ..Features::default() };
         check("classic-mode,event-recorder", Ok(both));
+        assert!(Features::parse("muted-alerts-in-nflog").is_ok());
         check("classic-mode, event-recorder", Err(BadFeatures::Unknown(" event-recorder".into())));
         check("auto-gomaxprocs", Err(BadFeatures::Unknown("auto-gomaxprocs".into())));
         check("classic-mode,", Err(BadFeatures::Unknown(String::new())));

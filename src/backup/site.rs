@@ -74,6 +74,9 @@ impl Site {
         };
 
         let options = flags.options(flags.features().map_err(|error| error.to_string())?)?;
+        if options.notify_dry_run {
+            return Err("the node is a dry run, whose state must not reach a live node".into());
+        }
         Ok(Self { options, working_directory, user: None, group: None, service_files: Vec::new() })
     }
 

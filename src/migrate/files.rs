@@ -1,16 +1,21 @@
 //! Files that a configuration names: those beside it come along, the others must be readable for the service.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{Access, access};
 use tocsin_node::config::FREE_NAMES;
 use tocsin_node::glob;
+use tocsin_service::secret::shown_path;
 use tocsin_service::yaml::{self, Kind, Node};
 
+use super::found::Found;
 use super::say;
 use super::target::Target;
+
+/// The service's unit hides these directories.
+const HIDDEN_DIRECTORIES: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 
 /// A file that is named.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,8 +27,18 @@ pub(crate) struct Named {
 }
 
 /// The files of all `*_file` keys and of the template patterns; absolute ones are looked for below a root.
-pub(super) fn named_in(text: &str, config: &Path, root: &Path) -> Vec<Named> {
-    named_by(|key| key.ends_with("_file") || key == "templates", text, config, root)
+pub(super) fn named_in(text: &str, config: &Path, found: &Found) -> Vec<Named> {
+    let is_file = |key: &str| key.ends_with("_file") || matches!(key, "templates" | "files");
+    let mut files = named_by(is_file, text, config, &found.below_root("/"));
+
+    // Alertmanager looks for some files in its working directory.
+    for file in files.iter_mut().filter(|file| !file.path.exists()) {
+        let there = file.beside.as_ref().map(|name| found.below_root(&name.to_string_lossy()));
+        if let Some(path) = there.filter(|path| path.exists()) {
+            file.path = path;
+        }
+    }
+    files
 }
 
 /// The certificates and keys that a `lb.yml` names with their whole path.
@@ -89,52 +104,84 @@ fn matches(pattern: &str, directory: &Path, root: &Path) -> Vec<Named> {
     found.into_iter().map(name).collect()
 }
 
-/// Copies what is beside the configuration; of the rest it says what the service may not read.
+/// Copies the files with relative names, and checks that the service can read the others.
 /// # Errors
-/// When a copy cannot be written.
-pub(super) fn take(file: &Named, target: &Target) -> Result<(), String> {
-    if let Some(beside) = &file.beside {
-        let bytes = std::fs::read(&file.path)
-            .map_err(|error| format!("{}: {error}", file.path.display()))?;
-        let to = format!("/etc/tocsin/{}", beside.display());
-        return target.write(&to, &bytes, Some(&file.path));
-    }
-    let path = file.path.display();
-    let root = target.below_root("/");
-    let is_closed = |inside: &Path| matches!(barrier(inside, &root, target.group()), Ok(Some(_)));
-    let inside = std::fs::read_dir(&file.path).into_iter().flatten().flatten();
-    if inside.map(|entry| entry.path()).any(|path| is_closed(&path)) {
-        say(&format!(
-            "  the service cannot read all of {path}; fix it with: chgrp -R tocsin {path} && chmod -R g+rX {path}"
-        ));
-        return Ok(());
-    }
-    match barrier(&file.path, &root, target.group()) {
-        Err(error) => say(&format!("  {path}: {error}")),
-        Ok(Some(at)) if at == file.path => say(&format!(
-            "  the service cannot read {path}; fix it with: chgrp tocsin {path} && chmod g+r {path}"
-        )),
-        Ok(Some(at)) => say(&format!(
-            "  the service cannot read {path}, because it has no access to {}; copy the file to /etc/tocsin and name it there",
-            at.display()
-        )),
-        Ok(None) => {}
-    }
-    Ok(())
+/// A line for each file that the service would lack.
+pub(super) fn take_all(files: &[Named], target: &Target) -> Result<(), String> {
+    let mut errors = Vec::from_iter(files.iter().filter_map(|file| take(file, target).err()));
+    errors.dedup();
+
+    if errors.is_empty() { Ok(()) } else { Err(errors.join("\n  error: ")) }
 }
 
-/// What keeps the service's group from a file: the outermost directory that it may not enter, or the file itself.
-fn barrier<'a>(file: &'a Path, root: &Path, group: Option<u32>) -> io::Result<Option<&'a Path>> {
-    let above: Vec<_> = file.ancestors().skip(1).take_while(|at| *at != root).collect();
-    let above = above.into_iter().rev().map(|at| (at, 0o1));
-    for (path, right) in above.chain([(file, 0o4)]) {
-        let facts = std::fs::metadata(path)?;
-        let by_group = Some(facts.gid()) == group && facts.mode() & (right << 3) != 0;
-        if !by_group && facts.mode() & right == 0 {
-            return Ok(Some(path));
+fn take(file: &Named, target: &Target) -> Result<(), String> {
+    let Some(beside) = &file.beside else { return check_readable(&file.path, target) };
+
+    // With `..`, the copy's place may be outside our directory, and be the original itself.
+    let to = normalized(&Path::new("/etc/tocsin").join(beside));
+    let place = target.below_root(&to.to_string_lossy());
+    if !to.starts_with("/etc/tocsin") && place.exists() && is_same_file(&place, &file.path) {
+        return check_readable(&place, target);
+    }
+    if !to.starts_with("/etc/tocsin") {
+        return Err(format!(
+            "{} would be {} for Tocsin; write the absolute path in the configuration",
+            shown_path(&file.path),
+            to.display()
+        ));
+    }
+
+    let bytes = std::fs::read(&file.path)
+        .map_err(|error| format!("{}: {error}", shown_path(&file.path)))?;
+    target.write(&to.to_string_lossy(), &bytes, Some(&file.path))
+}
+
+fn is_same_file(one: &Path, other: &Path) -> bool {
+    one.canonicalize().ok() == other.canonicalize().ok()
+}
+
+fn normalized(path: &Path) -> PathBuf {
+    let mut normal = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::ParentDir => drop(normal.pop()),
+            part => normal.push(part),
         }
     }
-    Ok(None)
+    normal
+}
+
+/// The remedies only add a right, because Alertmanager may still be in production.
+fn check_readable(path: &Path, target: &Target) -> Result<(), String> {
+    let shown = shown_path(path);
+    if path.exists() && HIDDEN_DIRECTORIES.iter().any(|at| path.starts_with(target.below_root(at)))
+    {
+        return Err(format!(
+            "the service cannot see {shown}; copy the file to a place such as /etc, and name the copy"
+        ));
+    }
+
+    let inside = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let files = Vec::from_iter(inside.chain([path.to_owned()]));
+    let mut commands = BTreeSet::new();
+    for file in &files {
+        match target.account.barriers(file, &target.below_root("/")) {
+            Ok(barriers) => commands.extend(barriers.into_iter().map(|at| grant(at, at == file))),
+            Err(error) => say(&format!("  {shown}: {error}")),
+        }
+    }
+
+    if commands.is_empty() {
+        return Ok(());
+    }
+    let commands = Vec::from_iter(commands).join(" && ");
+    Err(format!("the service cannot read {shown}; allow it with: {commands}"))
+}
+
+fn grant(path: &Path, is_read: bool) -> String {
+    let rights = if is_read { "r" } else { "x" };
+    let rights = if is_read && path.is_dir() { "rx" } else { rights };
+    format!("setfacl -m u:tocsin:{rights} {}", super::shell_word(path))
 }
 
 /// A line for each file of templates that a configuration names and this process may not read. Of secrets the configuration warns.
@@ -156,29 +203,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.tmpl"), "").unwrap();
         let text = "global: {slack_api_url_file: /secret/slack}\ntemplates: ['*.tmpl', /none/*.tmpl]\nreceivers: [{name: a, webhook_configs: [{url_file: url}], pagerduty_configs: [{details: {log_file: /var/log/a}}]}]\n";
-        let named = named_in(text, &directory.path().join("alertmanager.yml"), Path::new("/"));
+        let found = Found::look(directory.path(), None);
+        let named = named_in(text, &directory.path().join("alertmanager.yml"), &found);
         let paths: Vec<_> = named.iter().map(|file| file.path.clone()).collect();
         let here = |name: &str| directory.path().join(name);
-        assert_eq!(paths, [PathBuf::from("/secret/slack"), here("a.tmpl"), here("url")]);
+        assert_eq!(paths, [here("secret/slack"), here("a.tmpl"), here("url")]);
         assert_eq!(named[1].beside, Some(PathBuf::from("a.tmpl")));
         assert_eq!(named[0].beside, None);
-    }
-
-    #[test]
-    fn directories_keep_the_service_out_too() {
-        use std::os::unix::fs::PermissionsExt as _;
-        let root = tempfile::tempdir().unwrap();
-        let (inner, file) = (root.path().join("a/b"), root.path().join("a/b/key"));
-        std::fs::create_dir_all(&inner).unwrap();
-        std::fs::write(&file, "").unwrap();
-        let set = |path: &Path, mode| {
-            std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
-        };
-        let group = std::fs::metadata(&file).unwrap().gid();
-        let found = |group| barrier(&file, root.path(), group).unwrap();
-        set(&file, 0o640);
-        assert_eq!((found(Some(group)), found(None)), (None, Some(&*file)));
-        set(&inner, 0o710);
-        assert_eq!((found(Some(group)), found(None)), (None, Some(&*inner)));
     }
 }

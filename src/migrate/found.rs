@@ -2,11 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use super::command::{CommandLine, resolve, working_directory};
 use crate::unit;
 
-const CONFIGS: [&str; 2] = ["etc/prometheus/alertmanager.yml", "etc/alertmanager/alertmanager.yml"];
+const CONFIGS: [&str; 2] =
+    ["/etc/prometheus/alertmanager.yml", "/etc/alertmanager/alertmanager.yml"];
+/// The first is the default of Debian's build.
 const STATES: [&str; 3] =
-    ["var/lib/prometheus/alertmanager", "var/lib/alertmanager", "var/lib/alertmanager/data"];
+    ["/var/lib/prometheus/alertmanager", "/var/lib/alertmanager", "/var/lib/alertmanager/data"];
+const DEBIAN_PROGRAM: &str = "prometheus-alertmanager";
+/// The files of Alertmanager's state.
+pub(super) const SNAPSHOTS: [&str; 2] = ["silences", "nflog"];
 /// A unit as packages have it, which holds where it has gone and its files have stayed.
 const USUAL: &str = "
 EnvironmentFile=/etc/sysconfig/prometheus-alertmanager
@@ -31,32 +37,60 @@ pub(super) struct Found {
     pub(super) unit: Option<&'static str>,
     /// As the unit and its environment file give them.
     pub(super) flags: Vec<String>,
+    /// Why the unit's flags are not known.
+    pub(super) unknown_flags: Option<String>,
+    /// Alertmanager's working directory, as a path on the host.
+    pub(super) directory: String,
 }
 
 impl Found {
-    /// Looks below a root; what the flags name goes before the usual places.
-    pub(super) fn look(root: &Path) -> Self {
+    /// Looks below a root. `given` replaces the flags of the unit.
+    pub(super) fn look(root: &Path, given: Option<&str>) -> Self {
         let (unit, text) = unit(root).unzip();
-        let flags = flags(root, text.as_deref().unwrap_or(USUAL));
-        let named = |name: &str| {
-            let path = value(&flags, name)?;
-            path.starts_with('/').then(|| root.join(path.trim_start_matches('/')))
-        };
-        let first = |places: &[&str]| {
-            places.iter().map(|place| root.join(place)).find(|place| place.exists())
-        };
-        let snapshots = |directory: &PathBuf| {
-            ["silences", "nflog"].iter().any(|name| directory.join(name).exists())
-        };
-        let state = STATES.iter().map(|place| root.join(place)).find(snapshots);
-        Self {
-            config: named("--config.file").or_else(|| first(&CONFIGS)),
-            state: named("--storage.path").or(state),
+        let text = text.as_deref().unwrap_or(USUAL);
+        let command = CommandLine::of_unit(text, root);
+
+        let arguments = given.map(unit::words).or_else(|| Some(command.clone().ok()?.arguments));
+        let mut found = Self {
+            root: root.to_owned(),
             haproxy: haproxy(root),
             unit,
-            flags,
-            root: root.to_owned(),
+            flags: joined(arguments.unwrap_or_default()),
+            unknown_flags: command.clone().err().filter(|_| given.is_none()),
+            directory: command.clone().map_or_else(|_| working_directory(text), |it| it.directory),
+            ..Self::default()
+        };
+
+        let is_debian = command.is_ok_and(|command| command.program == DEBIAN_PROGRAM);
+        found.config = found.find_config(is_debian);
+        found.state = found.find_state(is_debian);
+        found
+    }
+
+    fn find_config(&self, is_debian: bool) -> Option<PathBuf> {
+        let default = (!is_debian).then_some("alertmanager.yml");
+        let places = default.into_iter().chain(CONFIGS).map(|place| self.below_root(place));
+        self.named("--config.file").or_else(|| places.into_iter().find(|place| place.exists()))
+    }
+
+    /// Distributions build Alertmanager with other defaults than `data/`.
+    fn find_state(&self, is_debian: bool) -> Option<PathBuf> {
+        if let Some(named) = self.named("--storage.path") {
+            return Some(named);
         }
+        if is_debian {
+            return Some(self.below_root(STATES[0]));
+        }
+
+        let places = ["data"].into_iter().chain(STATES).map(|place| self.below_root(place));
+        let has_snapshots =
+            |place: &PathBuf| SNAPSHOTS.iter().any(|name| place.join(name).exists());
+        let is_empty = |place: &PathBuf| place.read_dir().is_ok_and(|mut all| all.next().is_none());
+        places.clone().find(has_snapshots).or_else(|| places.into_iter().find(is_empty))
+    }
+
+    fn named(&self, flag: &str) -> Option<PathBuf> {
+        self.flag(flag).map(|path| self.below_root(path))
     }
 
     /// The same for one that may have been made absolute already.
@@ -72,9 +106,9 @@ impl Found {
         value(&self.flags, name).filter(|value| !value.is_empty())
     }
 
-    /// Where a path of the installation is.
+    /// Where a path of the installation is. A relative path starts in the working directory.
     pub(super) fn below_root(&self, path: &str) -> PathBuf {
-        self.root.join(path.trim_start_matches('/'))
+        self.root.join(resolve(&self.directory, path).trim_start_matches('/'))
     }
 }
 
@@ -97,13 +131,6 @@ fn overrides(root: &Path, unit: &str) -> String {
         .iter()
         .filter_map(|file| Some(format!("\n{}", std::fs::read_to_string(file).ok()?)))
         .collect()
-}
-
-/// The flags of the command line in a unit, with its variables in their places.
-fn flags(root: &Path, text: &str) -> Vec<String> {
-    let variables = unit::environment(text, root);
-    let line = unit::directives(text, "ExecStart").pop().unwrap_or_default();
-    joined(unit::command(&line, &variables).into_iter().skip(1))
 }
 
 /// RHEL's unit reads a directory too; others do where an administrator has made one.
@@ -162,7 +189,7 @@ mod tests {
     fn guide_unit_gives_its_flags_and_places() {
         let unit = "[Service]\nExecStart=/usr/local/bin/alertmanager \\\n  --config.file=/etc/alertmanager/alertmanager.yml \\\n  --storage.path=/var/lib/alertmanager \\\n  --cluster.peer=203.0.113.10:9094 \\\n  --log.level=info\nRestart=always\n";
         let root = root(&[("etc/systemd/system/alertmanager.service", unit)]);
-        let found = Found::look(root.path());
+        let found = Found::look(root.path(), None);
         assert_eq!(found.flags.len(), 4);
         assert_eq!(found.config, Some(root.path().join("etc/alertmanager/alertmanager.yml")));
         assert_eq!(found.state, Some(root.path().join("var/lib/alertmanager")));
@@ -180,7 +207,7 @@ mod tests {
                 "[Service]\nExecStart=\nExecStart=/bin/alertmanager --log.level=debug\n",
             ),
         ]);
-        let found = Found::look(root.path());
+        let found = Found::look(root.path(), None);
         assert_eq!(found.flags, ["--log.level=debug"]);
         assert_eq!(found.unit, Some("alertmanager.service"));
     }
@@ -199,7 +226,7 @@ mod tests {
             ("etc/prometheus/alertmanager.yml", ""),
             ("var/lib/prometheus/alertmanager/nflog", ""),
         ]);
-        let found = Found::look(root.path());
+        let found = Found::look(root.path(), None);
         assert_eq!(found.flags, ["--cluster.peer=a:1", "--log.level=warn"]);
         assert_eq!(found.state, Some(root.path().join("var/lib/prometheus/alertmanager")));
     }
@@ -225,13 +252,32 @@ mod tests {
             "--cluster.peer=b:1",
             "--log.level=debug",
         ];
-        assert_eq!(Found::look(root.path()).flags, expected);
+        assert_eq!(Found::look(root.path(), None).flags, expected);
+    }
+
+    #[test]
+    fn relative_and_default_paths_start_in_the_working_directory() {
+        for (flags, config, state) in [
+            ("", "am/alertmanager.yml", "am/data"),
+            ("--config.file conf/a.yml --storage.path=./state/", "am/conf/a.yml", "am/state"),
+        ] {
+            let unit = format!("WorkingDirectory=/am\nExecStart=/am/alertmanager {flags}\n");
+            let root = root(&[
+                ("etc/systemd/system/alertmanager.service", &unit),
+                ("am/alertmanager.yml", ""),
+                ("am/data/nflog", ""),
+            ]);
+
+            let found = Found::look(root.path(), None);
+            assert_eq!(found.config, Some(root.path().join(config)));
+            assert_eq!(found.state, Some(root.path().join(state)));
+        }
     }
 
     #[test]
     fn flags_outlive_the_package() {
         let root = root(&[("etc/default/prometheus-alertmanager", "ARGS=\"--log.level=warn\"\n")]);
-        let found = Found::look(root.path());
+        let found = Found::look(root.path(), None);
         assert_eq!((found.unit, found.flags), (None, vec!["--log.level=warn".to_owned()]));
     }
 
@@ -245,6 +291,6 @@ mod tests {
         ]);
         let names = ["haproxy.cfg", "conf.d/a.cfg", "conf.d/b.cfg"];
         let expected = names.map(|name| root.path().join("etc/haproxy").join(name));
-        assert_eq!(Found::look(root.path()).haproxy, expected);
+        assert_eq!(Found::look(root.path(), None).haproxy, expected);
     }
 }

@@ -1,24 +1,27 @@
 //! `tocsin migrate`: an installed Alertmanager and HAProxy into Tocsin's files. It reads theirs and never changes them,
 //! says what it did, and can be undone. It starts and stops nothing.
 
+mod account;
+mod command;
 pub(crate) mod files;
 mod follow;
 mod found;
+mod instructions;
+mod state;
 mod target;
 mod watchers;
 
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use jiff::Timestamp;
 use tocsin_lb::convert;
-use tocsin_node::engine::counted;
 use tocsin_node::message::Templates;
 use tocsin_node::options::Features;
 
 use crate::{cli, fail};
 use found::Found;
+use state::OwnState;
 use target::Target;
 
 /// The flags of `tocsin migrate`.
@@ -39,18 +42,17 @@ pub(crate) struct Flags {
     /// Alertmanager's storage directory [default: detected from the installation]
     #[arg(long, value_name = "DIR")]
     state: Option<PathBuf>,
+    /// Alertmanager's flags as one argument [default: detected from its systemd unit]
+    #[arg(long = "flags", value_name = "FLAGS", allow_hyphen_values = true)]
+    arguments: Option<String>,
     /// HAProxy's configuration file [default: /etc/haproxy/haproxy.cfg]
     #[arg(long, value_name = "FILE")]
     haproxy: Option<PathBuf>,
     /// Read and write all files below this directory instead of /
     #[arg(long, value_name = "DIR", default_value = "/")]
     root: PathBuf,
-    /// Only copy this Alertmanager's silences to --to, and keep them in sync, until Ctrl-C
-    #[arg(long, value_name = "URL")]
-    follow: Option<String>,
-    /// The Tocsin node that --follow copies silences to
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9093")]
-    to: String,
+    #[command(flatten)]
+    follow: follow::Flags,
 }
 
 /// What came of it, for the exit code.
@@ -63,11 +65,8 @@ struct Outcome {
 
 /// Runs it: exit code 1 for a failure, 2 for lines that have no equivalent.
 pub(crate) fn run(flags: &Flags) -> ExitCode {
-    if let Some(old) = &flags.follow {
-        return match follow::run(old, &flags.to) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(text) => fail(&format!("tocsin migrate: error: {text}\n")),
-        };
+    if flags.follow.is_given() {
+        return follow::run(&flags.follow, flags.state.as_deref());
     }
     let target = match Target::open(&flags.root, flags.check) {
         Ok(target) => target,
@@ -92,6 +91,13 @@ fn say(text: &str) {
     let _closed_pipe = writeln!(std::io::stdout(), "{text}");
 }
 
+/// A path as one word of a command that the reader may paste into a shell.
+fn shell_word(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "/._-+@".contains(letter));
+    if is_plain { text.into_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}
+
 fn undo(target: &Target) -> ExitCode {
     match target.undo() {
         Ok(0) => say("Nothing to undo."),
@@ -102,7 +108,7 @@ fn undo(target: &Target) -> ExitCode {
 }
 
 fn migrate(flags: &Flags, target: &Target) -> Outcome {
-    let mut found = Found::look(&flags.root);
+    let mut found = Found::look(&flags.root, flags.arguments.as_deref());
     found.config = flags.config.clone().or(found.config);
     found.state = flags.state.clone().or(found.state);
     if let Some(path) = &flags.haproxy {
@@ -116,10 +122,25 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
         outcome.failed = true;
         return outcome;
     }
+    if let Some(why) = &found.unknown_flags {
+        let unit = found.unit.unwrap_or_default();
+        say(&format!(
+            "error: the flags in {unit} are not understood, because {why}. \
+             Pass them with --flags='...', with the paths as they are on this host."
+        ));
+        outcome.failed = true;
+        return outcome;
+    }
+    if let Some(state) = flags.state.as_ref().filter(|state| !state.is_dir()) {
+        say(&format!("error: --state: {} is not a directory", state.display()));
+        outcome.failed = true;
+        return outcome;
+    }
+
     let steps: [(&str, Step); 4] = [
         ("Configuration", configuration),
         ("Flags", service_flags),
-        ("Silences and notification log", state),
+        ("Silences and notification log", |_, found, target, _| state::import(found, target)),
         ("Balancer", balancer),
     ];
     for (title, step) in steps {
@@ -130,7 +151,13 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
         }
     }
     watched(flags, &found);
-    say(&order(flags, &found));
+    if outcome.failed || outcome.unsupported {
+        say("Do not switch yet. Correct the problems above, and run this again.");
+    } else if flags.check {
+        say("Nothing was written: --check.");
+    } else {
+        say(&instructions::text(&found));
+    }
     outcome
 }
 
@@ -159,12 +186,7 @@ fn watched(flags: &Flags, found: &Found) {
 type Step = fn(&Flags, &Found, &Target, &mut Outcome) -> Result<(), String>;
 
 /// The file with its text unchanged, and what it refers to beside it.
-fn configuration(
-    flags: &Flags,
-    found: &Found,
-    target: &Target,
-    _: &mut Outcome,
-) -> Result<(), String> {
+fn configuration(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> Result<(), String> {
     let Some(path) = &found.config else {
         say("  no alertmanager.yml found");
         return Ok(());
@@ -178,19 +200,12 @@ fn configuration(
         say(&format!("  note: {warning}"));
     }
     let text = read(path)?;
-    for file in files::named_in(&text, path, &flags.root) {
-        files::take(&file, target)?;
-    }
-    target.write("/etc/tocsin/alertmanager.yml", text.as_bytes(), Some(path))
+    let taken = files::take_all(&files::named_in(&text, path, found), target);
+    target.write("/etc/tocsin/alertmanager.yml", text.as_bytes(), Some(path)).and(taken)
 }
 
 /// Alertmanager's flags as ours, which are the same but for where files are.
-fn service_flags(
-    flags: &Flags,
-    found: &Found,
-    target: &Target,
-    _: &mut Outcome,
-) -> Result<(), String> {
+fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> Result<(), String> {
     let mut kept = Vec::new();
     for flag in &found.flags {
         let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
@@ -205,9 +220,7 @@ fn service_flags(
                 };
                 let path = found.below_root(value);
                 let text = read(&path)?;
-                for file in files::named_in(&text, &path, &flags.root) {
-                    files::take(&file, target)?;
-                }
+                files::take_all(&files::named_in(&text, &path, found), target)?;
                 target.write(to, text.as_bytes(), Some(&path))?;
                 kept.push(format!("{name}={to}"));
             }
@@ -223,12 +236,34 @@ fn service_flags(
         }
     });
     refused.iter().for_each(|line| say(line));
-    if kept.is_empty() {
+
+    let path = target.environment_file("tocsin-node");
+    let before = std::fs::read_to_string(target.below_root(&path)).unwrap_or_default();
+    let mut present = found::flags_in(&before);
+    let was_dry_run =
+        present.extract_if(.., |flag| flag.starts_with("--notify.dry-run")).count() > 0;
+    if was_dry_run {
+        say("  --notify.dry-run is removed: the node will notify");
+    }
+
+    let is_named = kept.iter().chain(&present).any(|flag| flag.starts_with("--cluster.peer-name"));
+    let mut added = Vec::new();
+    // A node that keeps its state keeps its name, which its peers know.
+    if found.config.is_some() && !is_named && OwnState::of(found, target) != OwnState::Current {
+        added.extend(host_name(target).map(|name| format!("--cluster.peer-name={name}")));
+    }
+
+    if target.was_edited(&path) && (was_dry_run || !added.is_empty()) {
+        present.extend(added);
+        return target.amend(&path, &crate::unit::with_words(&before, "ARGS", &present));
+    }
+
+    kept.extend(added);
+    if kept.is_empty() && !was_dry_run {
         say("  none to import");
         return Ok(());
     }
-    let path = target.environment_file("tocsin-node");
-    let before = std::fs::read_to_string(target.below_root(&path)).unwrap_or_default();
+
     // What the old installation does not set, such as the cluster's secret, is the administrator's.
     let name = |flag: &str| {
         let name = flag.split('=').next().unwrap_or(flag).trim_start_matches('-');
@@ -239,53 +274,22 @@ fn service_flags(
         // A node knows its peers by one or the other.
         taken_over.push("cluster.secret-file".to_owned());
     }
-    let present = found::flags_in(&before);
     kept.extend(present.into_iter().filter(|flag| !taken_over.contains(&name(flag))));
+    // Last in every run, so that a second run changes nothing.
+    kept.sort_by_key(|flag| flag.starts_with("--cluster.peer-name"));
     let text = crate::unit::with_words(&before, "ARGS", &kept);
     target.write(&path, text.as_bytes(), None)
 }
 
-/// Upstream's snapshots, which a node reads when it starts.
-fn state(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> Result<(), String> {
-    let Some(directory) = &found.state else {
-        say("  no storage directory found");
-        return Ok(());
-    };
-    if target.has_running_node() {
-        return Err(
-            "a node is running here and would overwrite these files: stop it, run this again, start it"
-                .to_owned(),
-        );
-    }
-    let now = jiff::Timestamp::now();
-    let unreadable = |error| format!("{}: {error}", directory.display());
-    let counts = counted(directory, now).map_err(unreadable)?;
-    for (name, counts) in ["silences", "nflog"].into_iter().zip(counts) {
-        let Some(counts) = counts else {
-            say(&format!("  no {name} in {}", directory.display()));
-            continue;
-        };
-        let (entries, alive) = (counts.entries, counts.entries - counts.expired);
-        let bytes = std::fs::read(directory.join(name)).map_err(unreadable)?;
-        target.write_state(&format!("/var/lib/tocsin/{name}"), &bytes)?;
-        say(&format!("  {name}: {entries} entries, {alive} not expired"));
-        if !target.only_looks() {
-            after(target, name, entries, now)?;
+/// `None` for a name that other hosts may have too.
+fn host_name(target: &Target) -> Option<String> {
+    let name = match target.below_root("/") == Path::new("/") {
+        true => rustix::system::uname().nodename().to_string_lossy().into_owned(),
+        false => {
+            std::fs::read_to_string(target.below_root("/etc/hostname")).ok()?.trim().to_owned()
         }
-    }
-    say("  Alertmanager writes them every 15 minutes and when it stops: run this again then");
-    Ok(())
-}
-
-/// Counts once more, in the copy.
-fn after(target: &Target, name: &str, entries: usize, now: Timestamp) -> Result<(), String> {
-    let directory = target.below_root("/var/lib/tocsin");
-    let [silences, log] = counted(&directory, now).map_err(|error| error.to_string())?;
-    let copied = if name == "nflog" { log } else { silences };
-    match copied.map(|counts| counts.entries) {
-        Some(copied) if copied == entries => Ok(()),
-        copied => Err(format!("{name}: {entries} entries before, {copied:?} after")),
-    }
+    };
+    (!name.is_empty() && !name.starts_with("localhost")).then_some(name)
 }
 
 /// The translation of `haproxy.cfg`.
@@ -328,10 +332,8 @@ fn balancer(
         return Ok(());
     }
     tocsin_lb::config::parse(&converted.yaml, "lb.yml").map_err(|mistakes| mistakes.to_string())?;
-    for file in files::of_balancer(&converted.yaml, &flags.root) {
-        files::take(&file, target)?;
-    }
-    target.write("/etc/tocsin/lb.yml", converted.yaml.as_bytes(), Some(first))
+    let taken = files::take_all(&files::of_balancer(&converted.yaml, &flags.root), target);
+    target.write("/etc/tocsin/lb.yml", converted.yaml.as_bytes(), Some(first)).and(taken)
 }
 
 /// What the flags here say of the nodes behind the balancer.
@@ -347,35 +349,6 @@ fn nodes(found: &Found) -> convert::Nodes {
     }
 }
 
-fn read(path: &std::path::Path) -> Result<String, String> {
+fn read(path: &Path) -> Result<String, String> {
     std::fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))
-}
-
-/// What is left for the reader to do.
-fn order(flags: &Flags, found: &Found) -> String {
-    if flags.check {
-        return "Nothing was written: --check.".to_owned();
-    }
-    let mut lines = vec!["Then, in this order:".to_owned()];
-    if found.config.is_some() {
-        let unit = found.unit.unwrap_or("alertmanager");
-        lines.extend([
-            format!("  1. Stop Alertmanager: systemctl disable --now {unit}"),
-            "  2. Import its latest silences: tocsin migrate".to_owned(),
-            "  3. Start the node: systemctl enable --now tocsin-node".to_owned(),
-            "  Do so on all nodes at about the same time: Alertmanager and Tocsin cannot form a cluster.".to_owned(),
-            "  Prometheus resends firing alerts after the switch.".to_owned(),
-        ]);
-    }
-    if !found.haproxy.is_empty() {
-        lines.push(
-            "  Balancer: systemctl disable --now haproxy; systemctl enable --now tocsin-lb"
-                .to_owned(),
-        );
-    }
-    lines.push(
-        "To roll back: tocsin migrate --undo, and start the old services. Their files are untouched."
-            .to_owned(),
-    );
-    lines.join("\n")
 }

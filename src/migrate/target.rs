@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 
+use super::account::Account;
 use super::say;
 
 /// Holds `new PATH MARK` and `file PATH BACKUP MARK`, tabs between: the path as below the root, and the [`mark`] of what
@@ -17,8 +18,7 @@ const JOURNAL: &str = "/var/lib/tocsin-setup/migrate";
 pub(super) struct Target {
     root: PathBuf,
     only_looks: bool,
-    /// User and group of the service, where they exist already.
-    owner: Option<(u32, u32)>,
+    pub(super) account: Account,
 }
 
 impl Target {
@@ -29,7 +29,7 @@ impl Target {
         if !root.is_dir() {
             return Err(format!("{}: no such directory", root.display()));
         }
-        Ok(Self { root: root.to_owned(), only_looks, owner: owner(root) })
+        Ok(Self { root: root.to_owned(), only_looks, account: Account::find(root) })
     }
 
     pub(super) fn only_looks(&self) -> bool {
@@ -40,11 +40,6 @@ impl Target {
     pub(super) fn has_running_node(&self) -> bool {
         let lock = std::fs::File::open(self.below_root("/var/lib/tocsin/tocsin/lock"));
         lock.is_ok_and(|file| flock(&file, FlockOperation::NonBlockingLockShared).is_err())
-    }
-
-    /// The group that may read settings.
-    pub(super) fn group(&self) -> Option<u32> {
-        self.owner.map(|(_, group)| group)
     }
 
     pub(super) fn below_root(&self, path: &str) -> PathBuf {
@@ -69,17 +64,32 @@ impl Target {
         bytes: &[u8],
         from: Option<&Path>,
     ) -> Result<(), String> {
-        let owner = self.owner.map(|(_, group)| (0, group));
+        let owner = self.account.ids.map(|(_, group)| (0, group));
         let mode = if path.starts_with("/etc/tocsin/") { 0o640 } else { 0o644 };
         let from = from.map(|from| format!(" from {}", from.display())).unwrap_or_default();
         self.put(path, bytes, mode, owner.filter(|_| mode == 0o640), &from)
+    }
+
+    /// Changes a file of settings that somebody has edited. It still counts as edited afterwards.
+    /// # Errors
+    /// Why it cannot be written.
+    pub(super) fn amend(&self, path: &str, text: &str) -> Result<(), String> {
+        if self.only_looks {
+            say(&format!("  would change {path}"));
+            return Ok(());
+        }
+
+        let place = self.below_root(path);
+        std::fs::write(&place, text).map_err(|error| format!("{}: {error}", place.display()))?;
+        say(&format!("  {path} changed; your other edits stay"));
+        Ok(())
     }
 
     /// State: the service's own.
     /// # Errors
     /// Why it cannot be written.
     pub(super) fn write_state(&self, path: &str, bytes: &[u8]) -> Result<(), String> {
-        self.put(path, bytes, 0o600, self.owner, "")
+        self.put(path, bytes, 0o600, self.account.ids, "")
     }
 
     fn put(
@@ -135,7 +145,10 @@ impl Target {
         let mark = mark(&fresh)?;
         if place.exists() {
             let stamp = jiff::Timestamp::now().strftime("%Y%m%d%H%M%S");
-            let kept = format!("{path}.bak-{stamp}");
+            let mut kept = format!("{path}.bak-{stamp}");
+            while self.below_root(&kept).exists() {
+                kept.push('+');
+            }
             std::fs::hard_link(place, self.below_root(&kept))?;
             self.note(&format!("file\t{path}\t{kept}\t{mark}"))?;
         } else {
@@ -145,7 +158,7 @@ impl Target {
     }
 
     /// Whether somebody changed a file after it was last written here.
-    fn was_edited(&self, path: &str) -> bool {
+    pub(super) fn was_edited(&self, path: &str) -> bool {
         let journal = std::fs::read_to_string(self.below_root(JOURNAL)).unwrap_or_default();
         let written =
             journal.lines().rev().find_map(|line| match line.split('\t').collect::<Vec<_>>()[..] {
@@ -185,6 +198,10 @@ impl Target {
     /// # Errors
     /// What cannot be taken back; it can be tried again.
     pub(super) fn undo(&self) -> Result<usize, String> {
+        if self.has_running_node() {
+            return Err("a node is running here; first follow the steps to roll back".to_owned());
+        }
+
         let journal = self.below_root(JOURNAL);
         let Ok(text) = std::fs::read_to_string(&journal) else { return Ok(0) };
         let mut count = 0;
@@ -243,12 +260,4 @@ fn give(path: &Path, owner: Option<(u32, u32)>) -> std::io::Result<()> {
         }
         _ => Ok(()),
     }
-}
-
-/// User and group `tocsin` by the host's own files.
-fn owner(root: &Path) -> Option<(u32, u32)> {
-    let text = std::fs::read_to_string(root.join("etc/passwd")).ok()?;
-    let line = text.lines().find(|line| line.starts_with("tocsin:"))?;
-    let mut fields = line.split(':').skip(2);
-    Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use crate::backend::{Server, ServerTarget};
+use crate::config::AddressFamily;
 
 /// Longest wait for all names together: a name server that is silent holds up neither a start nor a reload.
 const LIMIT: Duration = Duration::from_secs(3);
@@ -58,7 +59,8 @@ fn take(server: &Server, pool: &[Arc<Server>], found: &[SocketAddr]) {
     let others = others.filter(|other| other.target().text == target.text);
     let others: Vec<_> = others.filter_map(|o| Some((o.id, o.target().address?))).collect();
     let taken: Vec<_> = others.iter().map(|(_, address)| *address).collect();
-    let Some(address) = choose(target.address, &taken, found) else { return };
+    let found = preferred(found, server.options.resolve_prefer);
+    let Some(address) = choose(target.address, &taken, &found) else { return };
     if target.address != Some(address) {
         server.set_target(ServerTarget { text: target.text.clone(), address: Some(address) });
     }
@@ -68,6 +70,18 @@ fn take(server: &Server, pool: &[Arc<Server>], found: &[SocketAddr]) {
         tracing::warn!(server, name, %address, "the name has too few addresses, two servers share one");
     }
     server.shares_address.store(shares, Relaxed);
+}
+
+/// The addresses of the preferred family, or all if the name has none of it.
+fn preferred(found: &[SocketAddr], family: AddressFamily) -> Vec<SocketAddr> {
+    let is_preferred = |address: &SocketAddr| match family {
+        AddressFamily::Auto => true,
+        AddressFamily::Ipv4 => address.is_ipv4(),
+        AddressFamily::Ipv6 => address.is_ipv6(),
+    };
+
+    let has_any = found.iter().any(is_preferred);
+    found.iter().copied().filter(|address| !has_any || is_preferred(address)).collect()
 }
 
 /// The address for a server that is at `own`, while others of its name are at `taken`. It stays where it is as long as the name has that
@@ -103,6 +117,15 @@ mod tests {
             _ => format!("[2001:db8::{}]:1", letter as u32),
         };
         Some(text.parse().unwrap())
+    }
+
+    #[test]
+    fn a_preferred_family_is_used_if_the_name_has_it() {
+        let all = |text: &str| Vec::from_iter(text.chars().filter_map(address));
+
+        assert_eq!(preferred(&all("ABa"), AddressFamily::Ipv4), all("a"));
+        assert_eq!(preferred(&all("abA"), AddressFamily::Ipv6), all("A"));
+        assert_eq!(preferred(&all("AB"), AddressFamily::Ipv4), all("AB"));
     }
 
     #[track_caller]

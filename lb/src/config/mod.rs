@@ -30,7 +30,7 @@ pub(crate) use keys::{is_host_port, is_name, word};
 pub(crate) use log::FACILITIES;
 pub use log::{Log, LogFormat, LogLevel, LogPrefix, LogTo};
 pub use read::{load, parse};
-pub use server::{ServerOptions, TlsServer};
+pub use server::{AddressFamily, ServerOptions, TlsServer};
 pub use socket::{AdminSocket, Level};
 pub use stats::{AdminMode, StatsOptions};
 pub use timeouts::Timeouts;

@@ -15,6 +15,8 @@ pub struct ServerOptions {
     pub name: String,
     /// `HOST:PORT`.
     pub address: String,
+    /// The family to use if its name has addresses of both.
+    pub resolve_prefer: AddressFamily,
     /// Share of the traffic, 0 to 256.
     pub weight: u32,
     /// Streams at once, 0 for no limit.
@@ -41,6 +43,7 @@ impl ServerOptions {
         ServerOptions {
             name: name.to_owned(),
             address: address.to_owned(),
+            resolve_prefer: AddressFamily::Auto,
             weight: 1,
             maxconn: 0,
             maxqueue: 0,
@@ -52,6 +55,17 @@ impl ServerOptions {
             tls: None,
         }
     }
+}
+
+/// A family of IP addresses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum AddressFamily {
+    /// The family with more addresses.
+    Auto,
+    /// IPv4.
+    Ipv4,
+    /// IPv6.
+    Ipv6,
 }
 
 /// TLS towards a server.
@@ -98,6 +112,7 @@ impl ServerOptions {
     pub(super) fn keys(&mut self, keys: &mut Keys<'_>, checks: &CheckOptions) {
         keys.name(&mut self.name);
         keys.host_port("address", &mut self.address);
+        keys.word("resolve_prefer", &mut self.resolve_prefer);
         keys.number("weight", &mut self.weight);
         keys.refuse(self.weight > 256, "weight must be from 0 to 256");
         keys.number("maxconn", &mut self.maxconn);

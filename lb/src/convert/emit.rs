@@ -145,9 +145,18 @@ fn frontend(out: &mut String, proxy: &Proxy, global: &GlobalSection) {
     if let Some(n) = proxy.maxconn.as_ref().or(for_all) {
         let _ = writeln!(out, "    maxconn: {n}");
     }
-    if proxy.connections == Some(Connections::None) {
-        out.push_str("    limits: {requests_per_connection: 1}\n");
+
+    let mut limits = Settings::new();
+    if let Some(bytes) = global.buffer_bytes {
+        limits.extend(["header_bytes", "uri_bytes"].map(|key| (key, bytes.to_string())));
     }
+    if proxy.connections == Some(Connections::None) {
+        limits.push(("requests_per_connection", "1".to_owned()));
+    }
+    if !limits.is_empty() {
+        let _ = writeln!(out, "    limits: {}", braces(&limits));
+    }
+
     let said = proxy.forward_for.clone().unwrap_or_default();
     let enabled = proxy.forward_for.is_some().to_string();
     let mut forward: Settings = vec![("enabled", enabled), ("if_none", said.if_none.to_string())];

@@ -1,5 +1,7 @@
 //! The section `global`: the process, its logs, its socket.
 
+use std::collections::BTreeSet;
+
 use super::line::{Left, LeftKind, duration, is_zero, quoted};
 use super::{Result, Settings, UserList, adapted, address, harmless, traffic};
 
@@ -23,6 +25,10 @@ pub(super) struct GlobalSection {
     /// Whether addresses that do not say otherwise offer TLS 1.3 alone.
     pub(super) only_tls13: bool,
     pub(super) lists: Vec<UserList>,
+    /// `tune.bufsize`, which bounds the head of a request.
+    pub(super) buffer_bytes: Option<usize>,
+    /// The `resolvers` sections with a port other than 53, which `resolv.conf` cannot name.
+    pub(super) private_resolvers: BTreeSet<String>,
 }
 
 /// Settings for which there is no need here.
@@ -114,6 +120,13 @@ impl GlobalSection {
                 return harmless(
                     "the service's unit confines it: from within a chroot no file is read again",
                 );
+            }
+            ["tune.bufsize", size] => {
+                let kibibytes = size.strip_suffix(['k', 'K']).and_then(|n| n.parse::<u16>().ok());
+                self.buffer_bytes = kibibytes.map(|n| usize::from(n) << 10).or(size.parse().ok());
+                if self.buffer_bytes.is_none() {
+                    return traffic("the size is not understood");
+                }
             }
             ["nbproc", ..] => return harmless("there is one process with threads"),
             ["ssl-default-bind-options", options @ ..]

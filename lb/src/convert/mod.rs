@@ -11,6 +11,8 @@ mod proxy;
 mod server;
 
 use bind::BindLine;
+use std::collections::BTreeSet;
+
 use global::GlobalSection;
 pub use line::{Left, LeftKind};
 use line::{Words, words};
@@ -57,6 +59,7 @@ pub fn convert(text: &str) -> Converted {
 /// As [`convert`], with checks that these servers pass.
 pub fn convert_for(text: &str, nodes: &Nodes) -> Converted {
     let mut reader = Reader::default();
+    reader.global.private_resolvers = private_resolvers(text);
     for (number, line) in (1..).zip(text.lines()) {
         let words = words(line);
         if !words.is_empty() {
@@ -64,6 +67,23 @@ pub fn convert_for(text: &str, nodes: &Nodes) -> Converted {
         }
     }
     reader.finish(nodes)
+}
+
+/// See [`GlobalSection::private_resolvers`]. A section may follow the servers that name it.
+fn private_resolvers(text: &str) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let mut section = String::new();
+
+    for line in text.lines().map(words) {
+        match &line[..] {
+            [keyword, name] if keyword == "resolvers" => section.clone_from(name),
+            [keyword, _, address, ..] if keyword == "nameserver" && !address.ends_with(":53") => {
+                found.insert(section.clone());
+            }
+            _ => {}
+        }
+    }
+    found
 }
 
 #[derive(Debug, Default)]
@@ -469,6 +489,32 @@ mod tests {
         let converted = convert(lines);
         let found = converted.left.iter().any(|l| l.why.contains(why) && l.kind == kind);
         assert!(found, "{:?}", converted.left);
+    }
+
+    #[test]
+    fn discovery_that_the_systems_resolver_cannot_do_stops_the_conversion() {
+        let listen = |server: &str, port: u16| {
+            format!("listen l\n bind :1\n{server}\nresolvers r\n nameserver a 10.0.0.1:{port}\n")
+        };
+
+        let srv = " server-template am 2 _am._tcp.service.consul resolvers r";
+        left(&listen(srv, 53), "SRV records", LeftKind::Traffic);
+
+        let named = " default-server resolvers r\n server a am.service.consul:9093";
+        left(&listen(named, 8600), "the system's resolver", LeftKind::Traffic);
+        assert!(!convert(&listen(named, 53)).changes_traffic());
+        assert!(!convert(&listen(" server a 10.0.0.2:1 resolvers r", 8600)).changes_traffic());
+    }
+
+    #[test]
+    fn the_buffer_size_and_the_preferred_family_are_converted() {
+        let text =
+            "global\n tune.bufsize 64k\nlisten l\n bind :1\n server a am:1 resolve-prefer ipv4\n";
+        let config = config::parse(&convert(text).yaml, "lb.yml").unwrap();
+
+        let limits = &config.frontends[0].limits;
+        assert_eq!([limits.header_bytes, limits.uri_bytes], [65536; 2]);
+        assert_eq!(config.backends[0].servers[0].resolve_prefer, config::AddressFamily::Ipv4);
     }
 
     #[test]

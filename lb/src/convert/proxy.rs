@@ -1,5 +1,7 @@
 //! What a `frontend`, `backend`, `listen` or `defaults` says, line by line.
 
+use std::net::SocketAddr;
+
 use super::bind::BindLine;
 use super::check::Check;
 use super::global::{self, GlobalSection};
@@ -250,6 +252,8 @@ impl Proxy {
                 over(&mut self.default_server, &words.settings);
                 over(&mut self.default_words.tls, &words.tls);
                 self.default_words.is_tls = words.is_tls.or(self.default_words.is_tls);
+                self.default_words.has_private_resolver =
+                    words.has_private_resolver.or(self.default_words.has_private_resolver);
                 self.default_words.checked = words.checked.or(self.default_words.checked);
                 return carried_without(&without);
             }
@@ -479,6 +483,12 @@ impl Proxy {
         if !names.iter().all(|name| is_name(name)) {
             return traffic("the name has characters that no name has");
         }
+        if address.starts_with('_') {
+            return out(
+                "SRV records are not supported; list the servers, or a name with their addresses and a port",
+            );
+        }
+
         let words = server_options(rest, global)?;
         let (address, port) = match address::of_server(address) {
             Ok(read) => read,
@@ -507,6 +517,14 @@ impl Proxy {
             tls: tls.clone(),
             checked,
         }));
+
+        let has_private_resolver = words.has_private_resolver.or(default.has_private_resolver);
+        if has_private_resolver == Some(true) && address.parse::<SocketAddr>().is_err() {
+            return traffic(
+                "the system's resolver is used instead of this name server; make the system \
+                 forward the name, then remove `resolvers` from the line",
+            );
+        }
         if is_nameless {
             return traffic(
                 "here the certificate must be for the host in the address: give sni str(NAME) or \

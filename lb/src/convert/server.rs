@@ -26,6 +26,8 @@ pub(super) struct ServerWords {
     pub(super) checked: Option<bool>,
     /// Where its checks go, if not where its traffic does.
     pub(super) check_port: Option<String>,
+    /// Whether it names one of [`GlobalSection::private_resolvers`].
+    pub(super) has_private_resolver: Option<bool>,
     /// Words that were dropped: the server does its work without them.
     pub(super) without: Vec<String>,
 }
@@ -45,7 +47,7 @@ const PLAIN: [&str; 8] = [
     "tfo",
 ];
 /// Words with a value that can be dropped.
-const VALUED: [&str; 19] = [
+const VALUED: [&str; 20] = [
     "agent-addr",
     "agent-inter",
     "agent-port",
@@ -65,6 +67,7 @@ const VALUED: [&str; 19] = [
     "pool-max-conn",
     "pool-purge-delay",
     "proto",
+    "resolve-net",
 ];
 
 /// Words after a server's address.
@@ -120,8 +123,12 @@ pub(super) fn server_options(
                 };
                 tls.push(("server_name", quoted(name)));
             }
+            "resolve-prefer" => set("resolve_prefer", value()),
+            "resolvers" => {
+                read.has_private_resolver = Some(global.private_resolvers.contains(value()));
+            }
             // Names are looked up before each check, by the system.
-            "resolvers" | "init-addr" | "resolve-prefer" | "resolve-opts" | "resolve-net" => {
+            "init-addr" | "resolve-opts" => {
                 value();
             }
             word if PLAIN.contains(&word) => read.without.push(word.to_owned()),

@@ -23,6 +23,9 @@ pub const TEXT_MAX_BYTES: usize = 200;
 /// Begins the text of an attempt that failed and may have arrived all the same.
 pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
 
+/// Begins the text of an attempt that counts as sent, although it was only rendered.
+pub const DRY_RUN: &str = "dry run";
+
 /// The text of an attempt whose sender has recorded no outcome.
 pub const SENDER_LOST: &str = "outcome unknown: the node died or was cut off during the request";
 

@@ -23,6 +23,12 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     Ok(socket.into())
 }
 
+/// Whether Go would listen on both families for this host.
+#[must_use]
+pub fn is_everywhere(host: &str) -> bool {
+    matches!(host, "" | "0.0.0.0")
+}
+
 /// Listens at all addresses of the machine, IPv6 or not.
 /// # Errors
 /// The port is in use or not allowed.

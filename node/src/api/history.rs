@@ -12,7 +12,7 @@ use tocsin_service::web::Body;
 use super::error::{ApiError, json_response};
 use super::{filter::matchers, list::array, times::push_millis};
 use crate::app::{App, Query};
-use crate::engine::AlertLife;
+use crate::engine::{AlertLife, LoggedMessage};
 
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
@@ -39,6 +39,17 @@ pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
             push_life(out, &life);
         }
     }))
+}
+
+/// Lists the notification log: the last message of each integration for each group.
+pub(super) fn log(app: &App) -> Response<Body> {
+    let rows = Vec::from_iter(app.engine.log().all());
+
+    array(rows.len(), move |out, at| {
+        let (key, logged) = &rows[at];
+        let entry = LoggedMessage::new(key, &logged.entry);
+        serde_json::to_writer(out, &entry).expect("all keys are strings");
+    })
 }
 
 /// Sums the last week of the alerts whose labels pass the filter, the noisiest first.

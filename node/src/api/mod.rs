@@ -70,6 +70,9 @@ routes! { |app, request, body|
     "/api/v2/history/alerts": ["api", "v2", "history", "alerts"] => {
         GET: Viewer => history::alerts(app, request.query),
     }
+    "/api/v2/history/log": ["api", "v2", "history", "log"] => {
+        GET: Viewer => Ok(history::log(app)),
+    }
     "/api/v2/history/report": ["api", "v2", "history", "report"] => {
         GET: Viewer => history::report(app, request.query),
     }
@@ -139,7 +142,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 19);
+        assert_eq!(paths.len(), 20);
     }
 
     #[test]

@@ -69,7 +69,7 @@ impl Config {
         let is_secret = |template: &str| self.has_variable(template);
         let render = |one: &Integration| IntegrationPreview {
             name: integration_name(one.kind, u32::try_from(one.index).unwrap_or(u32::MAX)),
-            fields: one.config.preview(&route.receiver, &context, &batch, parts, &is_secret),
+            fields: one.config.render(&route.receiver, &context, &batch, parts, &is_secret).fields,
         };
         let receiver = self.receivers.iter().find(|one| one.name == route.receiver);
 

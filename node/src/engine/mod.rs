@@ -61,7 +61,7 @@ pub use tables::nflog::{LogTable, Logged};
 pub use tables::pairs::Iter as PairIter;
 pub use tables::reloads::NodeReload;
 pub use tables::silences::SilenceTable;
-pub use tables::snapshot::{Counted, counted};
+pub use tables::snapshot::{Counted, LoggedMessage, counted, read_log};
 pub use trial::Trial;
 pub(crate) use write::file_silences::lists as silence_lists;
 pub use write::ingest::Posted;

@@ -49,7 +49,7 @@ async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) ->
     let key = format!("test:{}", integration.name);
     let context = Context::new(key.into(), labels.into(), Kv::default());
     let batch = Batch { alerts: vec![alert], reason: "unknown", ..Batch::default() };
-    let sent = tokio::time::timeout(TIMEOUT, integration.notifier.send(&context, batch)).await;
+    let sent = tokio::time::timeout(TIMEOUT, integration.notifier.deliver(&context, batch)).await;
     let error = match sent {
         Ok(Ok(sent)) if sent.missed || sent.postponed.is_some() => {
             Some("some recipients have not got it; the log says why".to_owned())
@@ -86,7 +86,11 @@ fn record_success(shared: &Shared, integration: &ActiveIntegration) {
 
 fn alert(shared: &Shared, receiver: &str) -> Alert {
     let labels = [("alertname", "TestNotification"), ("receiver", receiver), ("severity", "info")];
-    let summary = format!("This is a test of the receiver {receiver}; nothing is wrong.");
+    let mut summary = format!("This is a test of the receiver {receiver}; nothing is wrong.");
+    if shared.options.notify_dry_run {
+        summary += " The sender is a dry run, which sends nothing but tests.";
+    }
+
     Alert {
         status: AlertStatus::Firing,
         labels: labels.into_iter().collect(),

@@ -127,7 +127,8 @@ fn untrusted(host: IpAddr, why: &str) -> Finding {
         &host.to_string(),
         &format!("A cluster secret or certificate was refused in a handshake with {host}."),
         &format!("Last error: {why}. Nodes without mutual trust share nothing, and each notifies."),
-        "Compare `--cluster.secret-file`, `--cluster.label` and `--cluster.tls-config`.",
+        "Compare `--cluster.secret-file`, `--cluster.label` and `--cluster.tls-config`. A node with \
+         `--notify.dry-run` never joins live nodes, whose notifications it would swallow.",
     )
 }
 

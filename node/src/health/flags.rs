@@ -45,6 +45,7 @@ fn shared(options: &Options) -> Vec<(&'static str, String)> {
         ("alerts.max-alerts", options.alerts_max.to_string()),
         ("alerts.heartbeat", sorted(&options.alerts_heartbeats)),
         ("notify.muted-ends", if options.muted_ends_now { "now" } else { "auto" }.to_owned()),
+        ("notify.dry-run", options.notify_dry_run.to_string()),
         ("notify.max-delay", format_duration(options.notify_max_delay)),
         ("notify.fallback", sorted(&options.notify_fallbacks)),
         ("notify.fallback-after", format_duration(options.notify_fallback_after)),

@@ -7,6 +7,7 @@ use tocsin_service::health::{Code, Finding};
 use crate::engine::{FileProblems, LimitStatus};
 
 pub(super) struct LocalState {
+    pub(super) is_dry_run: bool,
     pub(super) flag_mistakes: Vec<String>,
     pub(super) is_access_file_valid: bool,
     pub(super) limits: Vec<LimitStatus>,
@@ -20,6 +21,16 @@ pub(super) struct LocalState {
 
 pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Finding> {
     let mut findings = file_findings(node, &state.files);
+
+    if state.is_dry_run {
+        findings.push(Finding::new(
+            Code::DryRun,
+            "",
+            "This is a dry run: nobody is notified.",
+            "Notifications are rendered and recorded, but only tests are sent.",
+            "To go live, migrate as usual, and start the node without `--notify.dry-run`.",
+        ));
+    }
 
     if !state.flag_mistakes.is_empty() {
         findings.push(Finding::new(

@@ -204,6 +204,7 @@ impl Health {
     fn own_findings(&self, view: &View, facts: &ClusterFacts) -> Vec<Finding> {
         let name = called(view, &view.name);
         let state = LocalState {
+            is_dry_run: self.engine.options().notify_dry_run,
             flag_mistakes: self.engine.flag_mistakes(),
             is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
             limits: self.engine.limits(),

@@ -84,6 +84,9 @@ impl Metrics {
         for code in ["500", "503"] {
             scrapes.with(&[code]);
         }
+        let help = "1 if the node notifies nobody, because of --notify.dry-run.";
+        registry.gauge("tocsin_dry_run", help).set(f64::from(options.notify_dry_run));
+
         Self {
             scraping: Mutex::default(),
             used: Mutex::default(),

@@ -58,6 +58,9 @@ pub(crate) trait Notify: Sized {
     /// How many concurrent requests the service allows from one address, if it has a limit.
     const REQUESTS_MAX: Option<usize> = None;
 
+    /// Where the service refuses a webhook's default message.
+    const ADDRESSES: &[Address] = &[];
+
     /// Whether an own `http_config` without a proxy still uses the global `proxy_url`.
     const INHERITS_PROXY_URL: bool = false;
     /// The markup of a chat service, which built-in texts must not take from alerts.
@@ -80,6 +83,17 @@ pub(crate) trait Notify: Sized {
     /// # Errors
     /// [`SendError::retry`] says whether another attempt may succeed.
     fn send(&self, call: Call<'_>) -> impl Future<Output = Result<Sent, SendError>> + Send;
+}
+
+/// A domain, and the beginning of a path.
+pub(crate) type Address = (&'static str, &'static str);
+
+fn is_at(url: &Url, addresses: &[Address]) -> bool {
+    let host = url.host_str().unwrap_or_default();
+    addresses.iter().any(|(domain, path)| {
+        host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+            && url.path().starts_with(path)
+    })
 }
 
 /// Data that a receiver keeps in the notification log between notifications of one group.
@@ -108,6 +122,8 @@ pub struct Parts {
     pub external_url: Arc<str>,
     /// Whether somebody has given it, so that messages may link to pages.
     pub has_pages: bool,
+    /// Whether [`Notifier::send`] only renders.
+    pub is_dry_run: bool,
     /// The most that one template may produce.
     pub text_max_bytes: usize,
     /// Networks in which no receiver may be reached.
@@ -136,6 +152,7 @@ impl Parts {
             clock,
             external_url,
             has_pages: false,
+            is_dry_run: false,
             text_max_bytes: usize::MAX,
             deny,
             waits: Arc::default(),
@@ -243,6 +260,8 @@ pub struct Notifier {
     index: usize,
     send_resolved: bool,
     sender: Sender,
+    /// In a dry run: the settings whose texts are rendered instead of sending.
+    dry_run: Option<Settings>,
     parts: Parts,
 }
 
@@ -272,6 +291,7 @@ impl Notifier {
             index,
             send_resolved: integration.send_resolved,
             sender,
+            dry_run: parts.is_dry_run.then(|| integration.config.clone()),
             parts: parts.clone(),
         })
     }
@@ -333,7 +353,21 @@ impl Notifier {
     /// Makes one attempt. The caller bounds it by a timeout.
     /// # Errors
     /// [`SendError`] says whether another attempt may succeed, and the reason for the metric.
-    pub async fn send(&self, context: &Context, mut batch: Batch) -> Result<Sent, SendError> {
+    pub async fn send(&self, context: &Context, batch: Batch) -> Result<Sent, SendError> {
+        let Some(settings) = &self.dry_run else { return self.deliver(context, batch).await };
+
+        let texts = settings.render(&self.receiver, context, &batch, &self.parts, &|_| false);
+        self.with_warnings(context, Ok(Sent::default()), texts.warnings)
+    }
+
+    /// As [`Notifier::send`], but also in a dry run.
+    /// # Errors
+    /// As [`Notifier::send`].
+    pub(crate) async fn deliver(
+        &self,
+        context: &Context,
+        mut batch: Batch,
+    ) -> Result<Sent, SendError> {
         *context.destination.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let alerts = std::mem::take(&mut batch.alerts);
         let names = (self.receiver.as_str(), self.kind);

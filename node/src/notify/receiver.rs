@@ -7,7 +7,7 @@ use tocsin_service::yaml::{Field, Section, Value};
 
 use super::support::call::Call;
 use super::support::preview::Previewer;
-use super::{Batch, Context, FieldPreview, Parts, Settings, destination};
+use super::{Batch, Context, Parts, Settings, destination};
 use crate::block::global::Global;
 use crate::block::{Block, Rules};
 use crate::client::Proxies;
@@ -43,19 +43,19 @@ pub struct Integration {
 
 impl Settings {
     /// Renders the text fields of a notification, except templates that `is_secret` names.
-    pub(crate) fn preview(
+    pub(crate) fn render<'a>(
         &self,
-        receiver: &str,
-        context: &Context,
-        batch: &Batch,
-        parts: &Parts,
-        is_secret: &dyn Fn(&str) -> bool,
-    ) -> Vec<FieldPreview> {
+        receiver: &'a str,
+        context: &'a Context,
+        batch: &'a Batch,
+        parts: &'a Parts,
+        is_secret: &'a dyn Fn(&str) -> bool,
+    ) -> Previewer<'a> {
         let call = Call::new((receiver, self.kind()), context, batch, batch.alerts.clone(), parts);
-        let mut texts = Previewer { call, fields: Vec::new(), is_secret };
+        let mut texts = Previewer { call, fields: Vec::new(), warnings: Vec::new(), is_secret };
 
         self.add_texts(&mut texts);
-        texts.fields
+        texts
     }
 }
 

@@ -19,6 +19,7 @@ use tocsin_core::rights::Role;
 use tocsin_go::duration::format_go_duration;
 use tocsin_go::quote::quoted;
 use tocsin_service::{
+    throttle::LogThrottle,
     web::{self, Body, Gate, Peer},
     wire::{self, ClusterSeen},
 };
@@ -55,6 +56,7 @@ struct Web {
     /// Large posts do not wait for pages, nor pages for large posts.
     large_posts: Arc<Apart>,
     refused_posts: Arc<RefusedPosts>,
+    refused_origins: Arc<LogThrottle>,
     /// The last header about the cluster, which every answer has and which rarely changes.
     cluster_header: Arc<Mutex<Option<(ClusterSeen, HeaderValue)>>>,
 }
@@ -69,6 +71,7 @@ impl Web {
         let (gets, apart) = (GetLimit::new(gets_max), Arc::new(Apart::new()));
         Self {
             refused_posts: Arc::new(RefusedPosts::new(app.engine.cluster().registry())),
+            refused_origins: Arc::default(),
             app: Arc::new(app),
             guard: Arc::new(AccessGuard::new(access)),
             gets,
@@ -131,7 +134,9 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
     }
 
     let (actor, failure) = web.guard.identify(app, &head, peer);
-    if let Some(refusal) = web.guard.refuse_any_path(&actor) {
+    if let Some(refusal) = web.guard.refuse_any_path(&actor)
+        && !origin::is_allowed_preflight(web, &head)
+    {
         return refusal;
     }
 
@@ -394,6 +399,7 @@ pub(crate) async fn serve(
     stop: CancellationToken,
     on_ready: impl FnOnce(),
 ) -> Result<(), WebError> {
+    origin::warn_of_pattern(engine.options());
     let listeners =
         listeners.into_iter().map(|listener| listen(listener, gate.as_deref(), access.is_some()));
     let listeners = listeners.collect::<Result<_, _>>()?;

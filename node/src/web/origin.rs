@@ -4,10 +4,14 @@
 //! are not concerned.
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header, request};
+use tocsin_go::regex::Regex;
 use tocsin_service::web::Body;
+use tokio::time::Instant;
+use tracing::warn;
 
 use super::Web;
 use crate::api::plain_response;
+use crate::options::Options;
 
 /// The answer to a request that no route may get: refused ones and CORS preflights.
 pub(super) fn refuse(web: &Web, head: &request::Parts) -> Option<Response<Body>> {
@@ -16,18 +20,52 @@ pub(super) fn refuse(web: &Web, head: &request::Parts) -> Option<Response<Body>>
         let text = "this host is not among --web.allowed-hosts\n";
         return Some(plain_response(StatusCode::MISDIRECTED_REQUEST, text));
     }
+
+    let origin = text(head, header::ORIGIN);
+    let is_foreign = is_foreign(web, head);
+    if is_foreign && !origin.is_empty() && web.refused_origins.admits(origin, Instant::now()) {
+        let origin = format!("{origin:.200}");
+        warn!(
+            component = "api",
+            origin, "request from another site refused, see --web.cors.origin"
+        );
+    }
+
     if head.method == Method::OPTIONS {
-        let asks = head.headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-        let is_v2 = head.uri.path().contains("/api/v2/");
-        return (asks && is_v2).then(|| preflight(web, head));
+        return is_preflight(head).then(|| preflight(web, head));
     }
     let writes = !matches!(head.method, Method::GET | Method::HEAD);
-    (writes && is_foreign(web, head)).then(|| {
+    (writes && is_foreign).then(|| {
         let text = "requests from pages of other sites are refused, see --web.cors.origin\n\
             If this is the node's own page behind a proxy, let the proxy pass the name on that the browser asks for \
             (nginx: proxy_set_header Host $http_host;), or start the node with --web.external-url.\n";
         plain_response(StatusCode::FORBIDDEN, text)
     })
+}
+
+/// Whether a browser asks on behalf of an allowed origin. It never sends credentials with that.
+pub(super) fn is_allowed_preflight(web: &Web, head: &request::Parts) -> bool {
+    is_preflight(head) && is_listed(web, text(head, header::ORIGIN))
+}
+
+fn is_preflight(head: &request::Parts) -> bool {
+    head.method == Method::OPTIONS
+        && head.headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD)
+        && head.uri.path().contains("/api/v2/")
+}
+
+/// A pattern may match more than its author meant, so only literal origins get a visitor's login.
+fn allows_credentials(pattern: &Regex) -> bool {
+    pattern.words().is_some_and(|origins| origins.iter().all(|origin| &**origin != "null"))
+}
+
+pub(super) fn warn_of_pattern(options: &Options) {
+    if options.web_cors_origin.as_deref().is_some_and(|pattern| !allows_credentials(pattern)) {
+        warn!(
+            "--web.cors.origin is not a list of literal origins, so requests with credentials, \
+             such as karma's, will fail; escape each dot as \\."
+        );
+    }
 }
 
 /// Compares hosts, without the port if the flag has none.
@@ -82,7 +120,13 @@ pub(super) fn allow(web: &Web, head: &request::Parts, headers: &mut HeaderMap) {
 
 fn allow_origin(web: &Web, origin: &str, headers: &mut HeaderMap) -> bool {
     let listed = HeaderValue::from_str(origin).ok().filter(|_| is_listed(web, origin));
-    listed.map(|origin| headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin)).is_some()
+    let Some(origin) = listed else { return false };
+
+    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    if web.app.engine.options().web_cors_origin.as_deref().is_some_and(allows_credentials) {
+        headers.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
+    }
+    true
 }
 
 fn preflight(web: &Web, head: &request::Parts) -> Response<Body> {

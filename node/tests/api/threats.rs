@@ -15,7 +15,7 @@ use crate::node::{CONFIG, Node};
 const HASH: &str = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.";
 
 /// Every path of the surface that a reader could want.
-const PATHS: [&str; 22] = [
+const PATHS: [&str; 23] = [
     "/",
     "/alerts",
     "/silences",
@@ -34,6 +34,7 @@ const PATHS: [&str; 22] = [
     "/api/v2/status/ha",
     "/api/v2/history",
     "/api/v2/history/alerts",
+    "/api/v2/history/log",
     "/api/v1/alerts",
     "/api/v1/status",
     "/metrics",

@@ -54,6 +54,13 @@ impl Pod {
         self.process.take().expect("runs").kill();
     }
 
+    /// Stops the node as a service manager does.
+    pub(crate) fn stop(&mut self) {
+        let mut process = self.process.take().expect("runs");
+        process.signal("TERM");
+        process.wait_end(Duration::from_secs(60));
+    }
+
     /// How many lines of its log have this text.
     pub(crate) fn logged(&self, text: &str) -> usize {
         let lines = self.process.as_ref().expect("runs").output();

@@ -143,7 +143,7 @@ fn debian_installation_is_taken_over_and_given_back() {
     let text = said(&done);
     assert!(done.status.success(), "{text}");
     for part in [
-        "silences: 1 entries, 1 not expired",
+        "silences: 1 entries, 1 within the retention",
         "left out: --nonsense=1: unknown long flag '--nonsense'",
         "line 5: left out: the service's unit",
         "the socket is /run/tocsin-lb/lb.sock",
@@ -251,7 +251,11 @@ fn certificates_of_the_cluster_come_along() {
     std::fs::set_permissions(host.path("etc/node.key"), closed).expect("ours");
     let text = said(&host.migrate(&[]));
     assert!(text.contains("the service cannot read"), "{text}");
-    assert!(text.contains("/etc/node.key; fix it with: chgrp tocsin"), "{text}");
+    assert!(text.contains("/etc/node.key; allow it with: setfacl -m u:tocsin:r "), "{text}");
+
+    let open = std::fs::Permissions::from_mode(0o644);
+    std::fs::set_permissions(host.path("etc/node.key"), open).expect("ours");
+    let text = said(&host.migrate(&[]));
     assert_eq!(host.read("etc/tocsin/cluster-tls.yml"), host.read("etc/tls.yml"), "{text}");
     assert_eq!(host.read("etc/tocsin/node.crt"), "PEM", "{text}");
     let flags = host.read("etc/default/tocsin-node");
@@ -275,7 +279,7 @@ fn files_that_stand_in_the_way_of_the_change_are_named() {
     for line in [
         "/etc/keepalived/keepalived.conf: line 2 names haproxy",
         "/etc/cron.d/look: line 1 names prometheus-alertmanager",
-        "/etc/certs; fix it with: chgrp -R tocsin",
+        "/etc/certs; allow it with: setfacl -m u:tocsin:r ",
     ] {
         assert!(text.contains(line), "{line}: {text}");
     }
@@ -310,6 +314,95 @@ fn configuration_with_a_mistake_is_refused_with_its_line() {
     assert_eq!(output.status.code(), Some(1), "{}", said(&output));
     assert!(said(&output).contains("alertmanager.yml:1:"), "{}", said(&output));
     assert!(!host.path("etc/tocsin/alertmanager.yml").exists());
+}
+
+#[test]
+fn a_file_that_the_service_cannot_read_fails_until_the_printed_remedy_is_applied() {
+    let host = Host::new();
+    host.put("etc/passwd", "tocsin:x:54321:54321::/:/bin/false\n");
+    host.put("etc/secrets/pager url", "http://127.0.0.1:9/");
+    host.put("srv/am/relative.url", "http://127.0.0.1:9/");
+    host.put(
+        "etc/systemd/system/prometheus-alertmanager.service.d/a.conf",
+        "WorkingDirectory=/srv/am",
+    );
+    host.put(
+        "etc/prometheus/alertmanager.yml",
+        "route: {receiver: a}\nreceivers:\n- name: a\n  \
+         webhook_configs: [{url_file: /etc/secrets/pager url}, {url_file: relative.url}]\n",
+    );
+    for (path, mode) in [("etc/secrets", 0o750), ("etc/secrets/pager url", 0o640)] {
+        std::fs::set_permissions(host.path(path), std::fs::Permissions::from_mode(mode))
+            .expect("ours");
+    }
+
+    let refused = host.migrate(&[]);
+    let text = said(&refused);
+    assert!(!refused.status.success() && !text.contains("Then, in this order"), "{text}");
+
+    let remedy = text.lines().find_map(|line| line.split_once("allow it with: "));
+    // The user exists only below the root.
+    let remedy = remedy.expect("a remedy").1.replace("u:tocsin:", "u:54321:");
+    assert!(Command::new("sh").args(["-c", &remedy]).status().expect("it runs").success());
+
+    let done = host.migrate(&[]);
+    assert!(done.status.success(), "{}", said(&done));
+    assert_eq!(host.read("etc/tocsin/relative.url"), "http://127.0.0.1:9/");
+}
+
+#[test]
+fn what_cannot_be_found_out_is_asked_for() {
+    let host = Host::new();
+    let unit = "[Service]\nExecStart=/usr/bin/docker run prom/alertmanager\n";
+    host.put("etc/systemd/system/alertmanager.service", unit);
+    std::fs::create_dir(host.path("empty")).expect("writable");
+
+    for (arguments, option) in [(&[][..], "--flags"), (&["--flags=--log.level=warn"], "--state")] {
+        let output = host.migrate(arguments);
+        assert!(!output.status.success() && said(&output).contains(option), "{output:?}");
+    }
+    assert!(host.migrate(&["--flags=--storage.path=/empty"]).status.success());
+}
+
+#[test]
+fn a_second_migration_sets_aside_only_state_that_is_older_than_alertmanagers() {
+    const LOG: &str = "var/lib/tocsin/tocsin/wal-000000000001";
+    const THEIRS: &str = "var/lib/prometheus/alertmanager/nflog";
+
+    let host = Host::new();
+    host.put("etc/hostname", "am1\n");
+    host.put("etc/default/tocsin-node", "ARGS=--notify.dry-run\n");
+    let write_at = |path: &str, second: u64| {
+        host.put(path, "");
+        let file = std::fs::File::open(host.path(path)).expect("it exists");
+        file.set_modified(std::time::UNIX_EPOCH + Duration::from_secs(second)).expect("ours");
+    };
+
+    write_at(LOG, 2);
+    write_at(THEIRS, 1);
+    assert!(said(&host.migrate(&[])).contains("is newer than Alertmanager's"));
+    assert!(host.path(LOG).exists() && !host.path("var/lib/tocsin/nflog").exists());
+
+    write_at(THEIRS, 3);
+    assert!(said(&host.migrate(&["--check"])).contains("would set aside"));
+    assert!(said(&host.migrate(&[])).contains("set aside as"));
+    assert!(!host.path(LOG).exists() && host.path("var/lib/tocsin/nflog").exists());
+    assert_eq!(
+        host.read("etc/default/tocsin-node"),
+        "ARGS=\"--cluster.peer=203.0.113.11:9094 --cluster.peer-name=am1\"\n"
+    );
+}
+
+#[test]
+fn going_live_ends_a_dry_run_in_an_edited_file_too() {
+    let host = Host::new();
+    assert!(host.migrate(&[]).status.success());
+    host.put("etc/default/tocsin-node", "ARGS=\"--log.level=debug --notify.dry-run\"\n");
+
+    for _ in 0..2 {
+        assert!(host.migrate(&[]).status.success());
+        assert_eq!(host.read("etc/default/tocsin-node"), "ARGS=\"--log.level=debug\"\n");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::harness::tocsin::tocsin;
 
 /// Titles, and lines that say that there was nothing.
-const BARE: [&str; 8] = [
+const BARE: [&str; 11] = [
     "Configuration",
     "Flags",
     "Silences and notification log",
@@ -17,6 +17,9 @@ const BARE: [&str; 8] = [
     "  none to import",
     "  no storage directory found",
     "  no haproxy.cfg found",
+    "  no silences in /var/lib/alertmanager",
+    "  no nflog in /var/lib/alertmanager",
+    "  Alertmanager writes them every 15 minutes and when it stops: run this again then",
 ];
 
 /// An installation, and what is to become of it.
@@ -46,6 +49,8 @@ fn outcome(case: &Case<'_>) -> String {
         std::fs::create_dir_all(path.parent().expect("below the root")).expect("writable");
         std::fs::write(path, text).expect("writable");
     }
+    std::fs::create_dir_all(root.path().join("var/lib/alertmanager")).expect("writable");
+
     let output = tocsin().arg("migrate").arg("--root").arg(root.path()).output().expect("it runs");
     let said =
         String::from_utf8_lossy(&output.stdout).replace(&root.path().display().to_string(), "");

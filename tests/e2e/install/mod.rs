@@ -1,6 +1,7 @@
 //! What gets Tocsin onto a host: demo, packages, setup, migration, Kubernetes and monitoring.
 
 mod demo;
+mod dry_run;
 mod kubernetes;
 mod migrate;
 mod migrate_corpus;

@@ -571,6 +571,29 @@ fn wrong_configuration_changes_nothing() {
 }
 
 #[test]
+fn further_flags_are_checked_kept_and_replaced() {
+    let host = Host::debian();
+    host.succeeds(&GUIDE);
+    let config = "route: {receiver: a}\nreceivers: [{name: a}]\n";
+    std::fs::write(host.path("root/etc/tocsin/alertmanager.yml"), config).expect("writable");
+
+    let heartbeat = "--alerts.heartbeat=alertname=\"Dead man's\"";
+    let stored = r#" '--alerts.heartbeat=alertname=\"Dead man\\'s\"'"#;
+
+    host.succeeds(&["--", heartbeat, "--notify.dry-run"]);
+    host.succeeds(&["--", "--no-notify.dry-run"]);
+    let settings = host.read("etc/default/tocsin-node");
+    assert!(settings.ends_with(&format!("{stored} --no-notify.dry-run\"\n")), "{settings}");
+
+    host.ends_with(&["--", "--web.access-file=absent.yml"], 1, "absent.yml");
+    host.ends_with(&["--", "--cluster.peer-name=a"], 2, "use its own options");
+    assert_eq!(host.read("etc/default/tocsin-node"), settings);
+
+    host.succeeds(&["--", "--alerts.heartbeat=a=b"]);
+    assert!(!host.read("etc/default/tocsin-node").contains("man"));
+}
+
+#[test]
 fn dry_run_writes_nothing() {
     let host = Host::debian();
     let said = host.succeeds(&[&GUIDE[..], &["--dry-run"]].concat());

@@ -63,7 +63,7 @@ fn v1_certificates_need_a_configured_ca_and_refusals_are_logged_and_counted() {
     wait_logged(&pod, "the client sent no certificate");
     assert_eq!(pod.logged(r#"\"prometheus\" is X.509 v1"#), 1);
 
-    pod.write("web.yml", "");
+    pod.write("web.yml", "basic_auth_users: {}");
     assert!(pod.get("/metrics").contains("tocsin_tls_handshakes_refused_total 4\n"));
 }
 

@@ -54,7 +54,7 @@ const KARMA_PAGE: Headers<'_> = &[
 
 struct Node {
     port: u16,
-    _process: Process,
+    process: Process,
     _directory: TempDir,
 }
 
@@ -78,7 +78,7 @@ impl Node {
             let answer = request(port, "GET", "/-/ready", &[SCRAPER], "").ok()?;
             (answer.status == 200).then_some(())
         });
-        Self { port, _process: process, _directory: directory }
+        Self { port, process, _directory: directory }
     }
 
     #[track_caller]
@@ -255,17 +255,39 @@ fn karma_reads_and_its_page_silences_where_its_origin_is_listed() {
 
 #[test]
 fn karma_on_plain_http_is_told_which_flag_it_needs() {
-    let node = Node::start("", &[]);
+    let mut node = Node::start("", &[]);
     node.fire("Disk");
     karma_reads(&node);
     let refused = node.ask("POST", "/api/v2/silences", KARMA_PAGE, &silence("Disk"));
     assert_eq!(refused.status, 403);
     assert!(refused.body.contains("--web.cors.origin"), "{}", refused.body);
+    let is_refusal = |line: &str| line.contains("refused") && line.contains("karma.example:8080");
+    node.process.wait_line("the origin is logged", |line| is_refusal(line).then_some(()));
+
     // On HTTPS the browser itself says that the page and karma are of one origin.
     let mut secure = KARMA_PAGE.to_vec();
     secure.extend([("Sec-Fetch-Site", "same-origin"), ("Sec-Fetch-Mode", "cors")]);
     let made = node.ask("POST", "/api/v2/silences", &secure, &silence("Disk"));
     assert_eq!(made.status, 200, "{}", made.body);
+}
+
+#[test]
+fn only_literal_origins_may_send_credentials() {
+    let preflight =
+        [("Origin", "http://karma.example:8080"), ("Access-Control-Request-Method", "POST")];
+
+    for (pattern, credentials) in [
+        (r"http://karma\.example:8080", Some("true")),
+        (r"http://karma\.example:8080|https://other\.example", Some("true")),
+        (r"http://karma.example:8080", None),
+        (r"http://.*", None),
+    ] {
+        let node = Node::start(USERS, &[&format!("--web.cors.origin={pattern}")]);
+        let response = node.ask("OPTIONS", "/api/v2/silences", &preflight, "");
+
+        assert_eq!(response.header("Access-Control-Allow-Origin"), Some(preflight[0].1));
+        assert_eq!(response.header("Access-Control-Allow-Credentials"), credentials, "{pattern}");
+    }
 }
 
 /// What karma asks for at every look.

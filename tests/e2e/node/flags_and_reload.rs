@@ -12,7 +12,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, http};
+use crate::harness::{eventually, free_port, http};
 use tocsin_testkit::Process;
 
 const GOOD: &str = "route: {receiver: r}\nreceivers: [{name: r}]\n";
@@ -370,5 +370,27 @@ fn every_version_output_names_the_commit() {
     assert_eq!(version("tocsin"), format!("tocsin {}{suffix}\n", env!("CARGO_PKG_VERSION")));
     for name in ["alertmanager", "amtool"] {
         assert!(version(name).contains(&format!("revision: {revision})")), "{name}");
+    }
+}
+
+#[test]
+fn the_unspecified_ipv4_address_takes_both_families_where_the_host_has_them() {
+    let [web, cluster] = [0; 2].map(|_| free_port());
+    let directory = TempDir::new().expect("a temporary directory");
+    std::fs::write(directory.path().join("alertmanager.yml"), GOOD).expect("writable");
+
+    let mut command = tocsin();
+    command
+        .current_dir(&directory)
+        .arg(format!("--web.listen-address=0.0.0.0:{web}"))
+        .arg(format!("--cluster.listen-address=0.0.0.0:{cluster}"))
+        .arg(format!("--cluster.advertise-address=127.0.0.1:{cluster}"));
+    let _process = Process::start("node", &mut command);
+
+    let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+    for port in [web, cluster] {
+        let connect = |host: &str| std::net::TcpStream::connect((host, port)).ok();
+        eventually("it listens", Duration::from_secs(30), || connect("127.0.0.1"));
+        assert_eq!(connect("::1").is_some(), has_ipv6);
     }
 }

@@ -85,7 +85,7 @@ fn a_refused_post_is_logged_once_and_counted_with_its_cause() {
     let hash = "$2b$04$abcdefghijklmnopqrstuu5Tz0eyRXa8p1J0nGv7kF8tqQkMeSmIa";
     pod.write("web.yml", &format!("basic_auth_users: {{ann: '{hash}'}}"));
     assert_eq!(pod.post("/api/v2/alerts", &two).status, 401);
-    pod.write("web.yml", "");
+    pod.write("web.yml", "basic_auth_users: {}");
 
     until(from_ref(&pod), "the last refusal is logged", |pod| {
         pod.logged("cause=unauthorized") == 1

@@ -101,7 +101,7 @@ tracing:
 "##;
 
 /// Pages, interfaces and files of a node, secrets or not.
-const PLACES: [&str; 30] = [
+const PLACES: [&str; 31] = [
     "/",
     "/status",
     "/config",
@@ -125,6 +125,7 @@ const PLACES: [&str; 30] = [
     "/api/v2/silences",
     "/api/v2/history",
     "/api/v2/history/alerts",
+    "/api/v2/history/log",
     "/api/v2/history/report",
     "/report",
     "/api/v1/status",

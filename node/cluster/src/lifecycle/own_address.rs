@@ -77,6 +77,11 @@ async fn find_out(core: &Core, bound: SocketAddr) -> IpAddr {
         let bound = core.options.resolve_timeout.min(Duration::from_secs(2));
         peers.extend(address::resolve(peer, bound).await.unwrap_or_default());
     }
+    if core.options.listen.starts_with("0.0.0.0:") {
+        // Of two families, advertise the one that the flag names.
+        peers.sort_by_key(SocketAddr::is_ipv6);
+    }
+
     let found = address::on_the_way_to(&peers, bound.is_ipv6());
     if address::is_public(found) && !core.options.allow_public_advertise {
         warn!(

@@ -159,7 +159,9 @@ fn peer(hello: &Hello, from: SocketAddr) -> member::PeerInfo {
 
 fn objection(core: &Core, hello: &Hello, peer: &member::PeerInfo) -> Option<(RejectCode, String)> {
     if hello.label_hash != key_hash(core.options.label.as_bytes()) {
-        return Some((RejectCode::Label, "the cluster label is another one".into()));
+        let why = "the cluster label differs, or only one side is a dry run, which would swallow \
+                   the notifications of live nodes";
+        return Some((RejectCode::Label, why.into()));
     }
     if hello.proto_max < PROTO_MIN || PROTO_MAX < hello.proto_min {
         let text = format!("this node speaks protocol {PROTO_MIN} to {PROTO_MAX}");

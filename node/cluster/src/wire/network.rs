@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tocsin_service::listen::listen_everywhere;
+use tocsin_service::listen::{is_everywhere, listen_everywhere};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -52,7 +52,7 @@ impl Network for Tcp {
     }
 
     async fn listen(&self, host: &str, port: u16) -> io::Result<Box<dyn Listener>> {
-        if !host.is_empty() {
+        if !is_everywhere(host) {
             return Ok(Box::new(TcpListener::bind((host, port)).await?));
         }
         Ok(Box::new(TcpListener::from_std(listen_everywhere(port)?)?))

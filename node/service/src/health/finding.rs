@@ -76,6 +76,7 @@ codes! {
         "A changed secret or certificate file is invalid.";
     CertificateExpiring = "certificate_expiring", Warning,
         "A certificate in use expires soon or has expired.";
+    DryRun = "dry_run", Warning, "A node notifies nobody, because it is a dry run.";
     PostsRefused = "posts_refused", Error, "Posts of alerts keep being refused.";
     ReceiverFileUnusable = "receiver_file_unusable", Error,
         "A file that a receiver needs cannot be used.";

@@ -46,7 +46,7 @@ impl std::fmt::Debug for Expanded {
 }
 
 impl Expanded {
-    /// Replaces each text and number that would reveal a variable by the placeholder for secrets.
+    /// Replaces each text and number that would reveal a variable by a placeholder of its type.
     pub fn hide(&self, value: &mut Value) {
         if self.texts.is_empty() {
             return;
@@ -55,7 +55,10 @@ impl Expanded {
             Value::List(items) | Value::Flow(items) => {
                 return items.iter_mut().for_each(|item| self.hide(item));
             }
-            Value::Map(entries) => return entries.iter_mut().for_each(|(_, item)| self.hide(item)),
+            Value::Map(entries) => {
+                let private = entries.iter_mut().filter(|(key, item)| !is_choice(key, item));
+                return private.for_each(|(_, item)| self.hide(item));
+            }
             Value::Null | Value::Bool(_) | Value::Int(0) => return,
             Value::Text(text) | Value::Plain(text) => text.clone(),
             Value::Int(_) | Value::Unsigned(_) | Value::Float(_) => {
@@ -63,7 +66,7 @@ impl Expanded {
             }
         };
         if self.texts.contains(&text) || self.distinct().any(|secret| text.contains(secret)) {
-            *value = HIDDEN.into();
+            *value = placeholder(value);
         }
     }
 
@@ -89,6 +92,53 @@ impl Expanded {
 
     fn distinct(&self) -> impl Iterator<Item = &str> {
         self.texts.iter().map(|text| text.trim()).filter(|text| DISTINCT_BYTES <= text.len())
+    }
+}
+
+/// Whether the value is a duration or one of a few words, for which no placeholder would parse.
+fn is_choice(key: &str, value: &Value) -> bool {
+    const DURATIONS: [&str; 7] = [
+        "timeout",
+        "resolve_timeout",
+        "retry",
+        "expire",
+        "ttl",
+        "reopen_duration",
+        "flush_interval",
+    ];
+    const WORDS: [&str; 12] = [
+        "acks",
+        "client_type",
+        "compression",
+        "format",
+        "grant_type",
+        "max_version",
+        "message_type",
+        "min_version",
+        "parse_mode",
+        "signature_algorithm",
+        "thread_by_date",
+        "type",
+    ];
+
+    matches!(value, Value::Text(_) | Value::Plain(_))
+        && (DURATIONS.contains(&key) || WORDS.contains(&key))
+}
+
+/// Grafana reads the shown configuration with Alertmanager's parser, which checks types.
+fn placeholder(value: &Value) -> Value {
+    let is_port = |port: &str| {
+        port.parse::<u16>().is_ok() || port.starts_with("smtp") || port == "submission"
+    };
+
+    match value {
+        Value::Int(_) | Value::Unsigned(_) => Value::Int(999_999_999),
+        Value::Float(_) => Value::Float(1.0),
+        Value::Text(text) if text.contains("://") => "https://secret.invalid/".into(),
+        Value::Text(text) if text.rsplit_once(':').is_some_and(|(_, port)| is_port(port)) => {
+            "secret.invalid:1".into()
+        }
+        _ => HIDDEN.into(),
     }
 }
 

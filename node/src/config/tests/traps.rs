@@ -351,6 +351,6 @@ fn secrets_that_cannot_be_read_yet_are_warned_of() {
     let warnings: Vec<String> = config.warnings.iter().map(ToString::to_string).collect();
     assert_eq!(warnings.len(), 3, "{warnings:?}");
     assert!(warnings[0].contains("gone is missing"), "{warnings:?}");
-    assert!(warnings[1].contains("password_file: /gone/too cannot"), "{warnings:?}");
+    assert!(warnings[1].contains("password_file: /gone/too is missing"), "{warnings:?}");
     assert!(warnings[2].contains("elsewhere is missing"), "{warnings:?}");
 }

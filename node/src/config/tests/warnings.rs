@@ -189,11 +189,9 @@ fn matchers_that_cannot_match_as_meant() {
         (r#"'a="*.x.org"', 'b="out|80||x"', 'c="A | B"', 'd=~"[*]"'"#, &[]),
     ] {
         check(&routes(&format!("{{matchers: [{matchers}]}}")), expected);
-        for side in ["source", "target"] {
-            check(
-                &(routes("") + &format!("inhibit_rules: [{{{side}_matchers: [{matchers}]}}]")),
-                expected,
-            );
+        for [side, other] in [["source", "target"], ["target", "source"]] {
+            let rule = format!("{{{side}_matchers: [{matchers}], {other}_matchers: [z=z]}}");
+            check(&format!("{}inhibit_rules: [{rule}]", routes("")), expected);
         }
     }
 

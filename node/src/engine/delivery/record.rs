@@ -99,6 +99,9 @@ impl AttemptTask {
     pub(super) async fn record_success(&self, attempt: RecordedAttempt, sent: &mut Sent) {
         let Flush { shared, route, batch, span, .. } = &*self.flush;
         let mut notes = Vec::from_iter(self.report_fallback(&attempt));
+        if shared.options.notify_dry_run {
+            notes.insert(0, format!("{}: nobody was notified", history::DRY_RUN));
+        }
         for warning in &sent.warnings {
             shared.metrics.warning(warning.kind);
             notes.push(format!("warning: {}", warning.text));

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
 use tocsin_core::group::GroupLabels;
+use tocsin_core::history::DRY_RUN;
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::life::{self, Event, Life, Look, MuteSign, MutedBy, What};
 use tocsin_core::message_id::group_sum;
@@ -68,10 +69,10 @@ pub(super) struct SentMessage {
 }
 
 impl SentMessage {
-    /// `kind` and `index` of the integration; the hashes of the alerts that the message lists.
+    /// The name of the integration, and the hashes of the alerts that the message lists.
     pub(super) fn new(
         at: Timestamp,
-        (kind, index): (&str, u32),
+        integration: String,
         firing: &[u64],
         resolved: &[u64],
     ) -> Self {
@@ -81,7 +82,7 @@ impl SentMessage {
             hashes
         };
         let (firing, resolved) = (sorted(firing), sorted(resolved));
-        Self { at, integration: integration_name(kind, index), firing, resolved }
+        Self { at, integration, firing, resolved }
     }
 
     fn event(&self, hash: u64) -> Option<Event> {
@@ -112,12 +113,11 @@ impl Flush {
             let key = integration.entry_key(&batch.key);
             let entry = shared.tables.log.get_if(&key, |at, _| since < at)?.entry;
             let resolved = if integration.send_resolved { &entry.resolved[..] } else { &[] };
-            Some(SentMessage::new(
-                entry.timestamp,
-                (&integration.addressee.kind, key.index()),
-                &entry.firing,
-                resolved,
-            ))
+            let mut name = integration_name(&integration.addressee.kind, key.index());
+            if shared.options.notify_dry_run {
+                name = format!("{name} ({DRY_RUN})");
+            }
+            Some(SentMessage::new(entry.timestamp, name, &entry.firing, resolved))
         }));
 
         let closed = found.closed.as_ref();

@@ -94,6 +94,10 @@ pub(crate) async fn load(
         let mut config =
             config::load(&flags.config_file, flags.features).map_err(ReloadError::Config)?;
         config::add_silences(&mut config, &flags).map_err(ReloadError::Config)?;
+        if flags.notify_dry_run {
+            config.event_recorder = None;
+            config.tracing = None;
+        }
         Arc::make_mut(&mut config.routes)
             .set_escalation_receivers(&flags.notify_escalation_receivers);
         let templates = templates(&config);

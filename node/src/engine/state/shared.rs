@@ -148,6 +148,11 @@ impl Shared {
     pub(in crate::engine) fn snapshot(self: &Arc<Self>) -> JoinHandle<()> {
         let shared = Arc::clone(self);
         tocsin_service::host::spawn_blocking(move || {
+            // Whoever read a dry run's log would skip the notifications in it.
+            if shared.options.notify_dry_run {
+                return;
+            }
+
             let (silences, log) = (&shared.tables.silences, &shared.tables.log);
             let begun = tokio::time::Instant::now();
             let directory = &shared.options.storage_path;

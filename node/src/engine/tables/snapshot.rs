@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use prost::Message;
+use serde::{Deserialize, Serialize};
 use tocsin_cluster::{Cluster, Draft, Malformed};
+use tocsin_core::nflog::{Entry, EntryKey};
 use tocsin_core::time;
 use tracing::{info, warn};
 
@@ -42,6 +44,54 @@ pub fn counted(directory: &Path, now: Timestamp) -> io::Result<[Option<Counted>;
         count_file(&directory.join("silences"), now, |mesh| Ok(silence(mesh)?))?,
         count_file(&directory.join("nflog"), now, entry)?,
     ])
+}
+
+/// An entry of a notification log, as the API shows it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoggedMessage {
+    /// The group's key.
+    pub group_key: String,
+    /// The receiver's name.
+    pub receiver: String,
+    /// The kind of integration.
+    pub integration: String,
+    /// The position among the receiver's integrations of that kind.
+    pub index: u32,
+    /// When the message was sent, in milliseconds since 1970.
+    pub sent_at_ms: i64,
+    /// The hashes of the firing alerts' labels, in hexadecimal.
+    pub firing: Vec<String>,
+    /// The same for resolved alerts.
+    pub resolved: Vec<String>,
+}
+
+impl LoggedMessage {
+    pub(crate) fn new(key: &EntryKey, entry: &Entry) -> Self {
+        let hex = |hashes: &[u64]| hashes.iter().map(|hash| format!("{hash:016x}")).collect();
+        Self {
+            group_key: key.group_key().to_owned(),
+            receiver: key.receiver().to_owned(),
+            integration: key.integration().to_owned(),
+            index: key.index(),
+            sent_at_ms: entry.timestamp.as_millisecond(),
+            firing: hex(&entry.firing),
+            resolved: hex(&entry.resolved),
+        }
+    }
+}
+
+/// Reads a file `nflog`.
+/// # Errors
+/// The file cannot be read or understood.
+pub fn read_log(path: &Path) -> io::Result<Vec<LoggedMessage>> {
+    let read = |mesh: Result<MeshEntry, Malformed>| {
+        let (key, entry) = nflog::from_body(mesh?.entry.unwrap_or_default())?;
+        Ok(LoggedMessage::new(&key, &entry))
+    };
+
+    let bytes = std::fs::read(path)?;
+    messages(&bytes).map(read).collect::<Result<_, Malformed>>().map_err(io::Error::other)
 }
 
 fn count_file<M: Message + Default>(

@@ -17,7 +17,7 @@ use crate::notify::support::call::Call;
 use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
+use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Discord integration.
 #[derive(Clone, Debug)]
@@ -79,6 +79,7 @@ struct Embed {
 
 impl Notify for Sender {
     type Config = Config;
+    const ADDRESSES: &[Address] = &[("discord.com", "/api/"), ("discordapp.com", "/api/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {

@@ -22,11 +22,12 @@ pub mod wechat;
 use std::time::Duration;
 
 use tocsin_core::notification::Pace;
+use url::Url;
 
 use super::receiver::{IntegrationKind, ReadIntegrations, read_kind};
 use super::support::call::Call;
 use super::support::preview::Previewer;
-use super::{BuildError, Notify, Parts, SendError, Sent};
+use super::{BuildError, Notify, Parts, SendError, Sent, is_at};
 use crate::block::Block;
 use crate::block::global::Global;
 
@@ -62,6 +63,12 @@ macro_rules! receivers {
                     })*
                 }
             }
+        }
+
+        /// The kind of integration whose service is at this URL.
+        fn kind_at(url: &Url) -> Option<&'static str> {
+            let all = [$((stringify!($module), <$module::Sender as Notify>::ADDRESSES)),*];
+            all.into_iter().find(|(_, addresses)| is_at(url, addresses)).map(|(kind, _)| kind)
         }
 
         /// Reads all integrations of a receiver.

@@ -11,7 +11,7 @@ use crate::notify::support::call::Call;
 use crate::notify::support::cut::is_blank;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::teams::{self, TEXTS_MAX, TITLE_MAX};
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
+use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent};
 
 /// Settings of a Teams integration.
 #[derive(Clone, Debug)]
@@ -62,6 +62,7 @@ struct MessageCard {
 
 impl Notify for Sender {
     type Config = Config;
+    const ADDRESSES: &[Address] = &[("webhook.office.com", "/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {

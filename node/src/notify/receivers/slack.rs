@@ -18,8 +18,8 @@ use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::{
-    BuildError, FailureReason, Notify, Parts, ReceiverData, SendError, Sent, data_of, kept_text,
-    parse_url, secret, some_time, within,
+    Address, BuildError, FailureReason, Notify, Parts, ReceiverData, SendError, Sent, data_of,
+    kept_text, parse_url, secret, some_time, within,
 };
 
 /// Settings of a Slack integration.
@@ -348,6 +348,7 @@ struct SlackReply {
 
 impl Notify for Sender {
     type Config = Config;
+    const ADDRESSES: &[Address] = &[("hooks.slack.com", "/services/"), ("slack.com", "/api/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Slack);
     const SEND_RESOLVED: bool = false;
 

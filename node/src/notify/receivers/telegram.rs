@@ -21,7 +21,8 @@ use crate::notify::support::markup::ParseMode;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::{
-    BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time, within,
+    Address, BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time,
+    within,
 };
 
 /// Settings of a Telegram integration.
@@ -130,6 +131,7 @@ struct ReplyParameters {
 
 impl Notify for Sender {
     type Config = Config;
+    const ADDRESSES: &[Address] = &[("api.telegram.org", "/bot")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Plain);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {

@@ -13,7 +13,7 @@ use crate::notify::support::call::Call;
 use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
+use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent};
 
 /// Settings of a Webex integration.
 #[derive(Clone, Debug)]
@@ -58,6 +58,7 @@ struct WebexMessage {
 
 impl Notify for Sender {
     type Config = Config;
+    const ADDRESSES: &[Address] = &[("webexapis.com", "/v1/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {

@@ -21,23 +21,17 @@ use crate::notify::support::call::Call;
 use crate::notify::support::preview::{Previewer, is_secret_name};
 use crate::notify::support::{directory, json};
 use crate::notify::{
-    BuildError, Notify, Parts, SendError, Sent, parse_url, secret, some_time, within,
+    Address, BuildError, Notify, Parts, SendError, Sent, is_at, parse_url, secret, some_time,
+    within,
 };
 
-/// Domain, beginning of the path, and the key of the service's own integration if there is one.
-const CHAT_SERVICES: [(&str, &str, &str); 12] = [
-    ("discord.com", "/api/", "discord_configs"),
-    ("discordapp.com", "/api/", "discord_configs"),
-    ("hooks.slack.com", "/services/", "slack_configs"),
-    ("slack.com", "/api/", "slack_configs"),
-    ("api.telegram.org", "/bot", "telegram_configs"),
-    ("webhook.office.com", "/", "msteams_configs"),
-    ("webexapis.com", "/v1/", "webex_configs"),
-    ("chat.googleapis.com", "/v1/", ""),
-    ("oapi.dingtalk.com", "/robot/", ""),
-    ("open.feishu.cn", "/open-apis/bot/", ""),
-    ("open.larksuite.com", "/open-apis/bot/", ""),
-    ("qyapi.weixin.qq.com", "/cgi-bin/webhook/", ""),
+/// Chat services without an integration of their own.
+const OTHER_CHATS: [Address; 5] = [
+    ("chat.googleapis.com", "/v1/"),
+    ("oapi.dingtalk.com", "/robot/"),
+    ("open.feishu.cn", "/open-apis/bot/"),
+    ("open.larksuite.com", "/open-apis/bot/"),
+    ("qyapi.weixin.qq.com", "/cgi-bin/webhook/"),
 ];
 
 /// Settings of a webhook integration.
@@ -98,15 +92,9 @@ fn warn_of_chat_service(block: &Block<'_>, url: &Source) {
     let (Source::Inline(url), Some(field)) = (url, block.given("url")) else { return };
     let Ok(url) = Url::parse(url.reveal()) else { return };
 
-    let host = url.host_str().unwrap_or_default();
-    let is_service = |(domain, path, _): &&(&str, &str, &str)| {
-        host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
-            && url.path().starts_with(path)
-    };
-
-    let hint = match CHAT_SERVICES.iter().find(is_service) {
-        Some((_, _, "")) => "add a `payload` in the service's format".to_owned(),
-        Some((_, _, key)) => format!("use `{key}`, or add a `payload` in the service's format"),
+    let hint = match super::kind_at(&url) {
+        Some(kind) => format!("use `{kind}_configs`, or add a `payload` in the service's format"),
+        None if is_at(&url, &OTHER_CHATS) => "add a `payload` in the service's format".to_owned(),
         None => return,
     };
     field.warn_with_hint("this chat service refuses the webhook's default message", hint);

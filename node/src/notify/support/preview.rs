@@ -6,6 +6,7 @@ use tocsin_service::secret::HIDDEN;
 use super::call::Call;
 use super::cut::TextLimit;
 use super::render::TextFormat;
+use super::warning::SendWarning;
 use crate::block::tree::Tree;
 
 const TEXT_MAX: TextLimit = TextLimit::bytes(32 << 10);
@@ -29,6 +30,8 @@ pub struct FieldPreview {
 pub(crate) struct Previewer<'a> {
     pub(crate) call: Call<'a>,
     pub(crate) fields: Vec<FieldPreview>,
+    /// The first warning of each kind.
+    pub(crate) warnings: Vec<SendWarning>,
     /// Whether a template contains a secret.
     pub(crate) is_secret: &'a dyn Fn(&str) -> bool,
 }
@@ -99,7 +102,10 @@ impl Previewer<'_> {
 
         let is_secret = is_secret_name(name) || (self.is_secret)(template);
         let text = if is_secret { HIDDEN.to_owned() } else { render(&self.call) };
-        let warning = self.call.warnings.take().pop().map(|warning| warning.text);
+        let warning = self.call.warnings.take().pop();
+        let is_new = |one: &SendWarning| self.warnings.iter().all(|known| known.kind != one.kind);
+        self.warnings.extend(warning.clone().filter(is_new));
+        let warning = warning.map(|warning| warning.text);
 
         if !text.trim().is_empty() || warning.is_some() {
             let text = TEXT_MAX.cut(&text, " (preview cut)");

@@ -70,6 +70,7 @@ pub(crate) fn parts() -> Parts {
         templates: Arc::new(Templates::load(&[]).unwrap()),
         clock: Arc::new(FixedClock),
         external_url: "http://am.example.org:9093".into(),
+        is_dry_run: false,
         has_pages: false,
         text_max_bytes: usize::MAX,
         deny: Deny::parse([]).unwrap(),

@@ -259,7 +259,7 @@ fn the_preview_has_every_text_and_no_destination() {
         let smarthost = if name == "email" { "\n  smarthost: 127.0.0.1:1" } else { "" };
 
         let settings = settings(&at(&(config + smarthost), "http://127.0.0.1:1"));
-        let fields = settings.preview("all", &context(), &firing(), &parts(), &|_| false);
+        let fields = settings.render("all", &context(), &firing(), &parts(), &|_| false).fields;
         fields.iter().any(|field| field.text == "http://2.marked")
     };
 

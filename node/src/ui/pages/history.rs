@@ -72,6 +72,10 @@ impl ShownAttempt {
         if self.failing_since.is_some() { "failed" } else { self.result }
     }
 
+    pub(super) fn is_dry_run(&self) -> bool {
+        self.text.starts_with(tocsin_core::history::DRY_RUN)
+    }
+
     /// See [`ShownAttempt::failing_since`].
     pub(super) fn since(&self) -> Option<When> {
         self.failing_since.map(When::moment)

@@ -35,6 +35,7 @@ struct RoutesPage {
     receivers: Vec<ShownReceiver>,
     /// Whether test notifications are allowed.
     testable: bool,
+    is_dry_run: bool,
     /// The receiver that was tested; `trials` has the result of each integration.
     tested_receiver: String,
     trials: Vec<(String, String)>,
@@ -149,6 +150,7 @@ fn show(
         request,
         &RoutesPage {
             testable: request.may_test_receivers(app) && f.is_admin(),
+            is_dry_run: app.engine.options().notify_dry_run,
             tested_receiver,
             trials,
             f,

@@ -63,6 +63,27 @@ receivers:
 
     let pod = &pods[1];
     assert_eq!(pod.amtool("config routes test a=b"), (Some(0), "storage\n".to_owned()));
+
+    // Grafana reads the shown configuration with Alertmanager's parser.
+    let status = pod.json("/api/v2/status");
+    let shown = status["config"]["original"].as_str().expect("a configuration");
+    let typed = shown.lines().map(|line| line.trim_start_matches([' ', '-']));
+    let typed = Vec::from_iter(typed.filter(|line| {
+        ["smarthost:", "chat_id:", "api_url:"].iter().any(|key| line.starts_with(key))
+    }));
+    let [smarthost, api_url, chat_id] = typed[..] else { panic!("{shown}") };
+    pod.write(
+        "typed.yml",
+        &format!(
+            "route: {{receiver: r}}\nreceivers:\n- name: r\n  \
+             email_configs:\n  - to: a@b\n    from: a@b\n    {smarthost}\n  \
+             telegram_configs:\n  - bot_token: t\n    {api_url}\n    {chat_id}\n"
+        ),
+    );
+    let mut amtool = std::process::Command::new("amtool");
+    let checked = amtool.args(["check-config", "typed.yml"]).current_dir(&pod.directory).output();
+    assert!(checked.expect("Debian's amtool").status.success(), "{shown}");
+
     assert_eq!(pod.amtool("--config.expand-env check-config alertmanager.yml").0, Some(0));
     let (_, plain) = pod.amtool("config expand alertmanager.yml");
     assert!(plain.contains("chat_id: -1007654321\n"), "{plain}");

@@ -1,0 +1,66 @@
+//! The API of an Alertmanager or a node.
+
+use std::time::Duration;
+
+use http::Method;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tocsin_node::block::http::HttpConfig;
+use tocsin_node::client::{Client, Request, report};
+use url::{Position, Url};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) struct Server {
+    http: Client,
+    /// May hold a password.
+    url: Url,
+}
+
+impl Server {
+    pub(super) fn new(url: &str) -> Result<Self, String> {
+        let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = url.ok_or("--follow and --to take URLs such as http://HOST:9093")?;
+
+        let http = Client::new(&HttpConfig::default()).map_err(|error| report(&error))?;
+        Ok(Self { http, url })
+    }
+
+    /// The address without credentials.
+    pub(super) fn name(&self) -> &str {
+        self.url[Position::BeforeHost..Position::AfterPath].trim_end_matches('/')
+    }
+
+    /// `path` is below `/api/v2/`.
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        self.request(Method::GET, path, None).await
+    }
+
+    /// An empty response counts as `null`.
+    pub(super) async fn request<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T, String> {
+        let what = format!("{method} {}/api/v2/{path}", self.name());
+        let failed = |why: String| format!("{what}: {why}");
+
+        let mut url = self.url.clone();
+        url.set_path(&format!("{}/api/v2/{path}", self.url.path().trim_end_matches('/')));
+        let request = match body {
+            Some(body) => Request::json(method, url, body.to_string()),
+            None => Request::new(method, url),
+        };
+
+        let response = tokio::time::timeout(TIMEOUT, self.http.fetch(request)).await;
+        let response = response.map_err(|_| failed("no response in time".to_owned()))?;
+        let response = response.map_err(|error| failed(report(&error)))?;
+        if !response.success() {
+            return Err(failed(format!("HTTP {}", response.status)));
+        }
+
+        let body = if response.body.is_empty() { b"null" } else { &response.body[..] };
+        serde_json::from_slice(body).map_err(|error| failed(error.to_string()))
+    }
+}

@@ -1,0 +1,75 @@
+//! Silences of an Alertmanager copied to a node while both run: new ones are made, ended ones end.
+
+use http::Method;
+use serde_json::{Value, json};
+use tocsin_core::silence::rules::{COPIED_CHANGE, COPY_OF};
+
+use super::Follower;
+
+impl Follower {
+    pub(super) async fn copy_silences(&self) -> Result<(), String> {
+        let there: Vec<Value> = self.new.get("silences").await?;
+
+        for silence in &self.old.get::<Vec<Value>>("silences").await? {
+            let is_copy = |copy: &&Value| copy["annotations"][COPY_OF] == silence["id"];
+            let copies = Vec::from_iter(there.iter().filter(is_copy));
+            if let Err(error) = self.keep_in_step(silence, &copies).await {
+                self.say(&format!("warning: {}: {error}", id(silence)));
+            }
+        }
+        Ok(())
+    }
+
+    /// A copy that somebody ended stays ended, until the original is changed.
+    async fn keep_in_step(&self, silence: &Value, copies: &[&Value]) -> Result<(), String> {
+        let old = id(silence);
+        let is_known = |copy: &&Value| copy["annotations"][COPIED_CHANGE] == silence["updatedAt"];
+        if lives(silence) && !copies.iter().any(|copy| lives(copy) || is_known(copy)) {
+            self.say(&format!(
+                "created {} as a copy of {old}",
+                self.post(&copy_of(silence)).await?
+            ));
+        }
+        for copy in copies.iter().filter(|copy| lives(copy)) {
+            if !lives(silence) {
+                self.expire(id(copy)).await?;
+                self.say(&format!("expired {}, the copy of {old}", id(copy)));
+            } else if copy["annotations"][COPIED_CHANGE] != silence["updatedAt"] {
+                let mut body = copy_of(silence);
+                body["id"] = copy["id"].clone();
+                if copy["status"]["state"] == "active" {
+                    // With another start it would be another silence.
+                    body["startsAt"] = copy["startsAt"].clone();
+                }
+                self.say(&format!("updated {}, the copy of {old}", self.post(&body).await?));
+            }
+        }
+        Ok(())
+    }
+
+    async fn post(&self, body: &Value) -> Result<String, String> {
+        let made: Value = self.new.request(Method::POST, "silences", Some(body)).await?;
+        Ok(made["silenceID"].as_str().unwrap_or("").to_owned())
+    }
+
+    async fn expire(&self, id: &str) -> Result<(), String> {
+        self.new.request::<Value>(Method::DELETE, &format!("silence/{id}"), None).await.map(drop)
+    }
+}
+
+fn id(silence: &Value) -> &str {
+    silence["id"].as_str().unwrap_or("")
+}
+
+fn lives(silence: &Value) -> bool {
+    silence["status"]["state"] != "expired"
+}
+
+/// What its creator wrote, and where it is from.
+fn copy_of(silence: &Value) -> Value {
+    let keys = ["matchers", "startsAt", "endsAt", "createdBy", "comment"];
+    let mut copy: Value =
+        keys.iter().map(|key| ((*key).to_owned(), silence[*key].clone())).collect();
+    copy["annotations"] = json!({COPY_OF: silence["id"], COPIED_CHANGE: silence["updatedAt"]});
+    copy
+}

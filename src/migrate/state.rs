@@ -1,0 +1,126 @@
+//! Alertmanager's silences and notification log, and what an earlier migration has left behind.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use jiff::Timestamp;
+use tocsin_node::backup;
+use tocsin_node::engine::counted;
+
+use super::found::{Found, SNAPSHOTS};
+use super::say;
+use super::target::Target;
+
+const STORAGE: &str = "/var/lib/tocsin";
+
+/// What a node has stored on this host, compared with Alertmanager's state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OwnState {
+    None,
+    /// Alertmanager has run since, as after a rollback.
+    Stale,
+    Current,
+}
+
+impl OwnState {
+    pub(super) fn of(found: &Found, target: &Target) -> Self {
+        let files = std::fs::read_dir(records(target)).into_iter().flatten().flatten();
+        let files =
+            files.filter(|file| backup::is_record_file(&file.file_name().to_string_lossy()));
+        let own = files.filter_map(|file| modified(&file.path())).max();
+
+        let theirs =
+            found.state.iter().flat_map(|directory| SNAPSHOTS.map(|name| directory.join(name)));
+        match own {
+            None => Self::None,
+            Some(_) if theirs.filter_map(|file| modified(&file)).max() > own => Self::Stale,
+            Some(_) => Self::Current,
+        }
+    }
+}
+
+fn records(target: &Target) -> PathBuf {
+    backup::directory(&target.below_root(STORAGE))
+}
+
+fn modified(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|file| file.modified()).ok()
+}
+
+/// Copies Alertmanager's snapshots to where a node reads them when it starts.
+/// # Errors
+/// The state is not found or cannot be copied, or a node is running.
+pub(super) fn import(found: &Found, target: &Target) -> Result<(), String> {
+    let Some(directory) = &found.state else {
+        if found.config.is_some() {
+            return Err(
+                "Alertmanager's storage directory was not found; name it with --state".into()
+            );
+        }
+        say("  no storage directory found");
+        return Ok(());
+    };
+    if target.has_running_node() {
+        return Err("a node is running here and would overwrite these files: \
+                    stop it, run this again, start it"
+            .to_owned());
+    }
+
+    match OwnState::of(found, target) {
+        OwnState::None => {}
+        OwnState::Stale => set_aside(target)?,
+        OwnState::Current => {
+            say("  the node's own state is newer than Alertmanager's, and stays");
+            return Ok(());
+        }
+    }
+
+    copy(directory, target)?;
+    say("  Alertmanager writes them every 15 minutes and when it stops: run this again then");
+    Ok(())
+}
+
+/// Old alerts and ledgers would notify people of what Alertmanager has long dealt with.
+fn set_aside(target: &Target) -> Result<(), String> {
+    let from = records(target);
+    let to = from.with_extension(format!("before-{}", Timestamp::now().strftime("%Y%m%d%H%M%S")));
+
+    if target.only_looks() {
+        say(&format!(
+            "  would set aside {}, which is older than Alertmanager's state",
+            from.display()
+        ));
+        return Ok(());
+    }
+
+    std::fs::rename(&from, &to).map_err(|error| format!("{}: {error}", from.display()))?;
+    say(&format!("  the node's state is older than Alertmanager's: set aside as {}", to.display()));
+    say("  Run this on all nodes before you start any, or a peer brings the old state back");
+    Ok(())
+}
+
+fn copy(directory: &Path, target: &Target) -> Result<(), String> {
+    let now = Timestamp::now();
+    let unreadable = |error| format!("{}: {error}", directory.display());
+    let counts = counted(directory, now).map_err(unreadable)?;
+
+    for (index, name) in SNAPSHOTS.into_iter().enumerate() {
+        let Some(count) = counts[index] else {
+            say(&format!("  no {name} in {}", directory.display()));
+            continue;
+        };
+
+        let bytes = std::fs::read(directory.join(name)).map_err(unreadable)?;
+        target.write_state(&format!("{STORAGE}/{name}"), &bytes)?;
+        let kept = count.entries - count.expired;
+        say(&format!("  {name}: {} entries, {kept} within the retention", count.entries));
+
+        if !target.only_looks() {
+            let copies = counted(&target.below_root(STORAGE), now).map_err(unreadable)?;
+            if copies[index] != Some(count) {
+                return Err(format!("{name} has changed while it was copied; run this again"));
+            }
+        }
+    }
+    Ok(())
+}
