@@ -204,6 +204,8 @@ impl Stream<'_> {
 
         // A node records an attempt before the request, and may die in between.
         let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
+        // The other side of a one-way partition learns of an attempt that hangs before it connects.
+        let interruptions = interruptions.or(&self.cluster.divergent.and(&self.delivery.outages));
         // A node that died during a request may return after the resolution, with that attempt.
         let absence =
             self.cluster.incomplete.around(request.at).filter(|span| span.contains(&since));
