@@ -142,7 +142,9 @@ pub async fn run(
         let has_pages = !options.web_external_url.is_empty();
         let text_max_bytes = options.memory.rendered_text();
         let is_dry_run = options.notify_dry_run;
+        let style = options.notify_style;
         move |templates| Parts {
+            style,
             is_dry_run,
             has_pages,
             text_max_bytes,

@@ -18,6 +18,7 @@ use tocsin_go::regex::Regex;
 use tocsin_service::duration::flag_duration as duration;
 
 use crate::budget::MemoryBudget;
+use crate::notify::Style;
 
 /// The directory of a dry run below `--storage.path`, and the prefix of its cluster label.
 const DRY_RUN: &str = "dry-run";
@@ -106,6 +107,10 @@ pub struct Options {
     /// When people are notified that a muted alert has resolved. now: at once; auto: when the mute ends, but a silence does not keep incidents open
     #[arg(help_heading = OWN_FLAGS, long = "notify.muted-ends", value_name = "WHEN", default_value = "auto", value_parser = at_once(), action = ArgAction::Set)]
     pub muted_ends_now: bool,
+    /// Wording of built-in messages. readable also puts the acknowledge link into every message and
+    /// tells chats who has acknowledged
+    #[arg(help_heading = OWN_FLAGS, long = "notify.style", value_name = "STYLE", default_value = "alertmanager")]
+    pub notify_style: Style,
     /// Route, render and record notifications, but send none; state is kept in dry-run/ below
     /// --storage.path
     #[arg(help_heading = OWN_FLAGS, long = "notify.dry-run", value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]

@@ -291,6 +291,9 @@ pub(super) struct AlertPreviewFlags {
     /// With --config.file: the address for links, as the node's flag of this name
     #[arg(long = "web.external-url", value_name = "URL")]
     pub(super) external_url: Option<String>,
+    /// With --config.file: the wording of built-in messages, as the node's flag of this name
+    #[arg(long = "notify.style", value_name = "STYLE", default_value = "alertmanager")]
+    pub(super) style: tocsin_node::notify::Style,
     /// Only receivers whose whole name matches
     #[arg(long, short, value_name = "REGEX")]
     pub(super) receiver: Option<String>,

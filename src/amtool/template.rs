@@ -4,7 +4,7 @@ use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
-use tocsin_node::message::{Alert, AlertStatus, Data, Kv, Templates};
+use tocsin_node::message::{Alert, AlertStatus, Data, Kv, Situation, Templates};
 
 use super::cli::{Kind, RenderFlags};
 use super::context::Context;
@@ -75,6 +75,7 @@ fn read(file: &Path) -> Result<Data, Failure> {
         route_labels: kv(body.route_labels),
         external_url: body.external_url.into(),
         acknowledge_url: body.acknowledge_url.into(),
+        situation: Situation::default().into(),
         is_sample: true,
     })
 }
@@ -156,6 +157,7 @@ fn sample(now: Timestamp) -> Data {
         route_labels: Kv::default(),
         external_url: "https://example.com".into(),
         acknowledge_url: "".into(),
+        situation: Situation::default().into(),
         is_sample: true,
     }
 }

@@ -300,6 +300,7 @@ fn start_node(ports: Ports, directory: &Path, n: u16) -> Result<Child, String> {
         format!("--cluster.listen-address=127.0.0.1:{}", ports.cluster(n)),
         format!("--cluster.peer-name=node{n}"),
         "--notify.fallback=demo=backup".to_owned(),
+        "--notify.style=readable".to_owned(),
     ];
     let peers = (1..=3).filter(|peer| *peer != n);
     flags.extend(peers.map(|peer| format!("--cluster.peer=127.0.0.1:{}", ports.cluster(peer))));

@@ -11,7 +11,7 @@ use tocsin_core::route::Route;
 use tocsin_service::yaml::Value;
 
 use super::Config;
-use crate::message::{Alert, Data, Group, Kv};
+use crate::message::{Alert, Data, Group, Kv, Situation};
 use crate::notify::{Batch, Context, FieldPreview, Integration, Parts};
 
 /// Groups in one preview.
@@ -64,12 +64,13 @@ impl Config {
         let route_labels = route_labels(parts, route, labels, &alerts);
         let context =
             Context::new(route.group_key(labels).into(), Arc::new(labels.clone()), route_labels);
-        let batch = Batch { alerts, reason: "first notification", ..Batch::default() };
+        let situation = Situation::of_route(route);
+        let batch = Batch { alerts, reason: "first notification", situation, ..Batch::default() };
 
         let is_secret = |template: &str| self.has_variable(template);
         let render = |one: &Integration| IntegrationPreview {
             name: integration_name(one.kind, u32::try_from(one.index).unwrap_or(u32::MAX)),
-            fields: one.config.render(&route.receiver, &context, &batch, parts, &is_secret).fields,
+            fields: one.render(&route.receiver, &context, &batch, parts, &is_secret).fields,
         };
         let receiver = self.receivers.iter().find(|one| one.name == route.receiver);
 

@@ -14,7 +14,7 @@ use tocsin_core::ownership::AckRequest;
 use tocsin_core::report::Report;
 use tocsin_core::rights::Role;
 use tocsin_core::silence::{Silence, SilenceInput};
-use tocsin_go::regex::Regex;
+use tocsin_go::regex::{Regex, quote_meta};
 
 use super::read::acknowledged::AcknowledgedAlert;
 use super::read::backlog::Backlog;
@@ -28,6 +28,7 @@ use super::reload::watcher;
 use super::state::Shared;
 use super::state::limits::LimitStatus;
 use super::state::metrics::ApiVersion;
+use super::state::owner_actions::OwnerChange;
 use super::tables::history::{HistoryTable, Latest};
 use super::tables::life::{AlertLife, LifeKey, LifeTable};
 use super::tables::nflog::LogTable;
@@ -160,7 +161,37 @@ impl Handle {
         actor: &Actor,
         input: SilenceInput,
     ) -> Result<SilenceSet, SilenceError> {
-        silence_edits::set(&self.shared, actor, input).await
+        let former = self.stored_silence(&input.id).filter(|one| self.is_active(one));
+        let set = silence_edits::set(&self.shared, actor, input).await?;
+
+        if let Some(silence) = self.stored_silence(&set.id).filter(|one| self.is_active(one)) {
+            let change = match former {
+                None => Some(OwnerChange::Acknowledged),
+                Some(one) if one.created_by != silence.created_by => Some(OwnerChange::TakenOver),
+                Some(_) => None,
+            };
+            self.shared.announce(change.map(|change| (change, &*silence)));
+        }
+        Ok(set)
+    }
+
+    fn stored_silence(&self, id: &str) -> Option<Arc<Silence>> {
+        self.shared.tables.silences.get(id, self.shared.silences_since())
+    }
+
+    fn is_active(&self, silence: &Silence) -> bool {
+        silence.state(self.now()) == tocsin_core::silence::State::Active
+    }
+
+    /// Ends silences, and announces the acknowledgements among them.
+    async fn expire(&self, actor: &Actor, ids: &[&str]) -> Result<SilenceWritten, SilenceError> {
+        let stored = ids.iter().filter_map(|id| self.stored_silence(id));
+        let mut ended = Vec::from_iter(stored.filter(|one| self.is_active(one)));
+        ended.retain(|silence| actor.rights.covers_silence(silence));
+
+        let result = silence_edits::expire(&self.shared, actor, ids).await;
+        self.shared.announce(ended.iter().map(|silence| (OwnerChange::Withdrawn, &**silence)));
+        result
     }
 
     /// The silences that are acknowledgements, by their identities; ended ones too.
@@ -199,7 +230,13 @@ impl Handle {
     ) -> Result<AckResults, SilenceError> {
         alerts.sort_unstable();
         alerts.dedup();
-        self.shared.acknowledge(actor, &alerts, request).await
+        let results = self.shared.acknowledge(actor, &alerts, request).await?;
+
+        let accepted = results.accepted.iter();
+        self.shared.announce(
+            accepted.filter_map(|(effect, one)| Some((OwnerChange::of(*effect)?, &**one))),
+        );
+        Ok(results)
     }
 
     /// Ends acknowledgements; those that have ended meanwhile are no error.
@@ -211,7 +248,7 @@ impl Handle {
         alerts: &[AcknowledgedAlert],
     ) -> Result<SilenceWritten, SilenceError> {
         let ids = Vec::from_iter(alerts.iter().map(|one| &*one.silence.id));
-        match silence_edits::expire(&self.shared, actor, &ids).await {
+        match self.expire(actor, &ids).await {
             Err(SilenceError::NotFound) => Ok(SilenceWritten { degraded: false }),
             result => result,
         }
@@ -225,7 +262,7 @@ impl Handle {
         actor: &Actor,
         id: &str,
     ) -> Result<SilenceWritten, SilenceError> {
-        silence_edits::expire(&self.shared, actor, &[id]).await
+        self.expire(actor, &[id]).await
     }
 
     /// Whether an alert is known to be outside the scope in which the actor responds.
@@ -409,6 +446,20 @@ impl Handle {
     #[must_use]
     pub fn notifications(&self, receiver: &str) -> [u64; 2] {
         self.shared.metrics.notifications(receiver)
+    }
+
+    /// A filter of receivers that also matches those for which a matching fallback was notified.
+    /// The links in a fallback's messages name the fallback, to which no route may lead.
+    #[must_use]
+    pub fn with_replaced_receivers(&self, receiver: &Regex, pattern: &str) -> Regex {
+        let active = self.shared.active.load();
+        let replaced = active.fallbacks().filter(|one| {
+            receiver.is_match(&one.receiver) && self.history().latest_of(&one.addressee).is_some()
+        });
+
+        let names = Vec::from_iter(replaced.map(|one| quote_meta(&one.addressee.receiver)));
+        let wider = || Regex::anchored(&format!("(?:{pattern})|{}", names.join("|"))).ok();
+        (!names.is_empty()).then(wider).flatten().unwrap_or_else(|| receiver.clone())
     }
 
     /// The name of a receiver's fallback, and the last results of its integrations in that role.

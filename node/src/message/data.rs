@@ -8,7 +8,7 @@ use serde::ser::{SerializeStruct, Serializer};
 use tocsin_core::time::OffsetTime;
 use tocsin_go::regex::quote_meta;
 
-use super::Kv;
+use super::{Kv, Situation};
 
 /// Status of an alert or a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,6 +136,8 @@ pub struct Data {
     pub external_url: Arc<str>,
     /// Address of the page on which somebody takes the alerts; may be empty.
     pub acknowledge_url: Arc<str>,
+    /// No field of templates.
+    pub situation: Arc<Situation>,
     /// Whether these are data of `amtool template render`: templates get them by value, with route labels that are not rendered.
     pub is_sample: bool,
 }
@@ -155,6 +157,7 @@ impl Data {
             external_url: group.external_url.as_str().into(),
             acknowledge_url: group.acknowledge_url.as_str().into(),
             alerts: alerts.into(),
+            situation: Arc::default(),
             is_sample: false,
         }
     }

@@ -1,9 +1,13 @@
 //! Texts of notifications: the templates and their data.
 
 mod chat;
+pub(crate) mod cut;
 mod data;
 mod kv;
+mod markup;
+mod notice;
 mod object;
+mod readable;
 mod severity;
 mod text;
 
@@ -11,7 +15,11 @@ pub(crate) use chat::ChatMarkup;
 pub(crate) use data::{ALREADY_RESOLVED, NO_TIME};
 pub use data::{Alert, AlertStatus, Data, FALLBACK_ANNOTATION, Group};
 pub use kv::Kv;
+pub(crate) use markup::{Dialect, Markup, is_web};
+pub use notice::Situation;
+pub(crate) use notice::{ACKNOWLEDGE_LABEL, notice_line};
 pub use object::dot;
+pub(crate) use readable::{Readable, time_of_day};
 pub(crate) use severity::{most_severe_first, severity_rank};
 pub(crate) use text::function_names;
 pub use text::{Rendering, TemplateError, Templates};

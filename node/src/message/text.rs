@@ -9,8 +9,9 @@ use jiff::tz::TimeZone;
 use tocsin_template::{Function, Functions, Limits, Type, Value, standard};
 use tracing::warn;
 
+use super::cut::TextLimit;
 use super::object::{data_of, dot};
-use super::{ChatMarkup, Data, Kv};
+use super::{ChatMarkup, Data, Kv, Readable};
 use crate::glob;
 
 /// The built-in templates; files may define the same names anew.
@@ -22,6 +23,13 @@ const ROUTE_LABELS: &str = "routeLabels";
 /// Functions for the built-in chat templates; see [`Templates::escaper`].
 const ESCAPERS: [(&str, ChatMarkup); 2] =
     [("__forSlack", ChatMarkup::Slack), ("__forMarkdown", ChatMarkup::Markdown)];
+/// Functions that give the texts of the readable style to custom payloads.
+const READABLE: [(&str, ReadablePart); 2] = [
+    ("readableTitle", |message| message.title.clone()),
+    ("readableText", |message| message.text_within(TextLimit::bytes(1400))),
+];
+
+type ReadablePart = fn(&Readable) -> String;
 
 /// Named templates: the built-in ones and those of files.
 #[derive(Clone, Debug)]
@@ -52,7 +60,15 @@ pub enum TemplateError {
 /// Functions that templates may call.
 pub(crate) fn function_names() -> impl Iterator<Item = &'static str> {
     let standard = standard(Timestamp::UNIX_EPOCH, &TimeZone::UTC);
-    standard.into_keys().chain([ROUTE_LABELS]).chain(ESCAPERS.map(|(name, _)| name))
+    let own = ESCAPERS.map(|(name, _)| name).into_iter().chain(READABLE.map(|(name, _)| name));
+    standard.into_keys().chain([ROUTE_LABELS]).chain(own)
+}
+
+fn readable(part: ReadablePart, now: Timestamp) -> Function {
+    Function::new(&[Type::Any], move |arguments: &[Value]| {
+        let data = data_of(&arguments[0]).ok_or("expected the data of a notification")?;
+        Ok(Value::from(part(&Readable::new(data, now, &TimeZone::system()))))
+    })
 }
 
 /// Reads a file. Bytes that are no UTF-8 are replaced, because Go accepts them.
@@ -222,6 +238,7 @@ fn functions_with(templates: &Templates, route_labels: Function, now: Timestamp)
     let mut functions = standard(now, &TimeZone::system());
     functions.insert(ROUTE_LABELS, route_labels);
     functions.extend(ESCAPERS.map(|(name, markup)| (name, templates.escaper(markup))));
+    functions.extend(READABLE.map(|(name, part)| (name, readable(part, now))));
     functions
 }
 

@@ -23,6 +23,7 @@ use tocsin_service::yaml::Expanded;
 use tokio::time::Instant;
 use tracing::warn;
 use url::Url;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub use receiver::{Integration, Receiver};
 pub(crate) use receivers::email::converse_with;
@@ -30,6 +31,7 @@ pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::{hash as group_id, hex};
 pub use support::preview::FieldPreview;
+pub use support::style::Style;
 pub(crate) use support::waits::WAIT_MAX;
 pub use support::waits::Waits;
 pub use support::warning::{SendWarning as Warning, WarningKind};
@@ -40,10 +42,11 @@ use crate::block::http::{HttpConfig, Source};
 use crate::client::{
     BuildError, Client, Deny, FailureReason, SendError, read_secret, report, scrub,
 };
-use crate::message::{Alert, ChatMarkup, Kv, Templates};
+use crate::message::{Alert, ChatMarkup, Dialect, Kv, Situation, Templates};
 use receivers::Sender;
 use support::call::Call;
 use support::preview::Previewer;
+use support::style::{Part, Wording};
 
 /// Implemented by the `Sender` in each receiver's file, which also has the `Config` and a function `check` that reads it.
 pub(crate) trait Notify: Sized {
@@ -65,6 +68,13 @@ pub(crate) trait Notify: Sized {
     const INHERITS_PROXY_URL: bool = false;
     /// The markup of a chat service, which built-in texts must not take from alerts.
     const CHAT_MARKUP: Option<ChatMarkup> = None;
+    /// The keys whose defaults the readable style replaces.
+    const STYLED: &[(&str, Part)] = &[];
+
+    /// How the service reads the main text.
+    fn dialect(_config: &Self::Config) -> Dialect {
+        Dialect::of_chat(Self::CHAT_MARKUP)
+    }
 
     /// Makes what all notifications share, such as the HTTP client.
     /// # Errors
@@ -83,6 +93,24 @@ pub(crate) trait Notify: Sized {
     /// # Errors
     /// [`SendError::retry`] says whether another attempt may succeed.
     fn send(&self, call: Call<'_>) -> impl Future<Output = Result<Sent, SendError>> + Send;
+
+    /// For a chat: the part of its destination that templates decide.
+    /// # Errors
+    /// On a template error.
+    fn room(&self, _call: &Call<'_>) -> Result<String, SendError> {
+        Ok(String::new())
+    }
+
+    /// For a chat: posts plain text where the notification of `call` has gone.
+    /// # Errors
+    /// As [`Notify::send`].
+    fn send_line(
+        &self,
+        _call: Call<'_>,
+        _line: String,
+    ) -> impl Future<Output = Result<Sent, SendError>> + Send {
+        async { Err(SendError::invalid("the integration is no chat")) }
+    }
 }
 
 /// A domain, and the beginning of a path.
@@ -124,6 +152,8 @@ pub struct Parts {
     pub has_pages: bool,
     /// Whether [`Notifier::send`] only renders.
     pub is_dry_run: bool,
+    /// The wording of built-in messages.
+    pub style: Style,
     /// The most that one template may produce.
     pub text_max_bytes: usize,
     /// Networks in which no receiver may be reached.
@@ -153,6 +183,7 @@ impl Parts {
             external_url,
             has_pages: false,
             is_dry_run: false,
+            style: Style::default(),
             text_max_bytes: usize::MAX,
             deny,
             waits: Arc::default(),
@@ -237,6 +268,8 @@ pub struct Batch {
     pub reason: &'static str,
     /// Data that the receiver kept at the last notification; empty at the first one of an outage, unless it keeps incidents.
     pub receiver_data: ReceiverData,
+    /// What readers must know besides the alerts.
+    pub situation: Situation,
 }
 
 /// A notification that the receiver has accepted.
@@ -259,9 +292,12 @@ pub struct Notifier {
     kind: &'static str,
     index: usize,
     send_resolved: bool,
+    /// See [`Integration::destination`].
+    destination: u64,
+    wording: Wording,
     sender: Sender,
     /// In a dry run: the settings whose texts are rendered instead of sending.
-    dry_run: Option<Settings>,
+    dry_run: Option<Integration>,
     parts: Parts,
 }
 
@@ -290,8 +326,10 @@ impl Notifier {
             kind,
             index,
             send_resolved: integration.send_resolved,
+            destination: integration.destination,
+            wording: integration.wording.clone(),
             sender,
-            dry_run: parts.is_dry_run.then(|| integration.config.clone()),
+            dry_run: parts.is_dry_run.then(|| integration.clone()),
             parts: parts.clone(),
         })
     }
@@ -368,13 +406,51 @@ impl Notifier {
         context: &Context,
         mut batch: Batch,
     ) -> Result<Sent, SendError> {
-        *context.destination.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let alerts = std::mem::take(&mut batch.alerts);
-        let names = (self.receiver.as_str(), self.kind);
-        let call = Call::new(names, context, &batch, alerts, &self.parts);
+        let call = self.call(context, &batch, alerts);
         let warnings = Arc::clone(&call.warnings);
+
+        let result = self.request(context, self.sender.send(call)).await;
+        self.with_warnings(context, result, warnings.take())
+    }
+
+    pub(crate) fn is_chat(&self) -> bool {
+        self.wording.markup.chat.is_some()
+    }
+
+    /// Identifies the chat room that gets a notification; `None` if a template fails.
+    pub(crate) fn room(&self, context: &Context, batch: &Batch) -> Option<u64> {
+        let room = self.sender.room(&self.call(context, batch, batch.alerts.clone())).ok()?;
+        Some(xxh3_64_with_seed(room.as_bytes(), self.destination))
+    }
+
+    /// Posts one line of plain text to that room, in the notification's thread if it has one.
+    /// # Errors
+    /// As [`Notifier::send`].
+    pub(crate) async fn send_line(
+        &self,
+        context: &Context,
+        batch: &Batch,
+        line: &str,
+    ) -> Result<(), SendError> {
+        let call = self.call(context, batch, batch.alerts.clone());
+        let line = call.inert(line.to_owned());
+        self.request(context, self.sender.send_line(call, line)).await.map(drop)
+    }
+
+    fn call<'a>(&'a self, context: &'a Context, batch: &'a Batch, alerts: Vec<Alert>) -> Call<'a> {
+        Call::new((&self.receiver, self.kind), &self.wording, context, batch, alerts, &self.parts)
+    }
+
+    /// Runs a sender's work, keeps secrets out of its error, and notes a rate limit.
+    async fn request(
+        &self,
+        context: &Context,
+        work: impl Future<Output = Result<Sent, SendError>>,
+    ) -> Result<Sent, SendError> {
+        *context.destination.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let scrubbed = |error: SendError| error.scrubbed(|text| self.parts.scrub(text));
-        let result = scrub::scope(self.sender.send(call).map_err(scrubbed)).await;
+        let result = scrub::scope(work.map_err(scrubbed)).await;
 
         if let Err(SendError::Unavailable {
             reason: FailureReason::RateLimited, retry_after, ..
@@ -383,8 +459,7 @@ impl Notifier {
         {
             self.parts.waits.begin(destination, *retry_after, Instant::now());
         }
-
-        self.with_warnings(context, result, warnings.take())
+        result
     }
 
     /// Logs the warnings of a success. A failure names a redirect, which is its likely cause.
@@ -453,6 +528,7 @@ mod tests {
     mod large;
     mod recipes;
     mod services;
+    mod styles;
     pub(crate) mod testing;
     mod texts;
     mod untrusted;

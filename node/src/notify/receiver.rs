@@ -7,6 +7,7 @@ use tocsin_service::yaml::{Field, Section, Value};
 
 use super::support::call::Call;
 use super::support::preview::Previewer;
+use super::support::style::{Part, Wording};
 use super::{Batch, Context, Parts, Settings, destination};
 use crate::block::global::Global;
 use crate::block::{Block, Rules};
@@ -39,22 +40,24 @@ pub struct Integration {
     pub destination: u64,
     /// Its settings.
     pub config: Settings,
+    pub(crate) wording: Wording,
 }
 
-impl Settings {
+impl Integration {
     /// Renders the text fields of a notification, except templates that `is_secret` names.
     pub(crate) fn render<'a>(
-        &self,
+        &'a self,
         receiver: &'a str,
         context: &'a Context,
         batch: &'a Batch,
         parts: &'a Parts,
         is_secret: &'a dyn Fn(&str) -> bool,
     ) -> Previewer<'a> {
-        let call = Call::new((receiver, self.kind()), context, batch, batch.alerts.clone(), parts);
+        let alerts = batch.alerts.clone();
+        let call = Call::new((receiver, self.kind), &self.wording, context, batch, alerts, parts);
         let mut texts = Previewer { call, fields: Vec::new(), warnings: Vec::new(), is_secret };
 
-        self.add_texts(&mut texts);
+        self.config.add_texts(&mut texts);
         texts
     }
 }
@@ -70,6 +73,7 @@ pub(crate) struct IntegrationKind {
     /// Default of `send_resolved`.
     pub(crate) send_resolved: bool,
     pub(crate) inherits_proxy_url: bool,
+    pub(crate) styled: &'static [(&'static str, Part)],
 }
 
 pub(crate) fn read_all(
@@ -167,6 +171,9 @@ pub(crate) fn read_kind<'a, C>(
         }
         warn_of_dropped_proxy(kind, &field, global);
 
+        let unset = kind.styled.iter().copied().filter(|(key, _)| !has_text(&field, key));
+        let wording = Wording { markup: config.markup(), unset: unset.collect() };
+
         let destination = destination::of(kind.name, field.node());
         found.integrations.push(Integration {
             kind: kind.name,
@@ -174,12 +181,19 @@ pub(crate) fn read_kind<'a, C>(
             send_resolved,
             destination,
             config,
+            wording,
         });
         shown.push(block.finish());
     }
     if !shown.is_empty() {
         found.shown.push((kind.place, kind.key, shown));
     }
+}
+
+/// Whether a key has a text, directly or as the `template` of a mapping.
+fn has_text(integration: &Field<'_>, key: &str) -> bool {
+    let own = entry(integration, &[key]).filter(|own| !own.is_null());
+    own.is_some_and(|own| own.is_scalar() || entry(&own, &["template"]).is_some())
 }
 
 /// An integration's own `http_config` replaces the global one as a whole.

@@ -1,11 +1,15 @@
-//! `amtool alert ack`: acknowledges or takes over alerts. It uses only the API of silences, which
-//! every server has.
+//! `amtool alert ack`: acknowledges or takes over alerts. One request makes it one action for
+//! Tocsin's chats. What that leaves undone goes through the API of silences, which every server
+//! has.
 
 use std::collections::HashMap;
 
 use futures_util::{StreamExt as _, stream};
+use serde_json::json;
+use tocsin_core::label::Labels;
 use tocsin_core::ownership::{AckEffect, AckRequest};
 use tocsin_core::silence::{ACKNOWLEDGEMENT, acknowledgement_comment};
+use tocsin_core::time;
 
 use super::acknowledged::{Acknowledged, By, REQUESTS_MAX, Row, report};
 use super::query::States;
@@ -53,9 +57,17 @@ pub(in crate::amtool) async fn run(
         context.console.note("alerts of other owners stay unchanged without --take-over");
     }
 
-    let writes = targets
-        .into_iter()
-        .map(|(labels, current)| acknowledge(labels, current, &request, &now, &client));
+    let mut done = HashMap::new();
+    if targets.len() > 1 {
+        post_together(&client, &targets, &request, &now).await;
+        let after = Acknowledged::find(&client, &matchers, None).await?;
+        done.extend(after.into_iter().map(|one| (one.labels, one.silence)));
+    }
+
+    let writes = targets.into_iter().map(|(labels, current)| {
+        let stored = done.remove(&labels);
+        acknowledge(labels, current, stored, &request, &now, &client)
+    });
     let rows = stream::iter(writes).buffered(REQUESTS_MAX).collect().await;
     report(rows, "acknowledge", context)
 }
@@ -85,10 +97,33 @@ async fn firing(
     Ok(alerts.into_iter().flat_map(with_silences).collect())
 }
 
-/// A current acknowledgement is edited in place, so the alert is muted without a gap.
+/// A failure is not reported: the requests for single alerts then tell which alerts fail, and why.
+async fn post_together(
+    client: &Client,
+    targets: &[(Pairs, Option<Silence>)],
+    request: &AckRequest,
+    now: &Moment,
+) {
+    let fingerprint =
+        |(labels, _): &(Pairs, _)| Labels::from_iter(labels).fingerprint().to_string();
+    let length = time::since(request.ends_at, now.at());
+
+    let body = json!({
+        "fingerprints": Vec::from_iter(targets.iter().map(fingerprint)),
+        "createdBy": request.by,
+        "comment": request.reason,
+        "duration": format!("{}ms", length.as_millis()),
+        "takeOver": request.take_over,
+    });
+    let _ = client.post("/acknowledgements", &body).await;
+}
+
+/// A current acknowledgement is edited in place, so the alert is muted without a gap. `stored` is
+/// the alert's acknowledgement after [`post_together`].
 async fn acknowledge(
     labels: Pairs,
     current: Option<Silence>,
+    stored: Option<Silence>,
     request: &AckRequest,
     now: &Moment,
     client: &Client,
@@ -96,6 +131,14 @@ async fn acknowledge(
     let owner = current.as_ref().map(|one| (&*one.terms.created_by, one.terms.ends_at.at()));
     let effect = request.effect(owner);
     let result = effect.as_str();
+
+    let is_changed =
+        |one: &Silence| owner != Some((&*one.terms.created_by, one.terms.ends_at.at()));
+    if let Some(Silence { id, terms, .. }) = stored.filter(is_changed)
+        && current.as_ref().is_none_or(|current| current.id == id)
+    {
+        return Ok(Row { labels, result, by: Some(By::new(id, terms)) });
+    }
 
     let new = new_terms(&labels, request, now);
     let (id, terms) = match current {

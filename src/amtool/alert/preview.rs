@@ -69,6 +69,7 @@ fn render(
     let mut parts =
         Parts::new(Arc::new(templates), Arc::new(SystemClock), url.into(), Arc::default());
     parts.has_pages = flags.external_url.is_some();
+    parts.style = flags.style;
 
     // The order of notifications: by job and instance, missing ones last, then by all labels.
     alerts.sort_by_cached_key(|Alert { labels, .. }| {

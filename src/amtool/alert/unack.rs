@@ -36,8 +36,14 @@ pub(in crate::amtool) async fn run(
     let known: HashSet<_> = acknowledged.iter().map(|one| &one.labels).collect();
     others.retain(|alert| flags.owner.is_none() && !known.contains(&alert.labels));
 
+    // One request makes it one action for Tocsin's chats. If it fails, single requests tell why.
+    let mut query = Vec::from_iter(words.iter().map(|word| ("filter", word.as_str())));
+    query.extend(flags.owner.as_deref().map(|owner| ("owner", owner)));
+    let is_done = acknowledged.len() > 1
+        && client.own(http::Method::DELETE, "/acknowledgements", &query).await.is_ok();
+
     let now = Moment::from(context.now());
-    let withdrawals = acknowledged.into_iter().map(|one| withdraw(one, &now, &client));
+    let withdrawals = acknowledged.into_iter().map(|one| withdraw(one, is_done, &now, &client));
     let mut rows: Vec<_> = stream::iter(withdrawals).buffered(REQUESTS_MAX).collect().await;
     let other =
         |alert: Alert| Ok(Row { labels: alert.labels, result: "not acknowledged", by: None });
@@ -47,12 +53,15 @@ pub(in crate::amtool) async fn run(
 
 async fn withdraw(
     acknowledged: Acknowledged,
+    is_done: bool,
     now: &Moment,
     client: &Client,
 ) -> Result<Row, Failure> {
     let Acknowledged { labels, silence } = acknowledged;
-    let ended = async { client.delete(&format!("/silence/{}", segment(&silence.id)?)).await };
-    match ended.await {
+    let delete = async |id| client.delete(&format!("/silence/{}", segment(id)?)).await;
+    let result = if is_done { Ok(()) } else { delete(&silence.id).await };
+
+    match result {
         Ok(()) => {
             let terms = Terms { ends_at: now.clone(), ..silence.terms };
             let by = Some(By::new(silence.id, terms));

@@ -6,5 +6,6 @@ mod certificates;
 mod clients;
 mod flags_and_reload;
 mod limits;
+mod messages;
 mod mistakes;
 mod ui;

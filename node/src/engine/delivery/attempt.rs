@@ -21,6 +21,7 @@ use crate::engine::flush::Flush;
 use crate::engine::state::event_data;
 use crate::engine::state::integration::ActiveIntegration;
 use crate::events::{self, EventData, NotifiedAlert};
+use crate::message::Situation;
 use crate::notify::{self, Context, Sent};
 use crate::trace::{Kind, Span};
 
@@ -243,6 +244,7 @@ impl AttemptTask {
             alerts,
             reason: attempt.content.reason.as_str(),
             receiver_data: attempt.data.clone(),
+            situation: self.situation(attempt),
         };
         let series = self.series.take().filter(|series| series.key_suffix == attempt.key_suffix);
         let series = series.unwrap_or_else(|| self.begin_series(&batch, &attempt.key_suffix));
@@ -274,6 +276,16 @@ impl AttemptTask {
 
         self.series = Some(series);
         result
+    }
+
+    fn situation(&self, attempt: &RecordedAttempt) -> Situation {
+        if attempt.content.firing.is_empty() {
+            self.flush.still_firing(&attempt.group.members)
+        } else if self.integration().is_fallback() {
+            Situation::default()
+        } else {
+            Situation::of_route(&self.flush.route)
+        }
     }
 
     fn request(

@@ -10,6 +10,7 @@ use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::host::random_unit;
 use tokio::time::Instant;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{debug, error};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -57,6 +58,8 @@ pub(super) struct Progress {
     flush: Arc<Flush>,
     /// Which of the receiver's integrations.
     index: usize,
+    /// Holds back the lines about acknowledgements.
+    _pending: TaskTrackerToken,
     /// Since when a message has been due; `None` while a fallback stands by.
     began: Option<Instant>,
     /// Messages from this time on belong into the lives of the alerts.
@@ -90,6 +93,7 @@ impl Progress {
         let now = Instant::now();
         Self {
             noted_from: time::sub(flush.batch.tick, flush.route.group_interval / 2),
+            _pending: flush.integrations()[index].queue.deliveries.token(),
             flush,
             index,
             began: None,

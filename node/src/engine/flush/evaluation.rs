@@ -14,7 +14,8 @@ use super::life::LookedAt;
 use super::mutes::{MutedMember, Mutes};
 use crate::engine::state::event_data;
 use crate::events::{EventData, NotifiedAlert};
-use crate::message;
+use crate::message::{self, Situation};
+use crate::notify::Style;
 
 /// A snapshot of a group, to decide on and to render from.
 #[derive(Debug, Clone, Default)]
@@ -189,6 +190,34 @@ impl Flush {
         let now = self.current(false);
         let mutes: HashMap<_, _> = now.members.iter().map(|one| (one.hash, one.mute)).collect();
         before.members.iter().any(|one| mutes.get(&one.hash).is_some_and(|mute| *mute != one.mute))
+    }
+
+    /// The muted members that a resolved notification must not hide.
+    pub(in crate::engine) fn still_firing(&self, members: &[MemberState]) -> Situation {
+        let Self { shared, batch, .. } = self;
+        let firing = |causes: &[MuteCause]| {
+            let is_muted =
+                |member: &&MemberState| member.mute.is_some_and(|by| causes.contains(&by));
+            let muted = members.iter().filter(|member| !member.is_resolved()).filter(is_muted);
+            HashSet::<_>::from_iter(muted.map(|member| member.hash))
+        };
+
+        let acknowledged = firing(&[MuteCause::Acknowledged]);
+        let mut situation = Situation { acknowledged: acknowledged.len(), ..Situation::default() };
+        if shared.options.notify_style == Style::Readable {
+            situation.muted = firing(&[MuteCause::Silenced, MuteCause::Inhibited]).len();
+        }
+
+        if !acknowledged.is_empty() {
+            let now = shared.clock.now();
+            shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
+                if acknowledged.contains(&alert.hash_xx()) {
+                    let silences = shared.acknowledgements_of(alert.fingerprint(), now);
+                    situation.owners.extend(silences.iter().map(|one| one.created_by.to_string()));
+                }
+            });
+        }
+        situation
     }
 
     /// The group for the event recorder; empty unless the recorder is on.

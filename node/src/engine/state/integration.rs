@@ -7,6 +7,8 @@ use hashbrown::{HashMap, HashSet};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::Policy;
 use tocsin_core::route::Route;
+use tokio::sync::{Mutex, Semaphore};
+use tokio_util::task::TaskTracker;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::client::BuildError;
@@ -17,6 +19,8 @@ use crate::options::Options;
 
 /// The least time for which a request without a configured timeout may run.
 const TIMEOUT_MIN: Duration = Duration::from_secs(60);
+/// Lines that may wait for one integration.
+const LINES_MAX: usize = 64;
 
 /// One integration of a receiver, ready to send.
 #[derive(Clone)]
@@ -31,6 +35,23 @@ pub(in crate::engine) struct ActiveIntegration {
     pub(in crate::engine) addressee: Arc<Addressee>,
     /// Names its request slots. It stays the same when integrations are reordered.
     pub(in crate::engine) lane: u64,
+    pub(in crate::engine) queue: Arc<LineQueue>,
+}
+
+/// Keeps the lines about acknowledgements in order, and behind all notifications.
+pub(in crate::engine) struct LineQueue {
+    /// Each delivery holds a token. The tracker is closed, so waiting ends whenever it is empty.
+    pub(in crate::engine) deliveries: TaskTracker,
+    pub(in crate::engine) places: Semaphore,
+    pub(in crate::engine) turn: Mutex<()>,
+}
+
+impl Default for LineQueue {
+    fn default() -> Self {
+        let deliveries = TaskTracker::new();
+        deliveries.close();
+        Self { deliveries, places: Semaphore::new(LINES_MAX), turn: Mutex::default() }
+    }
 }
 
 impl ActiveIntegration {
@@ -90,6 +111,7 @@ impl ActiveIntegration {
             send_resolved: notifier.send_resolved(),
             addressee: Arc::new(addressee),
             lane,
+            queue: Arc::default(),
             notifier: Arc::new(notifier),
         })
     }

@@ -15,6 +15,7 @@ pub(super) mod limits;
 pub(super) mod message_budget;
 pub(super) mod metrics;
 mod missed;
+pub(super) mod owner_actions;
 mod rejoin;
 mod shared;
 mod wake;

@@ -23,6 +23,7 @@ use super::evidence::Uptime;
 use super::limits::Refusals;
 use super::message_budget::MessageBudget;
 use super::metrics::EngineCounters;
+use super::owner_actions::OwnerActions;
 use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;
@@ -43,6 +44,7 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) uptime: Uptime,
     pub(in crate::engine) refusals: Refusals,
     pub(in crate::engine) messages: MessageBudget,
+    pub(in crate::engine) owner_actions: OwnerActions,
     pub(in crate::engine) inbox: mpsc::Sender<ReloadRequest>,
     /// Flushes that have deliveries, and postponed mails.
     pub(in crate::engine) tasks: TaskTracker,
@@ -71,6 +73,7 @@ impl Shared {
             metrics: EngineCounters::new(cluster.registry(), options.features, &tables.silences),
             dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
             active: ArcSwap::from_pointee(active),
+            owner_actions: OwnerActions::default(),
             tasks: TaskTracker::new(),
             options,
             clock,

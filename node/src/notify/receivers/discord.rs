@@ -13,10 +13,12 @@ use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request};
 use crate::message::ChatMarkup;
+use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Discord integration.
@@ -63,7 +65,8 @@ pub(crate) struct Sender {
 #[derive(Serialize)]
 struct DiscordMessage {
     content: String,
-    embeds: [Embed; 1],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    embeds: Vec<Embed>,
     #[serde(skip_serializing_if = "str::is_empty")]
     username: String,
     #[serde(skip_serializing_if = "str::is_empty")]
@@ -81,6 +84,7 @@ impl Notify for Sender {
     type Config = Config;
     const ADDRESSES: &[Address] = &[("discord.com", "/api/"), ("discordapp.com", "/api/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
+    const STYLED: &[(&str, Part)] = &[("title", Part::Title), ("message", Part::Body)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -89,29 +93,41 @@ impl Notify for Sender {
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("content", &config.content);
         texts.title("title", &config.title);
-        texts.body("message", &config.message);
+        texts.main("message", &config.message, TextFormat::Plain, "title");
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let config = &self.config;
+        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
+        let text = call.body("message", &config.message);
         let mut embed = Embed {
-            title: call.cut_title("title", &call.title("title", &config.title), TITLE_MAX),
-            description: call.cut_body(
-                "message",
-                &call.body("message", &config.message),
-                DESCRIPTION_MAX,
-            ),
+            description: call.main_text("message", &text, &title, DESCRIPTION_MAX),
+            title,
             color: if call.fires() { RED } else { GREEN },
         };
         if is_blank(&embed.title) && is_blank(&embed.description) {
             embed.title = call.replaced("title", TITLE_MAX.cut(&call.headline(), ""));
         }
-        let message = DiscordMessage {
-            content: call.cut_body("content", &call.title("content", &config.content), CONTENT_MAX),
-            embeds: [embed],
-            username: call.cut_value("username", &config.username, USERNAME_MAX),
-            avatar_url: self.avatar(),
-        };
+
+        let content = call.title("content", &config.content);
+        self.post(&call, call.cut_body("content", &content, CONTENT_MAX), vec![embed]).await
+    }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        self.post(&call, line, Vec::new()).await
+    }
+}
+
+impl Sender {
+    async fn post(
+        &self,
+        call: &Call<'_>,
+        content: String,
+        embeds: Vec<Embed>,
+    ) -> Result<Sent, SendError> {
+        let config = &self.config;
+        let username = call.cut_value("username", &config.username, USERNAME_MAX);
+        let message = DiscordMessage { content, embeds, username, avatar_url: self.avatar() };
 
         let mut url = parse_url(&secret(&config.webhook_url)?)?;
         // Without `wait`, Discord answers 204 even if it fails to save the message.
@@ -127,9 +143,7 @@ impl Notify for Sender {
         })?;
         Ok(Sent::default())
     }
-}
 
-impl Sender {
     fn avatar(&self) -> String {
         let text = &self.config.avatar_url;
         if !text.is_empty() && Url::parse(text).is_err() {

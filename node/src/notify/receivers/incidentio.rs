@@ -15,10 +15,10 @@ use crate::block::global::Global;
 use crate::block::http::{Auth, HttpConfig, Source, of_receiver_at, own_authorization};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::message::cut::TextLimit;
 use crate::message::{Alert, AlertStatus, Kv, severity_rank};
 use crate::notify::support::built_in::left_out;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::{

@@ -20,11 +20,12 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, of_receiver};
 use crate::block::tree::Tree;
 use crate::client::{Answer, Client, Request};
+use crate::message::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
+use crate::notify::support::style::Part;
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url,
 };
@@ -178,6 +179,7 @@ impl Notify for Sender {
     const KEEPS_INCIDENTS: bool = true;
     /// Only a search finds an issue whose response was lost, and the search index lags.
     const PACE: Pace = Pace { after_unknown: Duration::from_secs(15), ..Pace::NONE };
+    const STYLED: &[(&str, Part)] = &[("summary", Part::Title), ("description", Part::Body)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -185,7 +187,7 @@ impl Notify for Sender {
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("summary", &config.summary.template);
-        texts.body("description", &config.description.template);
+        texts.main("description", &config.description.template, TextFormat::Plain, "");
         for (name, value) in &config.fields {
             texts.tree(&format!("fields.{name}"), value, Previewer::payload);
         }
@@ -393,8 +395,8 @@ impl Sender {
 
         let text = rendered.into_body(call, TextFormat::Plain);
         if !self.is_v3() {
-            return (!text.is_empty())
-                .then(|| json!(call.cut_body("description", &text, DESCRIPTION_MAX)));
+            let text = call.main_text("description", &text, "", DESCRIPTION_MAX);
+            return (!text.is_empty()).then(|| json!(text));
         }
         let text = match parse_document(&text) {
             Some(document) if DESCRIPTION_MAX.fits(&document.to_string()) => {
@@ -403,7 +405,7 @@ impl Sender {
             Some(document) => call.replaced("description", text_of(&document)),
             None => text,
         };
-        let text = call.cut_body("description", text.trim(), DOCUMENT_TEXT_MAX);
+        let text = call.main_text("description", text.trim(), "", DOCUMENT_TEXT_MAX);
         let paragraph = json!({"type": "paragraph", "content": [{"type": "text", "text": text}]});
         (!text.is_empty()).then(|| json!({"type": "doc", "version": 1, "content": [paragraph]}))
     }

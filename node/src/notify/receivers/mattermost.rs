@@ -9,10 +9,12 @@ use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request};
 use crate::message::ChatMarkup;
+use crate::message::cut::{TextLimit, json_bytes};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, json_bytes};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Mattermost integration.
@@ -138,7 +140,7 @@ pub(crate) struct Sender {
     client: Client,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct MattermostMessage {
     #[serde(skip_serializing_if = "String::is_empty")]
     text: String,
@@ -217,6 +219,12 @@ struct PriorityOut {
 impl Notify for Sender {
     type Config = Config;
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
+    const STYLED: &[(&str, Part)] = &[
+        ("title", Part::Title),
+        ("title_link", Part::Link),
+        ("text", Part::Body),
+        ("fallback", Part::Line),
+    ];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -226,7 +234,10 @@ impl Notify for Sender {
         let attachment = |texts: &mut Previewer<'_>, path: &str, one: &MattermostAttachment| {
             texts.title(&format!("{path}pretext"), &one.pretext);
             texts.title(&format!("{path}title"), &one.title);
-            texts.body(&format!("{path}text"), &one.text);
+            match path {
+                "" => texts.main("text", &one.text, TextFormat::Plain, "title"),
+                _ => texts.body(&format!("{path}text"), &one.text),
+            }
             texts.title(&format!("{path}footer"), &one.footer);
             texts.title(&format!("{path}fallback"), &one.fallback);
             let fields = one.fields.iter().map(|field| (&field.title, &field.value));
@@ -236,7 +247,7 @@ impl Notify for Sender {
         if config.attachments.is_empty() {
             attachment(texts, "", &config.attachment);
         } else {
-            texts.body("text", &config.attachment.text);
+            texts.main("text", &config.attachment.text, TextFormat::Plain, "");
         }
         for (index, one) in config.attachments.iter().enumerate() {
             attachment(texts, &format!("attachments.{index}."), one);
@@ -245,42 +256,69 @@ impl Notify for Sender {
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        self.post(&call, self.message(&call)?).await
+    }
+
+    fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
+        call.exact(&self.config.channel)
+    }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        self.post(&call, self.plain_message(&call, line)?).await
+    }
+}
+
+impl Sender {
+    async fn post(&self, call: &Call<'_>, message: MattermostMessage) -> Result<Sent, SendError> {
         let url = secret(&self.config.webhook_url)?;
         if url.is_empty() {
             return Err(SendError::invalid("the webhook's URL is empty"));
         }
         call.check_wait(&self.client, &url)?;
-        let message = self.message(&call)?;
+
         let channel = format!("channel {:?}", message.channel);
         let request = Request::json(Method::POST, parse_url(&url)?, json::body(&message)?);
         let answer = call.send(&self.client, request).await.and_then(|answer| answer.check());
         answer.map_err(|error| error.prefixed(&channel))?;
         Ok(Sent::default())
     }
-}
 
-impl Sender {
     /// The message: with configured attachments only `text` is used, without them all texts are one attachment.
     fn message(&self, call: &Call<'_>) -> Result<MattermostMessage, SendError> {
         let config = &self.config;
+        let text = call.body("text", &config.attachment.text);
+
         let (text, attachments) = if config.attachments.is_empty() {
-            (String::new(), vec![attachment_out(call, &config.attachment, ATTACHMENT_TEXTS_MAX)])
+            let mut only = attachment_out(call, &config.attachment, String::new());
+            only.text = call.main_text("text", &text, &only.title, ATTACHMENT_TEXTS_MAX);
+            (String::new(), vec![only])
         } else {
             let text_max = ATTACHMENT_TEXTS_MAX.divided(config.attachments.len());
-            let all = config.attachments.iter().map(|one| attachment_out(call, one, text_max));
-            let text = call.cut_body("text", &call.body("text", &config.attachment.text), TEXT_MAX);
-            (text, all.collect())
+            let all = config.attachments.iter().map(|one| {
+                let text = call.cut_body("text", &call.body("text", &one.text), text_max);
+                attachment_out(call, one, text)
+            });
+            (call.main_text("text", &text, "", TEXT_MAX), all.collect())
         };
+
+        Ok(MattermostMessage {
+            attachments,
+            kind: call.optional("type", &config.kind),
+            props: self.props(call),
+            priority: self.priority(call),
+            ..self.plain_message(call, text)?
+        })
+    }
+
+    fn plain_message(&self, call: &Call<'_>, text: String) -> Result<MattermostMessage, SendError> {
+        let config = &self.config;
         Ok(MattermostMessage {
             text,
-            attachments,
             channel: call.exact(&config.channel)?,
             username: call.optional("username", &config.username),
             icon_url: call.optional("icon_url", &config.icon_url),
             icon_emoji: call.optional("icon_emoji", &config.icon_emoji),
-            kind: call.optional("type", &config.kind),
-            props: self.props(call),
-            priority: self.priority(call),
+            ..MattermostMessage::default()
         })
     }
 
@@ -313,11 +351,7 @@ impl Sender {
     }
 }
 
-fn attachment_out(
-    call: &Call<'_>,
-    one: &MattermostAttachment,
-    text_max: TextLimit,
-) -> AttachmentOut {
+fn attachment_out(call: &Call<'_>, one: &MattermostAttachment, text: String) -> AttachmentOut {
     let field = |field: &MattermostField| MattermostFieldOut {
         title: call.title("fields", &field.title),
         value: call.title("fields", &field.value),
@@ -327,7 +361,7 @@ fn attachment_out(
         fallback: call.title("fallback", &one.fallback),
         color: call.optional("color", &one.color),
         pretext: call.title("pretext", &one.pretext),
-        text: call.cut_body("text", &call.body("text", &one.text), text_max),
+        text,
         author_name: call.optional("author_name", &one.author_name),
         author_link: call.optional("author_link", &one.author_link),
         author_icon: call.optional("author_icon", &one.author_icon),

@@ -30,6 +30,7 @@ use super::support::preview::Previewer;
 use super::{BuildError, Notify, Parts, SendError, Sent, is_at};
 use crate::block::Block;
 use crate::block::global::Global;
+use crate::message::Markup;
 
 /// Makes [`KINDS`], [`Settings`] and `Sender` from the list of receivers. Integrations of one
 /// receiver are notified in the order of the list; the number orders their keys where the
@@ -56,11 +57,15 @@ macro_rules! receivers {
             }
 
             pub(super) fn add_texts(&self, texts: &mut Previewer<'_>) {
+                match self { $(Self::$variant(config) => $module::Sender::preview(config, texts),)* }
+            }
+
+            pub(super) fn markup(&self) -> Markup {
                 match self {
-                    $(Self::$variant(config) => {
-                        texts.call.markup = $module::Sender::CHAT_MARKUP;
-                        $module::Sender::preview(config, texts);
-                    })*
+                    $(Self::$variant(config) => Markup {
+                        dialect: $module::Sender::dialect(config),
+                        chat: $module::Sender::CHAT_MARKUP,
+                    },)*
                 }
             }
         }
@@ -80,6 +85,7 @@ macro_rules! receivers {
                     place: $place,
                     send_resolved: <$module::Sender as Notify>::SEND_RESOLVED,
                     inherits_proxy_url: <$module::Sender as Notify>::INHERITS_PROXY_URL,
+                    styled: <$module::Sender as Notify>::STYLED,
                 };
                 let wrap = |config| Settings::$variant(Box::new(config));
                 read_kind(receiver, global, found, &kind, $module::check, wrap);
@@ -100,12 +106,21 @@ macro_rules! receivers {
                 }
             }
 
-            pub(super) async fn send(&self, mut call: Call<'_>) -> Result<Sent, SendError> {
+            pub(super) async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+                match self { $(Self::$variant(sender) => Box::pin(sender.send(call)).await,)* }
+            }
+
+            pub(super) fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
+                match self { $(Self::$variant(sender) => sender.room(call),)* }
+            }
+
+            pub(super) async fn send_line(
+                &self,
+                call: Call<'_>,
+                line: String,
+            ) -> Result<Sent, SendError> {
                 match self {
-                    $(Self::$variant(sender) => {
-                        call.markup = $module::Sender::CHAT_MARKUP;
-                        Box::pin(sender.send(call)).await
-                    })*
+                    $(Self::$variant(sender) => Box::pin(sender.send_line(call, line)).await,)*
                 }
             }
 

@@ -7,9 +7,11 @@ use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::Client;
 use crate::message::ChatMarkup;
+use crate::message::cut::is_blank;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::is_blank;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::support::teams::{self, TEXTS_MAX, TITLE_MAX};
 use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent};
 
@@ -60,10 +62,21 @@ struct MessageCard {
     theme_color: &'static str,
 }
 
+const BLANK_CARD: MessageCard = MessageCard {
+    context: "http://schema.org/extensions",
+    kind: "MessageCard",
+    title: String::new(),
+    summary: String::new(),
+    text: String::new(),
+    theme_color: "808080",
+};
+
 impl Notify for Sender {
     type Config = Config;
     const ADDRESSES: &[Address] = &[("webhook.office.com", "/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
+    const STYLED: &[(&str, Part)] =
+        &[("title", Part::Title), ("summary", Part::Title), ("text", Part::Body)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -72,7 +85,7 @@ impl Notify for Sender {
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("title", &config.title);
         texts.title("summary", &config.summary);
-        texts.body("text", &config.text);
+        texts.main("text", &config.text, TextFormat::Plain, "title");
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
@@ -81,15 +94,21 @@ impl Notify for Sender {
         let summary = call.cut_title("summary", &call.title("summary", &config.summary), TITLE_MAX);
         let text = call.body("text", &config.text);
         let text = if is_blank(&summary) { call.required("text", text) } else { text };
+        let limit = TEXTS_MAX.after(&title).after(&summary);
+
         let card = MessageCard {
-            context: "http://schema.org/extensions",
-            kind: "MessageCard",
-            text: call.cut_body("text", &text, TEXTS_MAX.after(&title).after(&summary)),
+            text: call.main_text("text", &text, &title, limit),
             title,
             summary,
             theme_color: if call.fires() { RED } else { GREEN },
+            ..BLANK_CARD
         };
         teams::post(&call, &self.client, &config.webhook_url, card).await
+    }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        let card = MessageCard { summary: line.clone(), text: line, ..BLANK_CARD };
+        teams::post(&call, &self.client, &self.config.webhook_url, card).await
     }
 }
 

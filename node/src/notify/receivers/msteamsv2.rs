@@ -7,9 +7,11 @@ use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::Client;
 use crate::message::ChatMarkup;
+use crate::message::cut::is_blank;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::is_blank;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::support::teams::{self, TEXTS_MAX, TITLE_MAX};
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
 
@@ -72,7 +74,7 @@ struct AdaptiveCard {
     #[serde(rename = "type")]
     kind: &'static str,
     version: &'static str,
-    body: [TextBlock; 2],
+    body: Vec<TextBlock>,
     msteams: Layout,
 }
 
@@ -101,6 +103,7 @@ impl Notify for Sender {
     type Config = Config;
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const INHERITS_PROXY_URL: bool = true;
+    const STYLED: &[(&str, Part)] = &[("title", Part::Title), ("text", Part::Body)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -108,11 +111,16 @@ impl Notify for Sender {
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("title", &config.title);
-        texts.body("text", &config.text);
+        texts.main("text", &config.text, TextFormat::Plain, "title");
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         teams::post(&call, &self.client, &self.config.webhook_url, self.message(&call)).await
+    }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        let message = CardMessage::new(vec![TextBlock::plain(line)]);
+        teams::post(&call, &self.client, &self.config.webhook_url, message).await
     }
 }
 
@@ -129,26 +137,29 @@ impl Sender {
         };
         let text = call.body("text", &self.config.text);
         let text = if is_blank(&heading.text) { call.required("text", text) } else { text };
-        let text = call.cut_body("text", &text, TEXTS_MAX.after(&heading.text));
-        let body = TextBlock {
-            kind: "TextBlock",
-            text,
-            weight: "",
-            size: "",
-            wrap: true,
-            style: "",
-            color: "",
-        };
+        let text = call.main_text("text", &text, &heading.text, TEXTS_MAX.after(&heading.text));
+        CardMessage::new(vec![heading, TextBlock::plain(text)])
+    }
+}
+
+impl TextBlock {
+    fn plain(text: String) -> Self {
+        Self { kind: "TextBlock", text, weight: "", size: "", wrap: true, style: "", color: "" }
+    }
+}
+
+impl CardMessage {
+    fn new(body: Vec<TextBlock>) -> Self {
         let content = AdaptiveCard {
             schema: "http://adaptivecards.io/schemas/adaptive-card.json",
             kind: "AdaptiveCard",
             version: "1.2",
-            body: [heading, body],
+            body,
             msteams: Layout { width: "full" },
         };
         let content_type = "application/vnd.microsoft.card.adaptive";
         let attachment = CardAttachment { content_type, content_url: None, content };
-        CardMessage { kind: "message", attachments: [attachment] }
+        Self { kind: "message", attachments: [attachment] }
     }
 }
 

@@ -13,10 +13,12 @@ use crate::block::Block;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Client, Request};
+use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
 
 /// Settings of an Opsgenie integration.
@@ -165,6 +167,7 @@ impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
     const PACE: Pace = Pace::ASYNCHRONOUS;
+    const STYLED: &[(&str, Part)] = &[("message", Part::Title), ("description", Part::Body)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -172,7 +175,7 @@ impl Notify for Sender {
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("message", &config.message);
-        texts.body("description", &config.description);
+        texts.main("description", &config.description, TextFormat::Plain, "message");
         texts.body("note", &config.note);
         texts.titles("details", &config.details);
     }
@@ -207,7 +210,13 @@ impl Sender {
             Ok((Method::PUT, path, json::body(&json!({ name: text }))?))
         };
         if !call.fires() {
-            let body = json::body(&json!({"source": self.source(call)}))?;
+            let mut body = json!({"source": self.source(call)});
+            let note = call.main_text("note", "", "", NOTE_MAX);
+            if !note.is_empty() {
+                body["note"] = note.into();
+            }
+
+            let body = json::body(&body)?;
             let path = format!("v2/alerts/{alias}/close");
             return Ok(vec![(Method::POST, path, body)]);
         }
@@ -216,11 +225,8 @@ impl Sender {
             &call.required("message", call.title("message", &self.config.message)),
             MESSAGE_MAX,
         );
-        let description = call.cut_body(
-            "description",
-            &call.body("description", &self.config.description),
-            DESCRIPTION_MAX,
-        );
+        let description = call.body("description", &self.config.description);
+        let description = call.main_text("description", &description, &message, DESCRIPTION_MAX);
         let create = self.create(call, &alias, &message, &description)?;
         let mut requests = vec![(Method::POST, "v2/alerts".to_owned(), json::body(&create)?)];
         if self.config.update_alerts {

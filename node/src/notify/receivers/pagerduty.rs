@@ -13,9 +13,11 @@ use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::tree::Tree;
 use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
+use crate::message::ACKNOWLEDGE_LABEL;
+use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::style::Part;
 use crate::notify::support::{json, tree};
 use crate::notify::{
     BuildError, FailureReason, Notify, Parts, SendError, Sent, WarningKind, parse_url, report,
@@ -217,13 +219,16 @@ impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
     const PACE: Pace = Pace::ASYNCHRONOUS;
+    const STYLED: &[(&str, Part)] = &[("description", Part::Line), ("client_url", Part::Link)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
-        texts.title("description", &config.description);
+        let link = texts.call.promised_link().filter(|_| config.service_key.is_none());
+        let link = link.unwrap_or_default().to_owned();
+        texts.main_line("description", &config.description, &link);
         for (name, value) in &config.details {
             texts.tree(&format!("details.{name}"), value, Previewer::body);
         }
@@ -264,9 +269,10 @@ impl Sender {
         let only_firing =
             |field, text: &str| if fires { call.optional(field, text) } else { String::new() };
         let mut event = EventV1 {
-            description: call.cut_title(
+            description: call.main_line(
                 "description",
                 &call.required("description", call.title("description", &config.description)),
+                "",
                 V1_DESCRIPTION_MAX,
             ),
             service_key: key(call, &config.service_key, "service key")?,
@@ -318,9 +324,11 @@ impl Sender {
             dedup_key: call.hash(),
             event_action: action(call.fires()),
             payload: Payload {
-                summary: call.cut_title(
+                // A phone call reads the summary aloud, so the link goes among the links.
+                summary: call.main_line(
                     "description",
                     &call.required("description", call.title("description", &config.description)),
+                    call.promised_link().unwrap_or_default(),
                     V2_SUMMARY_MAX,
                 ),
                 source: source
@@ -405,6 +413,11 @@ fn links(call: &Call<'_>, config: &Config) -> Vec<LinkOut> {
         if !href.is_empty() {
             links.push(LinkOut { href, text });
         }
+    }
+
+    if let Some(href) = call.promised_link().filter(|url| links.iter().all(|one| one.href != *url))
+    {
+        links.push(LinkOut { href: href.to_owned(), text: ACKNOWLEDGE_LABEL.to_owned() });
     }
     links
 }

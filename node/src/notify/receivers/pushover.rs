@@ -13,11 +13,13 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::message::Dialect;
+use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent};
 
 /// Settings of a Pushover integration.
@@ -109,6 +111,12 @@ impl Notify for Sender {
     type Config = Config;
     const PACE: Pace = Pace { after_failure: Duration::from_secs(5), ..Pace::NONE };
     const REQUESTS_MAX: Option<usize> = Some(2);
+    const STYLED: &[(&str, Part)] =
+        &[("title", Part::Title), ("message", Part::Body), ("url", Part::Link)];
+
+    fn dialect(config: &Config) -> Dialect {
+        if config.html { Dialect::Html } else { Dialect::Plain }
+    }
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let url = Url::parse(URL).map_err(|error| BuildError::new("pushover URL", error))?;
@@ -118,7 +126,7 @@ impl Notify for Sender {
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         let format = if config.html { TextFormat::InlineHtml } else { TextFormat::Plain };
         texts.title("title", &config.title);
-        texts.body_as("message", &config.message, format);
+        texts.main("message", &config.message, format, "title");
     }
 
     /// Posts all parameters in the query, or as a form if they are too long for that.
@@ -153,8 +161,9 @@ impl Sender {
     fn parameters(&self, call: &Call<'_>) -> Result<BTreeMap<&'static str, String>, SendError> {
         let config = &self.config;
         let format = if config.html { TextFormat::InlineHtml } else { TextFormat::Plain };
+        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
         let message = call.body_as("message", &config.message, format);
-        let message = call.cut_body("message", &message, MESSAGE_MAX);
+        let message = call.main_text("message", &message, &title, MESSAGE_MAX);
         let message = match message.trim() {
             "" => "(no details)",
             text => text,
@@ -171,7 +180,7 @@ impl Sender {
         let mut parameters = BTreeMap::from([
             ("token", call.secret(&config.token)?),
             ("user", call.secret(&config.user_key)?),
-            ("title", call.cut_title("title", &call.title("title", &config.title), TITLE_MAX)),
+            ("title", title),
             ("message", message.to_owned()),
             ("url", call.cut_value("url", &call.optional("url", &config.url), LINK_MAX)),
             (
@@ -224,7 +233,9 @@ pub(super) mod tests {
         let parts = parts();
         let sender = Sender::build(&config, &parts).unwrap();
         let context = context();
-        let call = Call::new(("all", "pushover"), &context, batch, batch.alerts.clone(), &parts);
+        let wording = Default::default();
+        let call =
+            Call::new(("all", "pushover"), &wording, &context, batch, batch.alerts.clone(), &parts);
         let parameters = sender.parameters(&call).unwrap();
         url::form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
     }

@@ -13,10 +13,12 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Answer, Client, Request};
 use crate::message::ChatMarkup;
+use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, is_blank};
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, secret};
 
 /// Settings of a Rocket.Chat integration.
@@ -144,7 +146,8 @@ struct RocketChatMessage {
     /// What desktops and phones show. Attachments are folded when it is there, even empty.
     #[serde(skip_serializing_if = "String::is_empty")]
     text: String,
-    attachments: [RocketChatAttachment; 1],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attachments: Vec<RocketChatAttachment>,
 }
 
 #[derive(Serialize)]
@@ -199,6 +202,8 @@ impl Notify for Sender {
     type Config = Config;
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const SEND_RESOLVED: bool = false;
+    const STYLED: &[(&str, Part)] =
+        &[("title", Part::Title), ("title_link", Part::Link), ("text", Part::Body)];
 
     /// The token and the user's id are read once.
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
@@ -216,13 +221,26 @@ impl Notify for Sender {
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.body("message_text", &config.message_text);
         texts.title("title", &config.title);
-        texts.body("text", &config.text);
+        texts.main("text", &config.text, TextFormat::Plain, "title");
         texts.pairs("fields", config.fields.iter().map(|field| (&field.title, &field.value)));
     }
 
-    /// An answer without `"success": true` is a failure.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let message = self.message(&call)?;
+        self.post(&call, self.message(&call)?).await
+    }
+
+    fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
+        call.exact(&self.config.channel)
+    }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        self.post(&call, self.plain_message(&call, line)?).await
+    }
+}
+
+impl Sender {
+    /// A response without `"success": true` is a failure.
+    async fn post(&self, call: &Call<'_>, message: RocketChatMessage) -> Result<Sent, SendError> {
         let channel = format!("channel {:?}", message.channel);
         let base = self.config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/api/v1/chat.postMessage"))?;
@@ -235,40 +253,35 @@ impl Notify for Sender {
         read_reply(&answer).map_err(|error| error.after(asked_wait(&answer)).prefixed(&channel))?;
         Ok(Sent::default())
     }
-}
 
-/// Rocket.Chat names the wait in the text of its error; only a proxy before it sends `Retry-After`.
-fn asked_wait(answer: &Answer) -> Duration {
-    let text = answer.text();
-    let seconds = text
-        .split_once("must wait ")
-        .and_then(|(_, rest)| rest.split_once(" second")?.0.parse().ok());
-    seconds.map_or(answer.retry_after, Duration::from_secs)
-}
-
-impl Sender {
     fn message(&self, call: &Call<'_>) -> Result<RocketChatMessage, SendError> {
         let config = &self.config;
+        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
         let attachment = RocketChatAttachment {
-            title: call.cut_title("title", &call.title("title", &config.title), TITLE_MAX),
             title_link: call.optional("title_link", &config.title_link),
-            text: call.body("text", &config.text),
+            text: call.main_text("text", &call.body("text", &config.text), &title, TextLimit::NONE),
+            title,
             image_url: call.optional("image_url", &config.image_url),
             thumb_url: call.optional("thumb_url", &config.thumb_url),
             color: call.optional("color", &config.color),
             fields: self.fields(call),
             actions: self.actions(call),
         };
+
+        let text = call.body("message_text", &config.message_text);
+        let message =
+            self.plain_message(call, call.cut_body("message_text", &text, MESSAGE_MAX))?;
+        Ok(RocketChatMessage { attachments: vec![attachment], ..message })
+    }
+
+    fn plain_message(&self, call: &Call<'_>, text: String) -> Result<RocketChatMessage, SendError> {
+        let config = &self.config;
         Ok(RocketChatMessage {
             channel: call.exact(&config.channel)?,
             emoji: call.optional("emoji", &config.emoji),
             avatar: call.optional("icon_url", &config.icon_url),
-            text: call.cut_body(
-                "message_text",
-                &call.body("message_text", &config.message_text),
-                MESSAGE_MAX,
-            ),
-            attachments: [attachment],
+            text,
+            attachments: Vec::new(),
         })
     }
 
@@ -298,6 +311,15 @@ impl Sender {
         };
         self.config.actions.iter().filter_map(action).collect()
     }
+}
+
+/// Rocket.Chat names the wait in the text of its error; only a proxy before it sends `Retry-After`.
+fn asked_wait(answer: &Answer) -> Duration {
+    let text = answer.text();
+    let seconds = text
+        .split_once("must wait ")
+        .and_then(|(_, rest)| rest.split_once(" second")?.0.parse().ok());
+    seconds.map_or(answer.retry_after, Duration::from_secs)
 }
 
 fn read_reply(answer: &Answer) -> Result<(), SendError> {

@@ -13,10 +13,12 @@ use crate::block::http::{Auth, HttpConfig, Link, Source, of_receiver, own_author
 use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
 use crate::message::ChatMarkup;
+use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{
     Address, BuildError, FailureReason, Notify, Parts, ReceiverData, SendError, Sent, data_of,
     kept_text, parse_url, secret, some_time, within,
@@ -275,7 +277,8 @@ struct SlackMessage {
     link_names: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     text: String,
-    attachments: [SlackAttachment; 1],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attachments: Vec<SlackAttachment>,
 }
 
 #[derive(Serialize)]
@@ -351,6 +354,12 @@ impl Notify for Sender {
     const ADDRESSES: &[Address] = &[("hooks.slack.com", "/services/"), ("slack.com", "/api/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Slack);
     const SEND_RESOLVED: bool = false;
+    const STYLED: &[(&str, Part)] = &[
+        ("title", Part::Title),
+        ("title_link", Part::Link),
+        ("text", Part::Body),
+        ("fallback", Part::Line),
+    ];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let update_url =
@@ -362,7 +371,7 @@ impl Notify for Sender {
         texts.body("message_text", &config.message_text);
         texts.title("pretext", &config.pretext);
         texts.title("title", &config.title);
-        texts.body("text", &config.text);
+        texts.main("text", &config.text, TextFormat::Plain, "title");
         texts.pairs("fields", config.fields.iter().map(|field| (&field.title, &field.value)));
         texts.title("footer", &config.footer);
         texts.title("fallback", &config.fallback);
@@ -387,6 +396,22 @@ impl Notify for Sender {
         let sent = within(self.timeout(), "slack", work).await;
         let receiver_data = sent.map_err(|error| error.prefixed(&channel))?;
         Ok(Sent { receiver_data, ..Sent::default() })
+    }
+
+    fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
+        call.exact(&self.config.channel)
+    }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        let mut message = self.plain_message(&call, line)?;
+        let url = parse_url(&secret(&self.config.api_url)?)?;
+        call.check_wait(&self.client, (&url, &message.channel))?;
+
+        let thread = first_message(&call.batch.receiver_data);
+        if let Some(thread) = thread.filter(|_| self.config.post_updates_to_thread) {
+            (message.thread_ts, message.channel) = thread;
+        }
+        self.post(&call, url, &message).await.map(|_| Sent::default())
     }
 }
 
@@ -457,6 +482,14 @@ impl Sender {
     fn message(&self, call: &Call<'_>) -> Result<SlackMessage, SendError> {
         let config = &self.config;
         let limit = if config.update_message { UPDATED_TEXT_MAX } else { TEXT_MAX };
+        let text = call.body("message_text", &config.message_text);
+
+        let message = self.plain_message(call, call.cut_body("message_text", &text, limit))?;
+        Ok(SlackMessage { attachments: vec![self.attachment(call)], ..message })
+    }
+
+    fn plain_message(&self, call: &Call<'_>, text: String) -> Result<SlackMessage, SendError> {
+        let config = &self.config;
         Ok(SlackMessage {
             channel: call.exact(&config.channel)?,
             ts: String::new(),
@@ -465,12 +498,8 @@ impl Sender {
             icon_emoji: call.optional("icon_emoji", &config.icon_emoji),
             icon_url: call.optional("icon_url", &config.icon_url),
             link_names: config.link_names,
-            text: call.cut_body(
-                "message_text",
-                &call.body("message_text", &config.message_text),
-                limit,
-            ),
-            attachments: [self.attachment(call)],
+            text,
+            attachments: Vec::new(),
         })
     }
 
@@ -481,11 +510,13 @@ impl Sender {
         } else {
             config.mrkdwn_in.clone()
         };
+
+        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
         SlackAttachment {
-            title: call.cut_title("title", &call.title("title", &config.title), TITLE_MAX),
             title_link: call.optional("title_link", &config.title_link),
             pretext: call.title("pretext", &config.pretext),
-            text: call.cut_body("text", &call.body("text", &config.text), TEXT_MAX),
+            text: call.main_text("text", &call.body("text", &config.text), &title, TEXT_MAX),
+            title,
             fallback: call.title("fallback", &config.fallback),
             callback_id: call.optional("callback_id", &config.callback_id),
             fields: self.fields(call),
@@ -643,6 +674,33 @@ pub(super) mod tests {
         send(&server.notifier(CONFIG), &firing()).await.unwrap();
     }
 
+    #[tokio::test]
+    async fn a_line_goes_into_the_thread_and_changes_no_message() {
+        for (options, thread) in [("post_updates_to_thread", Some("7")), ("update_message", None)] {
+            let Settings::Slack(mut config) = settings(&format!("{POST}\n  {options}: true"))
+            else {
+                panic!("not slack")
+            };
+            let server =
+                Server::start([Reply::json(200, r#"{"ok":true,"ts":"8","channel":"C1"}"#)]);
+            config.api_url = Source::Inline(server.url("/post").into());
+
+            let mut batch = firing();
+            batch.receiver_data = super::data_of([
+                (super::THREAD, "7".to_owned()),
+                (super::CHANNEL, "C1".to_owned()),
+            ]);
+            let (parts, context, wording) = (parts(), context(), Default::default());
+            let call = Call::new(("all", "slack"), &wording, &context, &batch, Vec::new(), &parts);
+            let sender = Sender::build(&config, &parts).unwrap();
+            let sent = Box::pin(sender.send_line(call, "ann is on it".to_owned())).await.unwrap();
+
+            let message = server.only().json();
+            assert_eq!((message["thread_ts"].as_str(), message["ts"].as_str()), (thread, None));
+            assert_eq!((sent.receiver_data, context.kept()), (None, None));
+        }
+    }
+
     /// The requests of three notifications of a group to a Slack that numbers its messages and fails at the `failing`th request:
     /// path, channel, and the message that is changed or answered.
     async fn conversation(options: &str, failing: usize) -> Vec<String> {
@@ -667,7 +725,8 @@ pub(super) mod tests {
             let context = context();
             let sent = loop {
                 let alerts = batch.alerts.clone();
-                let call = Call::new(("all", "slack"), &context, &batch, alerts, &parts);
+                let wording = Default::default();
+                let call = Call::new(("all", "slack"), &wording, &context, &batch, alerts, &parts);
                 match Box::pin(sender.send(call)).await {
                     Ok(sent) => break sent,
                     Err(error) => assert!(error.retry(), "{error}"),

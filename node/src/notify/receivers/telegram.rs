@@ -13,13 +13,15 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request, read_secret};
-use crate::message::ChatMarkup;
+use crate::message::cut::{TextLimit, is_blank};
+use crate::message::{ChatMarkup, Dialect, Markup};
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::{TextLimit, is_blank};
+use crate::notify::support::footer::Footer;
 use crate::notify::support::json;
 use crate::notify::support::markup::ParseMode;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
+use crate::notify::support::style::Part;
 use crate::notify::{
     Address, BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time,
     within,
@@ -133,6 +135,12 @@ impl Notify for Sender {
     type Config = Config;
     const ADDRESSES: &[Address] = &[("api.telegram.org", "/bot")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Plain);
+    const STYLED: &[(&str, Part)] = &[("message", Part::TitleAndBody)];
+
+    /// The built-in texts are no Markdown.
+    fn dialect(config: &Config) -> Dialect {
+        if config.parse_mode == "HTML" { Dialect::Html } else { Dialect::Plain }
+    }
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -141,7 +149,7 @@ impl Notify for Sender {
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         let is_html = config.parse_mode == "HTML";
         let format = if is_html { TextFormat::InlineHtml } else { TextFormat::Plain };
-        texts.body_as("message", &config.message, format);
+        texts.main("message", &config.message, format, "");
     }
 
     fn timeout(&self) -> Option<Duration> {
@@ -150,11 +158,7 @@ impl Notify for Sender {
 
     /// Every answer but success is retried; a text whose markup is refused goes again at once, without it.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let config = &self.config;
-        let token = read_secret(&config.bot_token)?;
-        let base = config.api_url.as_str().trim_end_matches('/');
-        let url = parse_url(&format!("{base}/bot{token}/sendMessage"))?;
-        call.check_wait(&self.client, (&url, self.chat_id()?))?;
+        let url = self.url(&call)?;
         let (text, mode) = self.text(&call);
         let post = async {
             match self.post(&call, &url, self.message(&call, &text, mode)?).await {
@@ -174,9 +178,23 @@ impl Notify for Sender {
         };
         within(self.timeout(), "telegram", post).await
     }
+
+    async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
+        self.post(&call, &self.url(&call)?, self.request(line, ParseMode::Plain)?).await
+    }
 }
 
 impl Sender {
+    /// The address for messages, unless the service has asked to wait.
+    fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
+        let token = read_secret(&self.config.bot_token)?;
+        let base = self.config.api_url.as_str().trim_end_matches('/');
+        let url = parse_url(&format!("{base}/bot{token}/sendMessage"))?;
+
+        call.check_wait(&self.client, (&url, self.chat_id()?))?;
+        Ok(url)
+    }
+
     fn text(&self, call: &Call<'_>) -> (String, ParseMode) {
         let mode = self.mode(call);
         let format =
@@ -237,6 +255,7 @@ impl Sender {
         let is_built_in = |name| call.parts.templates.is_built_in(name);
         match self.config.parse_mode.as_str() {
             "HTML" => ParseMode::Html,
+            _ if call.is_styled("message", &self.config.message) => ParseMode::Plain,
             _ if self.config.message == MESSAGE && MESSAGE_PARTS.into_iter().all(is_built_in) => {
                 ParseMode::Plain
             }
@@ -252,12 +271,27 @@ impl Sender {
         text: &str,
         mode: ParseMode,
     ) -> Result<BTreeMap<&'static str, String>, SendError> {
-        let config = &self.config;
-        let (text, mode) = if is_blank(text) {
-            (call.replaced("message", MESSAGE_MAX.cut(&call.headline(), "")), ParseMode::Plain)
-        } else {
-            (mode.cut(text, MESSAGE_MAX, || call.note_of_cut("message", MESSAGE_MAX)), mode)
+        if is_blank(text) {
+            let headline = call.replaced("message", MESSAGE_MAX.cut(&call.headline(), ""));
+            let headline = if is_blank(&headline) { "-" } else { &headline };
+            return self.message(call, headline, ParseMode::Plain);
+        }
+
+        let dialect = match mode {
+            ParseMode::Html => Dialect::Html,
+            _ => Dialect::Backslashed(mode.reserved()),
         };
+        let footer = Footer::new("", Markup { dialect, chat: Self::CHAT_MARKUP });
+        let cut = |limit| mode.cut(text, limit, || call.note_of_cut("message", limit));
+        self.request(call.with_footer(text, footer, MESSAGE_MAX, cut), mode)
+    }
+
+    fn request(
+        &self,
+        text: String,
+        mode: ParseMode,
+    ) -> Result<BTreeMap<&'static str, String>, SendError> {
+        let config = &self.config;
         let mut message = BTreeMap::from([
             ("chat_id", self.chat_id()?),
             ("disable_web_page_preview", "true".to_owned()),

@@ -11,11 +11,13 @@ use crate::block::Block;
 use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Client, Request};
+use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::directory;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
 
 /// Settings of a VictorOps integration.
@@ -92,6 +94,8 @@ impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
     const PACE: Pace = Pace::ASYNCHRONOUS;
+    const STYLED: &[(&str, Part)] =
+        &[("entity_display_name", Part::Title), ("state_message", Part::Body)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -99,7 +103,12 @@ impl Notify for Sender {
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("entity_display_name", &config.entity_display_name);
-        texts.body("state_message", &config.state_message);
+        texts.main(
+            "state_message",
+            &config.state_message,
+            TextFormat::Plain,
+            "entity_display_name",
+        );
         texts.titles("custom_fields", &config.custom_fields);
     }
 
@@ -141,17 +150,13 @@ impl Sender {
             text if ["INFO", "WARNING", "CRITICAL"].contains(&text.as_str()) => text,
             _ => "CRITICAL".to_owned(),
         };
-        let state = call.cut_body(
-            "state_message",
-            &call.body("state_message", &config.state_message),
-            STATE_MESSAGE_MAX,
-        );
+        let name = call.title("entity_display_name", &config.entity_display_name);
+        let state = call.body("state_message", &config.state_message);
+        let state = call.main_text("state_message", &state, &name, STATE_MESSAGE_MAX);
+
         let mut message = BTreeMap::from(
             [
-                (
-                    "entity_display_name",
-                    call.title("entity_display_name", &config.entity_display_name),
-                ),
+                ("entity_display_name", name),
                 ("entity_id", call.hash()),
                 ("message_type", message_type),
                 ("monitoring_tool", call.optional("monitoring_tool", &config.monitoring_tool)),

@@ -9,10 +9,12 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, of_receiver, own_authorization};
 use crate::client::{Client, Request};
 use crate::message::ChatMarkup;
+use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent};
 
 /// Settings of a Webex integration.
@@ -60,23 +62,29 @@ impl Notify for Sender {
     type Config = Config;
     const ADDRESSES: &[Address] = &[("webexapis.com", "/v1/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
+    const STYLED: &[(&str, Part)] = &[("message", Part::TitleAndBody)];
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
-        texts.body("message", &config.message);
+        texts.main("message", &config.message, TextFormat::Plain, "");
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let text = call.required("message", call.body("message", &self.config.message));
+        let markdown = call.main_text("message", &text, "", MESSAGE_MAX);
+        self.send_line(call, markdown).await
+    }
+
+    fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
+        call.exact(&self.config.room_id)
+    }
+
+    async fn send_line(&self, call: Call<'_>, markdown: String) -> Result<Sent, SendError> {
         call.check_wait(&self.client, &self.config.api_url)?;
-        let markdown = call.cut_body(
-            "message",
-            &call.required("message", call.body("message", &self.config.message)),
-            MESSAGE_MAX,
-        );
-        let message = WebexMessage { markdown, room_id: call.exact(&self.config.room_id)? };
+        let message = WebexMessage { markdown, room_id: self.room(&call)? };
         let request =
             Request::json(Method::POST, self.config.api_url.clone(), json::body(&message)?);
         let answer = call.send(&self.client, request).await?;

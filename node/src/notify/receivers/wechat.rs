@@ -14,12 +14,14 @@ use crate::block::global::Global;
 use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::block::{Block, Form};
 use crate::client::{Client, Request, scrub};
-use crate::message::ChatMarkup;
+use crate::message::cut::TextLimit;
+use crate::message::{ChatMarkup, Dialect};
 use crate::notify::support::bots::WECOM_BUSY;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent};
 
 /// Settings of a WeChat integration.
@@ -132,6 +134,11 @@ impl Notify for Sender {
     type Config = Config;
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const SEND_RESOLVED: bool = false;
+    const STYLED: &[(&str, Part)] = &[("message", Part::TitleAndBody)];
+
+    fn dialect(config: &Config) -> Dialect {
+        if config.message_type == "markdown" { Dialect::Markdown } else { Dialect::Plain }
+    }
 
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
         let client = parts.client(&config.http)?;
@@ -139,12 +146,23 @@ impl Notify for Sender {
     }
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
-        texts.body("message", &config.message);
+        texts.main("message", &config.message, TextFormat::Plain, "");
     }
 
-    /// Sends a message, with a new access token when there is none.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let message = self.message(&call)?;
+        let text = call.required("message", call.body("message", &self.config.message));
+        let text = call.main_text("message", &text, "", MESSAGE_MAX);
+        self.send_line(call, text).await
+    }
+
+    fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
+        let message = self.message(call, String::new())?;
+        Ok([message.touser, message.toparty, message.totag, message.agentid].join("\n"))
+    }
+
+    /// Gets a new access token when there is none.
+    async fn send_line(&self, call: Call<'_>, text: String) -> Result<Sent, SendError> {
+        let message = self.message(&call, text)?;
         let corp_id = call.exact(&self.config.corp_id)?;
         call.check_wait(&self.client, (&self.config.api_url, corp_id, &message.agentid))?;
         let token = self.token(&call).await?;
@@ -178,10 +196,9 @@ impl Notify for Sender {
 }
 
 impl Sender {
-    fn message(&self, call: &Call<'_>) -> Result<WeChatMessage, SendError> {
+    fn message(&self, call: &Call<'_>, content: String) -> Result<WeChatMessage, SendError> {
         let config = &self.config;
-        let text = call.required("message", call.body("message", &config.message));
-        let content = Content { content: call.cut_body("message", &text, MESSAGE_MAX) };
+        let content = Content { content };
         let (text, markdown) = if config.message_type == "markdown" {
             (Content::default(), content)
         } else {

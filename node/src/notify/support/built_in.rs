@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::cut::{TextLimit, is_blank, one_line};
+use crate::message::cut::{self, is_blank, one_line};
 use crate::message::{
     ALREADY_RESOLVED, Alert, AlertStatus, Data, FALLBACK_ANNOTATION, most_severe_first,
 };
@@ -10,10 +10,7 @@ use crate::message::{
 /// Most alerts that a replacement body lists.
 const LISTED_MAX: usize = 20;
 /// For each part of a replacement: the headline, the error, an alert's labels, an annotation.
-const PART_MAX: TextLimit = TextLimit::chars(300);
-
-/// Ends the title of a message whose firing alerts are all catch-ups.
-pub(super) const CATCH_UP_MARK: &str = " [already resolved]";
+const PART_MAX_CHARS: usize = 300;
 
 /// Status and names of the alerts in one line, without tags:
 /// `[FIRING:3] DiskFull, HostDown [RESOLVED:1] Slow`.
@@ -59,23 +56,13 @@ pub(crate) fn left_out(kept: usize, total: usize) -> String {
 
 /// A text as one line of bounded length.
 pub(super) fn short_line(text: &str) -> String {
-    one_line(&PART_MAX.cut(text, ""))
+    cut::short_line(text, PART_MAX_CHARS)
 }
 
 fn introduction(data: &Data, error: &str) -> Vec<String> {
-    let heading = short_line(&headline(data)) + catch_up_mark(data);
+    let heading = short_line(&headline(data)) + data.catch_up_mark();
     let fallback = one_line(data.common_annotations.get(FALLBACK_ANNOTATION));
     [heading, fallback, error.to_owned()].into_iter().filter(|line| !line.is_empty()).collect()
-}
-
-/// The same mark as the template `__already_resolved` makes.
-pub(super) fn catch_up_mark(data: &Data) -> &'static str {
-    let firing = || data.with_status(AlertStatus::Firing);
-    match firing().filter(|alert| alert.annotations.has(ALREADY_RESOLVED)).count() {
-        0 => "",
-        count if count == firing().count() => CATCH_UP_MARK,
-        _ => " [some already resolved]",
-    }
 }
 
 fn list_item(alert: &Alert) -> String {

@@ -10,13 +10,12 @@ use tocsin_core::message_id::{MessageId, group_sum};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::built_in::{CATCH_UP_MARK, catch_up_mark, headline, names};
-use super::cut::{TextLimit, is_blank};
+use super::built_in::{headline, names};
+use super::style::Wording;
 use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
-use crate::message::{
-    Alert, AlertStatus, ChatMarkup, Data, Group, Kv, Rendering, most_severe_first,
-};
+use crate::message::cut::{TextLimit, is_blank};
+use crate::message::{Alert, AlertStatus, Data, Group, Kv, Readable, Rendering, most_severe_first};
 use crate::notify::{Batch, Context, Parts, SendError};
 
 /// One attempt of one integration.
@@ -30,8 +29,9 @@ pub(crate) struct Call<'a> {
     /// Start of the attempt.
     pub(crate) now: Timestamp,
     pub(crate) warnings: Arc<AttemptWarnings>,
-    /// Set if the receiver is a chat service.
-    pub(crate) markup: Option<ChatMarkup>,
+    pub(crate) wording: &'a Wording,
+    /// Made for the first text in the readable style.
+    pub(super) readable: OnceLock<Readable>,
     /// Made for the first template.
     rendering: OnceLock<Rendering>,
     receiver: &'a str,
@@ -42,6 +42,7 @@ impl<'a> Call<'a> {
     /// An attempt with `alerts`, which are those of `batch` that the integration sends.
     pub(crate) fn new(
         (receiver, integration): (&'a str, &'a str),
+        wording: &'a Wording,
         context: &'a Context,
         batch: &'a Batch,
         alerts: Vec<Alert>,
@@ -58,7 +59,8 @@ impl<'a> Call<'a> {
             external_url: parts.external_url.to_string(),
             acknowledge_url: acknowledge_url(parts, context, receiver, &alerts, now),
         };
-        let data = Data::new(&group, alerts, batch.reason);
+        let situation = Arc::new(batch.situation.clone());
+        let data = Data { situation, ..Data::new(&group, alerts, batch.reason) };
         let rendering = OnceLock::new();
         Self {
             context,
@@ -67,7 +69,8 @@ impl<'a> Call<'a> {
             parts,
             now,
             warnings: Arc::default(),
-            markup: None,
+            wording,
+            readable: OnceLock::new(),
             rendering,
             receiver,
             integration,
@@ -89,10 +92,10 @@ impl<'a> Call<'a> {
         }
 
         let names = (self.receiver, self.integration);
-        let mut first = Self::new(names, self.context, self.batch, alerts, self.parts);
+        let mut first =
+            Self::new(names, self.wording, self.context, self.batch, alerts, self.parts);
         first.data.acknowledge_url = self.data.acknowledge_url;
         first.warnings = self.warnings;
-        first.markup = self.markup;
         (first, dropped)
     }
 
@@ -102,7 +105,7 @@ impl<'a> Call<'a> {
 
     /// Whether all firing alerts have already resolved.
     pub(crate) fn is_catch_up(&self) -> bool {
-        catch_up_mark(&self.data) == CATCH_UP_MARK
+        self.fires() && !self.data.is_live()
     }
 
     pub(super) fn rendering(&self) -> &Rendering {
@@ -128,8 +131,8 @@ impl<'a> Call<'a> {
     }
 
     /// A built-in text without mentions and disguised links.
-    pub(super) fn inert(&self, text: String) -> String {
-        self.markup.and_then(|markup| markup.escaped(&text)).unwrap_or(text)
+    pub(crate) fn inert(&self, text: String) -> String {
+        self.wording.markup.inert(text)
     }
 
     /// Cuts the main text of a message; it then ends with [`Call::note_of_cut`].
@@ -154,7 +157,7 @@ impl<'a> Call<'a> {
 
     /// Cuts a title. It keeps the mark of a catch-up, and the names of the alerts.
     pub(crate) fn cut_title(&self, field: &str, text: &str, limit: TextLimit) -> String {
-        let mark = catch_up_mark(&self.data);
+        let mark = self.data.catch_up_mark();
         if limit.fits(text) || mark.is_empty() || !text.contains(mark) {
             return self.cut_with_names(field, text, limit);
         }

@@ -1,7 +1,7 @@
 //! Telegram's kinds of markup: what people see of a text, and how it is cut so that every tag and mark is closed. It does not
 //! check a text; the service does.
 
-use super::cut::TextLimit;
+use crate::message::cut::TextLimit;
 
 /// How far the end of a tag or link is searched, so that time does not grow with the square of a text.
 const AHEAD_MAX_BYTES: usize = 8 << 10;
@@ -46,7 +46,7 @@ impl ParseMode {
         text.chars().map(escape).collect()
     }
 
-    fn reserved(self) -> &'static str {
+    pub(crate) fn reserved(self) -> &'static str {
         match self {
             Self::Plain => "",
             Self::Html => "<>&",

@@ -3,12 +3,13 @@
 pub(super) mod bots;
 pub(super) mod built_in;
 pub(super) mod call;
-pub(super) mod cut;
 pub(super) mod directory;
+pub(super) mod footer;
 pub(super) mod json;
 pub(super) mod markup;
 pub(super) mod preview;
 pub(super) mod render;
+pub(super) mod style;
 pub(super) mod teams;
 pub(super) mod tree;
 pub(super) mod waits;

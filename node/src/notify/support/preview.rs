@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use tocsin_service::secret::HIDDEN;
 
 use super::call::Call;
-use super::cut::TextLimit;
 use super::render::TextFormat;
 use super::warning::SendWarning;
 use crate::block::tree::Tree;
+use crate::message::cut::TextLimit;
 
 const TEXT_MAX: TextLimit = TextLimit::bytes(32 << 10);
 
@@ -47,6 +47,30 @@ impl Previewer<'_> {
 
     pub(crate) fn body_as(&mut self, name: &str, template: &str, format: TextFormat) {
         self.add(name, template, |call| call.body_as(name, template, format));
+    }
+
+    /// The main text with its footer. `title` names the field that readers see with it.
+    pub(crate) fn main(&mut self, name: &str, template: &str, format: TextFormat, title: &str) {
+        let title = self.text_of(title);
+        self.add(name, template, |call| {
+            let text = call.body_as(name, template, format);
+            match format {
+                TextFormat::HtmlPage => call.main_page(text, &title),
+                _ => call.main_text(name, &text, &title, TextLimit::NONE),
+            }
+        });
+    }
+
+    /// The same for a message of one line.
+    pub(crate) fn main_line(&mut self, name: &str, template: &str, shown: &str) {
+        self.add(name, template, |call| {
+            call.main_line(name, &call.title(name, template), shown, TextLimit::NONE)
+        });
+    }
+
+    fn text_of(&self, name: &str) -> String {
+        let field = self.fields.iter().find(|field| field.name == name);
+        field.map(|field| field.text.clone()).unwrap_or_default()
     }
 
     /// Short texts by names that the user chooses.
@@ -96,11 +120,8 @@ impl Previewer<'_> {
     }
 
     fn add(&mut self, name: &str, template: &str, render: impl FnOnce(&Call<'_>) -> String) {
-        if template.is_empty() {
-            return;
-        }
-
-        let is_secret = is_secret_name(name) || (self.is_secret)(template);
+        let is_secret =
+            !template.is_empty() && (is_secret_name(name) || (self.is_secret)(template));
         let text = if is_secret { HIDDEN.to_owned() } else { render(&self.call) };
         let warning = self.call.warnings.take().pop();
         let is_new = |one: &SendWarning| self.warnings.iter().all(|known| known.kind != one.kind);

@@ -109,13 +109,18 @@ impl Call<'_> {
 
     /// As [`Call::optional`], but a failure is `None`.
     pub(crate) fn try_optional(&self, field: &str, template: &str) -> Option<String> {
-        self.render(template, TextFormat::Plain)
-            .map_err(|error| self.warn_of_failure(field, &error))
-            .ok()
+        self.styled(field, template).or_else(|| {
+            let rendered = self.render(template, TextFormat::Plain);
+            rendered.map_err(|error| self.warn_of_failure(field, &error)).ok()
+        })
     }
 
     /// Renders a text for people, with fewer alerts if the group is too large.
     pub(crate) fn readable(&self, field: &str, template: &str, format: TextFormat) -> RenderedText {
+        if let Some(text) = self.styled(field, template) {
+            return RenderedText::Whole(text);
+        }
+
         let result = match self.render(template, format) {
             Err(error) if error.is_too_large() => {
                 self.render_truncated(template, format).ok_or(error)

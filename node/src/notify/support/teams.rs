@@ -5,10 +5,10 @@ use serde::Serialize;
 use url::Url;
 
 use super::call::Call;
-use super::cut::{TextLimit, json_bytes};
 use super::json;
 use crate::block::http::Source;
 use crate::client::{Answer, Client, Request};
+use crate::message::cut::{TextLimit, json_bytes};
 use crate::notify::{FailureReason, SendError, Sent, parse_url, secret};
 
 /// For all texts of a card, which may have about 28 KB. Parts of Teams count UTF-16, and a workflow answers 202 before it looks,

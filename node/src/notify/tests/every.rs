@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 
 use super::testing::*;
-use crate::notify::Notifier;
 use crate::notify::receivers::SAMPLES;
+use crate::notify::{Notifier, Parts};
 
 /// Longer than any attempt that ends.
 const LONG: Duration = Duration::from_secs(20);
@@ -34,9 +34,21 @@ impl Sample {
 
     /// A service that gives these answers. With `strange` nobody knows its certificate.
     pub(super) async fn service(&self, answers: Vec<Reply>, strange: bool) -> Service {
+        self.service_with(&parts(), answers, strange).await
+    }
+
+    pub(super) async fn service_with(
+        &self,
+        parts: &Parts,
+        answers: Vec<Reply>,
+        strange: bool,
+    ) -> Service {
+        let notifier = |server: &Server, config: &str| {
+            notifier_of(parts, "", &at(config, &server.url("/SECRET")))
+        };
         let Some(name) = self.host.or(strange.then_some("127.0.0.1")) else {
             let server = Server::start(answers);
-            return Service { notifier: server.notifier(self.config), server, tunnel: None };
+            return Service { notifier: notifier(&server, self.config), server, tunnel: None };
         };
         let authority = authority(name, false);
         let server = Server::start_tls(answers, authority.server);
@@ -50,7 +62,7 @@ impl Sample {
             let ca: String = authority.ca.lines().map(|line| format!("        {line}\n")).collect();
             let _ = write!(http, "    tls_config:\n      ca: |\n{ca}");
         }
-        Service { notifier: server.notifier(&self.with(&http)), server, tunnel }
+        Service { notifier: notifier(&server, &self.with(&http)), server, tunnel }
     }
 
     /// How the delivery to such a service ends, in words.

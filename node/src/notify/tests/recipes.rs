@@ -1,9 +1,6 @@
 //! The blocks of `docs/guides/recipes.md`, as they stand there, against `golden/recipes.txt`.
 
-use std::sync::Arc;
-
-use crate::message::Templates;
-use crate::notify::Parts;
+use crate::message::time_of_day;
 use crate::notify::testing::*;
 
 fn blocks(language: &str) -> impl Iterator<Item = &str> {
@@ -15,9 +12,6 @@ fn blocks(language: &str) -> impl Iterator<Item = &str> {
 async fn every_recipe_sends_what_is_recorded_and_keeps_a_storm_short() {
     let directory = tempfile::tempdir().unwrap();
     let here = directory.path().to_str().unwrap();
-    let file = format!("{here}/brief.tmpl");
-    std::fs::write(&file, blocks("gotemplate").collect::<String>()).unwrap();
-    let parts = Parts { templates: Arc::new(Templates::load(&[file]).unwrap()), ..parts() };
     let mut recorded = String::new();
     for block in blocks("yaml") {
         let (name, keys) = block.strip_prefix("- name: ").unwrap().split_once("\n  ").unwrap();
@@ -27,7 +21,7 @@ async fn every_recipe_sends_what_is_recorded_and_keeps_a_storm_short() {
         let config = format!("{before}{}{}", server.url("/"), url.split_once('/').unwrap().1);
         let config = config.replace("/etc/tocsin", here);
         assert_eq!(warnings(&config), "", "{name}");
-        let notifier = notifier_of(&parts, "", &config);
+        let notifier = notifier(&config);
         for batch in [firing(), resolved(), storm()] {
             send(&notifier, &batch).await.unwrap();
         }
@@ -37,9 +31,16 @@ async fn every_recipe_sends_what_is_recorded_and_keeps_a_storm_short() {
             let json = seen[2].json();
             let places = ["/message", "/text", "/text/content", "/content/text"];
             let text = places.iter().find_map(|at| json.pointer(at)?.as_str()).unwrap();
-            assert!(text.len() <= 2048 && text.contains("<ü> \"🔥\" & more_\n"), "{text}");
-            assert!(text.ends_with("\n(cut) more of DiskFull, HostDown"), "{text}");
+            assert!(text.len() <= 2048 && text.contains("<ü> \"🔥\" & more_"), "{text}");
+            assert!(text.contains("alertname: DiskFull, HostDown"), "{text}");
         }
+    }
+
+    // Times are in the zone of the machine.
+    let zone = jiff::tz::TimeZone::system();
+    for (time, name) in [("10:00", "START"), ("10:04", "END")] {
+        let at = format!("2024-05-01T{time}:00Z").parse().unwrap();
+        recorded = recorded.replace(&time_of_day(at, NOW.parse().unwrap(), &zone), name);
     }
     expect_test::expect_file!["../golden/recipes.txt"].assert_eq(&recorded);
 }

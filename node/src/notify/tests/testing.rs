@@ -8,7 +8,7 @@ pub(crate) use tocsin_testkit::{Authority, Reply, Seen, Server, Tunnel, authorit
 
 use crate::message::{Alert, AlertStatus, Kv, Templates};
 use crate::notify::{
-    Batch, Context, Deny, Integration, Notifier, Parts, SendError, Sent, Settings,
+    Batch, Context, Deny, Integration, Notifier, Parts, SendError, Sent, Settings, Style,
 };
 use crate::options::Features;
 
@@ -71,6 +71,7 @@ pub(crate) fn parts() -> Parts {
         clock: Arc::new(FixedClock),
         external_url: "http://am.example.org:9093".into(),
         is_dry_run: false,
+        style: Style::default(),
         has_pages: false,
         text_max_bytes: usize::MAX,
         deny: Deny::parse([]).unwrap(),
@@ -112,13 +113,13 @@ pub(crate) fn context() -> Context {
 /// Both alerts of the sample firing.
 pub(crate) fn firing() -> Batch {
     let alerts = vec![alert("a:9100", false), alert("b:9100", false)];
-    Batch { alerts, reason: "first notification", receiver_data: Default::default() }
+    Batch { alerts, reason: "first notification", ..Batch::default() }
 }
 
 /// Both alerts of the sample resolved.
 pub(crate) fn resolved() -> Batch {
     let alerts = vec![alert("a:9100", true), alert("b:9100", true)];
-    Batch { alerts, reason: "all alerts resolved", receiver_data: Default::default() }
+    Batch { alerts, reason: "all alerts resolved", ..Batch::default() }
 }
 
 /// Both alerts of the sample as catch-ups.
@@ -170,7 +171,7 @@ pub(crate) fn warnings(config: &str) -> String {
     checked("", config).warnings.iter().map(|warning| warning.headline() + "\n").collect()
 }
 
-fn integration(global: &str, config: &str) -> Integration {
+pub(crate) fn integration(global: &str, config: &str) -> Integration {
     checked(global, config).receivers[0].integrations[0].clone()
 }
 

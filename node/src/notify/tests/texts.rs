@@ -9,7 +9,7 @@ use crate::message::{Alert, FALLBACK_ANNOTATION};
 use crate::notify::receivers::SAMPLES;
 use crate::notify::support::tree::expand_readable;
 use crate::notify::testing::*;
-use crate::notify::{Batch, KINDS, SendError, Sent, WarningKind};
+use crate::notify::{Batch, KINDS, Parts, SendError, Sent, WarningKind};
 
 /// Templated keys of a receiver by their role, as paths between blanks.
 struct Keys {
@@ -124,9 +124,9 @@ const TOO_LARGE: &str = concat!(
 const EMAIL: &str = "email_configs: [{to: a@x.org, from: b@x.org, require_tls: false}]";
 
 /// A message as the service has got it.
-struct Received {
+pub(super) struct Received {
     warnings: Vec<WarningKind>,
-    json: Value,
+    pub(super) json: Value,
 }
 
 impl Received {
@@ -136,11 +136,24 @@ impl Received {
     }
 
     /// Whether one text of the message has all these parts.
-    fn shows(&self, parts: &[&str]) -> bool {
+    pub(super) fn shows(&self, parts: &[&str]) -> bool {
+        self.texts().iter().any(|text| parts.iter().all(|part| text.contains(part)))
+    }
+
+    pub(super) fn count_in_one_text(&self, part: &str) -> usize {
+        self.texts().iter().map(|text| text.matches(part).count()).max().unwrap_or(0)
+    }
+
+    pub(super) fn longest_text(&self) -> usize {
+        self.texts().iter().map(|text| text.len()).max().unwrap_or(0)
+    }
+
+    fn texts(&self) -> Vec<&str> {
+        let mut texts = Vec::new();
         let mut values = vec![&self.json];
         while let Some(value) = values.pop() {
             match value {
-                Value::String(text) if parts.iter().all(|part| text.contains(part)) => return true,
+                Value::String(text) => texts.push(text.as_str()),
                 Value::Array(items) => values.extend(items),
                 // Alerts as raw JSON are no text for people.
                 Value::Object(map) if !map.contains_key("fingerprint") => {
@@ -149,7 +162,7 @@ impl Received {
                 _ => {}
             }
         }
-        false
+        texts
     }
 }
 
@@ -184,10 +197,19 @@ async fn deliver(
     changes: &[(&str, Value)],
     batch: &Batch,
 ) -> Result<Received, SendError> {
+    deliver_with(&parts(), name, changes, batch).await
+}
+
+pub(super) async fn deliver_with(
+    parts: &Parts,
+    name: &str,
+    changes: &[(&str, Value)],
+    batch: &Batch,
+) -> Result<Received, SendError> {
     if name == "email" {
         let mut server = Smtp::start(&[]);
         let global = format!("smtp_smarthost: 127.0.0.1:{}", server.port);
-        let sent = send(&notifier_with(&global, &configured(EMAIL, changes)), batch).await?;
+        let sent = send(&notifier_of(parts, &global, &configured(EMAIL, changes)), batch).await?;
 
         let mail = server.mail();
         return Ok(Received::new(&sent, json!([mail["subject"], mail["parts"]])));
@@ -195,7 +217,7 @@ async fn deliver(
 
     let sample = SAMPLES.iter().copied().flatten().find(|sample| sample.name == name).unwrap();
     let config = configured(sample.config, changes).leak();
-    let service = Sample { config, ..*sample }.service(sample.good(), false).await;
+    let service = Sample { config, ..*sample }.service_with(parts, sample.good(), false).await;
     let sent = send(&service.notifier, batch).await?;
 
     Ok(Received::new(&sent, content(&service.server.seen().pop().unwrap())))
@@ -258,7 +280,7 @@ fn the_preview_has_every_text_and_no_destination() {
         let config = configured(sample.map_or(EMAIL, |sample| sample.config), &[(key, template)]);
         let smarthost = if name == "email" { "\n  smarthost: 127.0.0.1:1" } else { "" };
 
-        let settings = settings(&at(&(config + smarthost), "http://127.0.0.1:1"));
+        let settings = integration("", &at(&(config + smarthost), "http://127.0.0.1:1"));
         let fields = settings.render("all", &context(), &firing(), &parts(), &|_| false).fields;
         fields.iter().any(|field| field.text == "http://2.marked")
     };

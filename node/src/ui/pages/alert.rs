@@ -16,7 +16,7 @@ use crate::config::preview::NotificationPreview;
 use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
 use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::explanation::AlertFacts;
-use crate::ui::parts::frame::{Frame, not_found, page as answer};
+use crate::ui::parts::frame::{Frame, not_found, page as answer, sandboxed};
 use crate::ui::parts::group_state::{DueReceiver, GroupState, group_state, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip};
 use crate::ui::parts::life::{self, ShownLife};
@@ -53,11 +53,22 @@ struct AlertPage {
     curl: String,
 }
 
+/// The HTML part of an email in the preview, by the numbers of its group and integration.
+fn email(app: &App, alert: Fingerprint, (group, integration): (&str, &str)) -> Option<String> {
+    let group = app.engine.preview(&[alert], None).groups.into_iter().nth(group.parse().ok()?)?;
+    let integration = group.integrations.into_iter().nth(integration.parse().ok()?)?;
+    Some(integration.fields.into_iter().find(|field| field.name == "html")?.text)
+}
+
 pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Response<Body> {
     let has_preview = request.query.last("preview") == "true";
     let topics = if has_preview { "cluster" } else { "alerts silences log" };
     let f = Frame::new(app, request, "alerts", topics);
     let Ok(fingerprint) = text.parse::<Fingerprint>() else { return not_found(app, request) };
+    if let Some(place) = request.query.last("email").split_once('-') {
+        return email(app, fingerprint, place).map_or_else(|| not_found(app, request), sandboxed);
+    }
+
     let engine = &app.engine;
     let mut found = None;
     engine.each_alert(&[fingerprint], |view| {

@@ -99,7 +99,21 @@ impl Frame {
 
 /// Content-Security-Policy: nothing from other origins, no inline script or style.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
-    connect-src 'self'; form-action 'self'; frame-ancestors 'self'; base-uri 'none'";
+    connect-src 'self'; frame-src 'self'; form-action 'self'; frame-ancestors 'self'; base-uri 'none'";
+
+/// For a document that templates have made: no script, form, request or access to this origin.
+const SANDBOX_POLICY: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'; \
+    img-src data:; frame-ancestors 'self'";
+
+/// A foreign document for a frame.
+pub(crate) fn sandboxed(html: String) -> Response<Body> {
+    let mut response = Response::new(Body::full(Bytes::from(html)));
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
+    headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(SANDBOX_POLICY));
+    never_kept(headers);
+    response
+}
 
 /// Renders a page.
 pub(crate) fn page(request: &HttpRequest<'_>, template: &impl Template) -> Response<Body> {

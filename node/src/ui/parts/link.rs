@@ -7,6 +7,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 const KEPT: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b',').remove(b':');
 
+pub(crate) use crate::message::is_web;
+
 /// A query of pairs, with its `?`; empty without pairs.
 pub(crate) fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let mut out = String::new();
@@ -15,13 +17,6 @@ pub(crate) fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> 
         let _ = write!(out, "{name}={}", utf8_percent_encode(value, KEPT));
     }
     out
-}
-
-/// Whether a text from an alert may be a link: http and https only, without spaces and control characters.
-pub(crate) fn is_web(text: &str) -> bool {
-    let lower = text.get(..8).unwrap_or(text).to_ascii_lowercase();
-    (lower.starts_with("http://") || lower.starts_with("https://"))
-        && !text.chars().any(|rune| rune.is_control() || rune.is_whitespace())
 }
 
 #[cfg(test)]

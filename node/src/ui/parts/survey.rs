@@ -186,9 +186,10 @@ impl Survey {
     fn of_age(app: &App, params: &AlertsParams, age: Age) -> Self {
         let acknowledgements = app.engine.acknowledgements().into_iter().collect();
         let mut survey = Self { acknowledgements, age, now: app.engine.now(), ..Self::default() };
+        let widened = |regex| app.engine.with_replaced_receivers(regex, &params.receiver);
         let alerts = AlertQuery {
             matchers: params.matchers.clone(),
-            receiver: params.receiver_regex.clone(),
+            receiver: params.receiver_regex.as_ref().map(widened),
             ..AlertQuery::default()
         };
         if params.custom {

@@ -11,9 +11,9 @@ use lettre::message::{MultiPart, SinglePart};
 use tocsin_service::host;
 use url::Host;
 
+use crate::message::cut::one_line;
 use crate::notify::SendError;
 use crate::notify::support::call::hex;
-use crate::notify::support::cut::one_line;
 
 /// Encoded bytes of a word of RFC 2047, which has at most 75 with its delimiters.
 const WORD_MAX_BYTES: usize = 75 - "=?utf-8?q??=".len();

@@ -23,10 +23,11 @@ use crate::block::Block;
 use crate::block::global::{self, Global, Smtp};
 use crate::block::http::{Source, TlsConfig, canonical_header, tls_keys};
 use crate::client::{Tokens, read_secret};
+use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
-use crate::notify::support::cut::TextLimit;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, Deny, FailureReason, Notify, Parts, SendError, Sent, report};
 
 pub use crate::block::http::HostPort;
@@ -281,6 +282,8 @@ fn text_template<'a>(config: &'a Config, parts: &Parts) -> Option<&'a str> {
 impl Notify for Sender {
     type Config = Config;
     const SEND_RESOLVED: bool = false;
+    const STYLED: &[(&str, Part)] =
+        &[("subject", Part::Title), ("text", Part::TitleAndBody), ("html", Part::Page)];
 
     /// Only warns of TLS settings that cannot be used: their files are read again for each mail, and other receivers must work.
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
@@ -306,8 +309,13 @@ impl Notify for Sender {
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         let subject = config.headers.iter().find(|(name, _)| name == "Subject");
         texts.title("subject", subject.map_or(DEFAULT_SUBJECT, |(_, template)| template));
-        texts.body("text", text_template(config, texts.call.parts).unwrap_or_default());
-        texts.body_as("html", &config.html, TextFormat::HtmlPage);
+
+        if let Some(template) = text_template(config, texts.call.parts) {
+            texts.main("text", template, TextFormat::Plain, "subject");
+        }
+        if !config.html.is_empty() {
+            texts.main("html", &config.html, TextFormat::HtmlPage, "subject");
+        }
     }
 
     /// Sends one mail to all recipients that the server accepts, and fails if there is none. No recipient waits, or gets it twice,
@@ -398,21 +406,22 @@ impl Sender {
             headers.insert("References".to_owned(), thread.clone());
             headers.insert("In-Reply-To".to_owned(), thread);
         }
+
         // The settings decide which parts there are, even if they render to nothing: a mail without any is invalid.
+        let subject = headers.get("Subject").map_or("", String::as_str);
+        let with_footer = |text: &str| call.main_text("text", text, subject, TextLimit::NONE);
         let text = text_template(config, call.parts).map(|template| call.body("text", template));
         let html = match config.html.as_str() {
             "" => None,
-            html => Some(call.body_as("html", html, TextFormat::HtmlPage)),
+            html => Some(call.main_page(call.body_as("html", html, TextFormat::HtmlPage), subject)),
         };
-        let bytes = mail::write(&headers, &now, text.as_deref(), html.as_deref());
+
+        let whole = text.as_deref().map(with_footer);
+        let bytes = mail::write(&headers, &now, whole.as_deref(), html.as_deref());
         let short = (SHORT_TEXT_MAX.max < bytes.len()).then(|| {
             let start = SHORT_TEXT_MAX.prefix(text.as_deref().unwrap_or_default());
-            mail::write(
-                &headers,
-                &now,
-                Some(&format!("{start}…{}", call.note(SHORT_TEXT_MAX))),
-                None,
-            )
+            let text = with_footer(&format!("{start}…{}", call.note(SHORT_TEXT_MAX)));
+            mail::write(&headers, &now, Some(&text), None)
         });
         Ok(Letter { from, to, bytes, short })
     }

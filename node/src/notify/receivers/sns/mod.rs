@@ -12,10 +12,12 @@ use crate::block::Block;
 use crate::block::global::Global;
 use crate::block::http::{Auth, HttpConfig, Source, of_receiver};
 use crate::client::Client;
+use crate::message::cut::{TextLimit, is_blank, one_line};
 use crate::notify::support::call::{Call, hash};
-use crate::notify::support::cut::{TextLimit, is_blank, one_line};
 use crate::notify::support::directory;
 use crate::notify::support::preview::Previewer;
+use crate::notify::support::render::TextFormat;
+use crate::notify::support::style::Part;
 use crate::notify::{BuildError, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url};
 
 /// Settings of an SNS integration.
@@ -128,6 +130,7 @@ pub(crate) struct Sender {
 
 impl Notify for Sender {
     type Config = Config;
+    const STYLED: &[(&str, Part)] = &[("subject", Part::Title), ("message", Part::TitleAndBody)];
 
     /// Credentials are searched for each notification.
     fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
@@ -151,7 +154,7 @@ impl Notify for Sender {
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
         texts.title("subject", &config.subject);
-        texts.body("message", &config.message);
+        texts.main("message", &config.message, TextFormat::Plain, "");
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
@@ -234,14 +237,15 @@ impl Sender {
             if is_sms { PHONE_MAX } else { texts.fold(TOTAL_MAX, TextLimit::after) }
         };
         let message = call.required("message", call.body("message", &self.config.message));
-        if room(&attributes).fits(&message) {
-            return Ok((message, attributes));
+        let whole = call.main_text("message", &message, "", TextLimit::NONE);
+        if room(&attributes).fits(&whole) {
+            return Ok((whole, attributes));
         }
         if TOTAL_MAX.divided(2).share(attributes.values_mut()) {
             call.warn_of_cut("attributes");
         }
         attributes.extend([pair(TRUNCATED.0, TRUNCATED.1)]);
-        let message = call.cut_body("message", &message, room(&attributes));
+        let message = call.main_text("message", &message, "", room(&attributes));
         // One character outside the GSM alphabet more than doubles the parts of an SMS.
         Ok((if is_sms { message.replace('…', "...") } else { message }, attributes))
     }

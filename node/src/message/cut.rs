@@ -9,6 +9,8 @@ pub(crate) struct TextLimit {
 }
 
 impl TextLimit {
+    pub(crate) const NONE: Self = Self::bytes(usize::MAX);
+
     pub(crate) const fn chars(max: usize) -> Self {
         Self { max, width: |_| 1 }
     }
@@ -77,10 +79,23 @@ pub(crate) fn json_bytes(c: char) -> usize {
     }
 }
 
-/// The text with one blank in place of line ends and other control characters, and none at its ends.
+/// The text with one blank in place of line ends and other control characters, and none at its
+/// ends.
 pub(crate) fn one_line(text: &str) -> String {
     let lines = text.split(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'));
     lines.map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+}
+
+/// A text as one line of bounded length.
+pub(crate) fn short_line(text: &str, max_chars: usize) -> String {
+    one_line(&TextLimit::chars(max_chars).cut(text, ""))
+}
+
+/// The first few of some short texts, such as `a, b and 7 more`.
+pub(crate) fn listed<'a>(texts: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
+    let more = texts.len().saturating_sub(max);
+    let list = Vec::from_iter(texts.take(max).map(|text| short_line(text, 50))).join(", ");
+    if more == 0 { list } else { format!("{list} and {more} more") }
 }
 
 pub(crate) fn is_blank(text: &str) -> bool {
@@ -118,7 +133,7 @@ mod tests {
         #[test]
         fn what_is_cut_fits(text in "(?s).{0,40}", note in ".{0,9}", max in 0..60_usize) {
             let cut = TextLimit { max, width: json_bytes }.cut(&text, &note);
-            prop_assert!(super::super::json::body(&cut).unwrap().len() <= max + "\"\"\n".len());
+            prop_assert!(tocsin_go::json::encoded(&cut).unwrap().len() <= max + "\"\"\n".len());
         }
     }
 }

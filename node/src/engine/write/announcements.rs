@@ -1,0 +1,249 @@
+//! Tells chats that alerts were acknowledged, taken over or withdrawn.
+//!
+//! The node that took the action sends one line to each destination that was notified of the
+//! alerts. The line is a courtesy: it waits for all other messages, and no ledger records it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
+use tocsin_core::route::{Route, RouteIndex};
+use tocsin_core::silence::Silence;
+use tocsin_service::host;
+use tracing::warn;
+
+use crate::client::{FailureReason, SendError, report};
+use crate::config::preview::ALERTS_MAX;
+use crate::engine::state::Shared;
+use crate::engine::state::config::ActiveConfig;
+use crate::engine::state::integration::ActiveIntegration;
+use crate::engine::state::ledgers::LedgerView;
+use crate::engine::state::owner_actions::{Action, OwnerChange};
+use crate::message::cut::{listed, short_line};
+use crate::message::time_of_day;
+use crate::notify::{Batch, Context, Style};
+
+/// Requests that arrive within this time count as one action: clients of the API of silences make
+/// one request for each alert.
+const COLLECT_FOR: Duration = Duration::from_millis(500);
+const DROP_AFTER: Duration = Duration::from_secs(120);
+const RETRY_MIN: Duration = Duration::from_secs(2);
+/// Alerts that are read under one lock.
+const READ_TOGETHER: usize = 512;
+const NAMES_MAX: usize = 3;
+
+/// The line for one destination.
+struct Line {
+    integration: ActiveIntegration,
+    /// Of the first group, for the templates of the destination.
+    context: Context,
+    batch: Batch,
+    alerts: BTreeSet<Fingerprint>,
+    names: BTreeSet<String>,
+}
+
+/// The alerts of an action in one group, each with its hash and name.
+struct Covered {
+    labels: Labels,
+    alerts: Vec<(Fingerprint, u64, String)>,
+}
+
+impl Shared {
+    /// Announces changes of acknowledgements in the background.
+    pub(in crate::engine) fn announce<'a>(
+        self: &Arc<Self>,
+        changes: impl IntoIterator<Item = (OwnerChange, &'a Silence)>,
+    ) {
+        if self.options.notify_style != Style::Readable || self.options.notify_dry_run {
+            return;
+        }
+
+        if self.owner_actions.collect(changes) {
+            let shared = Arc::clone(self);
+            tokio::spawn(self.stop.clone().run_until_cancelled_owned(send_collected(shared)));
+        }
+    }
+}
+
+async fn send_collected(shared: Arc<Shared>) {
+    tokio::time::sleep(COLLECT_FOR).await;
+
+    let lines = host::spawn_blocking(move || {
+        let active = shared.active.load_full();
+
+        let mut all = Vec::new();
+        for action in shared.owner_actions.take() {
+            let lines = lines(&shared, &active, &action).into_iter();
+            all.extend(lines.map(|line| (line.text(&action, shared.clock.now()), line)));
+        }
+        all
+    });
+
+    join_all(lines.await.unwrap_or_default().into_iter().map(|(text, line)| line.send(text))).await;
+}
+
+fn lines(shared: &Shared, active: &ActiveConfig, action: &Action) -> Vec<Line> {
+    let mut lines = BTreeMap::<u64, Line>::new();
+    for ((index, key), covered) in groups(shared, active, action) {
+        let Some(route) = active.routes().get(index) else { continue };
+
+        for integration in chats(active, route) {
+            let Some(line) = Line::of_group(shared, active, route, &key, &covered, integration)
+            else {
+                continue;
+            };
+            let Some(room) = integration.notifier.room(&line.context, &line.batch) else {
+                continue;
+            };
+
+            match lines.get_mut(&room) {
+                Some(known) => known.merge(line),
+                None => drop(lines.insert(room, line)),
+            }
+        }
+    }
+    lines.into_values().collect()
+}
+
+fn chats<'a>(
+    active: &'a ActiveConfig,
+    route: &Route,
+) -> impl Iterator<Item = &'a ActiveIntegration> + use<'a> {
+    active.integrations(&route.receiver).iter().filter(|one| one.notifier.is_chat())
+}
+
+/// The groups with a chat in which alerts of the action fire.
+fn groups(
+    shared: &Shared,
+    active: &ActiveConfig,
+    action: &Action,
+) -> BTreeMap<(RouteIndex, String), Covered> {
+    let routes = active.routes();
+    let evidence = shared.evidence();
+    let now = shared.clock.now();
+
+    let mut groups = BTreeMap::new();
+    for chunk in Vec::from_iter(action.alerts.iter().copied()).chunks(READ_TOGETHER) {
+        shared.tables.alerts.each(chunk, |alert| {
+            if tocsin_core::ends::has_ended(&alert.times(), &evidence, now) {
+                return;
+            }
+
+            for index in routes.matching(&alert) {
+                let route = routes.get(index).filter(|route| chats(active, route).next().is_some());
+                let Some(route) = route else { continue };
+
+                let labels = route.group_labels(&alert);
+                let group = groups
+                    .entry((index, route.group_key(&labels)))
+                    .or_insert(Covered { labels, alerts: Vec::new() });
+                let name = alert.get("alertname").to_owned();
+                group.alerts.push((alert.fingerprint(), alert.hash_xx(), name));
+            }
+        });
+    }
+    groups
+}
+
+impl Line {
+    fn text(&self, action: &Action, now: Timestamp) -> String {
+        let owners = listed(action.owners.iter().map(|owner| &**owner), NAMES_MAX);
+        let count = self.alerts.len();
+        let alerts = format!("{count} alert{}", if count == 1 { "" } else { "s" });
+        let until = time_of_day(action.until, now, &TimeZone::system());
+
+        let text = match action {
+            Action { is_withdrawal: true, .. } => {
+                format!("No longer acknowledged by {owners}: {alerts}")
+            }
+            Action { is_takeover: true, .. } => {
+                format!("{owners} has taken over: {alerts}, until {until}")
+            }
+            _ => format!("{owners} is on it: {alerts}, until {until}"),
+        };
+        match listed(self.names.iter().map(String::as_str), NAMES_MAX) {
+            names if names.is_empty() => text,
+            names => short_line(&format!("{text} ({names})"), 500),
+        }
+    }
+
+    /// `None` if the integration was notified of none of the alerts.
+    fn of_group(
+        shared: &Shared,
+        active: &ActiveConfig,
+        route: &Route,
+        key: &str,
+        covered: &Covered,
+        integration: &ActiveIntegration,
+    ) -> Option<Self> {
+        let ledger = LedgerView::read(&shared.tables, active, key, integration).ledger;
+        let is_notified =
+            |hash| ledger.is_open(hash) && ledger.has_notified(hash, Timestamp::UNIX_EPOCH);
+        let notified = Vec::from_iter(covered.alerts.iter().filter(|one| is_notified(one.1)));
+        if notified.is_empty() {
+            return None;
+        }
+
+        // A templated channel depends on all alerts of the notification.
+        let mut alerts = Vec::new();
+        shared.tables.alerts.each(&shared.dispatch.members_of(key, &route.receiver), |alert| {
+            if alerts.len() < ALERTS_MAX && is_notified(alert.hash_xx()) {
+                alerts.push(alert.message(false));
+            }
+        });
+
+        let route_labels = active.route_labels(route, &covered.labels, &alerts);
+        let receiver_data = ledger.sent.as_ref().map(|sent| sent.data.clone()).unwrap_or_default();
+        let names = notified.iter().map(|one| one.2.clone()).filter(|name| !name.is_empty());
+        Some(Self {
+            integration: integration.clone(),
+            context: Context::new(key.into(), Arc::new(covered.labels.clone()), route_labels),
+            batch: Batch { alerts, receiver_data, ..Batch::default() },
+            alerts: notified.iter().map(|one| one.0).collect(),
+            names: names.collect(),
+        })
+    }
+
+    /// A line about several groups belongs in none of their threads.
+    fn merge(&mut self, other: Self) {
+        if self.batch.receiver_data != other.batch.receiver_data {
+            self.batch.receiver_data.clear();
+        }
+        self.alerts.extend(other.alerts);
+        self.names.extend(other.names);
+    }
+
+    async fn send(self, text: String) {
+        let integration = &self.integration;
+        let sent = tokio::time::timeout(DROP_AFTER, self.send_last(&text)).await;
+
+        let error = match sent {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error,
+            Err(_) => "other messages or the service took too long".to_owned(),
+        };
+        warn!(integration = integration.name, error, "acknowledgement not announced");
+    }
+
+    /// Only a rate limit is retried: after other failures, the line may have arrived.
+    async fn send_last(&self, text: &str) -> Result<(), String> {
+        let ActiveIntegration { notifier, queue, .. } = &self.integration;
+        let _place = queue.places.try_acquire().map_err(|_| "too many lines wait".to_owned())?;
+        let _turn = queue.turn.lock().await;
+
+        loop {
+            queue.deliveries.wait().await;
+            let wait = match notifier.send_line(&self.context, &self.batch, text).await {
+                Ok(()) => return Ok(()),
+                Err(SendError::Waiting(wait)) => wait,
+                Err(error) if error.reason() == FailureReason::RateLimited => error.retry_after(),
+                Err(error) => return Err(report(&error)),
+            };
+            tokio::time::sleep(wait.max(RETRY_MIN)).await;
+        }
+    }
+}

@@ -1,0 +1,387 @@
+//! The texts of `--notify.style=readable`. Their length does not grow with the number of alerts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use askama::Template;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use tocsin_core::matcher::Matcher;
+use tocsin_core::time;
+use url::form_urlencoded;
+
+use super::cut::{TextLimit, is_blank, listed, short_line};
+use super::markup::fits_a_message;
+use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
+use super::{Alert, Data, Kv, Markup, most_severe_first};
+
+const TITLE_MAX_CHARS: usize = 80;
+/// Distinct descriptions in one message, and the characters that they share.
+const PROBLEMS_MAX: usize = 3;
+const PROBLEMS_MAX_CHARS: usize = 600;
+/// Up to this many alerts get a line each. More are summarised by label, in as many lines.
+const LINES_MAX: usize = 5;
+const LINE_MAX_CHARS: usize = 200;
+const VALUES_MAX: usize = 3;
+const LABELS_MAX_CHARS: usize = 400;
+/// Some services cut longer links.
+const LINK_MAX_BYTES: usize = 500;
+
+/// Labels that say where a problem is, the most specific first.
+const HOSTS: [&str; 4] = ["node", "host", "hostname", "instance"];
+const PLACES: [&str; 12] = [
+    "deployment",
+    "statefulset",
+    "daemonset",
+    "persistentvolumeclaim",
+    "mountpoint",
+    "pod",
+    "namespace",
+    "cluster",
+    "environment",
+    "env",
+    "region",
+    "zone",
+];
+/// Labels that a title has anyway, or that describe only the monitoring.
+const NOT_IN_TITLE: [&str; 6] =
+    ["alertname", "severity", "prometheus", "endpoint", "metrics_path", "uid"];
+
+const DESCRIPTION_FIRST: [&str; 3] = ["description", "summary", "message"];
+const SUMMARY_FIRST: [&str; 3] = ["summary", "description", "message"];
+
+/// The parts of a message, as plain text.
+pub(crate) struct Readable {
+    pub(crate) title: String,
+    is_live: bool,
+    problems: Vec<String>,
+    period: String,
+    differences: Vec<String>,
+    /// The resolved alerts of a firing message.
+    resolved: Option<String>,
+    references: Vec<(&'static str, String)>,
+    link_label: &'static str,
+    /// Leads to the alerts of the message.
+    pub(crate) link: String,
+    labels: String,
+    notice: String,
+}
+
+#[derive(Template)]
+#[template(path = "email.html")]
+struct EmailPage<'a> {
+    message: &'a Readable,
+}
+
+impl Readable {
+    pub(crate) fn new(data: &Data, now: Timestamp, zone: &TimeZone) -> Self {
+        // A firing message is about its firing alerts.
+        let (alerts, others): (Vec<_>, Vec<_>) =
+            most_severe_first(&data.alerts).partition(|alert| alert.status == data.status);
+        let shared = shared_labels(&alerts);
+        let acknowledge_link = data.acknowledge_link();
+
+        let labels = shared.iter().map(|(name, value)| format!("{name}={value}"));
+        Self {
+            title: title(data, &alerts, &shared),
+            is_live: data.is_live(),
+            problems: problems(&alerts),
+            period: period(data, &alerts, now, zone),
+            differences: differences(&alerts, &shared),
+            resolved: resolved(&others, &shared),
+            references: references(&alerts),
+            link_label: acknowledge_link.map_or("View alerts", |_| ACKNOWLEDGE_LABEL),
+            link: acknowledge_link.map_or_else(|| alerts_link(data), str::to_owned),
+            labels: short_line(&Vec::from_iter(labels).join(", "), LABELS_MAX_CHARS),
+            notice: notice_line(data.notices()),
+        }
+    }
+
+    /// The title and what is wrong, for services that show one line.
+    pub(crate) fn line(&self) -> String {
+        match self.problems.first() {
+            Some(problem) => format!("{} | {problem}", self.title),
+            None => self.title.clone(),
+        }
+    }
+
+    pub(crate) fn body(&self, markup: Markup) -> String {
+        let mut blocks = Vec::from_iter(self.problems.iter().map(|text| markup.text(text)));
+        blocks.push(markup.text(&self.period));
+
+        let items = self.differences.iter().map(|line| markup.text(&format!("- {line}")));
+        blocks.push(Vec::from_iter(items).join("\n"));
+        blocks.extend(self.resolved.iter().map(|line| markup.text(line)));
+
+        let references = self.references.iter().map(|(label, url)| markup.link(label, url));
+        let links = references.chain([markup.link(self.link_label, &self.link)]);
+        blocks.push(Vec::from_iter(links).join(markup.link_break()));
+
+        if !self.labels.is_empty() {
+            blocks.push(markup.text(&format!("Labels: {}", self.labels)));
+        }
+        blocks.retain(|block| !block.is_empty());
+        blocks.join(markup.line_break())
+    }
+
+    /// The notices and the body as plain text, for a custom payload.
+    pub(super) fn text_within(&self, limit: TextLimit) -> String {
+        let text = format!("{}\n{}", self.notice, self.body(Markup::default()));
+        limit.cut(text.trim_start(), "")
+    }
+
+    /// The HTML part of an email.
+    pub(crate) fn page(&self) -> String {
+        // Writing to a string does not fail.
+        EmailPage { message: self }.render().unwrap_or_default()
+    }
+}
+
+fn shared_labels(alerts: &[&Alert]) -> Kv {
+    let Some((first, others)) = alerts.split_first() else { return Kv::default() };
+    let is_shared =
+        |(name, value): &(&str, &str)| others.iter().all(|alert| alert.labels.get(name) == *value);
+    first.labels.iter().filter(is_shared).collect()
+}
+
+/// Sorts label names: hosts, the group's labels, other places, and the rest.
+fn relevance(name: &str, group: &Kv) -> (u8, usize) {
+    let place_in = |names: &[&str]| names.iter().position(|known| *known == name);
+    match (place_in(&HOSTS), place_in(&PLACES)) {
+        _ if name == "alertname" => (0, 0),
+        (Some(place), _) => (1, place),
+        _ if group.has(name) => (2, 0),
+        (_, Some(place)) => (3, place),
+        _ => (4, 0),
+    }
+}
+
+/// Such as `[CRITICAL] DiskFull (3 alerts): /var, prod`.
+fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
+    let severity = alerts.first().map_or("", |alert| alert.labels.get("severity"));
+    let severity = short_line(severity, 12);
+    let (state, mut values) = match (data.fires(), severity.is_empty()) {
+        (true, false) => (severity.to_uppercase(), Vec::new()),
+        (true, true) => ("FIRING".to_owned(), Vec::new()),
+        (false, _) => ("RESOLVED".to_owned(), vec![severity]),
+    };
+
+    let names = distinct(alerts.iter().map(|alert| alert.labels.get("alertname")));
+    let mut title = format!("[{state}] {}", listed(names.into_iter(), 2)).trim_end().to_owned();
+    if alerts.len() > 1 {
+        title += &format!(" ({} alerts)", alerts.len());
+    }
+
+    let mut labels = Vec::from_iter(shared.iter().filter(|(name, _)| !NOT_IN_TITLE.contains(name)));
+    labels.sort_by_key(|(name, _)| relevance(name, &data.group_labels));
+    let places = labels.iter().filter(|(name, _)| relevance(name, &data.group_labels).0 < 4);
+    let count = places.count().max(2);
+    values.extend(labels.iter().take(count).map(|(_, value)| short_line(value, 40)));
+
+    let mut added: Vec<String> = Vec::new();
+    for value in values.into_iter().filter(|value| !value.is_empty()) {
+        // `worker-07:9100` adds nothing to `worker-07`.
+        let is_known = added.iter().any(|known| value.split(':').next() == Some(known));
+        let fits = title.chars().count() + 2 + value.chars().count() <= TITLE_MAX_CHARS;
+        if !is_known && (fits || added.is_empty()) {
+            title = format!("{title}{} {value}", if added.is_empty() { ':' } else { ',' });
+            added.push(value);
+        }
+    }
+    title + data.catch_up_mark()
+}
+
+/// The texts that are not blank, each once, in their order.
+fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = BTreeSet::new();
+    texts.filter(|text| !is_blank(text) && seen.insert(*text)).collect()
+}
+
+/// The descriptions; if there are too many, the summaries.
+fn problems(alerts: &[&Alert]) -> Vec<String> {
+    let texts_by = |names: [&str; 3]| {
+        distinct(alerts.iter().filter_map(|alert| {
+            names.iter().map(|name| alert.annotations.get(name)).find(|text| !is_blank(text))
+        }))
+    };
+
+    let mut texts = texts_by(DESCRIPTION_FIRST);
+    if texts.len() > PROBLEMS_MAX {
+        texts = texts_by(SUMMARY_FIRST);
+    }
+
+    let count = texts.len().clamp(1, PROBLEMS_MAX);
+    let shown = texts.iter().take(count).map(|text| short_line(text, PROBLEMS_MAX_CHARS / count));
+    let more = (texts.len() > count).then(|| format!("and {} more", texts.len() - count));
+    shown.chain(more).collect()
+}
+
+fn period(data: &Data, alerts: &[&Alert], now: Timestamp, zone: &TimeZone) -> String {
+    let start = alerts.iter().map(|alert| alert.starts_at.at).min().unwrap_or(now);
+    let since = time_of_day(start, now, zone);
+
+    if data.is_live() {
+        return format!("Firing since {since} ({})", time::span(time::since(now, start)));
+    }
+    match alerts.iter().filter_map(|alert| Some(alert.ends_at?.at)).max() {
+        Some(end) => {
+            let length = time::span(time::since(end, start));
+            format!("Lasted {length}, from {since} to {}", time_of_day(end, now, zone))
+        }
+        None => format!("Fired at {since}"),
+    }
+}
+
+/// Such as `03:12 UTC`, with the date unless that is today's.
+pub(crate) fn time_of_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
+    let is_today = zone.to_datetime(at).date() == zone.to_datetime(now).date();
+    at.to_zoned_datetime(zone.clone())
+        .strftime(if is_today { "%H:%M %Z" } else { "%F %H:%M %Z" })
+        .to_string()
+}
+
+fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
+    let mut labels = Vec::from_iter(alert.labels.iter());
+    labels.retain(|(name, value)| shared.get(name) != *value);
+    labels.sort_by_key(|(name, _)| relevance(name, &Kv::default()));
+    labels
+}
+
+fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
+    if alerts.len() <= LINES_MAX {
+        let line = |alert: &&Alert| {
+            let labels = own_labels(alert, shared).into_iter();
+            let labels = labels.map(|(name, value)| format!("{name}={value}"));
+            short_line(&Vec::from_iter(labels).join(", "), LINE_MAX_CHARS)
+        };
+        return alerts.iter().map(line).filter(|line| !line.is_empty()).collect();
+    }
+
+    let mut by_name = BTreeMap::<_, Vec<_>>::new();
+    for (name, value) in alerts.iter().flat_map(|alert| own_labels(alert, shared)) {
+        by_name.entry((relevance(name, &Kv::default()), name)).or_default().push(value);
+    }
+
+    let line = |((_, name), values): ((_, &str), Vec<&str>)| {
+        let values = listed(distinct(values.into_iter()).into_iter(), VALUES_MAX);
+        format!("{}: {values}", short_line(name, 40))
+    };
+    by_name.into_iter().take(LINES_MAX).map(line).collect()
+}
+
+fn resolved(alerts: &[&Alert], shared: &Kv) -> Option<String> {
+    let names = alerts.iter().filter_map(|alert| Some(own_labels(alert, shared).first()?.1));
+    let names = listed(distinct(names).into_iter(), VALUES_MAX);
+
+    match (alerts.len(), names.is_empty()) {
+        (0, _) => None,
+        (count, true) => Some(format!("{count} resolved")),
+        (count, false) => Some(format!("{count} resolved: {names}")),
+    }
+}
+
+/// The runbook and the dashboard of the most severe alert that has one.
+fn references(alerts: &[&Alert]) -> Vec<(&'static str, String)> {
+    let find = |(label, words): (&'static str, &[&str])| {
+        let is_wanted = |(name, url): &(&str, &str)| {
+            words.iter().any(|word| name.starts_with(word)) && fits_a_message(url)
+        };
+        let (_, url) = alerts.iter().find_map(|alert| alert.annotations.iter().find(is_wanted))?;
+        Some((label, url.to_owned()))
+    };
+
+    let kinds: [(_, &[_]); 2] =
+        [("Runbook", &["runbook", "playbook"]), ("Dashboard", &["dashboard", "grafana"])];
+    kinds.into_iter().filter_map(find).collect()
+}
+
+/// The page of the only alert, or the list of the group's alerts.
+fn alerts_link(data: &Data) -> String {
+    let base = &data.external_url;
+    if let [alert] = &data.alerts[..] {
+        return format!("{base}/alerts/{}", alert.fingerprint);
+    }
+
+    let page = if data.is_live() { "alerts" } else { "history" };
+    let mut link = format!("{base}/{page}?");
+    let mut add = |name: &str, value: &str| {
+        let pair = format!(
+            "{name}={}&",
+            String::from_iter(form_urlencoded::byte_serialize(value.as_bytes()))
+        );
+        if link.len() + pair.len() <= LINK_MAX_BYTES {
+            link += &pair;
+        }
+    };
+
+    add("receiver", &data.receiver);
+    for (name, value) in data.common_labels.iter() {
+        if name == "alertname" || data.group_labels.has(name) {
+            add("filter", &Matcher::equal(name, value).to_string());
+        }
+    }
+    link.trim_end_matches(['&', '?']).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::{AlertStatus, Dialect, Group};
+
+    fn disk(host: usize, is_resolved: bool) -> Alert {
+        let node = format!("worker-{host:02}");
+        let instance = format!("{node}:9100");
+        let description = format!("/var at {node} has only 3 % of its space left.");
+        let labels = [
+            ("alertname", "NodeFilesystemAlmostOutOfSpace"),
+            ("cluster", "prod"),
+            ("instance", &instance),
+            ("job", "node-exporter"),
+            ("mountpoint", "/var"),
+            ("node", &node),
+            ("prometheus", "monitoring/k8s"),
+            ("severity", "critical"),
+        ];
+        let annotations = [
+            ("dashboard_url", "javascript:alert(1)"),
+            ("description", &description),
+            ("runbook_url", "https://runbooks.example.com/disk_(full)"),
+            ("summary", "A file system is almost full."),
+        ];
+
+        Alert {
+            status: if is_resolved { AlertStatus::Resolved } else { AlertStatus::Firing },
+            labels: labels.into_iter().collect(),
+            annotations: annotations.into_iter().collect(),
+            starts_at: "2026-03-02T03:12:00Z".parse().unwrap(),
+            ends_at: is_resolved.then(|| "2026-03-02T03:24:00Z".parse().unwrap()),
+            generator_url: String::new(),
+            fingerprint: format!("{host:016x}"),
+        }
+    }
+
+    #[test]
+    fn messages_read_as_recorded() {
+        let group = Group {
+            receiver: "chat".to_owned(),
+            labels: [("cluster", "prod")].into_iter().collect(),
+            external_url: "https://alerts.example.com".to_owned(),
+            ..Group::default()
+        };
+        let bare = Alert { labels: Kv::default(), annotations: Kv::default(), ..disk(1, false) };
+        let cases = [
+            (Dialect::Slack, vec![disk(7, false)]),
+            (Dialect::Markdown, vec![disk(7, false), disk(8, false), disk(9, true)]),
+            (Dialect::Html, vec![disk(7, true), disk(8, true)]),
+            (Dialect::Plain, vec![disk(7, true).into_catch_up()]),
+            (Dialect::Plain, (0..2000).map(|host| disk(host, false)).collect()),
+            (Dialect::Plain, vec![bare]),
+        ];
+
+        let now = "2026-03-02T03:26:00Z".parse().unwrap();
+        let texts = cases.map(|(dialect, alerts)| {
+            let message = Readable::new(&Data::new(&group, alerts, ""), now, &TimeZone::UTC);
+            format!("{}\n{}\n", message.title, message.body(Markup { dialect, chat: None }))
+        });
+        expect_test::expect_file!["golden/readable.txt"].assert_eq(&texts.join("\n=====\n"));
+    }
+}

@@ -1,0 +1,73 @@
+//! Replaces the default texts of unset keys under `--notify.style=readable`.
+
+use jiff::tz::TimeZone;
+
+use super::call::Call;
+use crate::message::{Markup, Readable};
+
+/// The wording of built-in messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Style {
+    /// Alertmanager's default templates
+    #[default]
+    Alertmanager,
+    /// Short texts that say what is wrong, since when, and what to do
+    Readable,
+}
+
+/// What a key holds in the readable style.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Part {
+    Title,
+    /// The title and what is wrong, in one line.
+    Line,
+    Body,
+    /// For a service without a title.
+    TitleAndBody,
+    Link,
+    Page,
+}
+
+/// How the texts of one integration are written.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Wording {
+    pub(crate) markup: Markup,
+    /// The keys that the style may fill, because the configuration leaves them unset.
+    pub(crate) unset: Vec<(&'static str, Part)>,
+}
+
+impl Call<'_> {
+    pub(crate) fn is_styled(&self, field: &str, template: &str) -> bool {
+        self.part(field, template).is_some()
+    }
+
+    /// The text that takes the place of a default template.
+    pub(super) fn styled(&self, field: &str, template: &str) -> Option<String> {
+        let part = self.part(field, template)?;
+        let markup = self.wording.markup;
+        let message =
+            self.readable.get_or_init(|| Readable::new(&self.data, self.now, &TimeZone::system()));
+
+        Some(match part {
+            Part::Title => self.inert(message.title.clone()),
+            Part::Line => self.inert(message.line()),
+            Part::Body => message.body(markup),
+            Part::TitleAndBody => {
+                [markup.text(&message.title), message.body(markup)].join(markup.line_break())
+            }
+            Part::Link => message.link.clone(),
+            Part::Page => message.page(),
+        })
+    }
+
+    /// A default template that a file has redefined counts as the user's text.
+    fn part(&self, field: &str, template: &str) -> Option<Part> {
+        if self.parts.style != Style::Readable {
+            return None;
+        }
+
+        let (_, part) = self.wording.unset.iter().find(|(key, _)| *key == field)?;
+        let name = template.strip_prefix("{{ template \"")?.strip_suffix("\" . }}")?;
+        self.parts.templates.is_built_in(name).then_some(*part)
+    }
+}

@@ -1,0 +1,186 @@
+//! What people read: Tocsin's own notices, the readable style, and lines about acknowledgements.
+
+use std::slice::from_ref;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tocsin_testkit::{Reply, Server};
+
+use crate::harness::pod::{Pod, cluster, until};
+use crate::harness::{eventually, from_now, http};
+
+const LIMIT: Duration = Duration::from_secs(60);
+const READABLE: [&str; 2] = ["--notify.style=readable", "--web.external-url=http://alerts.example"];
+const ROUTE: &str = "group_by: [alertname], group_wait: 0s, group_interval: 1s";
+
+fn chat(name: &str, server: &Server, more: &str) -> String {
+    let url = server.url("/");
+    format!(
+        "- {{name: {name}, slack_configs: [{{api_url: '{url}', send_resolved: true, {more}}}]}}\n"
+    )
+}
+
+fn start(config: &str, flags: &[&str]) -> Pod {
+    let mut pod = Pod::new(&[("alertmanager.yml", config)]);
+    pod.command.args(flags);
+    pod.start();
+    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
+    pod
+}
+
+fn post(pod: &Pod, alerts: &[(&str, &str)], ends_in: i64) {
+    let alert = |(name, zone): &(&str, &str)| {
+        json!({
+            "labels": {"alertname": name, "zone": zone},
+            "annotations": {"summary": "Nobody can pay"},
+            "startsAt": from_now(-60),
+            "endsAt": from_now(ends_in),
+        })
+    };
+    assert_eq!(pod.post("/api/v2/alerts", &alerts.iter().map(alert).collect()).status, 200);
+}
+
+#[track_caller]
+fn message_with(server: &Server, text: &str) -> Value {
+    let find =
+        || server.seen().iter().find(|seen| seen.body.contains(text)).map(|seen| seen.json());
+    eventually(text, LIMIT, find)
+}
+
+/// The channels and texts of the messages that are no notifications, without times.
+fn lines(server: &Server) -> Vec<String> {
+    let messages = server.seen().into_iter().map(|seen| seen.json());
+    let line = |message: Value| {
+        let text = message["text"].as_str()?.split(", until ").next()?.to_owned();
+        Some(format!("{} {text}", message["channel"].as_str()?))
+    };
+    messages.filter_map(line).collect()
+}
+
+#[test]
+fn each_action_is_announced_once_in_each_channel_that_was_notified() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let pager = Server::start([Reply::text(200, "ok")]);
+    let config = format!(
+        "route: {{receiver: chat, {ROUTE}, routes: [{{receiver: pager, continue: true}}, \
+         {{receiver: late, group_wait: 1h, continue: true}}, {{}}]}}\nreceivers:\n{}{}\
+         - {{name: pager, webhook_configs: [{{url: '{}'}}]}}\n",
+        chat("chat", &slack, "channel: '#{{ .CommonLabels.zone }}'"),
+        chat("late", &slack, "channel: '#late'"),
+        pager.url("/"),
+    );
+    let pods = cluster(&[("alertmanager.yml", &config)], |command| command.args(READABLE));
+
+    post(&pods[0], &[("Checkout", "east"), ("Search", "east"), ("Login", "west")], 600);
+    until(&pods, "all is notified", |pod| {
+        pod.get("/api/v2/history/alerts").matches("notified chat").count() == 3
+    });
+
+    let mut expected = Vec::new();
+    for (pod, command, line) in [
+        (0, "ack --author=ann", "ann is on it"),
+        (1, "ack --author=bob --take-over", "bob has taken over"),
+        (2, "unack", "No longer acknowledged by bob"),
+    ] {
+        assert_eq!(pods[pod].amtool(&format!("alert {command} zone=~.+")).0, Some(0));
+        let names = |names| if pod == 2 { format!(" ({names})") } else { String::new() };
+        expected.push(format!("#east {line}: 2 alerts{}", names("Checkout, Search")));
+        expected.push(format!("#west {line}: 1 alert{}", names("Login")));
+        eventually(line, LIMIT, || (lines(&slack).len() >= expected.len()).then_some(()));
+    }
+
+    let mut lines = lines(&slack);
+    lines.sort();
+    expected.sort();
+    assert_eq!(lines, expected);
+    assert!(pager.seen().iter().all(|seen| seen.json()["alerts"].is_array()));
+}
+
+#[test]
+fn a_line_waits_for_the_notifications_of_its_integration() {
+    let busy = Reply::text(503, "");
+    let ok = Reply::text(200, "ok");
+    let slack = Server::start([ok.clone(), busy.clone(), busy.clone(), busy, ok]);
+    let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
+    let pod = start(&(config + &chat("chat", &slack, "channel: c")), &READABLE);
+
+    post(&pod, &[("Checkout", "east")], 600);
+    until(from_ref(&pod), "it is notified", |pod| pod.get("/history").contains("notified"));
+    post(&pod, &[("Search", "east")], 600);
+    message_with(&slack, "Search");
+    assert_eq!(pod.amtool("alert ack --author=ann Checkout").0, Some(0));
+
+    message_with(&slack, "ann is on it");
+    let place = slack.seen().iter().position(|seen| seen.body.contains("ann is on it"));
+    assert_eq!(place, Some(5));
+}
+
+#[test]
+fn a_resolution_tells_what_still_fires() {
+    for (flags, notice) in [
+        (&[][..], "own\n1 acknowledged alert of this group is still firing (ann)"),
+        (
+            &READABLE,
+            "own\n1 acknowledged alert of this group is still firing (ann); \
+                     1 silenced or inhibited alert of this group is still firing",
+        ),
+    ] {
+        let slack = Server::start([Reply::text(200, "ok")]);
+        let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
+        let pod = start(&(config + &chat("chat", &slack, "channel: c, text: own")), flags);
+
+        post(&pod, &[("Checkout", "east"), ("Checkout", "west"), ("Checkout", "north")], 600);
+        until(from_ref(&pod), "all is notified", |pod| {
+            pod.get("/api/v2/history/alerts").matches("notified chat").count() == 3
+        });
+        assert_eq!(pod.amtool("alert ack --author=ann zone=east").0, Some(0));
+        assert_eq!(pod.amtool("silence add --author=ann --comment=known zone=north").0, Some(0));
+        post(&pod, &[("Checkout", "west")], 0);
+
+        assert_eq!(message_with(&slack, "RESOLVED")["attachments"][0]["text"], notice);
+    }
+}
+
+#[test]
+fn escalations_and_fallbacks_say_so_and_link_to_their_alerts() {
+    let team = Server::start([Reply::text(403, "invalid_token")]);
+    let [backstop, lead] = [0; 2].map(|_| Server::start([Reply::text(200, "ok")]));
+    let config = format!(
+        "route: {{receiver: team, {ROUTE}, routes: [{{receiver: lead, group_wait: 2s, \
+         continue: true}}, {{}}]}}\nreceivers:\n{}{}{}",
+        chat("team", &team, "text: own"),
+        chat("backstop", &backstop, "text: own"),
+        chat("lead", &lead, "text: own"),
+    );
+    let flags = ["--notify.fallback=team=backstop", "--notify.escalation-receiver=lead"];
+    let pod = start(&config, &[flags[0], flags[1], "--notify.fallback-after=1s"]);
+    post(&pod, &[("Checkout", "east")], 600);
+
+    let escalation = message_with(&lead, "own");
+    assert_eq!(escalation["attachments"][0]["text"], "own\nescalated: not acknowledged for 2 s");
+
+    let fallback = message_with(&backstop, "own\\nReceiver team (slack) failed: credentials");
+    let link = fallback["attachments"][0]["title_link"].as_str().expect("a link");
+    let path = link.split_once("/#").expect("a page").1;
+    until(from_ref(&pod), "the link shows it", |pod| pod.get(path).contains("Nobody can pay"));
+}
+
+#[test]
+fn the_preview_shows_an_email_in_a_sandbox() {
+    let config = "route: {receiver: mail, group_wait: 1h}\nreceivers:\n- {name: mail, \
+                  email_configs: [{to: a@x.org, from: b@x.org, smarthost: '127.0.0.1:1'}]}\n";
+    let pod = start(config, &READABLE);
+    post(&pod, &[("Checkout", "east")], 600);
+    until(from_ref(&pod), "it is grouped", |pod| pod.get("/api/v2/alerts/groups").contains("east"));
+
+    let alerts = pod.json("/api/v2/alerts");
+    let page = format!("/alerts/{}", alerts[0]["fingerprint"].as_str().expect("a text"));
+    assert!(pod.get(&format!("{page}?preview=true")).contains("<iframe sandbox"));
+
+    let email = http::get(pod.port, &format!("{page}?email=0-0")).expect("it responds");
+    assert!(email.body.contains("[FIRING] Checkout: east") && email.body.contains("/ack/"));
+    assert!(email.header("Content-Security-Policy").is_some_and(|it| it.starts_with("sandbox;")));
+
+    let local = "alert preview --config.file=alertmanager.yml --notify.style=readable";
+    assert!(pod.amtool(local).1.contains("[FIRING] Checkout: east"));
+}
