@@ -168,6 +168,12 @@ Examples:
   amtool alert preview HighLatency
   amtool alert preview team=db --config.file=alertmanager.yml")]
     Preview(AlertPreviewFlags),
+    /// List the outages of a period: who was notified, who acknowledged, and how they ended
+    #[command(after_help = "\
+Examples:
+  amtool alert history --period=night
+  amtool alert history team=db --from=2026-03-02T18:00 --to=2026-03-03T09:00")]
+    History(AlertHistoryFlags),
     /// Show the noisiest alerts of the last week: how often and how long they fired, and how many notifications they caused
     #[command(after_help = "\
 The week is today and the six days before, in UTC. Sums are over all alerts of a row:
@@ -298,6 +304,32 @@ pub(super) struct AlertPreviewFlags {
     #[arg(long, short, value_name = "REGEX")]
     pub(super) receiver: Option<String>,
     /// As for `alert query`, but alerts in any state match
+    #[arg(value_name = "MATCHER")]
+    pub(super) matchers: Vec<String>,
+}
+
+/// Which outages.
+#[derive(Debug, Args)]
+pub(super) struct AlertHistoryFlags {
+    /// `night` (18:00 to 09:00), or a length up to now, such as 7d
+    #[arg(long, value_name = "PERIOD", default_value = "24h")]
+    pub(super) period: String,
+    /// Replaces the start of the period
+    #[arg(long, value_name = "TIME")]
+    pub(super) from: Option<String>,
+    /// Replaces the end of the period
+    #[arg(long, value_name = "TIME")]
+    pub(super) to: Option<String>,
+    /// Only groups of this receiver
+    #[arg(long, short, value_name = "NAME")]
+    pub(super) receiver: Option<String>,
+    /// Show this many outages, at most 1000
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    pub(super) limit: usize,
+    /// Skip this many of the latest outages
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub(super) offset: usize,
+    /// As for `alert query`; only these alerts count
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }

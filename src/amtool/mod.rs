@@ -115,6 +115,7 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure>
             AlertCommand::Unack(flags) => alert::unack::run(&flags, context).await,
             AlertCommand::Explain(flags) => alert::explain::run(&flags, context).await,
             AlertCommand::Preview(flags) => alert::preview::run(&flags, context).await,
+            AlertCommand::History(flags) => alert::outages::run(&flags, context).await,
             AlertCommand::Report(flags) => alert::report::run(&flags, context).await,
         },
         Command::Silence { command } => match command {

@@ -92,6 +92,8 @@ pub(super) struct Life {
 #[derive(Debug, Deserialize)]
 pub(super) struct LifeEvent {
     pub(super) at: Moment,
+    #[serde(default)]
+    pub(super) expired: bool,
     pub(super) text: String,
 }
 

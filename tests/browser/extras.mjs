@@ -28,7 +28,7 @@ await test(async (t) => {
     await page.locator('#json').fill('[{"matchers": 3}]');
     await page.locator('[value=look]').click();
     await page.locator('.mistake').waitFor();
-    await page.goto(`${base}/history`);
+    await page.goto(`${base}/history?view=notifications`);
     assert.ok((await page.locator('.timeline .at.sent').count()) > 3);
     assert.match(await page.locator('.timeline').getAttribute('aria-label'), /\d+ sent, \d+ retried, \d+ failed/);
 

@@ -16,7 +16,7 @@ await test(async (t) => {
     '', 'alerts', 'alerts?silenced=true&inhibited=true&muted=true', 'alerts?group=team,severity&customGrouping=1&sort=newest',
     'alerts?filter=a=', 'alerts?filter={team="nobody"}', `alerts/${evil.fingerprint}`, `alerts/${slow.fingerprint}`,
     'silences', 'silences?state=pending', 'silences?state=expired', `silences/${active.id}`, 'silences/new', 'silences/import',
-    `silences/new?alert=${evil.fingerprint}`, `silences/${active.id}/edit`, 'groups', 'history', 'history?result=failed', 'history?filter=db', 'report', 'report?by=team,severity',
+    `silences/new?alert=${evil.fingerprint}`, `silences/${active.id}/edit`, 'groups', 'history', 'history?view=alerts', 'history?period=7d&from=2020-01-01T00:00', 'history?result=failed', 'history?filter=db', 'report', 'report?by=team,severity',
     'acknowledgements', `alerts/${evil.fingerprint}?preview=true`,
     'routes', 'routes?labels=severity=critical', 'inhibitions', 'status', 'config', 'settings', 'help', 'nowhere',
     `silences/new?filter=${encodeURIComponent('{a=~"("}')}`,

@@ -18,7 +18,7 @@ export function night() {
   const out = [];
   for (const n of [1, 2, 3]) {
     out.push(alert(14 + n, { alertname: 'DiskFull', severity: 'critical', team: 'db', cluster: 'eu-1', instance: `db-${n}:9100`, mountpoint: '/var/lib/postgresql' },
-      { summary: `Disk of db-${n} is 9${4 + n} % full`, description: 'At the present rate it is full within two hours. Old WAL segments are the usual cause.' }));
+      { summary: `Disk of db-${n} is 9${4 + n} % full`, impact: 'Writes will fail', description: 'At the present rate it is full within two hours. Old WAL segments are the usual cause.' }));
   }
   for (const n of [1, 2, 3, 4]) {
     out.push(alert(13, { alertname: 'SlowQueries', severity: 'warning', team: 'db', cluster: 'eu-1', instance: `db-${n}:9100`, database: 'orders' },

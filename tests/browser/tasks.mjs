@@ -29,7 +29,7 @@ const tasks = {
     assert.match(text, /inhibited\s+by\s+DiskFull/);
     assert.match(text, /While \{severity="critical"\} fires/);
     assert.match(text, /was not notified of this alert\. This alert is inhibited, so db-chat is not notified\./);
-    assert.match(text, /Next sent by/);
+    assert.match(text, /Integrations, route and next flush/);
     return 2;
   },
   async 'silence one alert for an hour'(page, me) {

@@ -167,7 +167,8 @@ impl History {
 }
 
 /// The longest start of the text that fits, ending between two runes.
-pub(crate) fn cut(text: &str, bytes_max: usize) -> &str {
+#[must_use]
+pub fn cut(text: &str, bytes_max: usize) -> &str {
     let end = (0..=text.len().min(bytes_max)).rev().find(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or(0)]
 }

@@ -23,6 +23,7 @@ pub mod nflog;
 pub mod notification;
 pub mod notified;
 pub mod outage;
+pub mod outages;
 pub mod ownership;
 pub mod quota;
 pub mod report;

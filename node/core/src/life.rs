@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::alert::Times;
 use crate::history::cut;
 use crate::report::{Days, Tally};
 use crate::silence::Silence;
@@ -27,6 +28,15 @@ const EXPIRY_MIN: Duration = Duration::from_secs(6 * 3600);
 /// How much of a name or comment is kept.
 const TEXT_MAX_BYTES: usize = 100;
 
+/// How people are told of [`EndCause::Expired`].
+pub const EXPIRED: &str = "expired because nobody resent it";
+
+/// The name of an integration within the fallback receiver, if the integration is a fallback's.
+#[must_use]
+pub fn of_fallback(integration: &str) -> Option<&str> {
+    integration.strip_prefix("fallback ")
+}
+
 /// How long a life is kept that is written while there are so many: a week, and from half of [`LIVES_MAX`] on the
 /// shorter the more there are.
 #[must_use]
@@ -44,6 +54,8 @@ pub struct Life {
     dropped: u32,
     /// The tallies of all events, once some are dropped; empty until then.
     days: Days,
+    /// The alert's summary at the last event, cut short.
+    summary: Box<str>,
 }
 
 /// One event; none is earlier than the one before it.
@@ -61,11 +73,14 @@ pub enum What {
     /// It fires since then.
     Fired,
     /// It is over since then.
-    Ended,
+    Ended(EndCause),
     /// It is muted, fires or not.
     Muted(MutedBy),
     /// Nothing mutes it any more.
-    Unmuted,
+    Unmuted {
+        /// Who has withdrawn an acknowledgement; empty if that is not known.
+        by: Box<str>,
+    },
     /// A message has arrived that lists it.
     Notified {
         /// Which integration of the receiver, such as `slack` or `slack 2`.
@@ -73,6 +88,26 @@ pub enum What {
         /// Listed as resolved, not as firing.
         resolved: bool,
     },
+}
+
+/// Why an alert is over.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum EndCause {
+    /// Earlier releases have not stored it.
+    #[default]
+    Unknown,
+    /// Its source has posted the end.
+    Resolved,
+    /// Nobody has resent it before its `endsAt`.
+    Expired,
+}
+
+impl EndCause {
+    /// Of an alert that is over.
+    #[must_use]
+    pub fn of(alert: &Times) -> Self {
+        if alert.explicit_end { Self::Resolved } else { Self::Expired }
+    }
 }
 
 /// Why an alert is left out of the messages.
@@ -111,7 +146,7 @@ pub enum MuteSign<'a> {
 }
 
 /// An alert as a look at its group found it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Look {
     /// When the group was looked at.
     pub at: Timestamp,
@@ -119,6 +154,10 @@ pub struct Look {
     pub fired_at: Timestamp,
     /// Since when it is over; `None` while it fires.
     pub ended_at: Option<Timestamp>,
+    /// Why it is over.
+    pub end_cause: EndCause,
+    /// Who has withdrawn its acknowledgement just now.
+    pub withdrawn_by: Box<str>,
     /// What mutes it.
     pub mute: Option<MutedBy>,
     /// Since when.
@@ -129,7 +168,24 @@ impl Life {
     /// The life with these events.
     #[must_use]
     pub fn new(events: Vec<Event>, dropped: u32, days: Days) -> Self {
-        Self { events, dropped, days }
+        Self { events, dropped, days, summary: Box::default() }
+    }
+
+    /// The alert's summary; may be empty.
+    #[must_use]
+    pub fn summary(&self) -> &str {
+        &self.summary
+    }
+
+    /// Keeps the beginning of the alert's summary.
+    pub fn set_summary(&mut self, summary: &str) {
+        self.summary = shortened(cut(summary, 2 * TEXT_MAX_BYTES).into());
+    }
+
+    /// Whether any message has listed the alert.
+    #[must_use]
+    pub fn was_notified(&self) -> bool {
+        self.last(|what| matches!(what, What::Notified { .. })).is_some()
     }
 
     /// The tallies that must be stored, since events are dropped.
@@ -161,7 +217,7 @@ impl Life {
         let (Event { at, what }, none) = (&self.events[place], Tally::default());
         match what {
             What::Fired => Tally { fired: 1, ..none },
-            What::Ended => {
+            What::Ended(_) => {
                 // An older version has dropped events and kept no tallies: this may not be the end of the first outage.
                 let is_after_gap = self.days.is_empty() && self.dropped != 0;
                 let since = self
@@ -173,7 +229,7 @@ impl Life {
             What::Muted(MutedBy::Silence { is_acknowledgement: true, .. }) => {
                 Tally { taken: 1, ..none }
             }
-            What::Muted(_) | What::Unmuted => none,
+            What::Muted(_) | What::Unmuted { .. } => none,
         }
     }
 
@@ -202,22 +258,33 @@ impl Life {
         if self.events.is_empty() {
             self.push(look.fired_at.min(look.at), What::Fired);
         }
-        let state = match look.ended_at {
-            Some(at) if !self.has_ended() => Some((at.min(look.at), What::Ended)),
-            None if self.has_ended() => Some((look.fired_at.min(look.at), What::Fired)),
-            _ => None,
-        };
-        let mut found: Vec<_> = self.mute_event(&look).into_iter().chain(state).collect();
-        found.sort_by_key(|(at, _)| *at);
-        for (at, what) in found {
-            self.push(at, what);
+
+        // A delivery that has waited brings a look that an acknowledgement has overtaken.
+        let latest = self.last(|what| what.is_state() || what.is_of_mute());
+        if before.events.is_empty() || latest.is_none_or(|place| self.events[place].at <= look.at) {
+            self.note_changes(&look);
         }
+
         for Event { at, what } in notified {
             if self.is_news(&what) {
                 self.push(at, what);
             }
         }
         *self != before
+    }
+
+    fn note_changes(&mut self, look: &Look) {
+        let state = match look.ended_at {
+            Some(at) if !self.has_ended() => Some((at.min(look.at), What::Ended(look.end_cause))),
+            None if self.has_ended() => Some((look.fired_at.min(look.at), What::Fired)),
+            _ => None,
+        };
+
+        let mut found: Vec<_> = self.mute_event(look).into_iter().chain(state).collect();
+        found.sort_by_key(|(at, _)| *at);
+        for (at, what) in found {
+            self.push(at, what);
+        }
     }
 
     /// Whether a message says something that the integration has not said since the last other event. Of an end hears who
@@ -241,9 +308,9 @@ impl Life {
         match (self.muted_by_mut(), &look.mute) {
             (None, None) => None,
             (Some(MutedBy::Silence { until, .. }), None) => {
-                Some(((*until).min(look.at), What::Unmuted))
+                Some(((*until).min(look.at), What::Unmuted { by: look.withdrawn_by.clone() }))
             }
-            (Some(_), None) => Some((look.at, What::Unmuted)),
+            (Some(_), None) => Some((look.at, What::Unmuted { by: Box::default() })),
             (Some(known), Some(mute)) if known.goes_on_as(mute) => {
                 if known.sign() != mute.sign() {
                     *known = mute.clone().shortened();
@@ -261,7 +328,7 @@ impl Life {
     pub fn has_ended(&self) -> bool {
         self.events[self.last(What::is_state).unwrap_or_default()..]
             .first()
-            .is_some_and(|event| event.what == What::Ended)
+            .is_some_and(|event| matches!(event.what, What::Ended(_)))
     }
 
     /// What mutes the alert.
@@ -285,8 +352,16 @@ impl Life {
     /// Since when a receiver knows that the alert fires; `None` if it does not know, or has heard the end since.
     #[must_use]
     pub fn notified_at(&self) -> Option<Timestamp> {
-        let messages = self.events.iter().rev().filter_map(|event| match event.what {
-            What::Notified { resolved, .. } => Some((event.at, resolved)),
+        self.notified_by(|_| true)
+    }
+
+    /// The same for the integrations whose names `counts` accepts.
+    #[must_use]
+    pub fn notified_by(&self, counts: impl Fn(&str) -> bool) -> Option<Timestamp> {
+        let messages = self.events.iter().rev().filter_map(|event| match &event.what {
+            What::Notified { integration, resolved } if counts(integration) => {
+                Some((event.at, *resolved))
+            }
             _ => None,
         });
         messages.take_while(|(_, resolved)| !resolved).last().map(|(at, _)| at)
@@ -341,26 +416,32 @@ impl Life {
             let mut line = match what {
                 What::Fired if place == 0 => plain("fired"),
                 What::Fired => meanwhile("fired again"),
-                What::Ended => meanwhile("ended"),
+                What::Ended(cause) => {
+                    LifeLine { is_expiry: *cause == EndCause::Expired, ..meanwhile("ended") }
+                }
                 What::Muted(mute) => LifeLine { suffix: mute.comment(), ..mute.line(*at, "") },
-                What::Unmuted if fires && mute.is_some_and(|by| by.is_withdrawn(*at)) => {
+                What::Unmuted { by } if !by.is_empty() => {
+                    plain(&format!("acknowledgement withdrawn by {by}"))
+                }
+                What::Unmuted { .. } if fires && mute.is_some_and(|by| by.is_withdrawn(*at)) => {
                     plain("acknowledgement withdrawn")
                 }
-                What::Unmuted => {
+                What::Unmuted { .. } => {
                     plain(&format!("no longer {}", mute.map_or("muted", MutedBy::participle)))
                 }
-                What::Notified { integration, resolved: false } => {
-                    plain(&format!("notified {receiver} by {integration}"))
-                }
-                What::Notified { integration, resolved: true } => {
-                    plain(&format!("notified {receiver} by {integration}: resolved"))
+                What::Notified { integration, resolved } => {
+                    let end = if *resolved { ": resolved" } else { "" };
+                    plain(&match of_fallback(integration) {
+                        Some(name) => format!("notified the fallback of {receiver} by {name}{end}"),
+                        None => format!("notified {receiver} by {integration}{end}"),
+                    })
                 }
             };
 
             match what {
                 What::Muted(by) => mute = Some(by),
-                What::Unmuted => mute = None,
-                What::Fired | What::Ended => fires = *what == What::Fired,
+                What::Unmuted { .. } => mute = None,
+                What::Fired | What::Ended(_) => fires = *what == What::Fired,
                 What::Notified { .. } => {}
             }
             if place == 0 && self.dropped != 0 {
@@ -373,8 +454,9 @@ impl Life {
 
 /// An event's text as people see it. The API keeps the word "ended", which programs may match.
 #[must_use]
-pub fn display_text(text: &str) -> String {
-    text.strip_prefix("ended").map_or_else(|| text.to_owned(), |rest| format!("resolved{rest}"))
+pub fn display_text(text: &str, is_expiry: bool) -> String {
+    let end = if is_expiry { EXPIRED } else { "resolved" };
+    text.strip_prefix("ended").map_or_else(|| text.to_owned(), |rest| format!("{end}{rest}"))
 }
 
 /// An event in words. `until` is apart, so that a page can show both times in one zone.
@@ -388,11 +470,13 @@ pub struct LifeLine {
     pub until: Option<Timestamp>,
     /// The rest of the line, such as `: new disks`.
     pub suffix: String,
+    /// The event is an end that the source has not posted.
+    pub is_expiry: bool,
 }
 
 impl LifeLine {
     fn new(at: Timestamp, text: String) -> Self {
-        Self { at, text, until: None, suffix: String::new() }
+        Self { at, text, until: None, suffix: String::new(), is_expiry: false }
     }
 }
 
@@ -420,11 +504,11 @@ pub fn sum(has_ended: bool, mute: Option<MuteSign<'_>>) -> u32 {
 
 impl What {
     fn is_state(&self) -> bool {
-        matches!(self, Self::Fired | Self::Ended)
+        matches!(self, Self::Fired | Self::Ended(_))
     }
 
     fn is_of_mute(&self) -> bool {
-        matches!(self, Self::Muted(_) | Self::Unmuted)
+        matches!(self, Self::Muted(_) | Self::Unmuted { .. })
     }
 }
 
@@ -472,7 +556,7 @@ impl MutedBy {
         matches!(self, Self::Silence { until, is_acknowledgement: true, .. } if at < *until)
     }
 
-    fn participle(&self) -> &'static str {
+    pub(crate) fn participle(&self) -> &'static str {
         match self {
             Self::Silence { is_acknowledgement: true, .. } => "acknowledged",
             Self::Silence { .. } => "silenced",
@@ -546,8 +630,30 @@ mod tests {
     }
 
     /// A look at an alert that fires since that minute.
+    const ENDED: What = What::Ended(EndCause::Unknown);
+
+    #[test]
+    fn a_look_that_an_acknowledgement_has_overtaken_adds_only_its_messages() {
+        let (id, by, comment) = ("1".into(), "ann".into(), "".into());
+        let owner = MutedBy::Silence { id, by, until: at(60), comment, is_acknowledgement: true };
+        let mut life = Life::default();
+        life.note(fires(1, 0, None), []);
+        life.note(fires(3, 0, Some(owner.clone())), []);
+
+        let what = What::Notified { integration: "slack".into(), resolved: false };
+        life.note(fires(2, 0, None), [Event { at: at(4), what }]);
+        assert_eq!((life.muted_by(), life.notified_at()), (Some(&owner), Some(at(4))));
+    }
+
     fn fires(minute: i64, since: i64, mute: Option<MutedBy>) -> Look {
-        Look { at: at(minute), fired_at: at(since), ended_at: None, mute, muted_at: at(minute) }
+        Look {
+            at: at(minute),
+            fired_at: at(since),
+            ended_at: None,
+            mute,
+            muted_at: at(minute),
+            ..Look::default()
+        }
     }
 
     fn over(minute: i64, since: i64, mute: Option<MutedBy>) -> Look {
@@ -705,7 +811,7 @@ mod tests {
 
     #[test]
     fn no_outage_is_counted_across_what_an_older_version_has_dropped() {
-        let events = [(0, What::Fired), (500, What::Ended), (510, What::Fired), (512, What::Ended)];
+        let events = [(0, What::Fired), (500, ENDED), (510, What::Fired), (512, ENDED)];
         let life = Life::new(
             events.map(|(minute, what)| Event { at: at(minute), what }).into(),
             9,

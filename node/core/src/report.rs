@@ -257,6 +257,7 @@ mod tests {
                 ended_at,
                 mute,
                 muted_at: at(second),
+                ..Look::default()
             };
             let what = What::Notified { integration: "slack".into(), resolved: false };
             life.note(look(start, None, None), [Event { at: at(start), what }]);

@@ -14,7 +14,6 @@ use tocsin_core::time;
 use tocsin_go::json::{push, push_labels, push_string};
 use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
-use tokio::sync::Semaphore;
 
 use super::alerts::{mark_degraded, push_fingerprint};
 use super::error::ApiError;
@@ -163,20 +162,11 @@ impl AckSelection {
     }
 }
 
-/// Walks over whole tables, one request at a time and off the thread that serves posts.
 async fn search<T: Send + 'static>(
     app: &App,
     work: impl FnOnce(&Handle) -> T + Send + 'static,
 ) -> Result<T, ApiError> {
-    static TURN: Semaphore = Semaphore::const_new(1);
-
-    let turn = TURN.acquire().await;
-    let engine = app.engine.clone();
-    let found = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        work(&engine)
-    });
-    found.await.map_err(|_| ApiError::Bare(StatusCode::INTERNAL_SERVER_ERROR))
+    app.search(work).await.ok_or(ApiError::Bare(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
 fn bad(what: &str, error: impl std::fmt::Display) -> ApiError {

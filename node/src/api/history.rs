@@ -2,17 +2,26 @@
 //! and the report of the noisiest.
 
 use http::{HeaderValue, Response, StatusCode, header};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::json;
 use tocsin_core::history::{Attempt, History, Outcome};
 use tocsin_core::label::Labels;
 use tocsin_core::log_key::LogKey;
+use tocsin_core::outages::Period;
 use tocsin_core::report::{ReportRow, Tally};
 use tocsin_go::json::{push, push_array, push_labels, push_string};
+use tocsin_service::clock::time_zone;
 use tocsin_service::web::Body;
 
 use super::error::{ApiError, json_response};
 use super::{filter::matchers, list::array, times::push_millis};
 use crate::app::{App, Query};
-use crate::engine::{AlertLife, LoggedMessage};
+use crate::engine::{AlertLife, FoundOutages, LoggedMessage};
+
+/// Outages in one response.
+const OUTAGES_DEFAULT: usize = 100;
+const OUTAGES_MAX: usize = 1000;
 
 /// Lists the last attempts of each integration for each group whose labels pass the filter, by key.
 pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
@@ -39,6 +48,48 @@ pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
             push_life(out, &life);
         }
     }))
+}
+
+/// The period that a request names, and the reader's time zone. `name` is its `period`.
+/// # Errors
+/// What is wrong with the parameters.
+pub(crate) fn period_of(
+    query: &Query<'_>,
+    name: &str,
+    now: Timestamp,
+) -> Result<(Period, TimeZone), String> {
+    let zone = match query.last("zone") {
+        "" => TimeZone::system(),
+        zone => time_zone(zone).ok_or_else(|| format!("unknown time zone {zone:?}"))?,
+    };
+    Ok((Period::read(name, (query.last("from"), query.last("to")), now, &zone)?, zone))
+}
+
+/// Lists the outages of a period, the latest start first.
+pub(super) async fn outages(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
+    let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
+    let name = Some(query.last("period")).filter(|name| !name.is_empty()).unwrap_or("24h");
+    let (period, _) = period_of(query, name, app.engine.now()).map_err(ApiError::bad)?;
+    let receiver = query.last("receiver").to_owned();
+    let offset = number(query, "offset")?.unwrap_or(0);
+    let limit = number(query, "limit")?.unwrap_or(OUTAGES_DEFAULT).min(OUTAGES_MAX);
+
+    let body = app.search(move |engine| {
+        let FoundOutages { outages, gaps } =
+            engine.outages(period, &wanted, &receiver, |_, _| true);
+        let shown = outages.iter().skip(offset).take(limit);
+        let body = json!({
+            "from": period.from,
+            "to": period.to,
+            "total": outages.len(),
+            "gaps": gaps,
+            "outages": Vec::from_iter(shown.filter_map(|outage| engine.describe_outage(outage))),
+        });
+        format!("{body}\n").into_bytes()
+    });
+
+    let body = body.await.ok_or(ApiError::Bare(StatusCode::INTERNAL_SERVER_ERROR))?;
+    Ok(json_response(StatusCode::OK, body))
 }
 
 /// Lists the notification log: the last message of each integration for each group.
@@ -76,12 +127,13 @@ pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
 }
 
 fn limit(query: &Query<'_>) -> Result<usize, ApiError> {
-    match query.last("limit") {
-        "" => Ok(usize::MAX),
-        text => text
-            .parse()
-            .map_err(|_| ApiError::bad(format!("limit must be a whole number, not {text:?}"))),
-    }
+    Ok(number(query, "limit")?.unwrap_or(usize::MAX))
+}
+
+fn number(query: &Query<'_>, name: &str) -> Result<Option<usize>, ApiError> {
+    let text = query.last(name);
+    let error = |_| ApiError::bad(format!("{name} must be a whole number, not {text:?}"));
+    (!text.is_empty()).then(|| text.parse().map_err(error)).transpose()
 }
 
 fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
@@ -113,6 +165,9 @@ fn push_life(out: &mut Vec<u8>, life: &AlertLife) {
     push_array(out, life.life.lines(&life.receiver), |out, line| {
         push(out, "{\"at\":");
         push_millis(out, line.at);
+        if line.is_expiry {
+            push(out, ",\"expired\":true");
+        }
         push(out, ",\"text\":");
         push_string(out, &line.to_string());
         out.push(b'}');

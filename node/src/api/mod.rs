@@ -26,6 +26,7 @@ mod wire;
 
 pub(crate) use alerts::LimitReached;
 pub(crate) use error::{ApiError, plain_response, unauthorized};
+pub(crate) use history::period_of;
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};
 pub(crate) use silences::status_of;
@@ -72,6 +73,9 @@ routes! { |app, request, body|
     }
     "/api/v2/history/log": ["api", "v2", "history", "log"] => {
         GET: Viewer => Ok(history::log(app)),
+    }
+    "/api/v2/history/outages": ["api", "v2", "history", "outages"] => {
+        GET: Viewer => history::outages(app, request.query).await,
     }
     "/api/v2/history/report": ["api", "v2", "history", "report"] => {
         GET: Viewer => history::report(app, request.query),
@@ -142,7 +146,7 @@ mod tests {
             served.sort_unstable();
             assert_eq!(listed, served, "{path}");
         }
-        assert_eq!(paths.len(), 20);
+        assert_eq!(paths.len(), 21);
     }
 
     #[test]

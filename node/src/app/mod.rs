@@ -30,6 +30,23 @@ pub(crate) struct App {
 }
 
 impl App {
+    /// Walks over whole tables, one request at a time and off the thread that serves posts.
+    /// `None` if the work has panicked.
+    pub(crate) async fn search<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Handle) -> T + Send + 'static,
+    ) -> Option<T> {
+        static TURN: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(1);
+
+        let turn = TURN.acquire().await;
+        let engine = self.engine.clone();
+        let found = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            work(&engine)
+        });
+        found.await.ok()
+    }
+
     /// The prefix is that of the external URL unless given. `stop` ends the streams of events.
     pub(crate) fn new(engine: Handle, gate: Option<Arc<Gate>>, stop: CancellationToken) -> Self {
         let prefix = match &engine.options().web_route_prefix {

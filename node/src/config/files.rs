@@ -141,7 +141,7 @@ fn each_shown(
             visit(key, is_tls, path);
         }
         Value::List(items) => {
-            items.iter_mut().for_each(|item| each_shown(item, key, is_tls, visit))
+            items.iter_mut().for_each(|item| each_shown(item, key, is_tls, visit));
         }
         Value::Map(entries) => {
             for (key, value) in entries.iter_mut().filter(|(key, _)| !FREE_NAMES.contains(&&**key))

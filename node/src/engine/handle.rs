@@ -9,7 +9,8 @@ use tocsin_cluster::Cluster;
 use tocsin_core::alert::{AlertInput, Times};
 use tocsin_core::heartbeat::HeartbeatSource;
 use tocsin_core::label::{Fingerprint, Labels};
-use tocsin_core::matcher::Mode;
+use tocsin_core::matcher::{Matcher, Matchers, Mode};
+use tocsin_core::outages::{Outage, Period};
 use tocsin_core::ownership::AckRequest;
 use tocsin_core::report::Report;
 use tocsin_core::rights::Role;
@@ -37,6 +38,7 @@ use super::write::heartbeats;
 use super::write::ingest::{self, Posted};
 use super::write::ownership::AckResults;
 use super::write::silence_edits::{self, SilenceError, SilenceSet, SilenceWritten};
+use super::{FoundOutages, OutageView, PairIter};
 use crate::access::Actor;
 use crate::config::Config;
 use crate::config::preview::NotificationPreview;
@@ -170,7 +172,7 @@ impl Handle {
                 Some(one) if one.created_by != silence.created_by => Some(OwnerChange::TakenOver),
                 Some(_) => None,
             };
-            self.shared.announce(change.map(|change| (change, &*silence)));
+            self.report_owners(actor, change.map(|change| (change, silence))).await;
         }
         Ok(set)
     }
@@ -190,8 +192,22 @@ impl Handle {
         ended.retain(|silence| actor.rights.covers_silence(silence));
 
         let result = silence_edits::expire(&self.shared, actor, ids).await;
-        self.shared.announce(ended.iter().map(|silence| (OwnerChange::Withdrawn, &**silence)));
+        self.report_owners(actor, ended.into_iter().map(|one| (OwnerChange::Withdrawn, one))).await;
         result
+    }
+
+    /// Tells the history and the chats of those changes that are about acknowledgements.
+    async fn report_owners(
+        &self,
+        actor: &Actor,
+        changes: impl IntoIterator<Item = (OwnerChange, Arc<Silence>)>,
+    ) {
+        let changes =
+            Vec::from_iter(changes.into_iter().filter(|(_, one)| one.is_acknowledgement()));
+        let author = actor.creator.as_deref().or(actor.name()).unwrap_or_default();
+
+        self.shared.announce(changes.iter().map(|(change, silence)| (*change, &**silence)));
+        self.shared.note_owners(&changes, author).await;
     }
 
     /// The silences that are acknowledgements, by their identities; ended ones too.
@@ -232,10 +248,10 @@ impl Handle {
         alerts.dedup();
         let results = self.shared.acknowledge(actor, &alerts, request).await?;
 
-        let accepted = results.accepted.iter();
-        self.shared.announce(
-            accepted.filter_map(|(effect, one)| Some((OwnerChange::of(*effect)?, &**one))),
-        );
+        let changes = results.accepted.iter();
+        let changes =
+            changes.filter_map(|(effect, one)| Some((OwnerChange::of(*effect)?, one.clone())));
+        self.report_owners(actor, Vec::from_iter(changes)).await;
         Ok(results)
     }
 
@@ -362,7 +378,7 @@ impl Handle {
         &self.shared.tables.lives
     }
 
-    /// One life, with what has happened to an acknowledged alert since the last flush.
+    /// One life, with what has happened since the last flush.
     #[must_use]
     pub fn life(&self, key: &LifeKey) -> Option<AlertLife> {
         self.lives().get(key).map(|life| self.shared.current_life(life))
@@ -372,6 +388,36 @@ impl Handle {
     #[must_use]
     pub fn lives_of(&self, alert: Fingerprint) -> Vec<AlertLife> {
         self.lives().of(alert).into_iter().map(|life| self.shared.current_life(life)).collect()
+    }
+
+    /// The outages of a period, made of the alerts that pass the matchers and whose labels and
+    /// summary `holds` accepts. An empty `receiver` stands for all. It walks over all lives.
+    #[must_use]
+    pub fn outages(
+        &self,
+        period: Period,
+        matchers: &[Matcher],
+        receiver: &str,
+        holds: impl Fn(PairIter<'_>, &str) -> bool,
+    ) -> FoundOutages {
+        self.shared.outages(period, |labels, target, summary| {
+            (receiver.is_empty() || receiver == target)
+                && matchers.iter().all(|matcher| matcher.filters(&labels))
+                && holds(labels, summary)
+        })
+    }
+
+    /// `None` if the life of its most severe alert has expired meanwhile.
+    #[must_use]
+    pub fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
+        self.shared.describe_outage(outage)
+    }
+
+    /// What selects the alerts that dead man's switches wait for.
+    #[must_use]
+    pub fn heartbeat_matchers(&self) -> Vec<Matchers> {
+        let watchdog = Matchers(vec![Matcher::equal("alertname", "Watchdog")]);
+        self.options().alerts_heartbeats.iter().cloned().chain([watchdog]).collect()
     }
 
     /// Up to `max` lives whose labels and receiver `wanted` accepts, the last changed first.

@@ -41,6 +41,7 @@ pub use event_loop::Engine;
 pub use handle::Handle;
 pub use read::acknowledged::AcknowledgedAlert;
 pub(crate) use read::backlog::Backlog;
+pub use read::outages::{FoundOutages, OutageView};
 pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 pub use read::totals::{AlertStates, Totals};
 pub use read::upcoming::UpcomingNotification;

@@ -19,7 +19,7 @@ pub(crate) use markup::{Dialect, Markup, is_web};
 pub use notice::Situation;
 pub(crate) use notice::{ACKNOWLEDGE_LABEL, notice_line};
 pub use object::dot;
-pub(crate) use readable::{Readable, time_of_day};
+pub(crate) use readable::{Readable, SUMMARY_NAMES, relevance, time_of_day};
 pub(crate) use severity::{most_severe_first, severity_rank};
 pub(crate) use text::function_names;
 pub use text::{Rendering, TemplateError, Templates};

@@ -1,6 +1,7 @@
 //! The texts of `--notify.style=readable`. Their length does not grow with the number of alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use askama::Template;
 use jiff::Timestamp;
@@ -46,8 +47,10 @@ const PLACES: [&str; 12] = [
 const NOT_IN_TITLE: [&str; 6] =
     ["alertname", "severity", "prometheus", "endpoint", "metrics_path", "uid"];
 
-const DESCRIPTION_FIRST: [&str; 3] = ["description", "summary", "message"];
-const SUMMARY_FIRST: [&str; 3] = ["summary", "description", "message"];
+/// The annotations that say what is wrong, in detail and in short. The first one that is set
+/// counts.
+const DESCRIPTION_NAMES: [&str; 4] = ["description", "summary", "message", "title"];
+pub(crate) const SUMMARY_NAMES: [&str; 4] = ["summary", "message", "title", "description"];
 
 /// The parts of a message, as plain text.
 pub(crate) struct Readable {
@@ -105,28 +108,43 @@ impl Readable {
     }
 
     pub(crate) fn body(&self, markup: Markup) -> String {
-        let mut blocks = Vec::from_iter(self.problems.iter().map(|text| markup.text(text)));
-        blocks.push(markup.text(&self.period));
-
-        let items = self.differences.iter().map(|line| markup.text(&format!("- {line}")));
-        blocks.push(Vec::from_iter(items).join("\n"));
-        blocks.extend(self.resolved.iter().map(|line| markup.text(line)));
-
-        let references = self.references.iter().map(|(label, url)| markup.link(label, url));
-        let links = references.chain([markup.link(self.link_label, &self.link)]);
-        blocks.push(Vec::from_iter(links).join(markup.link_break()));
-
-        if !self.labels.is_empty() {
-            blocks.push(markup.text(&format!("Labels: {}", self.labels)));
-        }
+        let mut blocks = [self.story(markup), self.links(markup), self.label_line(markup)].to_vec();
         blocks.retain(|block| !block.is_empty());
         blocks.join(markup.line_break())
     }
 
-    /// The notices and the body as plain text, for a custom payload.
+    /// The notices and the body as plain text, for a custom payload. The links are cut last.
     pub(super) fn text_within(&self, limit: TextLimit) -> String {
-        let text = format!("{}\n{}", self.notice, self.body(Markup::default()));
-        limit.cut(text.trim_start(), "")
+        let plain = Markup::default();
+        let links = format!("\n{}", self.links(plain));
+        let story = format!("{}\n{}", self.notice, self.story(plain));
+
+        let story = limit.after(&links).cut(story.trim_start(), "");
+        let text = format!("{story}{links}\n{}", self.label_line(plain));
+        limit.prefix(text.trim_end()).to_owned()
+    }
+
+    fn story(&self, markup: Markup) -> String {
+        let mut blocks = Vec::from_iter(self.problems.iter().map(|text| markup.text(text)));
+        blocks.push(markup.text(&self.period));
+
+        let items = self.differences.iter().map(|line| markup.text(&format!("- {line}")));
+        blocks.extend(Some(Vec::from_iter(items).join("\n")).filter(|list| !list.is_empty()));
+        blocks.extend(self.resolved.iter().map(|line| markup.text(line)));
+        blocks.join(markup.line_break())
+    }
+
+    fn links(&self, markup: Markup) -> String {
+        let references = self.references.iter().map(|(label, url)| markup.link(label, url));
+        let links = references.chain([markup.link(self.link_label, &self.link)]);
+        Vec::from_iter(links).join(markup.link_break())
+    }
+
+    fn label_line(&self, markup: Markup) -> String {
+        match self.labels.as_str() {
+            "" => String::new(),
+            labels => markup.text(&format!("Labels: {labels}")),
+        }
     }
 
     /// The HTML part of an email.
@@ -144,7 +162,7 @@ fn shared_labels(alerts: &[&Alert]) -> Kv {
 }
 
 /// Sorts label names: hosts, the group's labels, other places, and the rest.
-fn relevance(name: &str, group: &Kv) -> (u8, usize) {
+pub(crate) fn relevance(name: &str, group: &Kv) -> (u8, usize) {
     let place_in = |names: &[&str]| names.iter().position(|known| *known == name);
     match (place_in(&HOSTS), place_in(&PLACES)) {
         _ if name == "alertname" => (0, 0),
@@ -172,9 +190,15 @@ fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
     }
 
     let mut labels = Vec::from_iter(shared.iter().filter(|(name, _)| !NOT_IN_TITLE.contains(name)));
-    labels.sort_by_key(|(name, _)| relevance(name, &data.group_labels));
-    let places = labels.iter().filter(|(name, _)| relevance(name, &data.group_labels).0 < 4);
-    let count = places.count().max(2);
+    let rank = |(name, value): &(&str, &str)| match *name {
+        // In Kubernetes, this is the address of an exporter.
+        "instance" if shared.has("namespace") && value.parse::<SocketAddr>().is_ok() => {
+            (3, usize::MAX)
+        }
+        _ => relevance(name, &data.group_labels),
+    };
+    labels.sort_by_key(rank);
+    let count = labels.iter().filter(|label| rank(label).0 < 4).count().max(2);
     values.extend(labels.iter().take(count).map(|(_, value)| short_line(value, 40)));
 
     let mut added: Vec<String> = Vec::new();
@@ -198,15 +222,15 @@ fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
 
 /// The descriptions; if there are too many, the summaries.
 fn problems(alerts: &[&Alert]) -> Vec<String> {
-    let texts_by = |names: [&str; 3]| {
+    let texts_by = |names: [&str; 4]| {
         distinct(alerts.iter().filter_map(|alert| {
             names.iter().map(|name| alert.annotations.get(name)).find(|text| !is_blank(text))
         }))
     };
 
-    let mut texts = texts_by(DESCRIPTION_FIRST);
+    let mut texts = texts_by(DESCRIPTION_NAMES);
     if texts.len() > PROBLEMS_MAX {
-        texts = texts_by(SUMMARY_FIRST);
+        texts = texts_by(SUMMARY_NAMES);
     }
 
     let count = texts.len().clamp(1, PROBLEMS_MAX);
@@ -242,6 +266,10 @@ pub(crate) fn time_of_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> Str
 fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
     let mut labels = Vec::from_iter(alert.labels.iter());
     labels.retain(|(name, value)| shared.get(name) != *value);
+    if labels.iter().any(|(name, _)| *name == "pod") {
+        labels.retain(|(name, _)| *name != "uid");
+    }
+
     labels.sort_by_key(|(name, _)| relevance(name, &Kv::default()));
     labels
 }
@@ -269,8 +297,11 @@ fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
 }
 
 fn resolved(alerts: &[&Alert], shared: &Kv) -> Option<String> {
-    let names = alerts.iter().filter_map(|alert| Some(own_labels(alert, shared).first()?.1));
-    let names = listed(distinct(names).into_iter(), VALUES_MAX);
+    let label = |alert: &&Alert| {
+        own_labels(alert, shared).first().map(|(name, value)| format!("{name}={value}"))
+    };
+    let names = Vec::from_iter(alerts.iter().filter_map(label));
+    let names = listed(distinct(names.iter().map(String::as_str)).into_iter(), VALUES_MAX);
 
     match (alerts.len(), names.is_empty()) {
         (0, _) => None,
@@ -313,7 +344,9 @@ fn alerts_link(data: &Data) -> String {
         }
     };
 
-    add("receiver", &data.receiver);
+    if data.is_live() {
+        add("receiver", &data.receiver);
+    }
     for (name, value) in data.common_labels.iter() {
         if name == "alertname" || data.group_labels.has(name) {
             add("filter", &Matcher::equal(name, value).to_string());
@@ -357,6 +390,24 @@ mod tests {
             generator_url: String::new(),
             fingerprint: format!("{host:016x}"),
         }
+    }
+
+    #[test]
+    fn long_texts_leave_room_for_the_links() {
+        let long = |host| Alert {
+            annotations: [
+                ("description", &*format!("{host}{}", "盘".repeat(300))),
+                ("runbook", "http://r"),
+            ]
+            .into_iter()
+            .collect(),
+            ..disk(host, false)
+        };
+        let data = Data::new(&Group::default(), (0..3).map(long).collect(), "");
+
+        let text = Readable::new(&data, Timestamp::UNIX_EPOCH, &TimeZone::UTC)
+            .text_within(TextLimit::bytes(1400));
+        assert!(text.len() <= 1400 && text.contains("Runbook: http://r\nView alerts: "), "{text}");
     }
 
     #[test]

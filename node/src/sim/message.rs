@@ -62,7 +62,8 @@ pub(super) fn parse_chat(body: &[u8], config: &Config) -> Request {
     let key = GroupKey::new(route, &config.routes[route]);
 
     let mut request = Request { key, is_first: reason == FIRST_NOTIFICATION, ..Request::default() };
-    for line in lines {
+    // Notices follow after a blank line.
+    for line in lines.take_while(|line| !line.is_empty()) {
         let fields = Vec::from_iter(line.split(','));
         add(&mut request, fields[0], fields[1], fields[2] == "late");
     }

@@ -57,7 +57,7 @@ crate::api::routes! { |app, request, body|
         POST: Responder => Ok(form::post(app, request, Some(id), body).await),
     }
     "/ui/groups": ["groups"] => { GET: Viewer => Ok(groups::page(app, request)), }
-    "/ui/history": ["history"] => { GET: Viewer => Ok(history::page(app, request)), }
+    "/ui/history": ["history"] => { GET: Viewer => Ok(history::page(app, request).await), }
     "/ui/report": ["report"] => { GET: Viewer => Ok(report::page(app, request)), }
     "/ui/routes": ["routes"] => {
         GET: Viewer => Ok(routes::page(app, request)),

@@ -14,6 +14,7 @@ use tocsin_service::duration::format_duration;
 use super::acknowledged::is_acknowledgement;
 use super::history::Histories;
 use super::life::Lives;
+use super::near_miss::near_misses;
 use super::query::States;
 use crate::amtool::cli::AlertExplainFlags;
 use crate::amtool::client::Client;
@@ -22,6 +23,9 @@ use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::{shown, with_alert_name};
 use crate::amtool::wire::{Alert, Group, Silence, Upcoming};
+
+/// Alerts that are compared with all other alerts, to find rules that nearly inhibit them.
+const NEAR_MISSES_MAX: usize = 20;
 
 /// Runs it.
 pub(in crate::amtool) async fn run(
@@ -35,7 +39,7 @@ pub(in crate::amtool) async fn run(
     alerts.sort_by_key(|alert| alert.starts_at.at());
     let lives = Lives::find(&client, &matchers).await?;
     if alerts.is_empty() {
-        let mut text = match lives.of_others(&alerts, context) {
+        let mut text = match lives.of_others(&alerts, &config, context) {
             none if none.is_empty() => {
                 "no such alert: it was never sent, or it is resolved\n".to_owned()
             }
@@ -55,15 +59,17 @@ pub(in crate::amtool) async fn run(
     let groups: Vec<Group> = client.read("/alerts/groups", &filters).await?;
     // What inhibits may be an alert that nobody asked about.
     let inhibited = alerts.iter().any(|alert| !alert.status.inhibited_by.is_empty());
-    let others: Vec<Alert> = match inhibited {
+    let others: Vec<Alert> = match inhibited || !config.inhibit.is_empty() {
         true => client.read("/alerts", &States::ALL.query(&[])).await?,
         false => Vec::new(),
     };
+    let labels = |alert: &Alert| alert.labels.iter().collect::<Labels>();
+    let sources = Vec::from_iter(others.iter().map(labels));
     let histories = Histories::ask(&client, &group_labels(&alerts, &config.routes)).await?;
     let upcoming: Vec<Upcoming> =
         client.find("/alerts/upcoming", &filters).await?.unwrap_or_default();
     let mut text = String::new();
-    for alert in &alerts {
+    for (place, alert) in alerts.iter().enumerate() {
         if !text.is_empty() {
             text.push('\n');
         }
@@ -71,6 +77,10 @@ pub(in crate::amtool) async fn run(
         text.push_str(&paths(alert, &config, (&histories, &lives), context));
         text.push_str(&held(alert, &groups));
         text.push_str(&hindrances(alert, &others, &client, context).await);
+        if alert.status.inhibited_by.is_empty() && place < NEAR_MISSES_MAX {
+            let misses = near_misses(&config.inhibit, &labels(alert), &sources);
+            text.extend(misses.iter().map(|line| format!("  {line}\n")));
+        }
         for one in upcoming.iter().filter(|one| one.fingerprint == alert.fingerprint) {
             let wait = span(since(one.at.at(), context.now()));
             let receiver = &one.receiver;

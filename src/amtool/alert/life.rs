@@ -4,6 +4,9 @@
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
+use tocsin_core::time;
+use tocsin_node::config::Config;
+
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
@@ -44,7 +47,12 @@ impl Lives {
     }
 
     /// What happened to the alerts that are not among these.
-    pub(super) fn of_others(&self, firing: &[Alert], context: &Context<'_>) -> String {
+    pub(super) fn of_others(
+        &self,
+        firing: &[Alert],
+        config: &Config,
+        context: &Context<'_>,
+    ) -> String {
         let mut text = String::new();
         let mut before = "";
         let others = self.others(firing);
@@ -55,6 +63,7 @@ impl Lives {
             }
             let _ = writeln!(text, "  receiver {}, group {}", life.receiver, life.group_key);
             text.push_str(&lines(life, context));
+            text.extend(pending_resolution(life, config, context));
             before = &life.fingerprint;
         }
         if SHOWN_MAX < others.len() {
@@ -75,12 +84,32 @@ impl Lives {
     }
 }
 
+/// A line if the receiver has yet to be notified of an end that the next flush will find.
+fn pending_resolution(life: &Life, config: &Config, context: &Context<'_>) -> Option<String> {
+    let end = life.events.last().filter(|event| event.text == "ended")?;
+    let was_notified = life.events.iter().any(|event| event.text.starts_with("notified "));
+    let receiver = config.receivers.iter().find(|one| *one.name == life.receiver)?;
+
+    let mut routes = config.routes.iter().map(|(_, route)| route);
+    let route =
+        routes.find(|one| one.receiver == receiver.name && one.has_group(&life.group_key))?;
+    let left = time::since(time::add(end.at.at(), route.group_interval), context.now());
+
+    let is_wanted = receiver.integrations.iter().any(|one| one.send_resolved);
+    (was_notified && is_wanted && !left.is_zero()).then(|| {
+        format!(
+            "    the next flush notifies of that, within {} (group_interval)\n",
+            time::span(left)
+        )
+    })
+}
+
 fn lines(life: &Life, context: &Context<'_>) -> String {
     let line = |event: &crate::amtool::wire::LifeEvent| {
         format!(
             "    {}  {}\n",
             context.date(&event.at),
-            tocsin_core::life::display_text(&event.text)
+            tocsin_core::life::display_text(&event.text, event.expired)
         )
     };
     life.events.iter().map(line).collect()

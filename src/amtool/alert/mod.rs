@@ -7,6 +7,8 @@ pub(super) mod add;
 pub(super) mod explain;
 mod history;
 mod life;
+mod near_miss;
+pub(super) mod outages;
 pub(super) mod preview;
 pub(super) mod query;
 pub(super) mod report;

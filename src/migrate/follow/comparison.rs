@@ -39,6 +39,7 @@ pub(super) struct Comparison {
     /// When the log file was written, and the time of its newest entry.
     log_written_at: Option<Timestamp>,
     log_newest_ms: i64,
+    polls: usize,
     failed_polls: usize,
     is_live: bool,
 }
@@ -60,6 +61,7 @@ impl Comparison {
             alerts: BTreeSet::new(),
             log_written_at: None,
             log_newest_ms: started_at.as_millisecond(),
+            polls: 0,
             failed_polls: 0,
             is_live: false,
         })
@@ -76,7 +78,11 @@ impl Comparison {
             Err(error) => Err(error),
         };
 
-        let found = found.inspect_err(|_| self.failed_polls += 1)?;
+        self.polls += 1;
+        self.failed_polls += usize::from(found.is_err());
+        self.verdict.is_interrupted = found.is_err() || self.failed_polls * 2 > self.polls;
+
+        let found = found?;
         for difference in self.lasting(found) {
             if self.verdict.add(&difference) {
                 follower.say(&difference.line());

@@ -95,7 +95,7 @@ pub(super) fn compare(old: &Alerts, new: &Alerts) -> Vec<(Difference, Duration)>
                 }
             }
             None => {
-                add(Class::Unexplained, "only Alertmanager has the alert", theirs, RESEND_WITHIN)
+                add(Class::Unexplained, "only Alertmanager has the alert", theirs, RESEND_WITHIN);
             }
         }
     }

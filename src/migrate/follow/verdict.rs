@@ -56,6 +56,8 @@ pub(super) struct Verdict {
     pub(super) alerts: usize,
     /// Entries of Alertmanager's notification log that were written during the comparison.
     pub(super) notifications: usize,
+    /// The last poll has failed, or most polls have.
+    pub(super) is_interrupted: bool,
     pub(super) not_compared: Vec<String>,
 }
 
@@ -83,7 +85,7 @@ impl Verdict {
     fn outcome(&self) -> (&'static str, u8) {
         if self.count(Class::Unexplained) + self.count(Class::Problem) > 0 || self.is_truncated {
             ("different", 2)
-        } else if self.alerts == 0 {
+        } else if self.alerts == 0 || self.is_interrupted {
             ("unknown", 1)
         } else {
             ("same", 0)
@@ -104,6 +106,7 @@ impl Verdict {
 
         let headline = match self.outcome() {
             (_, 0) => "Tocsin has behaved as Alertmanager has",
+            (_, 1) if self.is_interrupted => "No verdict, because one side has not responded",
             (_, 1) => "No verdict, because no alert has reached both sides",
             _ => "Do not switch yet",
         };

@@ -19,7 +19,9 @@ fn page(port: u16, path: &str) -> String {
 /// Waits until the history and `alert explain` both show the text.
 #[track_caller]
 fn wait_explained(port: u16, text: &str) {
-    eventually(text, SOON, || page(port, "/history").contains(text).then_some(()));
+    eventually(text, SOON, || {
+        page(port, "/history?view=notifications").contains(text).then_some(())
+    });
 
     let url = format!("--alertmanager.url=http://127.0.0.1:{port}");
     let output = tocsin().args(["amtool", &url, "alert", "explain", "Down"]).output();

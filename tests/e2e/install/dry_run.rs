@@ -94,7 +94,7 @@ fn a_dry_run_records_everything_and_sends_only_tests() {
         pod.get("/api/v2/history/alerts").matches("(dry run)").count() == 2
     });
     assert!(pod.amtool("alert explain Host").1.contains("dry run: nobody was notified"));
-    assert!(pod.get("/history").contains(">dry run<"));
+    assert!(pod.get("/history").contains("slack (dry run)"));
     assert!(pod.get("/alerts").contains("This is a dry run: nobody is notified."));
     assert!(pod.get("/metrics").contains("\ntocsin_dry_run 1\n"));
     assert_eq!(pod.json("/api/v2/status/health")["findings"][0]["code"], "dry_run");
@@ -161,6 +161,21 @@ fn the_same_configuration_behaves_the_same() {
     assert_eq!((&verdict["verdict"], &verdict["differences"]), (&json!("same"), &json!([])));
     assert!(verdict["alerts"].as_u64() >= Some(4) && verdict["notifications"].as_u64() >= Some(3));
     assert!(unused.seen().is_empty());
+}
+
+#[test]
+fn a_side_that_has_died_gives_no_verdict() {
+    let unused = Server::start([Reply::text(200, "ok")]);
+    let mut pod = dry_run(&config(&unused, "db", "text"), &[]);
+    let old = Production::start(&pod);
+    [old.port, pod.port].into_iter().for_each(|port| post(port, &["Host"], 600));
+
+    let mut comparison = old.compare(&pod, &["--for=5s"]);
+    comparison.wait_line("it runs", |line| line.starts_with("following").then_some(()));
+    pod.kill();
+
+    assert_eq!(comparison.wait_end(LIMIT).code(), Some(1));
+    comparison.wait_line("why", |line| line.contains("one side has not responded").then_some(()));
 }
 
 #[test]

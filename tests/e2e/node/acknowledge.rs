@@ -212,7 +212,7 @@ fn the_end_of_an_acknowledged_alert_is_shown_before_any_flush() {
     amtool(node.port, &["alert", "ack", "Down", "-a", "ann"]);
     post(&node, &["Down/a"], 0);
 
-    for path in [&path, "/history"] {
+    for path in [&path, "/history?view=alerts"] {
         has(&node.page(path), "resolved while acknowledged by ann until <time ");
     }
     has(&node.page("/alerts"), "1 acknowledged alert has resolved");

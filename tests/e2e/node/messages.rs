@@ -97,22 +97,28 @@ fn each_action_is_announced_once_in_each_channel_that_was_notified() {
 }
 
 #[test]
-fn a_line_waits_for_the_notifications_of_its_integration() {
-    let busy = Reply::text(503, "");
-    let ok = Reply::text(200, "ok");
-    let slack = Server::start([ok.clone(), busy.clone(), busy.clone(), busy, ok]);
+fn a_line_waits_for_notifications_and_is_dropped_once_it_is_untrue() {
+    let slack = Server::start([Reply::text(200, "ok"), Reply::text(503, "")]);
     let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
     let pod = start(&(config + &chat("chat", &slack, "channel: c")), &READABLE);
 
     post(&pod, &[("Checkout", "east")], 600);
-    until(from_ref(&pod), "it is notified", |pod| pod.get("/history").contains("notified"));
+    until(from_ref(&pod), "it is notified", |pod| {
+        pod.get("/api/v2/history/alerts").contains("notified chat")
+    });
     post(&pod, &[("Search", "east")], 600);
     message_with(&slack, "Search");
     assert_eq!(pod.amtool("alert ack --author=ann Checkout").0, Some(0));
 
-    message_with(&slack, "ann is on it");
-    let place = slack.seen().iter().position(|seen| seen.body.contains("ann is on it"));
-    assert_eq!(place, Some(5));
+    assert_eq!(pod.amtool("alert ack --author=bob --take-over Checkout").0, Some(0));
+
+    let attempts = slack.seen().len();
+    eventually("the node retries", LIMIT, || (slack.seen().len() >= attempts + 3).then_some(()));
+    assert_eq!(lines(&slack), [""; 0]);
+
+    assert_eq!(pod.amtool("silence add --author=ann --comment=known Search").0, Some(0));
+    message_with(&slack, "bob has taken over");
+    assert_eq!(lines(&slack), ["c bob has taken over: 1 alert"]);
 }
 
 #[test]

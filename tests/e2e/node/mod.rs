@@ -5,6 +5,7 @@ mod bad_input;
 mod certificates;
 mod clients;
 mod flags_and_reload;
+mod history;
 mod limits;
 mod messages;
 mod mistakes;

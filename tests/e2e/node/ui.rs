@@ -262,7 +262,10 @@ fn silences_offered_for_what_is_seen_cover_nothing_else() {
     assert!(page.contains("2 groups of receiver db-.*"), "{page}");
     assert!(page.contains(r#"name="receiver" value="db-.*""#), "{page}");
     assert!(node.page("/groups?filter=other").contains("No groups match"));
-    assert!(node.page("/history?filter=other").contains("No notifications match"));
+    assert!(node.page("/history?filter=other").contains("No outages in this period match"));
+    assert!(
+        node.page("/history?view=notifications&filter=other").contains("No notifications match")
+    );
 }
 
 #[test]

@@ -93,7 +93,7 @@ impl ResponseTimes {
                     firing_since = Some(*at);
                     unacknowledged_since = firing_since.filter(|_| !has_owner);
                 }
-                What::Ended => {
+                What::Ended(_) => {
                     times.to_resolve.extend(elapsed(firing_since.take()));
                     unacknowledged_since = None;
                 }
@@ -101,7 +101,7 @@ impl ResponseTimes {
                     times.to_acknowledge.extend(elapsed(unacknowledged_since.take()));
                     has_owner = true;
                 }
-                What::Muted(_) | What::Unmuted => has_owner = false,
+                What::Muted(_) | What::Unmuted { .. } => has_owner = false,
                 What::Notified { .. } => {}
             }
         }

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
 use tocsin_core::group::GroupLabels;
-use tocsin_core::history::DRY_RUN;
+use tocsin_core::history::{DRY_RUN, cut};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
-use tocsin_core::life::{self, Event, Life, Look, MuteSign, MutedBy, What};
+use tocsin_core::life::{self, EndCause, Event, Life, Look, MuteSign, MutedBy, What};
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::nflog::integration_name;
@@ -22,10 +22,11 @@ use crate::engine::state::Shared;
 use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::body::{self, LifeBody, LifeStory};
-use crate::engine::tables::life::{LifeKey, Seen, days, events};
+use crate::engine::tables::life::{Seen, days, events, life_key};
+use crate::message::SUMMARY_NAMES;
 
 /// Lives in one write, for which posts wait.
-const NOTED_TOGETHER: usize = 128;
+pub(super) const NOTED_TOGETHER: usize = 128;
 
 /// A group that its owner has looked at.
 pub(super) struct LookedGroup<'a> {
@@ -35,6 +36,8 @@ pub(super) struct LookedGroup<'a> {
     pub(super) at: Timestamp,
     /// The time intervals that mute it.
     pub(super) closed: Option<&'a OutOfHours>,
+    /// Set if the look is somebody's change of acknowledgements, which knows no other mutes.
+    pub(super) actor: Option<&'a str>,
 }
 
 /// A member as the look has found it.
@@ -121,8 +124,14 @@ impl Flush {
         }));
 
         let closed = found.closed.as_ref();
-        let group =
-            LookedGroup { key: &batch.key, labels: &batch.labels, route, at: found.at, closed };
+        let group = LookedGroup {
+            key: &batch.key,
+            labels: &batch.labels,
+            route,
+            at: found.at,
+            closed,
+            actor: None,
+        };
         for members in found.looked_at.chunks(NOTED_TOGETHER) {
             shared.note_lives(&group, members, &messages);
         }
@@ -138,11 +147,9 @@ impl Shared {
         members: &[LookedAt],
         messages: &[SentMessage],
     ) {
-        let target = group_sum(group.key, &group.route.receiver).to_be_bytes();
+        let target = group_sum(group.key, &group.route.receiver);
         let seen = members.iter().map(|member| {
-            let mut key = LifeKey::default();
-            key[..8].copy_from_slice(&member.alert.0.to_be_bytes());
-            key[8..].copy_from_slice(&target);
+            let key = life_key(member.alert, target);
             let sign = member.muted_by.as_ref().map(MuteSource::sign);
             let sum = life::sum(member.has_ended, sign);
             let is_notified = messages.iter().any(|message| message.lists(member.hash));
@@ -156,6 +163,11 @@ impl Shared {
         let labels = group.labels.read(group.key);
         let mut drafts = Vec::with_capacity(outdated.len());
         for (Seen { member, key, .. }, mut life, is_old) in outdated {
+            let is_withdrawal = group.actor.is_some() && member.muted_by.is_none();
+            if is_withdrawal && !life.muted_by().is_some_and(MutedBy::is_acknowledgement) {
+                continue;
+            }
+
             let inhibitor = member.muted_by.as_ref().and_then(|by| self.inhibitor(by));
             // An alert without a record has been over for long.
             self.tables.alerts.with(member.alert, |alert| {
@@ -165,11 +177,14 @@ impl Shared {
                     at: group.at,
                     fired_at: times.starts_at,
                     ended_at: member.has_ended.then_some(times.ends_at),
+                    end_cause: EndCause::of(&times),
+                    withdrawn_by: cut(group.actor.unwrap_or_default(), 100).into(),
                     mute: muted_by.and_then(|by| by.mute(group, inhibitor, &alert)),
                     muted_at: muted_by.and_then(|by| by.since(&life)).unwrap_or(group.at),
                 };
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
                 if life.note(look, notified) || is_old {
+                    life.set_summary(summary(&alert));
                     let body = group.encode(&labels, &alert, &life);
                     let (key, expires_at_ms) = (body::copy(&key), expires_at.as_millisecond());
                     drafts.push(Draft { kind: kind::LIFE, key, rank: 0, expires_at_ms, body });
@@ -228,6 +243,12 @@ impl MuteSource {
     }
 }
 
+fn summary<'a>(alert: &'a AlertRef<'_>) -> &'a str {
+    let find =
+        |wanted| alert.annotations().find(|(name, text)| *name == wanted && !text.is_empty());
+    SUMMARY_NAMES.into_iter().find_map(find).map_or("", |(_, text)| text)
+}
+
 /// The name of an alert, and the labels in which it differs from the one that it inhibits.
 fn named(source: &Labels, target: &AlertRef<'_>) -> Box<str> {
     let mut text = source.get("alertname").to_owned();
@@ -247,6 +268,7 @@ impl LookedGroup<'_> {
             events: events(life),
             dropped: life.dropped(),
             days: days(life),
+            summary: life.summary().to_owned(),
         };
         let Route { receiver, key, .. } = self.route;
         LifeBody::encode_parts(alert.labels(), receiver, key, &story.encode_to_vec())

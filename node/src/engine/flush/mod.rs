@@ -7,6 +7,7 @@ mod evaluation;
 mod life;
 mod moved;
 mod mutes;
+mod owners;
 mod record;
 
 use std::sync::Arc;

@@ -1,23 +1,44 @@
-//! The lives of alerts as people see them. Only flushes write lives, so readers add what has
-//! happened to an acknowledged alert since the last flush.
+//! The lives of alerts as people see them. Readers add the ends and the acknowledgements that no
+//! flush has written yet.
 
+use jiff::Timestamp;
+use tocsin_core::alert::Times;
 use tocsin_core::ends;
 use tocsin_core::label::Labels;
-use tocsin_core::life::{Look, MutedBy};
+use tocsin_core::life::{EndCause, Life, Look, MutedBy};
 use tocsin_core::report::{GroupLife, Report};
 
 use crate::engine::state::Shared;
 use crate::engine::tables::life::{AlertLife, LifeKey};
 
 impl Shared {
-    /// A stored life with the present owner and state of its alert, if that is acknowledged.
+    /// Adds the end of an alert that no flush has found yet.
+    pub(super) fn note_end(&self, life: &mut Life, times: &Times, now: Timestamp) {
+        if !life.has_ended() && ends::has_ended(times, &self.evidence(), now) {
+            let look = Look {
+                at: now,
+                ended_at: Some(times.ends_at),
+                end_cause: EndCause::of(times),
+                mute: life.muted_by().cloned(),
+                ..Look::default()
+            };
+            life.note(look, []);
+        }
+    }
+
+    /// A stored life with the end of its alert, and its present owner.
     pub(in crate::engine) fn current_life(&self, mut stored: AlertLife) -> AlertLife {
         let now = self.clock.now();
-        let found = self.tables.alerts.with(stored.labels.fingerprint(), |alert| {
-            let silences = self.acknowledgements_of(alert.fingerprint(), now).into_iter();
-            Some((alert.times(), silences.max_by_key(|silence| silence.ends_at)?))
-        });
-        let Some((times, silence)) = found.flatten() else { return stored };
+        let alert = stored.labels.fingerprint();
+        let Some(times) = self.tables.alerts.with(alert, |alert| alert.times()) else {
+            return stored;
+        };
+
+        let silences = self.acknowledgements_of(alert, now).into_iter();
+        let Some(silence) = silences.max_by_key(|silence| silence.ends_at) else {
+            self.note_end(&mut stored.life, &times, now);
+            return stored;
+        };
 
         let other_mute = stored.life.muted_by().filter(|mute| !mute.is_acknowledgement());
         let look = Look {
@@ -26,6 +47,8 @@ impl Shared {
             ended_at: ends::has_ended(&times, &self.evidence(), now).then_some(times.ends_at),
             mute: Some(other_mute.cloned().unwrap_or_else(|| MutedBy::from(&*silence))),
             muted_at: stored.life.muted_at(&silence),
+            end_cause: EndCause::of(&times),
+            ..Look::default()
         };
         stored.life.note(look, []);
         stored

@@ -3,6 +3,7 @@
 pub(super) mod acknowledged;
 pub(super) mod backlog;
 mod lives;
+pub(super) mod outages;
 mod preview;
 pub(super) mod query;
 pub(super) mod totals;

@@ -7,7 +7,7 @@ use hashbrown::{HashMap, HashSet};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notification::Policy;
 use tocsin_core::route::Route;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -43,14 +43,14 @@ pub(in crate::engine) struct LineQueue {
     /// Each delivery holds a token. The tracker is closed, so waiting ends whenever it is empty.
     pub(in crate::engine) deliveries: TaskTracker,
     pub(in crate::engine) places: Semaphore,
-    pub(in crate::engine) turn: Mutex<()>,
+    pub(in crate::engine) turn: Semaphore,
 }
 
 impl Default for LineQueue {
     fn default() -> Self {
         let deliveries = TaskTracker::new();
         deliveries.close();
-        Self { deliveries, places: Semaphore::new(LINES_MAX), turn: Mutex::default() }
+        Self { deliveries, places: Semaphore::new(LINES_MAX), turn: Semaphore::new(1) }
     }
 }
 

@@ -489,6 +489,9 @@ pub(in crate::engine) struct LifeStory {
     /// Oldest first; none while no event is dropped.
     #[prost(message, repeated, tag = "4")]
     pub(in crate::engine) days: Vec<DayBody>,
+    /// The beginning of the alert's summary.
+    #[prost(string, tag = "5")]
+    pub(in crate::engine) summary: String,
 }
 
 /// The tally of a day.
@@ -517,7 +520,8 @@ pub(in crate::engine) struct LifeEventBody {
     /// 7 notified as firing, 8 notified as resolved.
     #[prost(uint32, tag = "2")]
     pub(in crate::engine) what: u32,
-    /// The author of the silence, the names of the intervals, the inhibiting alert or the integration.
+    /// The author of the silence or of its withdrawal, the names of the intervals, the inhibiting
+    /// alert or the integration.
     #[prost(string, tag = "3")]
     pub(in crate::engine) by: String,
     /// When the silence ends, in milliseconds since 1970.
@@ -530,6 +534,9 @@ pub(in crate::engine) struct LifeEventBody {
     /// The silence says that its author has taken the alert.
     #[prost(bool, tag = "7")]
     pub(in crate::engine) is_acknowledgement: bool,
+    /// Of an end: 0 not known, 1 resolved by its source, 2 expired.
+    #[prost(uint32, tag = "8")]
+    pub(in crate::engine) cause: u32,
 }
 
 /// A silence with its expiry: upstream's `silencepb.MeshSilence`.

@@ -7,16 +7,22 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, hlc_ms, kind};
-use tocsin_core::label::{Fingerprint, Labels};
-use tocsin_core::life::{Event, LIVES_MAX, Life, MutedBy, What};
+use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
+use tocsin_core::life::{EndCause, Event, LIVES_MAX, Life, MutedBy, What};
 use tocsin_core::report::{Days, Tally};
 
 use super::body::{self, DayBody, LifeBody, LifeEventBody, LifeStory};
 use super::joined::Joined;
-use super::pairs::PairInterner;
+use super::pairs::{Iter, PairInterner};
+use crate::message::severity_rank;
 
 /// The key of a life's record: see [`kind::LIFE`].
 pub type LifeKey = [u8; 16];
+
+/// `group` is the result of [`tocsin_core::message_id::group_sum`].
+pub(in crate::engine) fn life_key(alert: Fingerprint, group: u64) -> LifeKey {
+    (u128::from(alert.0) << 64 | u128::from(group)).to_be_bytes()
+}
 
 /// Lives that are read under one lock.
 const CHUNK: usize = 1024;
@@ -78,8 +84,20 @@ pub struct AlertLife {
     pub receiver: Box<str>,
     /// The key of the group in the notification log.
     pub group_key: String,
+    /// The labels of the group.
+    pub group_labels: Labels,
     /// What happened.
     pub life: Life,
+}
+
+/// The part of an [`AlertLife`] that is cheap to read.
+pub(in crate::engine) struct LifeSketch {
+    pub(in crate::engine) alert: Fingerprint,
+    pub(in crate::engine) group: u64,
+    pub(in crate::engine) receiver: Box<str>,
+    pub(in crate::engine) name: Box<str>,
+    pub(in crate::engine) rank: u8,
+    pub(in crate::engine) life: Life,
 }
 
 impl LifeTable {
@@ -142,6 +160,39 @@ impl LifeTable {
             }
         }
         found
+    }
+
+    /// Visits those whose labels, receiver and summary `wanted` accepts. `visit` runs without the
+    /// lock.
+    pub(in crate::engine) fn each_sketch(
+        &self,
+        wanted: impl Fn(Iter<'_>, &str, &str) -> bool,
+        mut visit: impl FnMut(LifeSketch),
+    ) {
+        let sketch = |rows: &LifeRows, key: &LifeKey| {
+            let row = rows.rows.get(key)?;
+            let mut labels = rows.pairs.iter(row.data.parts().0);
+            let (receiver, _) = labels.next()?;
+            let life =
+                Some(row.life()).filter(|life| wanted(labels.clone(), receiver, life.summary()))?;
+
+            Some(LifeSketch {
+                alert: alert_of(key)?,
+                group: u64::from_be_bytes(*key.last_chunk()?),
+                receiver: receiver.into(),
+                name: labels.get("alertname").into(),
+                rank: severity_rank(labels.get("severity")),
+                life,
+            })
+        };
+
+        let keys = Vec::from_iter(self.lock().rows.keys().copied());
+        for chunk in keys.chunks(CHUNK / 4) {
+            let rows = self.lock();
+            let sketches = Vec::from_iter(chunk.iter().filter_map(|key| sketch(&rows, key)));
+            drop(rows);
+            sketches.into_iter().for_each(&mut visit);
+        }
     }
 
     /// Visits the lives of each alert.
@@ -213,6 +264,7 @@ impl LifeRows {
             labels,
             receiver: receiver.into(),
             group_key: format!("{route}:{group_labels}"),
+            group_labels,
             life: read(story).ok()?,
         })
     }
@@ -288,7 +340,14 @@ pub(in crate::engine) fn events(life: &Life) -> Vec<LifeEventBody> {
         };
         match &event.what {
             What::Fired => body(0, ""),
-            What::Ended => body(1, ""),
+            What::Ended(cause) => {
+                let cause = match cause {
+                    EndCause::Unknown => 0,
+                    EndCause::Resolved => 1,
+                    EndCause::Expired => 2,
+                };
+                LifeEventBody { cause, ..body(1, "") }
+            }
             What::Muted(MutedBy::Silence { id, by, until, comment, is_acknowledgement }) => {
                 LifeEventBody {
                     until_ms: until.as_millisecond(),
@@ -301,7 +360,7 @@ pub(in crate::engine) fn events(life: &Life) -> Vec<LifeEventBody> {
             What::Muted(MutedBy::During(names)) => body(3, names),
             What::Muted(MutedBy::Outside(names)) => body(4, names),
             What::Muted(MutedBy::Inhibition(alert)) => body(5, alert),
-            What::Unmuted => body(6, ""),
+            What::Unmuted { by } => body(6, by),
             What::Notified { integration, resolved: false } => body(7, integration),
             What::Notified { integration, resolved: true } => body(8, integration),
         }
@@ -332,7 +391,11 @@ fn read(story: LifeStory) -> Result<Life, Malformed> {
         let by = body.by.into();
         let what = match body.what {
             0 => What::Fired,
-            1 => What::Ended,
+            1 => What::Ended(match body.cause {
+                1 => EndCause::Resolved,
+                2 => EndCause::Expired,
+                _ => EndCause::Unknown,
+            }),
             2 => What::Muted(MutedBy::Silence {
                 id: body.silence.into(),
                 by,
@@ -343,7 +406,7 @@ fn read(story: LifeStory) -> Result<Life, Malformed> {
             3 => What::Muted(MutedBy::During(by)),
             4 => What::Muted(MutedBy::Outside(by)),
             5 => What::Muted(MutedBy::Inhibition(by)),
-            6 => What::Unmuted,
+            6 => What::Unmuted { by },
             7 | 8 => What::Notified { integration: by, resolved: body.what == 8 },
             _ => continue,
         };
@@ -352,7 +415,11 @@ fn read(story: LifeStory) -> Result<Life, Malformed> {
     let day = |DayBody { day, fired, firing_ms, notified, taken }| {
         (day.into(), Tally { fired, firing: Duration::from_millis(firing_ms), notified, taken })
     };
-    Ok(Life::new(events, story.dropped, Days(story.days.into_iter().map(day).collect())))
+
+    let mut life =
+        Life::new(events, story.dropped, Days(story.days.into_iter().map(day).collect()));
+    life.set_summary(&story.summary);
+    Ok(life)
 }
 
 #[cfg(test)]
@@ -363,8 +430,8 @@ mod tests {
     use super::*;
 
     fn record(alert: u64, labels: &[&str], events: Vec<LifeEventBody>) -> Record {
-        let story =
-            LifeStory { group: vec![0], events, dropped: 3, days: Vec::new() }.encode_to_vec();
+        let story = LifeStory { group: vec![0], events, dropped: 3, ..LifeStory::default() }
+            .encode_to_vec();
         let mut body = body::tests::texts(labels, &[]);
         let (receiver, route) = ("hook".to_owned(), "{}".to_owned());
         body.extend(LifeBody { receiver, route, story }.encode_to_vec());

@@ -72,18 +72,18 @@ impl Shared {
 async fn send_collected(shared: Arc<Shared>) {
     tokio::time::sleep(COLLECT_FOR).await;
 
-    let lines = host::spawn_blocking(move || {
-        let active = shared.active.load_full();
-
-        let mut all = Vec::new();
-        for action in shared.owner_actions.take() {
-            let lines = lines(&shared, &active, &action).into_iter();
-            all.extend(lines.map(|line| (line.text(&action, shared.clock.now()), line)));
-        }
-        all
+    let reader = Arc::clone(&shared);
+    let actions = host::spawn_blocking(move || {
+        let active = reader.active.load_full();
+        let with_lines = |action| (lines(&reader, &active, &action), action);
+        Vec::from_iter(reader.owner_actions.take().into_iter().map(with_lines))
     });
 
-    join_all(lines.await.unwrap_or_default().into_iter().map(|(text, line)| line.send(text))).await;
+    let actions = actions.await.unwrap_or_default();
+    let sends = actions
+        .iter()
+        .flat_map(|(lines, action)| lines.iter().map(|line| line.send(&shared, action)));
+    join_all(sends).await;
 }
 
 fn lines(shared: &Shared, active: &ActiveConfig, action: &Action) -> Vec<Line> {
@@ -217,9 +217,21 @@ impl Line {
         self.names.extend(other.names);
     }
 
-    async fn send(self, text: String) {
+    /// Whether a later action, perhaps on another node, has changed all of the line's alerts.
+    fn is_outdated(&self, shared: &Shared, action: &Action) -> bool {
+        let now = shared.clock.now();
+        !self.alerts.iter().any(|alert| {
+            let current = shared.acknowledgements_of(*alert, now);
+            match action.is_withdrawal {
+                true => current.is_empty(),
+                false => current.iter().any(|one| action.owners.contains(&one.created_by)),
+            }
+        })
+    }
+
+    async fn send(&self, shared: &Shared, action: &Action) {
         let integration = &self.integration;
-        let sent = tokio::time::timeout(DROP_AFTER, self.send_last(&text)).await;
+        let sent = tokio::time::timeout(DROP_AFTER, self.send_last(shared, action)).await;
 
         let error = match sent {
             Ok(Ok(())) => return,
@@ -230,14 +242,19 @@ impl Line {
     }
 
     /// Only a rate limit is retried: after other failures, the line may have arrived.
-    async fn send_last(&self, text: &str) -> Result<(), String> {
+    async fn send_last(&self, shared: &Shared, action: &Action) -> Result<(), String> {
         let ActiveIntegration { notifier, queue, .. } = &self.integration;
         let _place = queue.places.try_acquire().map_err(|_| "too many lines wait".to_owned())?;
-        let _turn = queue.turn.lock().await;
+        let _turn = queue.turn.acquire().await;
 
         loop {
             queue.deliveries.wait().await;
-            let wait = match notifier.send_line(&self.context, &self.batch, text).await {
+            if self.is_outdated(shared, action) {
+                return Ok(());
+            }
+
+            let text = self.text(action, shared.clock.now());
+            let wait = match notifier.send_line(&self.context, &self.batch, &text).await {
                 Ok(()) => return Ok(()),
                 Err(SendError::Waiting(wait)) => wait,
                 Err(error) if error.reason() == FailureReason::RateLimited => error.retry_after(),

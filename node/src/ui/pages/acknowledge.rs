@@ -1,7 +1,8 @@
 //! The buttons that acknowledge, take over and withdraw, and the page that confirms them.
 //!
 //! A button's name is its [`AckAction`]. Its value selects alerts: fingerprints between commas,
-//! `selected` for the ticked rows, `owner-NAME`, or a word that its page knows, such as `all`.
+//! `selected` for the ticked rows, `owner-NAME`, that of [`Undo`], or a word that its page knows,
+//! such as `all`.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use askama::Template;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
+use tocsin_core::heartbeat::is_heartbeat;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ownership::AckRequest;
 use tocsin_core::rights::Role;
@@ -19,19 +21,20 @@ use tocsin_service::duration::parse_duration;
 use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
+use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
 use crate::ui::parts::frame::{Frame, error, forbidden, not_found, page as answer, see_other};
 use crate::ui::parts::group_state::{DueReceiver, upcoming};
-use crate::ui::parts::labels::{self, AlertRow};
+use crate::ui::parts::labels::{self, AlertRow, Chip};
+use crate::ui::parts::link;
 use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::params::{Age, AlertsParams};
 use crate::ui::parts::survey::{Survey, TextCounts};
 
-/// Alerts that the page lists, and those of them that are not folded.
+/// Alerts that the page lists.
 const ROWS_MAX: usize = 100;
-const OPEN_ROWS_MAX: usize = 2;
 /// Alert names that the page counts above the list.
 const NAMES_MAX: usize = 10;
 /// Owners that the heading names.
@@ -41,6 +44,37 @@ const OWNERS_MAX: usize = 3;
 pub(super) const ALL: &str = "all";
 const SELECTED: &str = "selected";
 const OWNER: &str = "owner-";
+const MADE: &str = "made-";
+
+/// The button that withdraws what one click on *Acknowledge all* has created.
+pub(super) struct Undo {
+    pub(super) value: String,
+    pub(super) count: usize,
+}
+
+impl Undo {
+    /// `value` is `made-FROM-TO-NAME`, with the milliseconds between which the click was served.
+    pub(super) fn offered(value: &str, acknowledged: &[AcknowledgedAlert]) -> Option<Self> {
+        let count = Self::alerts(value, acknowledged)?.len();
+        (count > 0).then(|| Self { value: value.to_owned(), count })
+    }
+
+    fn value(name: &str, from: Timestamp, to: Timestamp) -> String {
+        format!("{MADE}{}-{}-{name}", from.as_millisecond(), to.as_millisecond())
+    }
+
+    fn alerts(value: &str, acknowledged: &[AcknowledgedAlert]) -> Option<Vec<Fingerprint>> {
+        let mut parts = value.strip_prefix(MADE)?.splitn(3, '-');
+        let served = parts.next()?.parse::<i64>().ok()?..=parts.next()?.parse().ok()?;
+        let name = parts.next()?;
+
+        let made = acknowledged.iter().filter(|one| {
+            *one.silence.created_by == *name
+                && served.contains(&one.silence.starts_at.as_millisecond())
+        });
+        Some(made.map(|one| one.alert).collect())
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AckAction {
@@ -78,6 +112,10 @@ pub(super) struct AcknowledgePage<'a> {
     /// Only on the page of a message: unacknowledged alerts that have joined its group since.
     pub(super) joined: Option<usize>,
     pub(super) may_acknowledge_joined: bool,
+    /// The button is *Acknowledge all*, which leaves heartbeats out.
+    is_all: bool,
+    /// The labels that all alerts have.
+    shared: Vec<Chip>,
     /// The visitor; empty if not known.
     name: &'a str,
     rows: Vec<AlertRow>,
@@ -106,6 +144,7 @@ impl<'a> AcknowledgePage<'a> {
             rows.push(labels::row(&app.engine, view, "", request));
         });
         labels::name_inhibitors(&app.engine, rows.iter_mut());
+        let shared = labels::take_shared(&app.engine, &mut rows, alerts, &[]);
 
         let mut names = TextCounts::default();
         app.engine.each_wanted(&AlertQuery::default(), alerts, |view| {
@@ -121,6 +160,8 @@ impl<'a> AcknowledgePage<'a> {
             f,
             joined: None,
             may_acknowledge_joined: false,
+            is_all: button.is_all(),
+            shared,
             name: known_name(request).unwrap_or_default(),
             rows,
             names,
@@ -132,6 +173,11 @@ impl<'a> AcknowledgePage<'a> {
             upcoming: upcoming(app, app.engine.upcoming(alerts), request.now),
             button,
         }
+    }
+
+    /// The alerts that are not folded: the button must stay on the first screen of a phone.
+    fn open_rows(&self) -> usize {
+        if self.rows.iter().all(|row| row.description().is_empty()) { 2 } else { 1 }
     }
 
     fn takes_over(&self) -> bool {
@@ -180,10 +226,20 @@ pub(super) fn count_all(app: &App, request: &HttpRequest<'_>, params: &AlertsPar
     affected(app, request, AckAction::Acknowledge, all_listed(app, params, request.now)).0.len()
 }
 
-/// As [`listed`], with folded alerts, which match the filter too.
+/// As [`listed`], with folded alerts, which match the filter too. Without heartbeats, whose
+/// acknowledgement would trigger a dead man's switch.
 fn all_listed(app: &App, params: &AlertsParams, seen: Timestamp) -> Vec<Fingerprint> {
     let age = if params.age == Age::Recent { Age::Any } else { params.age };
-    listed(app, &AlertsParams { age, ..params.clone() }, seen)
+    let listed = listed(app, &AlertsParams { age, ..params.clone() }, seen);
+
+    let matchers = app.engine.heartbeat_matchers();
+    let mut heartbeats = HashSet::new();
+    app.engine.each_wanted(&AlertQuery::default(), &listed, |view| {
+        if is_heartbeat(&matchers, &view.alert) {
+            heartbeats.insert(view.alert.fingerprint());
+        }
+    });
+    listed.into_iter().filter(|alert| !heartbeats.contains(alert)).collect()
 }
 
 /// A button of an alert's page.
@@ -213,7 +269,7 @@ pub(super) async fn act(
     };
     let form = Query::parse(&text);
     let f = Frame::new(app, request, "alerts", "");
-    let back = format!("{}{to}", f.root);
+    let mut back = format!("{}{to}", f.root);
 
     let button = AckButton::read(&form, to, request.now);
     let action = button.action;
@@ -228,8 +284,12 @@ pub(super) async fn act(
     let result = if alerts.is_empty() {
         Ok(())
     } else if action == AckAction::Withdraw {
+        let author = Some(name.to_owned()).filter(|name| !name.is_empty());
         app.engine
-            .withdraw(request.actor, &acknowledged(app, &alerts))
+            .withdraw(
+                &Actor { creator: author, ..request.actor.clone() },
+                &acknowledged(app, &alerts),
+            )
             .await
             .map(drop)
             .map_err(|error| failure(&error))
@@ -238,7 +298,13 @@ pub(super) async fn act(
         page.preselect(form.last("duration"));
         return answer(request, &page);
     } else {
-        store(app, request, alerts, &read_request(&form, name, action, request.now)).await
+        let stored =
+            store(app, request, alerts, &read_request(&form, name, action, request.now)).await;
+        if button.is_all() {
+            let undo = link::query([("undo", &*Undo::value(name, request.now, app.engine.now()))]);
+            back += &if back.contains('?') { undo.replacen('?', "&", 1) } else { undo };
+        }
+        stored
     };
 
     match result {
@@ -262,8 +328,17 @@ impl AckButton {
         Self { to, action, value, seen: form.last("seen").parse().unwrap_or(now) }
     }
 
+    /// Whether it is *Acknowledge all* of the alerts page.
+    fn is_all(&self) -> bool {
+        self.action == AckAction::Acknowledge && self.value == ALL && self.to.starts_with("alerts")
+    }
+
     /// The alerts of a value that means the same on every page.
     fn alerts(&self, app: &App) -> Vec<Fingerprint> {
+        if self.value.starts_with(MADE) {
+            return Undo::alerts(&self.value, &app.engine.acknowledged()).unwrap_or_default();
+        }
+
         let Some(owner) = self.value.strip_prefix(OWNER) else {
             return self.value.split(',').filter_map(|text| text.parse().ok()).collect();
         };

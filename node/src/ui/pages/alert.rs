@@ -6,11 +6,10 @@ use askama::Template;
 use http::Response;
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::life::of_fallback;
 use tocsin_core::matcher::Matcher;
-use tocsin_core::silence::Silence;
 use tocsin_service::web::Body;
 
-use super::history::{self, ShownAttempt};
 use crate::app::{App, HttpRequest};
 use crate::config::preview::NotificationPreview;
 use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
@@ -22,11 +21,7 @@ use crate::ui::parts::labels::{self, AlertRow, Chip};
 use crate::ui::parts::life::{self, ShownLife};
 use crate::ui::parts::link;
 use crate::ui::parts::owners::{LengthChoice, lengths};
-use crate::ui::parts::timeline::{Draft, Timeline};
-use crate::ui::parts::when::{When, exact};
-
-/// Silences on the timeline.
-const SILENCES_MAX: usize = 20;
+use crate::ui::parts::when::When;
 
 #[derive(Template)]
 #[template(path = "alert.html", whitespace = "minimize")]
@@ -41,9 +36,9 @@ struct AlertPage {
     upcoming: Vec<DueReceiver>,
     lengths: Vec<LengthChoice>,
     groups: Vec<GroupState>,
-    timeline: Timeline,
     lives: Vec<ShownLife>,
-    attempts: Vec<ShownAttempt>,
+    /// Link to the delivery attempts of its groups.
+    attempts: String,
     rules: Vec<String>,
     /// Only on request: a large group takes long to render.
     preview: Option<NotificationPreview>,
@@ -97,11 +92,6 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let groups = engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
     let groups: Vec<_> =
         groups.iter().filter(|group| group.alerts.contains(&fingerprint)).collect();
-    let attempts = history::attempts(app, request.now, |target| {
-        groups.iter().any(|group| {
-            *group.key == *target.group_key && *group.route.receiver == *target.receiver
-        })
-    });
     let (lives, coming) = (engine.lives_of(fingerprint), engine.upcoming(&[fingerprint]));
     let state = (&set, &silenced_by[..], inhibitor.is_some());
     let groups = explained(app, &groups, state, (&lives, &coming), request.now);
@@ -111,9 +101,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let filters: Vec<String> = matchers.iter().map(ToString::to_string).collect();
     let query = link::query(filters.iter().map(|text| ("filter", text.as_str())));
     let json = format!("api/v2/alerts{query}");
-    let mut lanes = vec![firing(times.starts_at, times.updated_at, request.now)];
-    lanes.extend(silences(app, &set, request.now));
-    lanes.extend(history::lanes(&attempts));
+    let attempts = format!("history{query}&view=notifications");
     answer(
         request,
         &AlertPage {
@@ -125,7 +113,6 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             upcoming: upcoming(app, coming, request.now),
             lengths: lengths(app),
             groups,
-            timeline: Timeline::draw("What happened", lanes, request.now),
             lives: life::shown(lives),
             attempts,
             preview: has_preview.then(|| engine.preview(&[fingerprint], None)),
@@ -160,15 +147,20 @@ fn explained(
         let is_here =
             |key: &str, receiver: &str| *group.key == *key && *group.route.receiver == *receiver;
         let life = lives.iter().find(|life| is_here(&life.group_key, &life.receiver));
-        let noted =
-            life.filter(|life| !life.life.has_ended()).and_then(|life| life.life.notified_at());
+        let noted = |is_fallback: bool| {
+            let life = &life.filter(|life| !life.life.has_ended())?.life;
+            let at = life.notified_by(|name| of_fallback(name).is_some() == is_fallback)?;
+            Some(When::distance(at, now))
+        };
         // A life is written after the notification, and not every alert has one.
         let listed = || {
             state.integrations.iter().find(|one| one.hashes.contains(&labels.hash_xx()))?.notified
         };
         let upcoming = upcoming.iter().find(|one| is_here(&one.group_key, &one.receiver));
         let facts = AlertFacts {
-            notified: noted.map(|at| When::distance(at, now)).or_else(listed),
+            notified: noted(false).or_else(listed),
+            fallback: noted(true)
+                .map(|at| (engine.fallback(&group.route.receiver).map(|one| one.0), at)),
             upcoming: upcoming.map(|one| When::distance(one.at, now)),
             is_acknowledged: !acknowledged.is_empty(),
             silenced_until: silenced.iter().map(|one| one.ends_at).max().map(When::moment),
@@ -178,37 +170,6 @@ fn explained(
         state
     };
     groups.iter().map(explain).collect()
-}
-
-fn firing(starts: Timestamp, updated: Timestamp, now: Timestamp) -> Draft {
-    let mut lane = Draft::new("firing".to_owned());
-    lane.spans.push(("fires", starts, now, format!("firing since {}", exact(starts))));
-    lane.spans.push(("heard", updated, updated, format!("last received {}", exact(updated))));
-    lane
-}
-
-/// The acknowledgements and silences of an alert within the last day.
-fn silences(app: &App, set: &Labels, now: Timestamp) -> Vec<Draft> {
-    let mut found = app.engine.find_silences(|one| one.matches(set) && one.starts_at < now);
-    found.sort_by_key(|one| std::cmp::Reverse(one.ends_at));
-    let day = jiff::SignedDuration::from_hours(24);
-    let (acknowledged, silenced): (Vec<_>, Vec<_>) = found
-        .into_iter()
-        .take(SILENCES_MAX)
-        .filter(|one| now.duration_since(one.ends_at) < day)
-        .partition(|one| one.is_acknowledgement());
-    let lane = |name: &str, silences: Vec<Arc<Silence>>| {
-        let mut lane = Draft::new(name.to_owned());
-        for one in silences {
-            let words = match one.reason() {
-                "" => format!("by {}", one.created_by),
-                why => format!("{why}, by {}", one.created_by),
-            };
-            lane.spans.push(("silenced", one.starts_at, one.ends_at.min(now), words));
-        }
-        Some(lane).filter(|lane| !lane.spans.is_empty())
-    };
-    [lane("acknowledged", acknowledged), lane("silenced", silenced)].into_iter().flatten().collect()
 }
 
 /// The rules by which one alert inhibits another, as text.

@@ -13,7 +13,7 @@ use tocsin_core::route::Routes;
 use tocsin_go::regex::quote_meta;
 use tocsin_service::web::Body;
 
-use super::acknowledge::{count_all, is_any_permitted};
+use super::acknowledge::{Undo, count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertView;
 use crate::message::severity_rank;
@@ -77,6 +77,7 @@ struct AlertsPage {
     overview: Vec<CommonLabel>,
     /// Alerts that *Acknowledge all* covers.
     unacknowledged: usize,
+    undo: Option<Undo>,
     owners: Vec<AlertOwner>,
     /// Acknowledged alerts that pass the filter and have resolved.
     resolved: usize,
@@ -205,12 +206,12 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let names: BTreeSet<&str> = labels.iter().map(|(name, ..)| *name).collect();
     let is_searched = !params.brief && (!params.matchers.is_empty() || !params.words.is_empty());
     let is_unfound = is_searched && survey.active + survey.suppressed == 0;
-    let ended = || last_events(app, request.now, ENDED_MAX, |labels, _| params.passes(labels));
+    let ended = || last_events(app, request.now, 0..ENDED_MAX, |labels, _| params.passes(labels));
     let filters = hidden
         .iter()
         .filter(|(name, _)| *name == "filter")
         .map(|(name, text)| (*name, text.as_str()));
-    let history = format!("history{}#h-alerts", link::query(filters));
+    let history = format!("history{}", link::query(filters));
 
     let acknowledged = app.engine.acknowledged();
     let resolved = acknowledged.iter().filter(|one| one.resolved_at.is_some());
@@ -227,6 +228,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         &AlertsPage {
             total: survey.total,
             unacknowledged,
+            undo: Undo::offered(request.query.last("undo"), &acknowledged),
             owners: owners(request.actor, &acknowledged, "alerts", |name| {
                 survey.owners.contains(name)
             }),
@@ -491,7 +493,8 @@ fn with_folded(
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-/// The labels that most of many alerts have, with their share in percent. Those of the filter and the severities are shown anyway.
+/// The labels that most but not all of many alerts have, with their share in percent. Those of the
+/// filter and the severities are shown anyway.
 fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<CommonLabel> {
     let is_new = |name: &str, value: &str| {
         name != "severity" && !params.matchers.contains(&Matcher::equal(name, value))
@@ -500,7 +503,7 @@ fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<Common
         .iter()
         .copied()
         .take_while(|(.., share)| SHARE_MIN <= *share)
-        .filter(|(name, value, _)| is_new(name, value));
+        .filter(|(name, value, share)| *share < 100 && is_new(name, value));
     let chip = |(name, value, percent): (&str, &str, usize)| CommonLabel {
         chip: Chip::short(name, value),
         percent,

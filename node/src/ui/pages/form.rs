@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers, parse_matchers};
 use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::rules::SilenceRule;
 use tocsin_core::silence::{self, Edit, InvalidSilence, RawMatcher, Silence, SilenceInput, State};
@@ -22,7 +22,7 @@ use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
 use crate::app::{App, HttpRequest, Query};
-use crate::engine::SilenceError;
+use crate::engine::{SilenceError, SilenceSet};
 use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage};
 use crate::ui::parts::frame::{Frame, forbidden, page_with, see_other};
@@ -31,6 +31,8 @@ use crate::ui::parts::params::AlertsParams;
 const LENGTH: Duration = Duration::from_secs(2 * 3600);
 /// Matchers of one form.
 const ROWS_MAX: usize = 64;
+/// Further silences of one form.
+const FURTHER_MAX: usize = 15;
 /// Label values offered for one name.
 const OFFERED_MAX: usize = 60;
 /// The fields that can be wrong, as they follow each other on the page.
@@ -84,6 +86,8 @@ fn field_of(rule: &SilenceRule) -> &'static str {
 #[derive(Default, Clone)]
 struct SilenceForm {
     rows: Vec<MatcherRow>,
+    /// The matchers of further silences with the same other fields, as `{a="b"}`.
+    further: Vec<String>,
     /// Times as the fields have them; an empty start is now.
     starts: String,
     length: String,
@@ -126,6 +130,10 @@ impl SilenceForm {
     /// The matchers that have a name.
     fn filled(&self) -> impl Iterator<Item = &MatcherRow> {
         self.rows.iter().filter(|row| !row.name.is_empty())
+    }
+
+    fn matchers_text(&self) -> String {
+        self.filled().filter_map(compile).collect::<Matchers>().to_string()
     }
 
     /// Tells whether the matchers have changed since they were shown.
@@ -304,13 +312,21 @@ fn prefill(app: &App, query: &Query<'_>, form: &mut SilenceForm) {
     }
     form.chosen = ChosenAlerts::query(query);
     let chosen = ChosenAlerts::read(app, &form.chosen);
-    let (matchers, sets) = chosen.as_ref().map(|chosen| chosen.matchers(app)).unwrap_or_default();
-    if chosen.is_some() && sets.is_empty() {
-        form.mistakes.push(("matchers", "The selected alerts are no longer firing".to_owned()));
-    }
     let without: Vec<&str> =
         query.all("without").flat_map(|text| text.split(',')).map(str::trim).collect();
-    form.rows.extend(matchers.iter().filter(|one| !without.contains(&one.name())).map(row_of));
+    let (silences, sets) =
+        chosen.as_ref().map(|chosen| chosen.silences(app, &without)).unwrap_or_default();
+
+    if chosen.is_some() && sets.is_empty() {
+        form.mistakes.push(("matchers", "The selected alerts are no longer firing".to_owned()));
+    } else if silences.len() > FURTHER_MAX + 1 {
+        let text = "The search has found its words in too many labels. Search for a label's value";
+        form.mistakes.push(("matchers", text.to_owned()));
+    } else if let Some((first, further)) = silences.split_first() {
+        form.rows.extend(first.iter().map(row_of));
+        form.further = further.iter().map(ToString::to_string).collect();
+    }
+
     form.creator = query.last("creator").to_owned();
     form.comment = query.last("comment").to_owned();
     if form.comment.is_empty()
@@ -354,7 +370,9 @@ pub(crate) async fn post(
     let Some(input) = input(&mut form, id, request.now) else {
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST);
     };
-    match app.engine.set_silence_as(request.actor, input).await {
+    let count = form.further.len() + 1;
+    match store(app, request, &mut form, input).await {
+        Ok(_) if count > 1 => see_other("../silences"),
         Ok(set) => {
             let up = if id.is_some() { "../../" } else { "../" };
             let done = if id.is_some() { "updated" } else { "created" };
@@ -372,6 +390,29 @@ pub(crate) async fn post(
             show(app, request, id, form, false, status)
         }
     }
+}
+
+/// Stores the further silences and then the form's own. After a failure, the form has only those
+/// that are not stored.
+async fn store(
+    app: &App,
+    request: &HttpRequest<'_>,
+    form: &mut SilenceForm,
+    input: SilenceInput,
+) -> Result<SilenceSet, SilenceError> {
+    while let Some(text) = form.further.last() {
+        let matchers = further(app, text).iter().map(|matcher| raw(&row_of(matcher))).collect();
+        let input = SilenceInput { id: "".into(), matcher_sets: vec![matchers], ..input.clone() };
+
+        app.engine.set_silence_as(request.actor, input).await?;
+        form.further.pop();
+    }
+    app.engine.set_silence_as(request.actor, input).await
+}
+
+/// An invalid text has no matchers, which no silence may have.
+fn further(app: &App, text: &str) -> Matchers {
+    parse_matchers(text, app.engine.matcher_mode()).map(|parsed| parsed.value).unwrap_or_default()
 }
 
 /// The page for a silence with several sets of matchers, which the form cannot show.
@@ -405,11 +446,15 @@ fn read(sent: &Query<'_>, current: Option<&Silence>, now: Timestamp) -> SilenceF
                 values: Vec::new(),
             }
         });
+    let dropped: Option<usize> = sent.last("drop").parse().ok();
+    let further = sent.all("also").enumerate().filter(|(at, _)| dropped != Some(*at));
+
     let mut form = SilenceForm {
         rows: rows
             .filter(|row| !row.name.is_empty() || !row.value.is_empty())
             .take(ROWS_MAX + 1)
             .collect(),
+        further: Vec::from_iter(further.map(|(_, text)| text.to_owned()).take(FURTHER_MAX)),
         starts: text("starts"),
         length: text("length"),
         ends: text("ends"),
@@ -635,7 +680,9 @@ fn preview(
         }
     };
     let matchers = compiled.into_iter().next().unwrap_or_default();
-    let covers = Coverage::of(app, &matchers, ChosenAlerts::read(app, &form.chosen).as_ref());
+    let mut silences = vec![matchers.clone()];
+    silences.extend(form.further.iter().map(|text| further(app, text)));
+    let covers = Coverage::of(app, &silences, ChosenAlerts::read(app, &form.chosen).as_ref());
     let change = if is_fresh { "" } else { change(app, id, form, &matchers, request.now) };
     Some(Preview { covers, change })
 }

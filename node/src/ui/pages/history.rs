@@ -1,202 +1,221 @@
-//! `/history`: the last notifications and their results. The same on every node.
+//! `/history`: outages, the latest event of each alert, and delivery attempts.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use askama::Template;
-use http::Response;
+use http::{Response, StatusCode};
 use jiff::Timestamp;
-use tocsin_cluster::View;
-use tocsin_core::history::{Attempt, FIRST_KEPT, History, Outcome};
-use tocsin_core::log_key::LogKey;
-use tocsin_core::nflog::integration_name;
+use jiff::tz::TimeZone;
+use tocsin_core::outages::Period;
 use tocsin_service::web::Body;
 
+use crate::api::period_of;
 use crate::app::{App, HttpRequest};
-use crate::health::{called, cause};
-use crate::ui::parts::frame::{Frame, page as answer};
-use crate::ui::parts::group_state::view_of;
-use crate::ui::parts::labels::{Chip, chips};
+use crate::ui::parts::attempts::{ShownAttempt, attempts, lanes};
+use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::life::{LastEvent, last_events};
+use crate::ui::parts::link;
+use crate::ui::parts::outages::{ListOptions, OutageList};
 use crate::ui::parts::params::AlertsParams;
-use crate::ui::parts::timeline::{Draft, Timeline};
-use crate::ui::parts::when::{When, exact};
+use crate::ui::parts::timeline::Timeline;
 
-/// Attempts on the page.
-const SHOWN_MAX: usize = 200;
-/// Alerts on the page.
+const ATTEMPTS_MAX: usize = 200;
 const ALERTS_MAX: usize = 50;
+const PERIODS: [(&str, &str); 3] = [("night", "last night"), ("24h", "24 hours"), ("7d", "7 days")];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tab {
+    Outages,
+    Alerts,
+    Notifications,
+}
+
+impl Tab {
+    const ALL: [Self; 3] = [Self::Outages, Self::Alerts, Self::Notifications];
+
+    fn word(self) -> &'static str {
+        match self {
+            Self::Outages => "outages",
+            Self::Alerts => "alerts",
+            Self::Notifications => "notifications",
+        }
+    }
+}
 
 #[derive(Template)]
 #[template(path = "history.html", whitespace = "minimize")]
-struct HistoryPage {
+struct HistoryPage<'a> {
     f: Frame,
+    tab: Tab,
+    /// Name, link, and whether it is shown.
+    tabs: [(&'static str, String, bool); 3],
     filter: String,
     /// Words that a label must contain, typed into the same field.
     text: String,
+    is_filtered: bool,
     mistake: String,
-    receiver: String,
+    receiver: &'a str,
     receivers: Vec<String>,
-    result: String,
+    result: &'a str,
+    period: &'a str,
+    zone: &'a str,
+    from: String,
+    to: String,
+    page: usize,
+    previous: String,
+    next: String,
+    list: OutageList,
+    last_events: Vec<LastEvent>,
     timeline: Timeline,
     attempts: Vec<ShownAttempt>,
-    hidden: usize,
-    last_events: Vec<LastEvent>,
 }
 
-/// An attempt.
-pub(super) struct ShownAttempt {
-    pub(super) at: Timestamp,
-    pub(super) when: When,
-    pub(super) chips: Vec<Chip>,
-    pub(super) to: String,
-    pub(super) receiver: String,
-    pub(super) integration: String,
-    pub(super) firing: u32,
-    pub(super) resolved: u32,
-    pub(super) reason: &'static str,
-    pub(super) node: String,
-    pub(super) result: &'static str,
-    pub(super) text: String,
-    /// Number of equal attempts in a row.
-    pub(super) times: usize,
-    /// Set for the last attempt of a group whose notifications still fail.
-    pub(super) failing_since: Option<Timestamp>,
-    /// Attempts just before this one that are not kept.
-    pub(super) dropped: u32,
-}
+pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
+    let query = request.query;
+    let params = AlertsParams::read(query, app.engine.matcher_mode());
+    let mut page = HistoryPage::new(app, request, &params);
 
-impl ShownAttempt {
-    /// The CSS class of its result.
-    pub(super) fn class(&self) -> &'static str {
-        if self.failing_since.is_some() { "failed" } else { self.result }
-    }
-
-    pub(super) fn is_dry_run(&self) -> bool {
-        self.text.starts_with(tocsin_core::history::DRY_RUN)
-    }
-
-    /// See [`ShownAttempt::failing_since`].
-    pub(super) fn since(&self) -> Option<When> {
-        self.failing_since.map(When::moment)
-    }
-}
-
-fn shown(parts: &LogKey<'_>, attempt: &Attempt, view: &View, now: Timestamp) -> ShownAttempt {
-    ShownAttempt {
-        at: attempt.at,
-        when: When::distance(attempt.at, now),
-        chips: chips(parts.labels.iter()),
-        to: view_of(&parts.labels, parts.receiver),
-        receiver: parts.receiver.to_owned(),
-        integration: integration_name(parts.integration, parts.index),
-        firing: attempt.firing,
-        resolved: attempt.resolved,
-        reason: attempt.reason.as_str(),
-        node: called(view, &attempt.node),
-        result: match attempt.outcome {
-            Outcome::Sent => "sent",
-            Outcome::Retried => "retried",
-            Outcome::Failed | Outcome::Dropped => "failed",
-        },
-        text: cause(&attempt.text),
-        times: 1,
-        failing_since: None,
-        dropped: 0,
-    }
-}
-
-/// Joins successive attempts that were retried for the same reason into one row.
-fn folded(parts: &LogKey<'_>, history: &History, view: &View, now: Timestamp) -> Vec<ShownAttempt> {
-    let mut rows: Vec<ShownAttempt> = Vec::new();
-    for (place, attempt) in history.iter().enumerate() {
-        let dropped = if place == FIRST_KEPT { history.dropped() } else { 0 };
-        let next = ShownAttempt { dropped, ..shown(parts, attempt, view, now) };
-        match rows.last_mut() {
-            Some(last)
-                if last.result == "retried"
-                    && next.result == "retried"
-                    && last.text == next.text =>
-            {
-                *last =
-                    ShownAttempt { times: last.times + 1, dropped: last.dropped + dropped, ..next };
-            }
-            _ => rows.push(next),
+    let has_next = match page.tab {
+        Tab::Outages => {
+            let (period, zone) = match period_of(query, page.period, request.now) {
+                Ok(read) => read,
+                Err(text) => {
+                    return error(app, request, StatusCode::BAD_REQUEST, "No such period", &text);
+                }
+            };
+            page.add_outages(app, request, params, period, &zone).await
         }
-    }
-    if let Some(last) = rows.last_mut() {
-        last.failing_since = history.failing_since();
-    }
-    rows
+        Tab::Alerts => page.add_alerts(app, &params, request.now),
+        Tab::Notifications => page.add_attempts(app, &params, request.now),
+    };
+
+    let names = ["view", "filter", "receiver", "result", "period", "from", "to", "zone", "fold"];
+    let turned = |page: usize| address(request, &names, ("page", &page.to_string()));
+    page.previous = page.page.checked_sub(1).map(turned).unwrap_or_default();
+    page.next = if has_next { turned(page.page + 1) } else { String::new() };
+    answer(request, &page)
 }
 
-/// The attempts of groups that pass `wanted`, the newest first.
-pub(super) fn attempts(
-    app: &App,
-    now: Timestamp,
-    wanted: impl Fn(&LogKey<'_>) -> bool,
-) -> Vec<ShownAttempt> {
-    let mut attempts = Vec::new();
-    let view = app.engine.cluster().view();
-    for (key, history) in app.engine.history().all() {
-        let Some(parts) = LogKey::read(&key).filter(&wanted) else { continue };
-        attempts.extend(folded(&parts, &history, &view, now));
-    }
-    attempts.sort_by_key(|attempt| std::cmp::Reverse(attempt.at));
-    attempts
+/// This page with some of its parameters and a further one.
+fn address(request: &HttpRequest<'_>, kept: &[&str], added: (&str, &str)) -> String {
+    let pairs =
+        kept.iter().flat_map(|name| request.query.all(name).map(move |value| (*name, value)));
+    format!("history{}", link::query(pairs.filter(|(_, value)| !value.is_empty()).chain([added])))
 }
 
-/// A lane of the timeline for each integration, failing ones first.
-pub(super) fn lanes(attempts: &[ShownAttempt]) -> Vec<Draft> {
-    let mut lanes: BTreeMap<(bool, String), Draft> = BTreeMap::new();
-    let name = |one: &ShownAttempt| format!("{} {}", one.receiver, one.integration);
-    let troubled: HashSet<String> =
-        attempts.iter().filter(|one| one.result != "sent").map(name).collect();
-    for one in attempts {
-        let name = name(one);
-        let key = (!troubled.contains(&name), name.clone());
-        let lane = lanes.entry(key).or_insert_with(|| Draft::new(name));
-        let words = format!("{}: {} firing, {} resolved", one.result, one.firing, one.resolved);
-        lane.spans.extend(
-            one.failing_since
-                .map(|since| ("fires", since, one.at, format!("failing since {}", exact(since)))),
-        );
-        lane.points.push((one.result, one.at, words));
-    }
-    lanes.into_values().collect()
-}
+impl<'a> HistoryPage<'a> {
+    fn new(app: &App, request: &'a HttpRequest<'_>, params: &AlertsParams) -> Self {
+        let query = request.query;
+        let result = query.last("result");
+        let named = Tab::ALL.into_iter().find(|tab| tab.word() == query.last("view"));
+        let tab =
+            named.unwrap_or(if result.is_empty() { Tab::Outages } else { Tab::Notifications });
 
-pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> {
-    let f = Frame::new(app, request, "history", "alerts silences log");
-    let params = AlertsParams::read(request.query, app.engine.matcher_mode());
-    let (receiver, result) = (request.query.last("receiver"), request.query.last("result"));
-    let mut attempts = attempts(app, request.now, |parts| {
-        (receiver.is_empty() || parts.receiver == receiver) && params.passes(&parts.labels)
-    });
-    attempts.retain(|attempt| result.is_empty() || attempt.result == result);
-    let hidden = attempts.len().saturating_sub(SHOWN_MAX);
-    attempts.truncate(SHOWN_MAX);
-    // A result is that of a notification.
-    let alerts = result.is_empty().then(|| {
-        last_events(app, request.now, ALERTS_MAX, |labels, target| {
-            (receiver.is_empty() || target == receiver) && params.passes(labels)
-        })
-    });
-    let config = app.engine.config();
-    answer(
-        request,
-        &HistoryPage {
-            f,
+        let is_searched = !params.matchers.is_empty() || !params.words.is_empty();
+        let period = match query.last("period") {
+            "" if is_searched => "7d",
+            "" => "24h",
+            period => period,
+        };
+
+        let link = |one: Tab| address(request, &["filter", "receiver"], ("view", one.word()));
+        let receivers = &app.engine.config().receivers;
+        Self {
+            f: Frame::new(app, request, "history", "alerts silences log"),
+            tab,
+            tabs: Tab::ALL.map(|one| (one.word(), link(one), one == tab)),
             filter: params.filter(),
             text: params.words.join(" "),
+            is_filtered: is_searched || !params.receiver.is_empty() || !result.is_empty(),
             mistake: params.mistake(),
-            receiver: receiver.to_owned(),
-            receivers: config.receivers.iter().map(|receiver| receiver.name.to_string()).collect(),
-            result: result.to_owned(),
-            timeline: Timeline::draw("Notifications", lanes(&attempts), request.now),
-            attempts,
-            hidden,
-            last_events: alerts.unwrap_or_default(),
-        },
-    )
+            receiver: query.last("receiver"),
+            receivers: receivers.iter().map(|receiver| receiver.name.to_string()).collect(),
+            result,
+            period,
+            zone: query.last("zone"),
+            from: String::new(),
+            to: String::new(),
+            page: params.page,
+            previous: String::new(),
+            next: String::new(),
+            list: OutageList::default(),
+            last_events: Vec::new(),
+            timeline: Timeline::default(),
+            attempts: Vec::new(),
+        }
+    }
+
+    /// Each of these methods returns whether there is a further page.
+    async fn add_outages(
+        &mut self,
+        app: &App,
+        request: &HttpRequest<'_>,
+        params: AlertsParams,
+        period: Period,
+        zone: &TimeZone,
+    ) -> bool {
+        let query = request.query;
+        let field = |name: &str, at| match query.last(name) {
+            "" => String::new(),
+            _ => zone.to_datetime(at).strftime("%Y-%m-%dT%H:%M").to_string(),
+        };
+        self.from = field("from", period.from);
+        self.to = field("to", period.to);
+
+        let kept = ["filter", "receiver", "zone"].into_iter();
+        let kept = kept.flat_map(|name| query.all(name).map(move |value| (name, value.to_owned())));
+        let options = ListOptions {
+            period,
+            now: request.now,
+            page: self.page,
+            folds: query.last("fold") != "no",
+            filters: kept.filter(|(_, value)| !value.is_empty()).collect(),
+        };
+
+        let receiver = self.receiver.to_owned();
+        let list = app.search(move |engine| {
+            let found = engine.outages(period, &params.matchers, &receiver, |labels, summary| {
+                params.holds_words(labels, std::iter::once(("", summary)))
+            });
+            OutageList::new(engine, found, &options)
+        });
+
+        self.list = list.await.unwrap_or_default();
+        self.list.has_next
+    }
+
+    fn add_alerts(&mut self, app: &App, params: &AlertsParams, now: Timestamp) -> bool {
+        let first = self.page * ALERTS_MAX;
+        self.last_events =
+            last_events(app, now, first..first + ALERTS_MAX + 1, |labels, target| {
+                (self.receiver.is_empty() || target == self.receiver) && params.passes(labels)
+            });
+
+        let has_next = self.last_events.len() > ALERTS_MAX;
+        self.last_events.truncate(ALERTS_MAX);
+        has_next
+    }
+
+    fn add_attempts(&mut self, app: &App, params: &AlertsParams, now: Timestamp) -> bool {
+        // A host is seldom among the labels of a group.
+        let mut of_alerts = HashSet::new();
+        if !params.matchers.is_empty() || !params.words.is_empty() {
+            let lives = app.engine.find_lives(ATTEMPTS_MAX, |labels, _| params.passes(labels));
+            let lives = lives.iter().filter_map(|key| app.engine.lives().get(key));
+            of_alerts.extend(lives.map(|life| life.group_key));
+        }
+
+        let mut all = attempts(app, now, |parts| {
+            (self.receiver.is_empty() || parts.receiver == self.receiver)
+                && (params.passes(&parts.labels) || of_alerts.contains(parts.group_key))
+        });
+        all.retain(|attempt| self.result.is_empty() || attempt.result == self.result);
+
+        let first = self.page * ATTEMPTS_MAX;
+        let has_next = all.len() > first + ATTEMPTS_MAX;
+        self.attempts = all.into_iter().skip(first).take(ATTEMPTS_MAX).collect();
+        self.timeline = Timeline::draw("Notifications", lanes(&self.attempts), now);
+        has_next
+    }
 }

@@ -24,8 +24,8 @@ struct ReportPage<'a> {
     filter: String,
     mistake: String,
     by: String,
-    /// Each with how long it fired, and the link to its history.
-    rows: Vec<(&'a ReportRow, String, String)>,
+    /// Each with the link to its history.
+    rows: Vec<(&'a ReportRow, String)>,
     more: usize,
     csv: String,
 }
@@ -48,15 +48,11 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     answer(
         request,
         &ReportPage {
-            f: Frame::new(app, request, "history", "cluster"),
+            f: Frame::new(app, request, "report", "cluster"),
             filter: params.filter(),
             mistake: params.mistake(),
             csv: format!("api/v2/history/report{}", link::query(csv)),
-            rows: all
-                .iter()
-                .take(ROWS_MAX)
-                .map(|row| (*row, span(row.tally.firing), history(row)))
-                .collect(),
+            rows: all.iter().take(ROWS_MAX).map(|row| (*row, history(row))).collect(),
             more: all.len().saturating_sub(ROWS_MAX),
             by: by.clone(),
         },

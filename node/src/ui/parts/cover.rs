@@ -12,11 +12,11 @@ use tocsin_go::regex::quote_meta;
 
 use super::labels::severity_class;
 use super::link;
-use super::params::{Age, AlertsParams};
+use super::params::{Age, AlertsParams, holds};
 use super::survey::{Survey, SurveyGroup};
 use crate::app::{App, Query};
 use crate::engine::{AlertQuery, AlertView};
-use crate::message::severity_rank;
+use crate::message::{Kv, relevance, severity_rank};
 
 /// Values in a matcher that keeps other alerts out.
 const VALUES_MAX: usize = 50;
@@ -46,6 +46,8 @@ pub(crate) struct ChosenAlerts {
     alerts: HashSet<Fingerprint>,
     /// What filter and routes say of them; `None` if they were chosen one by one.
     known: Option<Vec<Matcher>>,
+    /// The words that were searched for.
+    words: Vec<String>,
 }
 
 impl ChosenAlerts {
@@ -62,7 +64,7 @@ impl ChosenAlerts {
         let query = Query::parse(Some(query).filter(|query| !query.is_empty())?);
         let Some(view) = query.all("view").next() else {
             let alerts = query.all("alert").filter_map(|text| text.parse().ok()).collect();
-            return Some(Self { alerts, known: None });
+            return Some(Self { alerts, known: None, words: Vec::new() });
         };
         let params = AlertsParams::read(&Query::parse(view), app.engine.matcher_mode());
         let (groups, mut known) = (Survey::take(app, &params).groups, params.matchers.clone());
@@ -70,32 +72,69 @@ impl ChosenAlerts {
             known.extend(groups.iter().flat_map(|group| of_group(&params, group)));
         }
         let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert).collect();
-        Some(Self { alerts, known: Some(known) })
+        Some(Self { alerts, known: Some(known), words: params.words })
     }
 
-    /// Matchers for those that still fire, `alertname` first, and the labels of these; both empty if none does.
-    pub(crate) fn matchers(&self, app: &App) -> (Vec<Matcher>, Vec<Labels>) {
+    /// The matchers of each silence for those that still fire, `alertname` first, and the labels of
+    /// these alerts; both empty if none fires. `without` names labels to leave out.
+    pub(crate) fn silences(&self, app: &App, without: &[&str]) -> (Vec<Matchers>, Vec<Labels>) {
         let mut own = Vec::new();
         app.engine.each_alert(&Vec::from_iter(self.alerts.iter().copied()), |view| {
             own.push(Labels::new(view.alert.labels()));
         });
-        let mut matchers = match &self.known {
-            _ if own.is_empty() => Vec::new(),
-            None => common(&own),
-            Some(known) => {
-                let matchers = shared(&own, known);
-                let mut others = Vec::new();
-                each_covered(app, &matchers, |view| {
-                    if !self.alerts.contains(&view.alert.fingerprint()) {
-                        others.push(Labels::new(view.alert.labels()));
-                    }
-                });
-                narrowed(matchers, &own, others)
-            }
+
+        // A silence can keep a word only by the label that holds it.
+        let mut by_holders = BTreeMap::<_, Vec<_>>::new();
+        for alert in &own {
+            let holders = Vec::from_iter(self.words.iter().map(|word| holder(alert, word)));
+            by_holders.entry(holders).or_default().push(alert.clone());
+        }
+
+        let silence = |(holders, alerts): (Vec<Option<&str>>, Vec<Labels>)| {
+            let mut matchers = self.matchers(app, &holders, &alerts);
+            matchers.retain(|one| {
+                !without.contains(&one.name()) || holders.contains(&Some(one.name()))
+            });
+            matchers
+                .sort_by(|a, b| (a.name() != "alertname", a).cmp(&(b.name() != "alertname", b)));
+            matchers.dedup();
+            Matchers(matchers)
         };
-        matchers.sort_by(|a, b| (a.name() != "alertname", a).cmp(&(b.name() != "alertname", b)));
-        (matchers, own)
+        (by_holders.into_iter().map(silence).collect(), own)
     }
+
+    /// `holders` has the label that holds each word in all these alerts.
+    fn matchers(&self, app: &App, holders: &[Option<&str>], alerts: &[Labels]) -> Vec<Matcher> {
+        // No matcher can search annotations, so such alerts count as chosen one by one.
+        let Some(known) = self.known.as_ref().filter(|_| !holders.contains(&None)) else {
+            return common(alerts);
+        };
+
+        let mut known = known.clone();
+        for (name, word) in holders.iter().flatten().zip(&self.words) {
+            let values = values(alerts, name);
+            known.extend(match values.len() {
+                ..=VALUES_MAX => any_of(name, &values),
+                _ => Matcher::new(*name, MatchOp::Regex, format!("(?is).*{}.*", quote_meta(word)))
+                    .ok(),
+            });
+        }
+
+        let matchers = shared(alerts, &known);
+        let mut others = Vec::new();
+        each_covered(app, std::slice::from_ref(&matchers), |view| {
+            if !self.alerts.contains(&view.alert.fingerprint()) {
+                others.push(Labels::new(view.alert.labels()));
+            }
+        });
+        narrowed(matchers, alerts, others)
+    }
+}
+
+/// The name of the most telling label whose value contains the word.
+fn holder<'a>(alert: &'a Labels, word: &str) -> Option<&'a str> {
+    let holding = alert.iter().filter(|(_, value)| holds(value, word));
+    holding.map(|(name, _)| name).min_by_key(|name| relevance(name, &Kv::default()))
 }
 
 /// The labels that all alerts have, each with its value or all of its values.
@@ -201,12 +240,12 @@ pub(crate) struct CoveredKind {
 }
 
 impl Coverage {
-    pub(crate) fn of(app: &App, matchers: &Matchers, chosen: Option<&ChosenAlerts>) -> Self {
+    pub(crate) fn of(app: &App, silences: &[Matchers], chosen: Option<&ChosenAlerts>) -> Self {
         let routes = &app.engine.config().routes;
         let mut kinds: BTreeMap<(u8, String, String), (usize, BTreeSet<String>)> = BTreeMap::new();
         let mut others: BTreeMap<(String, String), usize> = BTreeMap::new();
         let mut found = Self::default();
-        let firing = each_covered(app, matchers, |view| {
+        let firing = each_covered(app, silences, |view| {
             let (name, severity) = (view.alert.label("alertname"), view.alert.label("severity"));
             let kind = kinds
                 .entry((severity_rank(severity), name.to_owned(), severity.to_owned()))
@@ -223,13 +262,17 @@ impl Coverage {
                 }
             }
         });
+
+        let is_in_all = |matcher: &&Matcher| silences.iter().all(|one| one.0.contains(matcher));
+        let first = silences.first().into_iter().flat_map(|first| first.iter());
+        let matchers = Vec::from_iter(first.filter(is_in_all).cloned());
         let kind = |((rank, name, severity), (count, receivers)): (
             (u8, String, String),
             (usize, BTreeSet<String>),
         )| {
             let mut params = AlertsParams {
                 age: Age::Any,
-                matchers: matchers.0.clone(),
+                matchers: matchers.clone(),
                 ..AlertsParams::default()
             };
             params.matchers.extend([
@@ -254,11 +297,12 @@ impl Coverage {
     }
 }
 
-/// Visits the firing alerts that a silence with these matchers would cover; returns the number of all that fire.
-fn each_covered(app: &App, matchers: &Matchers, mut visit: impl FnMut(&AlertView<'_>)) -> usize {
+/// Visits the firing alerts that silences with these matchers would cover; returns the number of
+/// all that fire.
+fn each_covered(app: &App, silences: &[Matchers], mut visit: impl FnMut(&AlertView<'_>)) -> usize {
     let firing = app.engine.find_alerts(&AlertQuery::default());
     app.engine.each_alert(&firing, |view| {
-        if matchers.matches(&view.alert) {
+        if silences.iter().any(|matchers| matchers.matches(&view.alert)) {
             visit(view);
         }
     });

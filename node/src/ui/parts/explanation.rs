@@ -30,6 +30,8 @@ pub(crate) struct GroupFacts {
 pub(crate) struct AlertFacts {
     /// When the receiver was notified that it fires.
     pub(crate) notified: Option<When>,
+    /// The name of the fallback, if there still is one, and when a fallback was notified.
+    pub(crate) fallback: Option<(Option<Box<str>>, When)>,
     /// When it will be for the first time.
     pub(crate) upcoming: Option<When>,
     pub(crate) is_acknowledged: bool,
@@ -89,6 +91,10 @@ impl GroupFacts {
             0,
             say(format!("Receiver {receiver} {was} notified of this alert"), alert.notified),
         );
+        if let Some((name, at)) = &alert.fallback {
+            let name = name.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
+            sentences.insert(1, say(format!("Its fallback{name} was notified"), Some(*at)));
+        }
         (kind, sentences)
     }
 

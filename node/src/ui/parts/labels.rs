@@ -12,7 +12,7 @@ use super::link;
 use super::when::{When, span};
 use crate::app::HttpRequest;
 use crate::engine::{AlertQuery, AlertView, Handle};
-use crate::message::severity_rank;
+use crate::message::{Kv, SUMMARY_NAMES, relevance, severity_rank};
 
 const CHIP_MAX_CHARS: usize = 500;
 
@@ -26,6 +26,11 @@ pub(crate) struct Chip {
 }
 
 impl Chip {
+    /// Sorts labels that say where a problem is before others.
+    pub(crate) fn relevance(&self) -> (u8, usize) {
+        relevance(&self.name, &Kv::default())
+    }
+
     pub(crate) fn whole(name: &str, value: &str) -> Self {
         Self { name: name.to_owned(), value: value.to_owned(), is_cut: false }
     }
@@ -101,6 +106,25 @@ pub(crate) struct Note {
     pub(crate) is_link: bool,
 }
 
+/// The labels that are shown at once, and those that are folded.
+pub(crate) fn folded(chips: &[Chip]) -> (Vec<&Chip>, Vec<&Chip>) {
+    /// Up to this many short labels are all shown. Of more, the most telling ones are.
+    const FEW: usize = 4;
+    const FEW_MAX_BYTES: usize = 72;
+    const TELLING: usize = 2;
+
+    let mut shown = Vec::from_iter(chips);
+    let bytes: usize = chips.iter().map(|chip| chip.name.len() + chip.value.len()).sum();
+    if shown.len() <= TELLING || (shown.len() <= FEW && bytes <= FEW_MAX_BYTES) {
+        return (shown, Vec::new());
+    }
+
+    shown.sort_by_key(|chip| chip.relevance());
+    let mut others = shown.split_off(TELLING);
+    others.sort();
+    (shown, others)
+}
+
 /// A link of an alert: its runbook, another address among its annotations, its expression in Prometheus.
 pub(crate) struct AlertLink {
     pub(crate) text: String,
@@ -136,8 +160,14 @@ impl AlertRow {
 
     /// Annotations other than the summary and links.
     pub(crate) fn details(&self) -> Vec<&Note> {
-        let is_new = |note: &&Note| !note.is_link && note.value != self.summary;
-        self.notes.iter().filter(is_new).collect()
+        let shown = [&*self.summary, self.description()];
+        self.notes.iter().filter(|note| !note.is_link && !shown.contains(&&*note.value)).collect()
+    }
+
+    /// Empty unless it differs from the summary.
+    pub(crate) fn description(&self) -> &str {
+        let note = self.notes.iter().find(|note| note.name == "description" && !note.is_link);
+        note.map(|note| &*note.value).filter(|text| *text != self.summary).unwrap_or_default()
     }
 }
 
@@ -163,7 +193,7 @@ pub(crate) fn row(
             is_link: link::is_web(value),
         })
         .collect();
-    let summary = ["summary", "message", "title", "description"]
+    let summary = SUMMARY_NAMES
         .into_iter()
         .find_map(|wanted| notes.iter().find(|note| note.name == wanted && !note.value.is_empty()));
     let chips =

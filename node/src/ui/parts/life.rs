@@ -1,10 +1,13 @@
 //! What happened to alerts: on the page of one alert, and as rows of the history.
 
+use std::ops::Range;
+
 use askama::Template;
 use http::Response;
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::life::LifeLine;
+use tocsin_core::time;
 use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
@@ -28,17 +31,38 @@ pub(crate) struct ShownLine {
 }
 
 impl From<LifeLine> for ShownLine {
-    fn from(LifeLine { at, text, until, suffix }: LifeLine) -> Self {
-        let text = tocsin_core::life::display_text(&text);
+    fn from(LifeLine { at, text, until, suffix, is_expiry }: LifeLine) -> Self {
+        let text = tocsin_core::life::display_text(&text, is_expiry);
         Self { at: When::moment(at), text, until: until.map(When::moment), suffix }
     }
 }
 
 impl From<AlertLife> for ShownLife {
     fn from(life: AlertLife) -> Self {
-        let lines = life.life.lines(&life.receiver).map(ShownLine::from).collect();
+        let mut lines: Vec<LifeLine> = Vec::new();
+        for line in life.life.lines(&life.receiver) {
+            match lines.last_mut().and_then(|last| Some((joined(last, &line)?, last))) {
+                Some((text, last)) => last.text = text,
+                None => lines.push(line),
+            }
+        }
+
+        let lines = lines.into_iter().map(ShownLine::from).collect();
         Self { lines, receiver: life.receiver.into() }
     }
+}
+
+/// One line for two integrations that got the same message within a minute.
+fn joined(first: &LifeLine, next: &LifeLine) -> Option<String> {
+    fn parts(line: &LifeLine) -> Option<(&str, &str, &str)> {
+        let text = line.text.strip_suffix(": resolved").unwrap_or(&line.text);
+        let (whom, by) = text.rsplit_once(" by ").filter(|_| text.starts_with("notified "))?;
+        Some((whom, by, &line.text[text.len()..]))
+    }
+
+    let (whom, by, end) = parts(first)?;
+    let (_, also, _) = parts(next).filter(|next| (next.0, next.2) == (whom, end))?;
+    (time::since(next.at, first.at).as_secs() < 60).then(|| format!("{whom} by {by}, {also}{end}"))
 }
 
 /// What happened to an alert, by receiver.
@@ -52,6 +76,7 @@ pub(crate) fn shown(mut lives: Vec<AlertLife>) -> Vec<ShownLife> {
 struct EndedPage {
     f: Frame,
     name: String,
+    summary: String,
     labels: Vec<Chip>,
     lives: Vec<ShownLife>,
 }
@@ -66,7 +91,8 @@ pub(crate) fn ended(
     let lives = app.engine.lives_of(alert);
     let labels = &lives.last()?.labels;
     let name = name(labels, alert);
-    let page = EndedPage { f, name, labels: chips(labels.iter()), lives: shown(lives) };
+    let summary = lives.last()?.life.summary().to_owned();
+    let page = EndedPage { f, name, summary, labels: chips(labels.iter()), lives: shown(lives) };
     Some(answer(request, &page))
 }
 
@@ -84,11 +110,11 @@ pub(crate) struct LastEvent {
 pub(crate) fn last_events(
     app: &App,
     now: Timestamp,
-    max: usize,
+    places: Range<usize>,
     wanted: impl Fn(&Labels, &str) -> bool,
 ) -> Vec<LastEvent> {
-    let found = app.engine.find_lives(max, wanted);
-    let found = found.iter().filter_map(|key| app.engine.life(key));
+    let found = app.engine.find_lives(places.end, wanted);
+    let found = found.iter().skip(places.start).filter_map(|key| app.engine.life(key));
     let event = |AlertLife { labels, receiver, life, .. }: AlertLife| {
         let line = life.lines(&receiver).last()?;
         let alert = labels.fingerprint();

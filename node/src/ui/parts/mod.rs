@@ -1,6 +1,7 @@
 //! What several pages share. No part imports a page; `tests/repo/tidy.rs` checks that.
 
 pub(super) mod assets;
+pub(super) mod attempts;
 pub(super) mod banners;
 pub(super) mod command;
 pub(super) mod cover;
@@ -10,6 +11,7 @@ pub(super) mod group_state;
 pub(super) mod labels;
 pub(super) mod life;
 pub(super) mod link;
+pub(super) mod outages;
 pub(super) mod owners;
 pub(super) mod params;
 pub(super) mod sse;

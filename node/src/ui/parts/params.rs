@@ -89,7 +89,7 @@ pub(crate) struct AlertsParams {
 }
 
 /// Whether a text contains `word` in any case.
-fn holds(text: &str, word: &str) -> bool {
+pub(super) fn holds(text: &str, word: &str) -> bool {
     if !text.is_ascii() || !word.is_ascii() {
         return text.to_lowercase().contains(&word.to_lowercase());
     }

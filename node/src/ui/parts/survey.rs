@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
+use tocsin_core::heartbeat::is_heartbeat;
 use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::matcher::Matchers;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::RouteRef;
 use tocsin_core::silence::Silence;
@@ -160,6 +162,8 @@ pub(crate) struct Survey {
     pub(crate) acknowledged: usize,
     /// Alerts of `total` without an owner.
     pub(crate) unacknowledged: usize,
+    /// What selects the alerts that *Acknowledge all* leaves out.
+    heartbeats: Vec<Matchers>,
     /// The owners of the other alerts of `total`.
     pub(crate) owners: HashSet<Box<str>>,
     pub(crate) silenced: usize,
@@ -185,7 +189,13 @@ impl Survey {
 
     fn of_age(app: &App, params: &AlertsParams, age: Age) -> Self {
         let acknowledgements = app.engine.acknowledgements().into_iter().collect();
-        let mut survey = Self { acknowledgements, age, now: app.engine.now(), ..Self::default() };
+        let mut survey = Self {
+            acknowledgements,
+            age,
+            now: app.engine.now(),
+            heartbeats: app.engine.heartbeat_matchers(),
+            ..Self::default()
+        };
         let widened = |regex| app.engine.with_replaced_receivers(regex, &params.receiver);
         let alerts = AlertQuery {
             matchers: params.matchers.clone(),
@@ -337,7 +347,8 @@ impl Survey {
             (severity.rank, is_old && severity.may_fold && self.age == Age::Recent);
 
         self.total += 1;
-        self.unacknowledged += usize::from(!acknowledged);
+        self.unacknowledged +=
+            usize::from(!acknowledged && !is_heartbeat(&self.heartbeats, &view.alert));
         self.owners.extend(acknowledgement.iter().map(|one| one.created_by.clone()));
         severity.count += 1;
         if is_folded {

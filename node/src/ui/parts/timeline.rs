@@ -9,7 +9,9 @@ use super::when::exact;
 /// Longest and shortest time that is drawn.
 const SPAN_SECONDS: (i64, i64) = (15 * 60, 24 * 3600);
 /// From one tick to the next, in seconds.
-const STEPS: [i64; 9] = [120, 300, 600, 900, 1800, 3600, 7200, 14_400, 21_600];
+const STEPS: [i64; 12] =
+    [120, 300, 600, 900, 1800, 3600, 7200, 14_400, 21_600, 43_200, DAY, 2 * DAY];
+const DAY: i64 = 24 * 3600;
 const TICKS_MAX: i64 = 6;
 /// Largest number of lanes.
 pub(crate) const LANES_MAX: usize = 12;
@@ -21,6 +23,7 @@ pub(crate) struct Timeline {
     pub(crate) ticks: Vec<Tick>,
     /// Text for screen readers.
     pub(crate) label: String,
+    pub(crate) ends_now: bool,
 }
 
 /// One row.
@@ -48,6 +51,7 @@ pub(crate) struct Mark {
 /// A time of day.
 pub(crate) struct Tick {
     pub(crate) x: String,
+    /// Empty for a date.
     pub(crate) at: String,
     pub(crate) text: String,
 }
@@ -93,6 +97,24 @@ impl Timeline {
                 super::when::span(std::time::Duration::from_secs(span.unsigned_abs()))
             ),
             lanes: drafts.into_iter().map(|draft| scale.lane(draft)).collect(),
+            ends_now: true,
+        }
+    }
+
+    /// Draws lanes of periods between two times.
+    pub(crate) fn between(
+        what: &str,
+        drafts: Vec<Draft>,
+        (from, to): (Timestamp, Timestamp),
+        now: Timestamp,
+    ) -> Self {
+        let span = ((to.as_second() - from.as_second()) * 21 / 20).max(SPAN_SECONDS.0);
+        let scale = Scale { from: to.as_second() - span, span };
+        Self {
+            ticks: scale.ticks(),
+            label: format!("{what} from {} to {}", exact(from), exact(to)),
+            lanes: drafts.into_iter().map(|draft| scale.lane(draft)).collect(),
+            ends_now: to >= now,
         }
     }
 }
@@ -126,7 +148,10 @@ impl Scale {
     }
 
     fn ticks(&self) -> Vec<Tick> {
-        let step = STEPS.into_iter().find(|step| self.span / step <= TICKS_MAX).unwrap_or(28_800);
+        let step = STEPS
+            .into_iter()
+            .find(|step| self.span / step <= TICKS_MAX)
+            .unwrap_or(self.span / TICKS_MAX);
         let first = (self.from / step + 1) * step;
         let seconds = (0..=TICKS_MAX).map(|n| first + n * step);
         let inside = seconds.map(|second| (second, self.place(second)));
@@ -134,7 +159,9 @@ impl Scale {
         inside
             .filter_map(|(second, place)| {
                 let at = time::rfc3339_seconds(Timestamp::from_second(second).ok()?);
-                let text = at.get(11..16).unwrap_or_default().to_owned();
+                let is_date = step >= DAY;
+                let text = at.get(if is_date { 5..10 } else { 11..16 })?.to_owned();
+                let at = if is_date { String::new() } else { at };
                 Some(Tick { x: percent(place), at, text })
             })
             .collect()

@@ -513,6 +513,7 @@
         if (form.by.value === 'length') compute(form); else location.replace(`${location.pathname}${location.search || '?'}&zone=${encodeURIComponent(zone())}`);
       }
     }
+    for (const field of $$('[data-own-zone]')) field.value ||= zone();
     const file = $('[data-file]');
     if (file) {
       file.hidden = false;

@@ -1,0 +1,333 @@
+//! The outages of groups, derived from the lives of their alerts. Knows no store.
+//!
+//! An outage of a group lasts for as long as at least one of its alerts fires.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+
+use crate::label::Fingerprint;
+use crate::life::{EndCause, Event, Life, MutedBy, What};
+use crate::time::{self, natural};
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+/// A night begins and ends at these hours.
+const NIGHT: (i8, i8) = (18, 9);
+
+/// The time that a list covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Period {
+    /// Its beginning.
+    pub from: Timestamp,
+    /// Its end.
+    pub to: Timestamp,
+}
+
+impl Period {
+    /// Reads `night` or a length up to now, such as `24h`. `from` and `to` replace its ends.
+    /// # Errors
+    /// What is wrong, with an example.
+    pub fn read(
+        name: &str,
+        (from, to): (&str, &str),
+        now: Timestamp,
+        zone: &TimeZone,
+    ) -> Result<Self, String> {
+        let named = match name {
+            "night" => Self::last_night(now, zone),
+            _ => natural::span(name).map(|length| Self { from: time::sub(now, length), to: now }),
+        };
+        let named =
+            named.ok_or_else(|| format!("period must be night, 24h or 7d, not {name:?}"))?;
+
+        let moment = |key: &str, text: &str| {
+            let local = || zone.to_timestamp(text.parse().ok()?).ok();
+            let error = || format!("{key} must be a time such as 2026-03-02T18:00, not {text:?}");
+            (!text.is_empty())
+                .then(|| text.parse().ok().or_else(local).ok_or_else(error))
+                .transpose()
+        };
+        let period = match (moment("from", from)?, moment("to", to)?) {
+            (None, None) => named,
+            (from, to) => {
+                let to = to.unwrap_or(now);
+                let length = time::since(named.to, named.from);
+                Self { from: from.unwrap_or_else(|| time::sub(to, length)), to }
+            }
+        };
+
+        if period.to < period.from {
+            return Err("the period must not end before it begins".to_owned());
+        }
+        Ok(period)
+    }
+
+    /// In the evening, that is still the night before.
+    fn last_night(now: Timestamp, zone: &TimeZone) -> Option<Self> {
+        let at = |day: Timestamp, hour| {
+            zone.to_timestamp(zone.to_datetime(day).date().at(hour, 0, 0, 0)).ok()
+        };
+        Some(Self { from: at(time::sub(now, DAY), NIGHT.0)?, to: at(now, NIGHT.1)?.min(now) })
+    }
+}
+
+/// An alert in one of its groups.
+pub struct Member<'a> {
+    /// See [`crate::message_id::group_sum`].
+    pub group: u64,
+    /// The alert.
+    pub alert: Fingerprint,
+    /// Its `alertname`.
+    pub name: &'a str,
+    /// The rank of its severity: 0 is the most severe.
+    pub rank: u8,
+    /// What happened to it.
+    pub life: &'a Life,
+}
+
+/// One outage of a group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outage {
+    /// See [`Member::group`].
+    pub group: u64,
+    /// When its first alert fired.
+    pub starts_at: Timestamp,
+    /// When and how its last alert ended; `None` while one fires.
+    pub end: Option<(Timestamp, EndCause)>,
+    /// Its most severe alert, with that alert's rank and name.
+    pub lead: (u8, Fingerprint, Box<str>),
+    /// Whether other alerts have other names.
+    pub has_other_names: bool,
+    /// Its alerts, each once.
+    pub alerts: Vec<Fingerprint>,
+    /// The integrations that were notified of firing alerts.
+    pub notified: BTreeSet<Box<str>>,
+    /// Who has acknowledged alerts.
+    pub owners: BTreeSet<Box<str>>,
+    /// How alerts were muted otherwise, such as `silenced`.
+    pub mutes: BTreeSet<&'static str>,
+    /// Some of its events are no longer known.
+    pub is_incomplete: bool,
+}
+
+/// Collects outages.
+#[derive(Default)]
+pub struct Outages {
+    /// Those of a group do not overlap.
+    by_group: HashMap<u64, Vec<Outage>>,
+}
+
+impl Outage {
+    fn begin(member: &Member<'_>, starts_at: Timestamp) -> Self {
+        Self {
+            group: member.group,
+            starts_at,
+            end: None,
+            lead: (member.rank, member.alert, member.name.into()),
+            has_other_names: false,
+            alerts: vec![member.alert],
+            notified: BTreeSet::new(),
+            owners: BTreeSet::new(),
+            mutes: BTreeSet::new(),
+            is_incomplete: false,
+        }
+    }
+
+    fn until(&self) -> Timestamp {
+        self.end.map_or(Timestamp::MAX, |(at, _)| at)
+    }
+
+    fn add_mute(&mut self, mute: &MutedBy) {
+        match mute {
+            MutedBy::Silence { by, is_acknowledgement: true, .. } => self.owners.insert(by.clone()),
+            other => self.mutes.insert(other.participle()),
+        };
+    }
+
+    fn merge(&mut self, mut other: Self) {
+        if self.alerts.len() < other.alerts.len() {
+            std::mem::swap(self, &mut other);
+        }
+
+        self.starts_at = self.starts_at.min(other.starts_at);
+        if self.until() < other.until() {
+            self.end = other.end;
+        }
+        self.has_other_names |= other.has_other_names || self.lead.2 != other.lead.2;
+        self.is_incomplete |= other.is_incomplete;
+        if other.lead < self.lead {
+            self.lead = other.lead;
+        }
+
+        self.alerts.extend(other.alerts);
+        self.notified.extend(other.notified);
+        self.owners.extend(other.owners);
+        self.mutes.extend(other.mutes);
+    }
+}
+
+impl Outages {
+    /// Adds each time that the alert has fired.
+    pub fn add(&mut self, member: &Member<'_>) {
+        let known = self.by_group.entry(member.group).or_default();
+
+        for mut outage in episodes(member) {
+            let (from, to) = (outage.starts_at, outage.until());
+            let overlapping =
+                known.extract_if(.., |one| one.starts_at <= to && from <= one.until());
+            overlapping.for_each(|one| outage.merge(one));
+            known.push(outage);
+        }
+    }
+
+    /// Those that touch the period, the latest start first.
+    #[must_use]
+    pub fn within(self, period: Period) -> Vec<Outage> {
+        let mut all = Vec::from_iter(self.by_group.into_values().flatten());
+        all.retain(|one| one.starts_at <= period.to && period.from <= one.until());
+
+        for outage in &mut all {
+            outage.alerts.sort_unstable();
+            outage.alerts.dedup();
+        }
+        all.sort_unstable_by_key(|one| (std::cmp::Reverse(one.starts_at), one.group));
+        all
+    }
+}
+
+/// The outages that an alert would have alone.
+fn episodes(member: &Member<'_>) -> Vec<Outage> {
+    let mut all: Vec<Outage> = Vec::new();
+    let mut mute = None;
+
+    for Event { at, what } in member.life.events() {
+        if *what == What::Fired {
+            // The end of the former episode is among the dropped events.
+            if let Some(former) = all.last_mut().filter(|former| former.end.is_none()) {
+                former.end = Some((former.starts_at, EndCause::Unknown));
+            }
+
+            let mut outage = Outage::begin(member, *at);
+            outage.is_incomplete = all.is_empty() && member.life.dropped() > 0;
+            mute.into_iter().for_each(|mute| outage.add_mute(mute));
+            all.push(outage);
+        }
+
+        let Some(outage) = all.last_mut() else { continue };
+        match what {
+            What::Ended(cause) => outage.end = Some((*at, *cause)),
+            What::Muted(by) => {
+                mute = Some(by);
+                if outage.end.is_none() {
+                    outage.add_mute(by);
+                }
+            }
+            What::Unmuted { .. } => mute = None,
+            What::Notified { integration, resolved: false } => {
+                outage.notified.insert(integration.clone());
+            }
+            What::Fired | What::Notified { .. } => {}
+        }
+    }
+
+    // After a gap, the first end may be that of a later episode.
+    if let Some(first) = all.first_mut().filter(|first| first.is_incomplete && first.end.is_some())
+        && let Some(known) = member.life.events().get(1).filter(|known| known.at <= first.until())
+    {
+        first.starts_at = known.at;
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::Days;
+
+    fn at(minute: i64) -> Timestamp {
+        Timestamp::from_second(minute * 60).unwrap()
+    }
+
+    fn outages(lives: &[&[(i64, What)]], dropped: u32) -> Vec<Outage> {
+        let mut all = Outages::default();
+        for (number, events) in (0..).zip(lives) {
+            let events =
+                events.iter().map(|(minute, what)| Event { at: at(*minute), what: what.clone() });
+            let life = Life::new(events.collect(), dropped, Days::default());
+            all.add(&Member {
+                group: 1,
+                alert: Fingerprint(number),
+                name: "A",
+                rank: 0,
+                life: &life,
+            });
+        }
+        all.within(Period { from: at(0), to: at(1000) })
+    }
+
+    const RESOLVED: What = What::Ended(EndCause::Resolved);
+
+    #[test]
+    fn overlapping_alerts_are_one_outage_in_any_order() {
+        let notified = What::Notified { integration: "slack".into(), resolved: false };
+        let flapping = [(0, What::Fired), (5, RESOLVED), (9, What::Fired), (12, RESOLVED)];
+        let bridge = [(4, What::Fired), (10, What::Ended(EndCause::Expired)), (11, notified)];
+        let later = [(20, What::Fired)];
+
+        for lives in [[&flapping[..], &bridge, &later], [&later, &bridge, &flapping]] {
+            let found = outages(&lives, 0);
+            let facts = Vec::from_iter(
+                found
+                    .iter()
+                    .map(|one| (one.starts_at, one.end, one.alerts.len(), one.notified.len())),
+            );
+            let first = (at(0), Some((at(12), EndCause::Resolved)), 2, 1);
+            assert_eq!(facts, [(at(20), None, 1, 0), first]);
+        }
+    }
+
+    #[test]
+    fn dropped_events_make_no_long_outage() {
+        let events = [(0, What::Fired), (500, RESOLVED), (510, What::Fired), (512, RESOLVED)];
+        let found = outages(&[&events], 9);
+
+        let facts = Vec::from_iter(found.iter().map(|one| (one.starts_at, one.is_incomplete)));
+        assert_eq!(facts, [(at(510), false), (at(500), true)]);
+    }
+
+    #[test]
+    fn periods_are_read_in_the_zone_of_the_reader() {
+        let zone = TimeZone::fixed(jiff::tz::offset(2));
+        let read = |name, ends, now: &str| {
+            let period = Period::read(name, ends, now.parse().unwrap(), &zone)?;
+            Ok::<_, String>(format!("{} {}", period.from, period.to))
+        };
+
+        let noon = "2026-03-02T12:00:00Z";
+        for (name, ends, now, expected) in [
+            ("night", ("", ""), noon, "2026-03-01T16:00:00Z 2026-03-02T07:00:00Z"),
+            (
+                "night",
+                ("", ""),
+                "2026-03-02T01:00:00Z",
+                "2026-03-01T16:00:00Z 2026-03-02T01:00:00Z",
+            ),
+            ("7d", ("", ""), noon, "2026-02-23T12:00:00Z 2026-03-02T12:00:00Z"),
+            ("24h", ("2026-03-02T03:00", ""), noon, "2026-03-02T01:00:00Z 2026-03-02T12:00:00Z"),
+            (
+                "24h",
+                ("", "2026-03-01T00:00:00Z"),
+                noon,
+                "2026-02-28T00:00:00Z 2026-03-01T00:00:00Z",
+            ),
+        ] {
+            assert_eq!(read(name, ends, now).as_deref(), Ok(expected));
+        }
+
+        assert!(read("soon", ("", ""), noon).is_err());
+        assert!(read("24h", ("yesterday", ""), noon).is_err());
+        assert!(read("24h", ("2026-03-03T00:00", ""), noon).is_err());
+    }
+}

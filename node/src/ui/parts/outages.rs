@@ -1,0 +1,219 @@
+//! The list of outages on `/history`, with its timeline.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tocsin_core::matcher::Matcher;
+use tocsin_core::outages::{Outage, Period};
+use tocsin_core::time;
+
+use super::labels::{Chip, chips, severity_class};
+use super::link;
+use super::timeline::{Draft, LANES_MAX, Timeline};
+use super::when::{When, exact};
+use crate::engine::{FoundOutages, Handle, OutageView};
+
+const ROWS_MAX: usize = 50;
+/// This many outages of one name share a row, unless their starts are further apart than the gap.
+const FOLDED_MIN: usize = 4;
+const FOLDED_GAP: Duration = Duration::from_secs(15 * 60);
+/// Bars in one lane; closer outages share a bar.
+const BARS_MAX: u32 = 200;
+const CHIPS_MAX: usize = 3;
+
+#[derive(Default)]
+pub(crate) struct OutageList {
+    pub(crate) total: usize,
+    pub(crate) rows: Vec<OutageRow>,
+    pub(crate) has_next: bool,
+    pub(crate) timeline: Timeline,
+    pub(crate) gaps: Vec<String>,
+}
+
+pub(crate) struct OutageRow {
+    pub(crate) view: OutageView,
+    /// How many outages share the row.
+    pub(crate) count: usize,
+    pub(crate) starts: When,
+    pub(crate) length: String,
+    pub(crate) notified: String,
+    pub(crate) class: &'static str,
+    pub(crate) chips: Vec<Chip>,
+    pub(crate) to: String,
+    /// Link to the delivery attempts.
+    pub(crate) attempts: String,
+}
+
+/// What the page asks for.
+pub(crate) struct ListOptions {
+    pub(crate) period: Period,
+    pub(crate) now: Timestamp,
+    pub(crate) page: usize,
+    pub(crate) folds: bool,
+    /// The page's filter and receiver, which links to folded outages keep.
+    pub(crate) filters: Vec<(&'static str, String)>,
+}
+
+impl OutageList {
+    pub(crate) fn new(engine: &Handle, found: FoundOutages, options: &ListOptions) -> Self {
+        let outages = found.outages;
+        let now = options.now;
+        let runs = runs(&outages, options.folds);
+
+        let first = options.page.saturating_mul(ROWS_MAX);
+        let shown = runs.iter().skip(first).take(ROWS_MAX);
+        Self {
+            total: outages.len(),
+            rows: shown.filter_map(|run| row(engine, run, options, now)).collect(),
+            has_next: runs.len().saturating_sub(first) > ROWS_MAX,
+            timeline: timeline(&outages, options.period, now),
+            gaps: found.gaps,
+        }
+    }
+}
+
+/// The outages of each row, the latest first.
+fn runs(outages: &[Outage], folds: bool) -> Vec<Vec<&Outage>> {
+    let mut runs: Vec<Vec<&Outage>> = Vec::new();
+    let mut open = HashMap::<&str, usize>::new();
+
+    for outage in outages {
+        let is_close = |place: &&usize| {
+            runs[**place]
+                .last()
+                .is_some_and(|last| time::since(last.starts_at, outage.starts_at) <= FOLDED_GAP)
+        };
+        match open.get(&*outage.lead.2).filter(|_| folds).filter(is_close) {
+            Some(place) => runs[*place].push(outage),
+            None => {
+                open.insert(&outage.lead.2, runs.len());
+                runs.push(vec![outage]);
+            }
+        }
+    }
+
+    let (mut rows, short): (Vec<_>, Vec<_>) =
+        runs.into_iter().partition(|run| run.len() >= FOLDED_MIN);
+    rows.extend(short.into_iter().flatten().map(|outage| vec![outage]));
+    rows.sort_by_key(|run| run.last().map(|first| std::cmp::Reverse(first.starts_at)));
+    rows
+}
+
+fn row(
+    engine: &Handle,
+    run: &[&Outage],
+    options: &ListOptions,
+    now: Timestamp,
+) -> Option<OutageRow> {
+    let lead = run.iter().min_by_key(|outage| &outage.lead)?;
+    let mut view = engine.describe_outage(lead)?;
+    let name = Matcher::equal("alertname", &*lead.lead.2).to_string();
+
+    let (to, attempts) = if run.len() == 1 {
+        let matcher =
+            |(name, value): (&String, &String)| Matcher::equal(&**name, &**value).to_string();
+        let filters = Vec::from_iter(view.labels.iter().map(matcher));
+        let of_group = |tab| {
+            let pairs = [("view", tab), ("receiver", &*view.receiver)].into_iter();
+            format!(
+                "history{}",
+                link::query(pairs.chain(filters.iter().map(|text| ("filter", &**text))))
+            )
+        };
+
+        let to = if view.alerts == 1 {
+            format!("alerts/{}", view.fingerprint)
+        } else {
+            of_group("alerts")
+        };
+        (to, of_group("notifications"))
+    } else {
+        summarize(engine, &mut view, run);
+        let from = view.starts_at.to_string();
+        let to = run.first()?.starts_at.to_string();
+
+        let pairs = [("fold", "no"), ("from", &from), ("to", &to), ("filter", &name)].into_iter();
+        let kept = options.filters.iter().map(|(name, value)| (*name, value.as_str()));
+        (format!("history{}", link::query(pairs.chain(kept))), String::new())
+    };
+
+    let labels =
+        view.labels.iter().filter(|(name, _)| !matches!(&***name, "alertname" | "severity"));
+    let mut chips = chips(labels.map(|(name, value)| (&**name, &**value)));
+    chips.sort_by_key(Chip::relevance);
+    chips.truncate(CHIPS_MAX);
+
+    let notified = run.iter().filter(|outage| !outage.notified.is_empty()).count();
+    Some(OutageRow {
+        notified: match run.len() {
+            1 => view.notified_text(),
+            all => format!("in {notified} of {all} outages"),
+        },
+        count: run.len(),
+        starts: When::moment(view.starts_at),
+        length: view.length_text(now),
+        class: severity_class(lead.lead.0),
+        chips,
+        to,
+        attempts,
+        view,
+    })
+}
+
+/// Turns the view of one outage into that of all of a row.
+fn summarize(engine: &Handle, view: &mut OutageView, run: &[&Outage]) {
+    let last = run.iter().max_by_key(|outage| outage.end.map_or(Timestamp::MAX, |(at, _)| at));
+    if let Some(last) = last.and_then(|last| engine.describe_outage(last)) {
+        view.ends_at = last.ends_at;
+        view.state = last.state;
+    }
+
+    let mut alerts = Vec::from_iter(run.iter().flat_map(|outage| &outage.alerts));
+    alerts.sort_unstable();
+    alerts.dedup();
+    view.alerts = alerts.len();
+
+    let owners = BTreeSet::from_iter(run.iter().flat_map(|outage| &outage.owners));
+    view.acknowledged_by = owners.into_iter().map(ToString::to_string).collect();
+    view.starts_at = run.last().map_or(view.starts_at, |first| first.starts_at);
+    view.labels.clear();
+}
+
+/// A lane for each alert name, the most severe first.
+fn timeline(outages: &[Outage], period: Period, now: Timestamp) -> Timeline {
+    let mut by_name = HashMap::<&str, Vec<&Outage>>::new();
+    for outage in outages.iter().rev() {
+        by_name.entry(&outage.lead.2).or_default().push(outage);
+    }
+
+    let mut lanes = Vec::from_iter(by_name);
+    lanes.sort_by_cached_key(|(name, all)| (all.iter().map(|one| one.lead.0).min(), *name));
+    if lanes.len() > LANES_MAX {
+        let mut others = Vec::from_iter(lanes.drain(LANES_MAX - 1..).flat_map(|(_, all)| all));
+        others.sort_by_key(|outage| outage.starts_at);
+        lanes.push(("other alerts", others));
+    }
+
+    let to = period.to.min(now);
+    let from = outages.last().map_or(period.from, |first| first.starts_at.max(period.from));
+    let resolution = time::since(to, from) / BARS_MAX;
+
+    let lane = |(name, all): (&str, Vec<&Outage>)| {
+        let mut draft = Draft::new(name.to_owned());
+        for outage in all {
+            let until = outage.end.map_or(now, |(at, _)| at);
+            match draft.spans.last_mut() {
+                Some((_, _, end, _)) if outage.starts_at <= time::add(*end, resolution) => {
+                    *end = until.max(*end);
+                }
+                _ => {
+                    let words = format!("{name} from {}", exact(outage.starts_at));
+                    draft.spans.push(("fires", outage.starts_at, until, words));
+                }
+            }
+        }
+        draft
+    };
+    Timeline::between("Outages", lanes.into_iter().map(lane).collect(), (from, to), now)
+}

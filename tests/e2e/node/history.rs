@@ -1,0 +1,189 @@
+//! The history of outages, and bulk actions of the web UI.
+
+use std::slice::from_ref;
+
+use serde_json::{Value, json};
+use tocsin_testkit::{Reply, Server};
+
+use crate::harness::browser::browse;
+use crate::harness::pod::{Pod, until};
+use crate::harness::{from_now, http};
+
+const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
+
+fn start(receiver: &Server, interval: &str, flags: &[&str]) -> Pod {
+    let config = format!(
+        "route: {{receiver: chat, group_by: [alertname, namespace], group_wait: 0s, \
+         group_interval: {interval}}}\nreceivers:\n\
+         - {{name: chat, slack_configs: [{{api_url: '{}', send_resolved: true}}]}}\n",
+        receiver.url("/")
+    );
+
+    let mut pod = Pod::new(&[("alertmanager.yml", &config)]);
+    pod.command.args(flags);
+    pod.start();
+    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
+    pod
+}
+
+fn post(pod: &Pod, labels: &Value, ends_in: i64) {
+    let alert = json!({
+        "labels": labels,
+        "annotations": {"summary": "The disk of rack-3 is full"},
+        "startsAt": from_now(-600),
+        "endsAt": from_now(ends_in),
+    });
+    assert_eq!(pod.post("/api/v2/alerts", &json!([alert])).status, 200);
+}
+
+fn outage(pod: &Pod, name: &str) -> Value {
+    pod.json(&format!("/api/v2/history/outages?filter=alertname%3D{name}"))["outages"][0].clone()
+}
+
+fn until_notified(pod: &Pod, name: &str) {
+    until(from_ref(pod), "it is notified", |pod| outage(pod, name)["notified"] == json!(["slack"]));
+}
+
+/// Posts a form, and returns where it leads.
+fn submit(pod: &Pod, path: &str, fields: &[(&str, &str)]) -> String {
+    let body = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+    let response = http::request(pod.port, "POST", path, &[FORM], &body).expect("it responds");
+    assert_eq!(response.status, 303, "{}", response.body);
+    response.header("Location").expect("an address").to_owned()
+}
+
+/// The values of a page's fields with this name.
+fn values(page: &str, name: &str) -> Vec<String> {
+    let start = format!("name=\"{name}\" value=\"");
+    let values = page.split(&start).skip(1).filter_map(|rest| rest.split('"').next());
+    values.map(|value| value.replace("&#34;", "\"").replace("&#38;", "&")).collect()
+}
+
+/// The names of the alerts that are silenced or acknowledged.
+fn muted(pod: &Pod) -> Vec<String> {
+    let alerts = pod.json("/api/v2/alerts?active=false");
+    let name = |alert: &Value| alert["labels"]["alertname"].as_str().map(str::to_owned);
+
+    let mut names = Vec::from_iter(alerts.as_array().into_iter().flatten().filter_map(name));
+    names.sort();
+    names
+}
+
+#[test]
+fn a_night_is_found_after_a_storm() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let pod = start(&slack, "1s", &["--web.external-url=http://alerts.example"]);
+
+    let into = std::env::var("PAGE_PICTURES").ok();
+    browse("history", &json!({"base": format!("http://127.0.0.1:{}", pod.port), "into": into}));
+}
+
+#[test]
+fn the_history_is_true_before_the_next_flush() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let mut pod = start(&slack, "1h", &[]);
+    let disk = json!({"alertname": "Disk", "severity": "critical"});
+    post(&pod, &disk, 600);
+    until_notified(&pod, "Disk");
+
+    assert_eq!(pod.amtool("alert ack Disk --author=ann").0, Some(0));
+    assert_eq!(pod.amtool("alert ack Disk --author=bob --take-over").0, Some(0));
+    submit(&pod, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy")]);
+    post(&pod, &disk, 0);
+
+    let explained = pod.amtool("alert explain Disk").1;
+    let mut rest = explained.as_str();
+    for event in ["by ann", "by bob", "withdrawn by cy", "  resolved\n", "the next flush notifies"]
+    {
+        rest = rest.split_once(event).unwrap_or_else(|| panic!("{event}: {explained}")).1;
+    }
+
+    let found = outage(&pod, "Disk");
+    assert_eq!(found["acknowledgedBy"], json!(["ann", "bob"]));
+    assert_eq!((&found["state"], &found["severity"]), (&json!("resolved"), &json!("critical")));
+
+    pod.stop();
+    pod.start();
+    until(from_ref(&pod), "it is stored", |pod| outage(pod, "Disk")["acknowledgedBy"][1] == "bob");
+    let table = pod.amtool("alert history").1;
+    for cell in ["10 min", "chat by slack", "ann, bob", "resolved by its source", "rack-3 is full"]
+    {
+        assert!(table.contains(cell), "{cell}: {table}");
+    }
+}
+
+#[test]
+fn an_expiry_differs_from_a_resolution() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let pod = start(&slack, "1s", &[]);
+    post(&pod, &json!({"alertname": "Once"}), 5);
+
+    until(from_ref(&pod), "it expires", |pod| outage(pod, "Once")["state"] == "expired");
+    assert!(pod.amtool("alert explain Once").1.contains("expired because nobody resent it"));
+    assert!(pod.get("/api/v2/history/alerts").contains(r#""expired":true,"text":"ended""#));
+}
+
+#[test]
+fn a_period_that_cannot_be_read_is_refused() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let pod = start(&slack, "1s", &[]);
+
+    for query in ["period=soon", "from=yesterday", "zone=Mars", "from=9999-01-01T00:00"] {
+        for path in ["/history", "/api/v2/history/outages"] {
+            let response = http::get(pod.port, &format!("{path}?{query}")).expect("it responds");
+            assert_eq!(response.status, 400, "{path}?{query}");
+        }
+    }
+    assert!(pod.get("/history?period=30d").contains("may be missing"));
+}
+
+#[test]
+fn a_silence_from_a_search_keeps_what_was_searched_for() {
+    for (word, count) in [("worker-07", 2), ("rack-3", 1)] {
+        let slack = Server::start([Reply::text(200, "ok")]);
+        let pod = start(&slack, "1s", &[]);
+        let fail = |host: &str, names: [&str; 2]| {
+            let instance = format!("{host}:9100");
+            post(&pod, &json!({"alertname": names[0], "env": "prod", "instance": instance}), 600);
+            post(&pod, &json!({"alertname": names[1], "env": "prod", "node": host}), 600);
+            names.into_iter().for_each(|name| until_notified(&pod, name));
+        };
+        fail("worker-07", ["Disk", "Node"]);
+
+        let form = pod.get(&format!("/silences/new?view=filter%3D{word}"));
+        let [names, texts, further] = ["name", "value", "also"].map(|name| values(&form, name));
+        let mut fields = vec![("do", "save"), ("length", "1h"), ("creator", "a"), ("comment", "b")];
+        for (name, text) in names.iter().zip(&texts) {
+            let op = if text.contains('|') { "=~" } else { "=" };
+            fields.extend([("name", &**name), ("op", op), ("value", text)]);
+        }
+        fields.extend(further.iter().map(|text| ("also", &**text)));
+        submit(&pod, "/silences/new", &fields);
+        assert_eq!(pod.json("/api/v2/silences").as_array().map(Vec::len), Some(count));
+
+        fail("worker-08", ["OtherDisk", "OtherNode"]);
+        assert_eq!(muted(&pod), ["Disk", "Node"], "{word}");
+    }
+}
+
+#[test]
+fn acknowledge_all_spares_heartbeats_and_can_be_undone() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let pod = start(&slack, "1s", &["--alerts.heartbeat=alertname=Pulse"]);
+    for name in ["Watchdog", "Pulse", "Disk", "Load", "Older"] {
+        post(&pod, &json!({"alertname": name}), 600);
+        until_notified(&pod, name);
+    }
+    assert_eq!(pod.amtool("alert ack Older --author=ann").0, Some(0));
+    assert!(pod.get("/alerts").contains("Acknowledge all 2<"));
+
+    let asked = http::request(pod.port, "POST", "/alerts", &[FORM], "take=all").expect("responds");
+    assert!(asked.body.contains("Heartbeats and alerts named Watchdog are left out."));
+    let back = submit(&pod, "/alerts", &[("take", "all"), ("creator", "ann"), ("duration", "1h")]);
+    assert_eq!(muted(&pod), ["Disk", "Load", "Older"]);
+
+    let page = pod.get(&format!("/{}", back.trim_start_matches("./")));
+    let undo = values(&page, "withdraw").into_iter().find(|value| value.starts_with("made-"));
+    submit(&pod, "/alerts", &[("withdraw", &undo.expect("a button"))]);
+    assert_eq!(muted(&pod), ["Older"]);
+}
