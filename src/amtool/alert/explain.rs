@@ -200,7 +200,7 @@ fn held(alert: &Alert, groups: &[Group]) -> String {
         let Some(member) = same.next() else { continue };
         let _ = writeln!(
             text,
-            "  in group {{{}}} of receiver {}, alerts in it: {}",
+            "  in group {{{}}} of receiver {}, matching alerts in it: {}",
             shown(&group.labels),
             group.receiver.name,
             group.alerts.len()

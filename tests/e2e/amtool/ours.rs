@@ -60,7 +60,7 @@ fn explanation_names_receiver_group_and_silence() {
         "\n  suppressed, firing since ",
         "\n    this receiver has no integrations: it notifies nobody\n",
         "goes to receiver db-pager by route {}/{severity=\"critical\"}/{env!=\"dev\",team=~\"db|cache\"}\n",
-        "in group {alertname=\"Disk\"} of receiver db-pager, alerts in it: 1\n",
+        "in group {alertname=\"Disk\"} of receiver db-pager, matching alerts in it: 1\n",
         "\n  silenced until ",
         &silenced,
     ] {

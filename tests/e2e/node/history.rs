@@ -139,7 +139,7 @@ fn a_period_that_cannot_be_read_is_refused() {
 
 #[test]
 fn a_silence_from_a_search_keeps_what_was_searched_for() {
-    for (word, count) in [("worker-07", 2), ("rack-3", 1)] {
+    for word in ["worker-07", "rack-3"] {
         let slack = Server::start([Reply::text(200, "ok")]);
         let pod = start(&slack, "1s", &[]);
         let fail = |host: &str, names: [&str; 2]| {
@@ -159,9 +159,9 @@ fn a_silence_from_a_search_keeps_what_was_searched_for() {
         }
         fields.extend(further.iter().map(|text| ("also", &**text)));
         submit(&pod, "/silences/new", &fields);
-        assert_eq!(pod.json("/api/v2/silences").as_array().map(Vec::len), Some(count));
+        assert_eq!(pod.json("/api/v2/silences").as_array().map(Vec::len), Some(2));
 
-        fail("worker-08", ["OtherDisk", "OtherNode"]);
+        fail("worker-08", ["Disk", "Node"]);
         assert_eq!(muted(&pod), ["Disk", "Node"], "{word}");
     }
 }
@@ -184,6 +184,7 @@ fn acknowledge_all_spares_heartbeats_and_can_be_undone() {
 
     let page = pod.get(&format!("/{}", back.trim_start_matches("./")));
     let undo = values(&page, "withdraw").into_iter().find(|value| value.starts_with("made-"));
+    assert_eq!(pod.amtool("alert ack Load --author=ann --for=20h").0, Some(0));
     submit(&pod, "/alerts", &[("withdraw", &undo.expect("a button"))]);
-    assert_eq!(muted(&pod), ["Older"]);
+    assert_eq!(muted(&pod), ["Load", "Older"]);
 }

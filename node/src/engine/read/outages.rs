@@ -71,6 +71,7 @@ impl OutageView {
             (false, true) => own,
             (false, false) => format!("{own}; {fallback}"),
             (true, false) => format!("only {fallback}"),
+            (true, true) if self.incomplete => format!("no longer known ({receiver})"),
             (true, true) if self.mutes.is_empty() => format!("nobody ({receiver})"),
             (true, true) => format!("nobody ({receiver}): {}", self.mutes.join(", ")),
         }
@@ -83,7 +84,7 @@ impl OutageView {
             "resolved" => "resolved by its source",
             "expired" => life::EXPIRED,
             "firing" => "still firing",
-            _ => "resolved",
+            _ => "resolved or expired",
         }
     }
 

@@ -69,8 +69,9 @@ impl Undo {
         let name = parts.next()?;
 
         let made = acknowledged.iter().filter(|one| {
+            let times = [one.silence.starts_at, one.silence.updated_at];
             *one.silence.created_by == *name
-                && served.contains(&one.silence.starts_at.as_millisecond())
+                && times.iter().all(|at| served.contains(&at.as_millisecond()))
         });
         Some(made.map(|one| one.alert).collect())
     }

@@ -320,7 +320,7 @@ fn prefill(app: &App, query: &Query<'_>, form: &mut SilenceForm) {
     if chosen.is_some() && sets.is_empty() {
         form.mistakes.push(("matchers", "The selected alerts are no longer firing".to_owned()));
     } else if silences.len() > FURTHER_MAX + 1 {
-        let text = "The search has found its words in too many labels. Search for a label's value";
+        let text = "These alerts would need too many silences. Search for a label's value instead";
         form.mistakes.push(("matchers", text.to_owned()));
     } else if let Some((first, further)) = silences.split_first() {
         form.rows.extend(first.iter().map(row_of));

@@ -83,14 +83,16 @@ impl ChosenAlerts {
             own.push(Labels::new(view.alert.labels()));
         });
 
-        // A silence can keep a word only by the label that holds it.
+        // A silence can keep a word only by the label that holds it. No matcher can search
+        // annotations, so an alert that has a word only there gets a silence of its own.
         let mut by_holders = BTreeMap::<_, Vec<_>>::new();
         for alert in &own {
             let holders = Vec::from_iter(self.words.iter().map(|word| holder(alert, word)));
-            by_holders.entry(holders).or_default().push(alert.clone());
+            let alone = holders.contains(&None).then(|| alert.to_string());
+            by_holders.entry((holders, alone)).or_default().push(alert.clone());
         }
 
-        let silence = |(holders, alerts): (Vec<Option<&str>>, Vec<Labels>)| {
+        let silence = |((holders, _), alerts): ((Vec<Option<&str>>, _), Vec<Labels>)| {
             let mut matchers = self.matchers(app, &holders, &alerts);
             matchers.retain(|one| {
                 !without.contains(&one.name()) || holders.contains(&Some(one.name()))
@@ -105,7 +107,6 @@ impl ChosenAlerts {
 
     /// `holders` has the label that holds each word in all these alerts.
     fn matchers(&self, app: &App, holders: &[Option<&str>], alerts: &[Labels]) -> Vec<Matcher> {
-        // No matcher can search annotations, so such alerts count as chosen one by one.
         let Some(known) = self.known.as_ref().filter(|_| !holders.contains(&None)) else {
             return common(alerts);
         };
