@@ -107,6 +107,9 @@ pub struct Options {
     /// When people are notified that a muted alert has resolved. now: at once; auto: when the mute ends, but a silence does not keep incidents open
     #[arg(help_heading = OWN_FLAGS, long = "notify.muted-ends", value_name = "WHEN", default_value = "auto", value_parser = at_once(), action = ArgAction::Set)]
     pub muted_ends_now: bool,
+    /// `--config.teams` and `--config.team-label`.
+    #[command(flatten)]
+    pub teams: TeamFlags,
     /// Wording of built-in messages. readable also puts the acknowledge link into every message and
     /// tells chats who has acknowledged
     #[arg(help_heading = OWN_FLAGS, long = "notify.style", value_name = "STYLE", default_value = "alertmanager")]
@@ -307,6 +310,17 @@ fn duration_or_seconds(text: &str) -> Result<Duration, String> {
 /// A limit: everything below one is none.
 fn count() -> impl TypedValueParser<Value = usize> {
     clap::value_parser!(i64).map(|number| usize::try_from(number).unwrap_or(0))
+}
+
+/// Where the teams' files are.
+#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+pub struct TeamFlags {
+    /// Files with one team's routes and receivers each, such as 'teams/*.yml' (repeatable)
+    #[arg(help_heading = OWN_FLAGS, id = "teams", long = "config.teams", value_name = "GLOB")]
+    pub patterns: Vec<String>,
+    /// The label whose value is the name of a team's file
+    #[arg(help_heading = OWN_FLAGS, id = "team_label", long = "config.team-label", value_name = "NAME", default_value = "team")]
+    pub label: String,
 }
 
 /// The features of `--enable-feature`.

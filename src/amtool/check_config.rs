@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use tocsin_node::block::Warning;
 use tocsin_node::config::{self, Config};
-use tocsin_node::message::Templates;
 
 use super::cli::CheckConfigFlags;
 use super::context::Context;
@@ -33,7 +32,7 @@ pub(super) fn run(flags: &CheckConfigFlags, context: &Context<'_>) -> Result<(),
 /// Says what is in a file, and tells whether it is good.
 fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Failure> {
     let mut text = format!("Checking '{}'", file.display());
-    let config = match config::load_unshown(file, context.features) {
+    let config = match config::load_teams(file, &context.teams(), context.features) {
         Err(mistakes) => {
             context.console.print(&format!("{text}  FAILED: {mistakes}\n\n"))?;
             return Ok(false);
@@ -43,7 +42,7 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
     text.push_str(&found(&config));
     // Most of the time of a small file would go to templates that nobody uses.
     let uses_any = !(config.templates.is_empty() && config.texts.is_empty());
-    let templates = uses_any.then(|| Templates::load(&config.templates)).transpose();
+    let templates = uses_any.then(|| config.load_templates()).transpose();
     match &templates {
         Ok(_) if config.templates.is_empty() => {}
         Ok(_) => text.push_str("  SUCCESS\n"),

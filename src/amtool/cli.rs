@@ -90,6 +90,12 @@ pub(super) struct Global {
     /// Replace ${NAME} in configuration files by environment variables, as the server does with this flag
     #[arg(global = true, long = "config.expand-env")]
     pub(super) expand_env: bool,
+    /// Merge these teams' files into a local configuration, as the server does with this flag
+    #[arg(global = true, long = "config.teams", value_name = "GLOB")]
+    pub(super) teams: Vec<String>,
+    /// The label whose value is the name of a team's file
+    #[arg(global = true, long = "config.team-label", value_name = "NAME", default_value = "team")]
+    pub(super) team_label: String,
 }
 
 /// How answers are written.
@@ -519,7 +525,8 @@ Each node reads its own files: copy them to all nodes first. Exit code 1 unless 
     },
     /// The same as `check-config`
     Check(CheckConfigFlags),
-    /// Print a file with each ${NAME} replaced by its environment variable, secrets too
+    /// Print a file with each ${NAME} replaced by its environment variable, secrets too, and with
+    /// --config.teams merged in
     Expand {
         /// Configuration file
         #[arg(value_name = "FILE", required = true, value_parser = existing_file)]

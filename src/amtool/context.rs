@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use tocsin_core::matcher::Mode;
-use tocsin_node::options::Features;
+use tocsin_node::options::{Features, TeamFlags};
 use tocsin_service::clock::{Clock as _, SystemClock};
 
 use super::cli::{COMPATIBLE, Global, Output};
@@ -33,6 +33,11 @@ impl<'a> Context<'a> {
         let threshold = if flags.verbose { Threshold::Debug } else { Threshold::Warn };
         logging::start(Format::Logfmt, threshold);
         Ok(Self { flags, console, features, watches })
+    }
+
+    /// Where the teams' files of a local configuration are.
+    pub(super) fn teams(&self) -> TeamFlags {
+        TeamFlags { patterns: self.flags.teams.clone(), label: self.flags.team_label.clone() }
     }
 
     /// How answers are written.

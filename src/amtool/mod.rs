@@ -135,9 +135,7 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure>
             ConfigCommand::Show => config::show::run(context).await,
             ConfigCommand::Reload => config::reload::run(context).await,
             ConfigCommand::Check(flags) => check_config::run(&flags, context),
-            ConfigCommand::Expand { file } => context
-                .console
-                .print_document(&tocsin_node::config::expand(&file).map_err(Failure::why)?),
+            ConfigCommand::Expand { file } => config::expand(&file, context),
             ConfigCommand::Routes { file, command } => match command {
                 RoutesCommand::Show => config::routes::show(file.as_deref(), context).await,
                 RoutesCommand::Test(flags) => {

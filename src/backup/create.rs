@@ -100,6 +100,7 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
 
     let mut omitted = NEVER_INCLUDED.map(str::to_owned).to_vec();
     let mut paths = BTreeSet::from_iter(site.service_files.clone());
+    paths.extend(site.team_files());
     for file in site.flag_files() {
         let is_file_key =
             |key: &str| key.ends_with("_file") || matches!(key, "templates" | "files");

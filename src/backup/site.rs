@@ -136,6 +136,15 @@ impl Site {
         files
     }
 
+    /// The files of `--config.teams`, and everything in the teams' directories.
+    pub(super) fn team_files(&self) -> Vec<PathBuf> {
+        let mut teams = self.options.teams.clone();
+        for pattern in &mut teams.patterns {
+            *pattern = self.absolute(Path::new(pattern)).display().to_string();
+        }
+        teams.all_files()
+    }
+
     /// The files with which a host could join the cluster.
     pub(super) fn cluster_credentials(&self) -> Vec<PathBuf> {
         let flags = &self.options.cluster;

@@ -15,7 +15,8 @@ use crate::health::called;
 pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> {
     request.actor.audit("reload requested", "all nodes");
 
-    let ClusterReload { is_checked, nodes, unreached } = app.engine.reload_all().await;
+    let ClusterReload { is_checked, nodes, failed_teams, unreached } =
+        app.engine.reload_all().await;
     let is_done =
         |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(..) | NodeReload::Down);
     let reloaded = is_checked && nodes.iter().all(is_done);
@@ -45,6 +46,7 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
         "nodes": nodes,
         "unreached": unreached,
         "secrets": secrets,
+        "failedTeams": failed_teams,
     });
     json_response(StatusCode::OK, format!("{answer}\n").into_bytes())
 }

@@ -43,6 +43,7 @@ pub(crate) fn files_hash(options: &Options) -> u64 {
     paths.push(options.config_file.clone());
     paths.extend(options.receivers_smtp_oauth2_file.clone());
     paths.extend(glob::expand(&options.silences_files).unwrap_or_default());
+    paths.extend(options.teams.all_files());
     paths.sort();
     paths.dedup();
     let mut hash = Xxh3::new();
@@ -83,6 +84,7 @@ pub(crate) fn files_version(options: &Options, config: &Config) -> u64 {
     paths.extend(options.receivers_smtp_oauth2_file.clone());
     paths.extend(glob::expand(&options.silences_files).unwrap_or_default());
     paths.extend(glob::expand(&config.templates).unwrap_or_default());
+    paths.extend(options.teams.all_files());
     paths.extend(config.receiver_files.iter().map(|file| file.path.clone()));
     paths.sort();
     paths.dedup();
@@ -130,14 +132,16 @@ pub(super) fn hide_misplaced_secrets(shown: &mut Value) {
 }
 
 /// Visits the key and the name of each file below `value`, and says whether the file is for TLS.
-fn each_shown(
+pub(super) fn each_shown(
     value: &mut Value,
     key: &str,
     is_tls: bool,
     visit: &mut impl FnMut(&str, bool, &mut String),
 ) {
     match value {
-        Value::Text(path) if !path.is_empty() && (key.ends_with("_file") || key == "files") => {
+        Value::Text(path) | Value::Plain(path)
+            if !path.is_empty() && (key.ends_with("_file") || key == "files") =>
+        {
             visit(key, is_tls, path);
         }
         Value::List(items) => {
@@ -169,11 +173,15 @@ pub(super) fn warn_of_unusable(root: &Section<'_>, directory: &Path) {
         let [here, beside] = places(name, directory);
         let path = if here.exists() { here } else { beside };
 
-        if let Some(problem) = secret::problem(&path) {
-            let name = if is_misplaced(&path) { MISPLACED } else { name };
-            field.warn(format!("{name} {problem}; the file is needed to send"));
-        }
+        warn_if_unusable(field, name, &path);
     });
+}
+
+pub(super) fn warn_if_unusable(field: &Field<'_>, name: &str, path: &Path) {
+    if let Some(problem) = secret::problem(path).filter(|_| !field.path().contains("tls_config")) {
+        let name = if is_misplaced(path) { MISPLACED } else { name };
+        field.warn(format!("{name} {problem}; the file is needed to send"));
+    }
 }
 
 fn each_secret(root: &Section<'_>, mut visit: impl FnMut(&Field<'_>, &str)) {
@@ -185,13 +193,23 @@ fn each_secret(root: &Section<'_>, mut visit: impl FnMut(&Field<'_>, &str)) {
 }
 
 /// Visits the names of all files with secrets and certificates.
-fn each_named(root: &Section<'_>, mut visit: impl FnMut(&Field<'_>, &str)) {
-    let blocks = ["global", "receivers", "tracing", "event_recorder"];
+fn each_named(root: &Section<'_>, visit: impl FnMut(&Field<'_>, &str)) {
+    each_named_in(root, &["global", "receivers", "tracing", "event_recorder"], visit);
+}
+
+pub(super) fn each_named_in(
+    root: &Section<'_>,
+    blocks: &[&'static str],
+    mut visit: impl FnMut(&Field<'_>, &str),
+) {
     for field in blocks.iter().filter_map(|key| root.field(key)) {
         field.for_each_scalar(&mut |field, scalar| {
             let (path, name) = (field.path(), scalar.text());
             let is_free = path.split(['.', '[']).any(|key| FREE_NAMES.contains(&key));
-            if !name.is_empty() && path.ends_with("_file") && !is_free {
+            let is_listed = path
+                .rsplit_once('[')
+                .is_some_and(|(list, rest)| list.ends_with(".files") && !rest.contains('.'));
+            if !name.is_empty() && (path.ends_with("_file") || is_listed) && !is_free {
                 visit(field, name);
             }
         });

@@ -11,12 +11,14 @@ use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{self, Document, Expanded, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{Config, events, files, inhibit, interval, route, tracing};
+use super::{Config, Teams, events, files, inhibit, interval, route, tracing};
 use crate::block::file::{File, file, reason};
 use crate::block::{Block, Rules, Warning, global, source};
 use crate::notify::receiver;
 use crate::options::Features;
 use crate::{glob, md5};
+
+const VARIABLES_HINT: &str = "write the value, name a file with it where there is a key such as `api_url_file`, or use --config.expand-env";
 
 /// Reads and checks a file.
 /// # Errors
@@ -25,17 +27,24 @@ pub fn load(path: &Path, features: Features) -> Result<Config, Mistakes> {
     let File { text, name, directory } = file(path)?;
     let mut rules = Rules::new(mode(features), directory, false);
     rules.checks_files = true;
-    let mut config = read(&text, &name, rules, features)?;
+    finish(read(&text, &name, rules, features)?, &name, features)
+}
+
+/// Adds what only a node needs.
+pub(super) fn finish(
+    mut config: Config,
+    name: &str,
+    features: Features,
+) -> Result<Config, Mistakes> {
     if !features.event_recorder {
         config.event_recorder = None;
     }
     let kafka = config.event_recorder.iter().flat_map(|recorder| &recorder.kafka);
     if let Some(why) = kafka.filter_map(|kafka| events::impossible(&kafka.target)).next() {
         let why = format!("event_recorder.kafka_outputs: {why}");
-        return Err(Mistake::of_file(name.as_str(), why).into());
+        return Err(Mistake::of_file(name, why).into());
     }
-    config.cfg_hash =
-        settings_hash(&config).map_err(|message| Mistake::of_file(name.as_str(), message))?;
+    config.cfg_hash = settings_hash(&config).map_err(|message| Mistake::of_file(name, message))?;
     Ok(config)
 }
 
@@ -102,19 +111,39 @@ pub(super) fn parse(text: &str, name: &str, features: Features) -> Result<Docume
     if features.expand_env { document.expand(&|name| std::env::var(name)) } else { Ok(document) }
 }
 
-fn read(text: &str, name: &str, rules: Rules, features: Features) -> Result<Config, Mistakes> {
+pub(super) fn read(
+    text: &str,
+    name: &str,
+    rules: Rules,
+    features: Features,
+) -> Result<Config, Mistakes> {
     let document = parse(text, name, features)?;
     let document = if rules.shown { document.allow_hidden() } else { document };
     let expanded = features.expand_env.then(|| &**document.expanded());
+    let is_silent = rules.silent;
+
+    let mut config = read_document(&document, name, rules, expanded)?;
+    if !is_silent {
+        config.file_hash = md5::first_48_bits(text.as_bytes());
+    }
+    Ok(config)
+}
+
+/// `expanded` has the values of variables, which are not shown.
+pub(super) fn read_document(
+    document: &Document,
+    name: &str,
+    rules: Rules,
+    expanded: Option<&Expanded>,
+) -> Result<Config, Mistakes> {
     if document.is_empty() {
         return Err(Mistake::of_file(name, "no route provided in config").into());
     }
+
     let reading = document.read(|root| parts(root, &rules, expanded))?;
     let mut config =
         reading.value.ok_or_else(|| Mistake::of_file(name, "no route provided in config"))?;
-    if !rules.silent {
-        config.file_hash = md5::first_48_bits(text.as_bytes());
-    }
+
     config.texts = rules.texts.into_inner();
     config.expanded = Arc::clone(document.expanded());
     config.warnings = rules.warnings.into_inner();
@@ -155,7 +184,10 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
     }
     match expanded {
         Some(expanded) => hide_variables(&mut all, expanded),
-        None => warn_of_variables(root),
+        None => {
+            let keys = ["global", "route", "receivers", "tracing", "event_recorder"];
+            warn_of_variables(root, &keys, VARIABLES_HINT);
+        }
     }
     let route = route?;
     let names = receivers.iter().map(|receiver| &*receiver.name);
@@ -188,6 +220,8 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         silences: Vec::new(),
         expanded: Arc::default(),
         warnings: Vec::new(),
+        fallbacks: Vec::new(),
+        teams: Teams::default(),
     })
 }
 
@@ -210,15 +244,14 @@ fn hide_variables(all: &mut ShownSections, expanded: &Expanded) {
 }
 
 /// Warns of variables of the environment, which a file has where another program has replaced them. Says no name: it may be a part of a secret.
-fn warn_of_variables(root: &Section<'_>) {
+pub(super) fn warn_of_variables(root: &Section<'_>, keys: &[&'static str], hint: &str) {
     const WHY: &str =
         "variables of the environment are not replaced: this text is used as it stands";
-    const HINT: &str = "write the value, name a file with it where there is a key such as `api_url_file`, or use --config.expand-env";
-    for field in ["global", "route", "receivers", "tracing", "event_recorder"] {
+    for field in keys {
         let Some(field) = root.field(field) else { continue };
         field.for_each_scalar(&mut |field, scalar| {
             if has_variable(scalar.text()) {
-                field.warn_with_hint(WHY, HINT);
+                field.warn_with_hint(WHY, hint);
             }
         });
     }
@@ -303,16 +336,21 @@ fn secrets_digest(rules: &Rules) -> u64 {
     u64::from_be_bytes(*digest.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes"))
 }
 
-/// The hash by which nodes compare their configurations. It covers no secrets, because it is public.
-fn settings_hash(config: &Config) -> Result<u64, String> {
-    let mut hash = Xxh3::new();
-    for line in config.original.lines() {
+/// Adds shown settings without the names of files, which may differ between nodes.
+pub(super) fn hash_settings(hash: &mut Xxh3, shown: &str) {
+    for line in shown.lines() {
         let key = line.trim_start_matches([' ', '-']).split(':').next().unwrap_or("");
         if !key.ends_with("_file") {
             hash.update(line.as_bytes());
             hash.update(b"\n");
         }
     }
+}
+
+/// The hash by which nodes compare their configurations. It covers no secrets, because it is public.
+fn settings_hash(config: &Config) -> Result<u64, String> {
+    let mut hash = Xxh3::new();
+    hash_settings(&mut hash, &config.original);
     for path in glob::expand(&config.templates).map_err(|error| error.to_string())? {
         let text = std::fs::read(&path)
             .map_err(|error| format!("open {}: {}", path.display(), reason(&error)))?;

@@ -14,6 +14,7 @@ pub mod own;
 pub mod preview;
 mod route;
 mod silences;
+pub(crate) mod teams;
 #[cfg(test)]
 mod tests;
 mod tracing;
@@ -22,6 +23,7 @@ mod trial;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use tocsin_core::fallback::FallbackRule;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::mute::Intervals;
 use tocsin_core::route::Routes;
@@ -37,10 +39,12 @@ pub(crate) use files::{ReceiverFile, files_hash, files_version};
 pub use load::secret_keys;
 pub use load::{check, expand, load, load_shown, load_unshown};
 pub(crate) use silences::add_silences;
+pub use teams::{Teams, expand_teams, load_teams};
 pub use tocsin_service::mistake::Mistakes;
 pub use tracing::Tracing;
 
 use crate::block::{Text, Warning};
+use crate::message::{TemplateError, Templates};
 use crate::notify::receiver::Receiver;
 
 /// A configuration that is complete and consistent.
@@ -86,4 +90,21 @@ pub struct Config {
     pub(crate) expanded: Arc<Expanded>,
     /// Warnings for the log.
     pub warnings: Vec<Warning>,
+    /// Of the teams' files and, on a node, of `--notify.fallback`. The last one that fits counts.
+    pub fallbacks: Vec<FallbackRule>,
+    /// The files of `--config.teams`.
+    pub teams: Teams,
+}
+
+impl Config {
+    /// Loads the built-in templates, those of `templates`, and those of the teams.
+    /// # Errors
+    /// On a file that cannot be read or parsed.
+    pub fn load_templates(&self) -> Result<Templates, TemplateError> {
+        let mut templates = Templates::load(&self.templates)?;
+        for (path, text) in self.teams.in_use.iter().flat_map(|version| &version.templates) {
+            templates.add(path, text)?;
+        }
+        Ok(templates)
+    }
 }

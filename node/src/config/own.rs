@@ -13,8 +13,13 @@ use crate::block::file::{File, file};
 /// When it cannot be read, is no YAML, or has a second document, which the parser would leave out.
 pub fn document(path: &Path) -> Result<Document, Mistakes> {
     let File { text, name, .. } = file(path)?;
-    let document = yaml::parse_ours(&text, &name)?;
-    let Some(line) = second_document(&text) else { return Ok(document) };
+    parse(&text, &name)
+}
+
+/// As [`document`], for a text.
+pub(super) fn parse(text: &str, name: &str) -> Result<Document, Mistakes> {
+    let document = yaml::parse_ours(text, name)?;
+    let Some(line) = second_document(text) else { return Ok(document) };
     let mistake =
         Mistake::of_file(name, "a second YAML document begins; put all entries into one list");
     Err(Mistake { place: Some(Place { line, column: 1 }), ..mistake }.into())

@@ -44,21 +44,47 @@ pub(crate) fn read<'a>(
     rules: &'a Rules,
     receivers: &[Receiver],
 ) -> RouteTree<'a> {
+    read_tree(section, rules, receivers, |block, root| {
+        check_root(block);
+        if !root.matchers.is_empty() {
+            let hint = "put them on a route below `routes`";
+            let given =
+                ["match", "match_re", "matchers"].into_iter().find_map(|key| block.given(key));
+            if let Some(field) = given {
+                field.mistake_with_hint("the root route must not have any matchers", hint);
+            }
+        }
+    })
+}
+
+/// Reads the top route of a team, which becomes a child of the root.
+pub(super) fn read_team<'a>(
+    section: Section<'a>,
+    rules: &'a Rules,
+    receivers: &[Receiver],
+) -> RouteTree<'a> {
+    read_tree(section, rules, receivers, |block, top| {
+        if top.receiver.is_none() {
+            block.section().mistake("a team's top route must name one of its receivers");
+        }
+    })
+}
+
+fn read_tree<'a>(
+    section: Section<'a>,
+    rules: &'a Rules,
+    receivers: &[Receiver],
+    check: impl FnOnce(&Block<'a>, &RouteSpec),
+) -> RouteTree<'a> {
     let blackholes = receivers.iter().filter(|receiver| receiver.integrations.is_empty());
     let blackholes = &blackholes.map(|receiver| &*receiver.name).collect();
     let outside = Parent { matchers: &[], receiver: "", mute: &[], active: &[], blackholes };
 
     let mut names = Names::default();
     let mut block = Block::new(section, rules);
-    check_root(&block);
     let root = route(&mut block, &mut names, outside);
-    if !root.matchers.is_empty() {
-        let hint = "put them on a route below `routes`";
-        let given = ["match", "match_re", "matchers"].into_iter().find_map(|key| block.given(key));
-        if let Some(field) = given {
-            field.mistake_with_hint("the root route must not have any matchers", hint);
-        }
-    }
+    check(&block, &root);
+
     let Names { receivers, intervals } = names;
     RouteTree { root, shown: block.finish(), receivers, intervals }
 }

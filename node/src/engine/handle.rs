@@ -436,7 +436,7 @@ impl Handle {
     /// # Errors
     /// [`ReloadError`]; the old configuration stays in effect.
     pub async fn reload(&self) -> Result<(), ReloadError> {
-        this_node::reload(&self.reloader, None).await
+        this_node::reload(&self.reloader, None, Vec::new()).await
     }
 
     /// Reloads whenever files have changed. `at_start` is their hash from before they were first loaded.

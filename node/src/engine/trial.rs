@@ -34,7 +34,7 @@ pub struct Trial {
 pub(super) async fn test(shared: &Shared, actor: &Actor, receiver: &str) -> Option<Vec<Trial>> {
     let active = shared.active.load_full();
     let integrations = active.own_integrations(receiver);
-    let is_fallback = is_fallback(&shared.options.notify_fallbacks, receiver);
+    let is_fallback = is_fallback(&active.config.fallbacks, receiver);
     if integrations.is_empty() || !(active.routes().leads_to(receiver) || is_fallback) {
         return None;
     }

@@ -4,7 +4,11 @@ use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
 use tocsin_service::health::{Code, Finding};
 
+use crate::config::teams::TeamProblem;
 use crate::engine::{FileProblems, LimitStatus};
+
+/// Teams with a finding of their own.
+const TEAMS_MAX: usize = 20;
 
 pub(super) struct LocalState {
     pub(super) is_dry_run: bool,
@@ -12,6 +16,7 @@ pub(super) struct LocalState {
     pub(super) is_access_file_valid: bool,
     pub(super) limits: Vec<LimitStatus>,
     pub(super) files: FileProblems,
+    pub(super) team_problems: Vec<TeamProblem>,
     /// The certificates in use.
     pub(super) certificates: Vec<Expiry>,
     /// Why a changed cluster secret or certificate was not loaded.
@@ -21,6 +26,16 @@ pub(super) struct LocalState {
 
 pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Finding> {
     let mut findings = file_findings(node, &state.files);
+
+    for problem in state.team_problems.iter().take(TEAMS_MAX) {
+        findings.push(Finding::new(
+            Code::TeamFileInvalid,
+            &problem.team,
+            &format!("The file of team {} is not loaded: {}.", problem.team, problem.effect()),
+            &first_of(&problem.mistakes).unwrap_or_default(),
+            "Correct the file on every node, and run `tocsin amtool config reload`.",
+        ));
+    }
 
     if state.is_dry_run {
         findings.push(Finding::new(

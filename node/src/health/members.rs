@@ -1,6 +1,6 @@
 //! Findings about the live members: their state, and how they differ.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,9 @@ pub(super) struct PeerReport {
     pub(super) config_hash: u64,
     pub(super) secrets_digest: u64,
     pub(super) file_names_digest: Option<u64>,
+    /// The hash of each team's version.
+    #[serde(default)]
+    pub(super) teams: BTreeMap<String, u64>,
     #[serde(default)]
     pub(super) refusals: Vec<RefusalStreak>,
 }
@@ -179,11 +182,24 @@ fn versions(nodes: &[&Node]) -> Option<Finding> {
 fn configurations(nodes: &[&Node]) -> Option<Finding> {
     let hashes = compare(nodes, |node| Some(format!("{:016x}", node.member.config?.hash)))?;
 
+    let reports = nodes.iter().filter_map(|node| node.report.as_ref());
+    let teams = BTreeSet::from_iter(reports.flat_map(|report| report.teams.keys()));
+    let differs = |team: &String| {
+        let version = |node: &Node| {
+            let hash = node.report.as_ref()?.teams.get(team);
+            Some(hash.map_or_else(|| "missing".to_owned(), |hash| format!("{:08x}", hash >> 32)))
+        };
+        Some(format!(" The file of team {team} is {}.", compare(nodes, version)?))
+    };
+    let teams = String::from_iter(teams.into_iter().filter_map(differs).take(5));
+
     Some(Finding::new(
         Code::ConfigDiffers,
         "",
         "The nodes run different configurations.",
-        &format!("The hash is {hashes}. Nodes with the most common configuration notify first."),
+        &format!(
+            "The hash is {hashes}.{teams} Nodes with the most common configuration notify first."
+        ),
         COPY_FILES,
     ))
 }

@@ -189,6 +189,7 @@ impl Health {
             config_hash: config.cfg_hash,
             secrets_digest: config.secrets_digest,
             file_names_digest: Some(config.file_names_digest),
+            teams: config.teams.hashes.clone(),
             refusals: self.refusals.recent(self.engine.now()),
             process: Process {
                 revision: tocsin_service::revision::get().to_owned(),
@@ -209,6 +210,7 @@ impl Health {
             is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
             limits: self.engine.limits(),
             files: self.engine.file_problems(),
+            team_problems: self.engine.config().teams.problems.clone(),
             certificates: self.certificate_expiries(),
             cluster_credentials_error: self.engine.cluster().credentials().error,
             has_invalid_web_files: self.gate.as_ref().is_some_and(|gate| gate.has_invalid_files()),

@@ -1,6 +1,6 @@
 //! Renders templates: the built-in ones, those of files, and texts of the configuration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -101,6 +101,22 @@ impl Templates {
             templates.add(&name, &text)?;
         }
         Ok(Self(templates))
+    }
+
+    /// Adds the text of a file.
+    pub(crate) fn add(&mut self, path: &str, text: &str) -> Result<(), TemplateError> {
+        Ok(self.0.add(path, text)?)
+    }
+
+    /// The names that a file defines.
+    pub(crate) fn defined_in(path: &str, text: &str) -> Result<BTreeSet<String>, TemplateError> {
+        let mut templates = tocsin_template::Templates::new(function_names());
+        templates.add(path, text)?;
+        Ok(templates.names().filter(|name| *name != path).map(str::to_owned).collect())
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.source(name).is_some()
     }
 
     /// A function of a helper's name and the dot. It returns the dot with the markup of alerts

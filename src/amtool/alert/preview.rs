@@ -10,7 +10,7 @@ use tocsin_core::matcher::Matchers;
 use tocsin_core::route::{Route, Routes};
 use tocsin_go::regex::Regex;
 use tocsin_node::config::preview::{ALERTS_MAX, GROUPS_MAX, NotificationPreview};
-use tocsin_node::message::{self, AlertStatus, Templates};
+use tocsin_node::message::{self, AlertStatus};
 use tocsin_node::notify::Parts;
 use tocsin_service::clock::SystemClock;
 
@@ -63,7 +63,7 @@ fn render(
     context: &Context<'_>,
 ) -> Result<NotificationPreview, Failure> {
     let config = routes::load_file(file, context)?;
-    let templates = Templates::load(&config.templates).map_err(Failure::why)?;
+    let templates = config.load_templates().map_err(Failure::why)?;
     let url =
         flags.external_url.as_deref().unwrap_or("http://localhost:9093").trim_end_matches('/');
     let mut parts =

@@ -18,6 +18,8 @@ struct Reload {
     unreached: usize,
     /// Older nodes do not compare secrets.
     secrets: Option<String>,
+    #[serde(default, rename = "failedTeams")]
+    failed_teams: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -37,7 +39,8 @@ struct Node {
 pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure> {
     let client = context.client().await?;
     let body = client.own(http::Method::POST, PATH, &[]).await?;
-    let Reload { checked, reloaded, nodes, unreached, secrets } = client.parse(PATH, &body)?;
+    let Reload { checked, reloaded, nodes, unreached, secrets, failed_teams } =
+        client.parse(PATH, &body)?;
     context.console.print(&match context.output() {
         Output::Json => String::from_utf8_lossy(&body).into_owned(),
         Output::Simple | Output::Extended => nodes.iter().map(lines).collect(),
@@ -62,7 +65,11 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
         ));
     }
     match (checked, reloaded) {
-        (_, true) => Ok(()),
+        (_, true) if failed_teams.is_empty() => Ok(()),
+        (_, true) => Err(Failure::Why(format!(
+            "all other files are loaded, but not those of these teams: {}",
+            failed_teams.join(", ")
+        ))),
         (true, false) => Err("all nodes had passed the check, but not all have reloaded".into()),
         (false, false) => Err("no node was reloaded: not all have passed the check".into()),
     }

@@ -117,7 +117,7 @@ pub(in crate::amtool) async fn load(
 /// # Errors
 /// When the file is invalid.
 pub(in crate::amtool) fn load_file(file: &Path, context: &Context<'_>) -> Result<Config, Failure> {
-    config::load_unshown(file, context.features)
+    config::load_teams(file, &context.teams(), context.features)
         .map_err(|mistakes| Failure::Why(mistakes.summary()))
 }
 

@@ -9,4 +9,5 @@ mod node_death;
 pub(crate) mod on_call;
 mod outages;
 mod promises;
+mod teams;
 mod told_once;

@@ -69,6 +69,7 @@ codes! {
     FlagsDiffer = "flags_differ", Warning, "A flag that must match differs between nodes.";
     SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
     ReloadFailed = "reload_failed", Error, "The last reload failed.";
+    TeamFileInvalid = "team_file_invalid", Warning, "A team does not run its file on disk.";
     ConfigInvalid = "config_invalid", Error, "The configuration on disk would not load.";
     FlagIneffective = "flag_ineffective", Error, "A flag names a receiver that cannot be used.";
     AccessFileInvalid = "access_file_invalid", Error, "The access file is invalid.";

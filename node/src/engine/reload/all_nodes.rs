@@ -6,6 +6,7 @@
 //! | `answer/STEP-ID/NODE` | each of these | what is wrong with its files |
 //! | `failed/NODE` | every node | why its last reload failed, so that all show the same warning |
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use tocsin_core::time;
 
 use super::this_node::{self, Reloader};
 use crate::block::Warning;
+use crate::config::teams::TeamProblem;
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
 use crate::engine::tables::body::ReloadBody;
@@ -37,6 +39,8 @@ pub struct ClusterReload {
     pub is_checked: bool,
     /// All members, by name.
     pub nodes: Vec<(String, NodeReload)>,
+    /// The teams whose files some node cannot load, and which keep their versions on all nodes.
+    pub failed_teams: BTreeSet<String>,
     /// Configured peers that this node has never reached.
     pub unreached: usize,
 }
@@ -45,10 +49,11 @@ pub struct ClusterReload {
 pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
     let view = shared.cluster.view();
     let live: Vec<String> = view.present().map(|member| member.name.clone()).collect();
-    let mut nodes = ask(shared, CHECK, &live).await;
+    let mut failed_teams = BTreeSet::new();
+    let mut nodes = ask(shared, CHECK, &live, &mut failed_teams).await;
     let is_checked = nodes.iter().all(|(_, answer)| matches!(answer, NodeReload::Good(..)));
     if is_checked {
-        nodes = ask(shared, LOAD, &live).await;
+        nodes = ask(shared, LOAD, &live, &mut failed_teams).await;
     }
     let down = view
         .members
@@ -56,13 +61,28 @@ pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
         .filter(|member| matches!(member.state, MemberState::Dead | MemberState::Unreachable));
     nodes.extend(down.map(|member| (member.name.clone(), NodeReload::Down)));
     nodes.sort_by(|(a, _), (b, _)| a.cmp(b));
-    ClusterReload { is_checked, unreached: view.known.saturating_sub(nodes.len()), nodes }
+    ClusterReload {
+        is_checked,
+        failed_teams,
+        unreached: view.known.saturating_sub(nodes.len()),
+        nodes,
+    }
 }
 
-async fn ask(shared: &Shared, step: &str, nodes: &[String]) -> Vec<(String, NodeReload)> {
+/// Sends the teams that have failed so far, and adds those that fail now.
+async fn ask(
+    shared: &Shared,
+    step: &str,
+    nodes: &[String],
+    failed_teams: &mut BTreeSet<String>,
+) -> Vec<(String, NodeReload)> {
     let request = format!("{step}-{:032x}", u128::from_be_bytes(tocsin_service::host::random_id()));
     let mut changes = shared.tables.reloads.own.subscribe();
-    let body = ReloadBody { nodes: nodes.to_vec(), ..ReloadBody::default() };
+    let body = ReloadBody {
+        nodes: nodes.to_vec(),
+        failed_teams: failed_teams.iter().cloned().collect(),
+        ..ReloadBody::default()
+    };
     write(shared, format!("ask/{request}"), &body, REQUEST_KEEP);
     let answer = |node: &String| shared.tables.reloads.answer(&request, node);
     let all = async {
@@ -70,6 +90,11 @@ async fn ask(shared: &Shared, step: &str, nodes: &[String]) -> Vec<(String, Node
     };
     // Those that are late count as silent.
     let _ = tokio::time::timeout(ANSWER_WITHIN, all).await;
+
+    let bodies = nodes
+        .iter()
+        .filter_map(|node| shared.tables.reloads.get(&format!("answer/{request}/{node}")));
+    failed_teams.extend(bodies.flat_map(|body| body.failed_teams));
     nodes.iter().map(|node| (node.clone(), answer(node).unwrap_or(NodeReload::Silent))).collect()
 }
 
@@ -85,8 +110,13 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
             if requests.is_empty() {
                 continue;
             }
+            let asked =
+                requests.iter().filter_map(|id| shared.tables.reloads.get(&format!("ask/{id}")));
+            let held = asked.flat_map(|request| request.failed_teams).collect();
             let result = match step == LOAD {
-                true => this_node::reload(reloader, None).await.map(|()| shared.active.load_full()),
+                true => this_node::reload(reloader, None, held)
+                    .await
+                    .map(|()| shared.active.load_full()),
                 false => this_node::check(shared).await,
             };
             let body = match result {
@@ -107,9 +137,12 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
 
 fn good_answer(active: &ActiveConfig) -> ReloadBody {
     let config = &active.config;
-    let warnings = config.warnings.iter().map(Warning::headline);
+    let problems = config.teams.problems.iter();
+    let of_teams = problems.clone().flat_map(TeamProblem::lines).chain(active.team_notes.clone());
+    let warnings = of_teams.chain(config.warnings.iter().map(Warning::headline));
 
     ReloadBody {
+        failed_teams: problems.map(|problem| problem.team.clone()).collect(),
         config_hash: config.cfg_hash,
         secrets_digest: Some(config.secrets_digest),
         file_names_digest: Some(config.file_names_digest),

@@ -33,6 +33,8 @@ pub(crate) struct FileProblems {
 /// See [`crate::engine::Handle::check_files`].
 pub(in crate::engine) async fn watch(reloader: &Reloader) {
     let shared = &reloader.shared;
+    this_node::keep_first_team_copies(reloader).await;
+
     // A pipe can be read only once.
     let can_read_again = shared.options.config_file.is_file();
 
@@ -53,7 +55,7 @@ pub(in crate::engine) async fn watch(reloader: &Reloader) {
 
             if can_read_again && !is_first && (has_changed || !problems.config_mistakes.is_empty())
             {
-                let error = this_node::load_again(shared).await.err();
+                let error = this_node::load_again(shared, Vec::new()).await.err();
                 problems.config_mistakes = error.map(|error| error.lines()).unwrap_or_default();
             }
 
@@ -78,9 +80,9 @@ async fn blocking<T: Send + 'static>(
         .ok()
 }
 
-fn unusable_files(options: &Options, config: &Config) -> Vec<String> {
+fn unusable_files(_: &Options, config: &Config) -> Vec<String> {
     let is_needed = |file: &&ReceiverFile| {
-        let is_fallback = is_fallback(&options.notify_fallbacks, &file.receiver);
+        let is_fallback = is_fallback(&config.fallbacks, &file.receiver);
         !file.is_tls && (is_fallback || config.routes.leads_to(&file.receiver))
     };
 

@@ -2,5 +2,6 @@
 
 pub(super) mod all_nodes;
 pub(super) mod file_check;
+mod team_notes;
 pub(super) mod this_node;
 pub(super) mod watcher;

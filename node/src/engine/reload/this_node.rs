@@ -10,8 +10,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use super::file_check::FileProblems;
+use super::team_notes;
 use super::watcher::watched_files;
 use crate::client::{BuildError, report};
+use crate::config::teams::{Earlier, copies, load_with};
 use crate::config::{self, Config};
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
@@ -89,10 +91,22 @@ pub(crate) async fn load(
     parts: impl FnOnce(Arc<Templates>) -> Parts,
     stop: CancellationToken,
 ) -> Result<ActiveConfig, ReloadError> {
+    let has_teams = !options.teams.patterns.is_empty();
+    let copies = if has_teams { copies::read(&options.storage_path) } else { Vec::new() };
+    load_after(Earlier::Copies(copies), options, parts, stop).await
+}
+
+async fn load_after(
+    earlier: Earlier,
+    options: &Options,
+    parts: impl FnOnce(Arc<Templates>) -> Parts,
+    stop: CancellationToken,
+) -> Result<ActiveConfig, ReloadError> {
     let flags = options.clone();
     let read = move || {
-        let mut config =
-            config::load(&flags.config_file, flags.features).map_err(ReloadError::Config)?;
+        let mut config = load_with(&flags.config_file, &flags.teams, flags.features, &earlier)
+            .map_err(ReloadError::Config)?;
+        config.fallbacks.splice(..0, flags.notify_fallbacks.iter().cloned());
         config::add_silences(&mut config, &flags).map_err(ReloadError::Config)?;
         if flags.notify_dry_run {
             config.event_recorder = None;
@@ -122,20 +136,22 @@ pub(crate) async fn load(
 }
 
 fn templates(config: &Config) -> Result<Templates, ReloadError> {
-    Templates::load(&config.templates).map_err(|error| ReloadError::Templates(error.to_string()))
+    config.load_templates().map_err(|error| ReloadError::Templates(error.to_string()))
 }
 
 /// See [`crate::engine::Handle::reload`]. With `settled`, the hash of files that had stopped changing, nothing happens if they change again.
+/// The `held` teams keep their versions.
 pub(in crate::engine) async fn reload(
     reloader: &Reloader,
     settled: Option<u64>,
+    held: Vec<String>,
 ) -> Result<(), ReloadError> {
     let shared = &reloader.shared;
     let _turn = reloader.turn.acquire().await.map_err(|_| ReloadError::Stopping)?;
     let file = shared.options.config_file.display();
     info!(component = "configuration", file = %file, "Loading configuration file");
     let before = watched_files(&shared.options).await;
-    let loaded = load_again(shared).await.inspect(ActiveConfig::log_warnings);
+    let loaded = load_with_notes(shared, held).await.inspect(ActiveConfig::log_warnings);
     if settled.is_some() && [before, watched_files(&shared.options).await] != [settled; 2] {
         info!(component = "configuration", file = %file, "files changed while they were read, will retry");
         return Ok(());
@@ -143,6 +159,7 @@ pub(in crate::engine) async fn reload(
     reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
     match apply(shared, loaded).await {
         Ok(()) => {
+            keep_team_copies(shared).await;
             shared.tables.reloads.set_own(Vec::new());
             info!(component = "configuration", file = %file, "Completed loading of configuration file");
             Ok(())
@@ -155,8 +172,11 @@ pub(in crate::engine) async fn reload(
 }
 
 /// The first step of a reload of all nodes. Loads nothing, but a failure counts as a failed reload.
-pub(super) async fn check(shared: &Shared) -> Result<Arc<ActiveConfig>, ReloadError> {
-    load_again(shared).await.map(Arc::new).inspect_err(|failure| record_failure(shared, failure))
+pub(super) async fn check(shared: &Arc<Shared>) -> Result<Arc<ActiveConfig>, ReloadError> {
+    load_with_notes(shared, Vec::new())
+        .await
+        .map(Arc::new)
+        .inspect_err(|failure| record_failure(shared, failure))
 }
 
 fn record_failure(shared: &Shared, failure: &ReloadError) {
@@ -167,10 +187,47 @@ fn record_failure(shared: &Shared, failure: &ReloadError) {
     error!(component = "configuration", file = %file, err = %failure, "Loading configuration file failed");
 }
 
-pub(in crate::engine) async fn load_again(shared: &Shared) -> Result<ActiveConfig, ReloadError> {
+pub(in crate::engine) async fn load_again(
+    shared: &Shared,
+    held: Vec<String>,
+) -> Result<ActiveConfig, ReloadError> {
     let old = shared.active.load_full();
+    let earlier = Earlier::InUse { versions: old.config.teams.in_use.clone(), held };
     let parts = |templates| Parts { templates, ..old.parts().clone() };
-    load(&shared.options, parts, shared.stop.child_token()).await
+    load_after(earlier, &shared.options, parts, shared.stop.child_token()).await
+}
+
+async fn load_with_notes(
+    shared: &Arc<Shared>,
+    held: Vec<String>,
+) -> Result<ActiveConfig, ReloadError> {
+    let mut active = load_again(shared, held).await?;
+
+    if !shared.options.teams.patterns.is_empty() {
+        let (shared, config) = (Arc::clone(shared), Arc::clone(&active.config));
+        let notes =
+            tocsin_service::host::spawn_blocking(move || team_notes::find(&shared, &config));
+        active.team_notes = notes.await.unwrap_or_default();
+    }
+    Ok(active)
+}
+
+/// Stores the teams' versions in use for the next start.
+async fn keep_team_copies(shared: &Arc<Shared>) {
+    if !shared.options.teams.patterns.is_empty() {
+        let shared = Arc::clone(shared);
+        let write = move || {
+            copies::write(&shared.options.storage_path, &shared.active.load().config.teams.in_use)
+        };
+        // The writer logs its errors.
+        let _ = tocsin_service::host::spawn_blocking(write).await;
+    }
+}
+
+/// As [`keep_team_copies`], after a start.
+pub(super) async fn keep_first_team_copies(reloader: &Reloader) {
+    let _turn = reloader.turn.acquire().await;
+    keep_team_copies(&reloader.shared).await;
 }
 
 async fn apply(

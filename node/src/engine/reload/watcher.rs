@@ -16,7 +16,7 @@ pub(in crate::engine) async fn watch(reloader: &Reloader, at_start: u64) {
         let Some(seen) = watched_files(&shared.options).await else { continue };
         if is_due(seen, before, reloader.files_tried.load(Ordering::Relaxed)) {
             // Logged where it failed.
-            let _ = this_node::reload(reloader, Some(seen)).await;
+            let _ = this_node::reload(reloader, Some(seen), Vec::new()).await;
         }
         before = seen;
     }

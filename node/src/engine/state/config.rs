@@ -9,13 +9,14 @@ use tocsin_core::label::Labels;
 use tocsin_core::route::{Route, Routes};
 use tocsin_go::duration::format_go_duration;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use super::integration::{ActiveIntegration, ambiguous_destinations};
 use super::{fallback, flag_mistakes};
 use crate::block::Warning;
 use crate::client::{BuildError, report};
 use crate::config::Config;
+use crate::config::teams::TeamProblem;
 use crate::engine::tables::ledger::Addressee;
 use crate::exporter;
 use crate::message::{self, Kv};
@@ -31,6 +32,8 @@ pub(crate) struct ActiveConfig {
     pub(in crate::engine) stop: CancellationToken,
     /// Flags whose receivers cannot be used. The node runs without them.
     pub(crate) flag_mistakes: Vec<String>,
+    /// Warnings about what the reload of team files does to the stored alerts.
+    pub(in crate::engine) team_notes: Vec<String>,
     receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
     parts: Parts,
     /// The exporter of spans, if tracing is configured.
@@ -48,7 +51,7 @@ impl ActiveConfig {
         stop: CancellationToken,
     ) -> Result<Self, Vec<BuildError>> {
         let (mut receivers, mut failures) = (HashMap::new(), Vec::new());
-        let fallbacks = &options.notify_fallbacks;
+        let fallbacks = &config.fallbacks;
         let ambiguous = ambiguous_destinations(&config);
         for receiver in &config.receivers {
             let build =
@@ -79,13 +82,29 @@ impl ActiveConfig {
         if !failures.is_empty() {
             return Err(failures);
         }
-        Ok(Self { largest_group_interval, stop, flag_mistakes, receivers, parts, spans, config })
+        Ok(Self {
+            largest_group_interval,
+            stop,
+            flag_mistakes,
+            team_notes: Vec::new(),
+            receivers,
+            parts,
+            spans,
+            config,
+        })
     }
 
     /// Logs what is odd in the configuration.
     pub(crate) fn log_warnings(&self) {
         self.config.warnings.iter().for_each(Warning::log);
         warn_of_repeats(&self.config);
+
+        for line in self.config.teams.problems.iter().flat_map(TeamProblem::lines) {
+            error!(component = "configuration", err = line, "team file not loaded");
+        }
+        for note in &self.team_notes {
+            warn!(component = "configuration", "{note}");
+        }
 
         let is_fallback = |name: &str| self.fallbacks().any(|one| *one.receiver == *name);
         for receiver in &self.config.receivers {

@@ -8,7 +8,11 @@ pub(super) fn find(config: &Config, options: &Options) -> Vec<String> {
     let receiver = |name: &str| config.receivers.iter().find(|receiver| *receiver.name == *name);
     let unknown = |flag: &str, name: &str| {
         let hint = "add it under `receivers`, or correct the flag";
-        receiver(name).is_none().then(|| format!("{flag}: no receiver is named {name:?}; {hint}"))
+        let team = name.split_once('/').map(|(team, _)| team);
+        // The team's finding says why its receivers are missing.
+        let is_explained = config.teams.problems.iter().any(|one| Some(&*one.team) == team);
+        (receiver(name).is_none() && !is_explained)
+            .then(|| format!("{flag}: no receiver is named {name:?}; {hint}"))
     };
 
     let mut lines = Vec::new();

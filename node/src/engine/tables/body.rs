@@ -647,6 +647,9 @@ pub(in crate::engine) struct ReloadBody {
     /// Of an answer without mistakes: the digest of the names of files. Older nodes send none.
     #[prost(fixed64, optional, tag = "6")]
     pub(in crate::engine) file_names_digest: Option<u64>,
+    /// In a response: the teams whose files are broken. In a request: those to leave as they are.
+    #[prost(string, repeated, tag = "7")]
+    pub(in crate::engine) failed_teams: Vec<String>,
 }
 
 /// The source of a heartbeat, without its [`LABELS`]. Nodes that do not know the kind pass it on.

@@ -484,7 +484,7 @@ receivers:
     assert_eq!((before.0.len(), &before.1[..], &before.2), (1, &[both.clone()][..], &both));
 
     configure("{receiver: ops}, {receiver: db}");
-    node.shared.activate(Arc::new(this_node::load_again(&node.shared).await.unwrap()));
+    node.shared.activate(Arc::new(this_node::load_again(&node.shared, Vec::new()).await.unwrap()));
     assert_eq!(answers(), before);
 }
 

@@ -8,7 +8,8 @@ use tocsin_service::web::Body;
 use tokio::task::spawn_blocking;
 
 use crate::app::{App, HttpRequest};
-use crate::config::{self, Config, Mistakes};
+use crate::config::teams::{Earlier, load_with};
+use crate::config::{Config, Mistakes};
 use crate::health::called;
 use crate::ui::parts::frame::{Frame, page as answer};
 
@@ -34,7 +35,10 @@ pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<
     let config = app.engine.config();
     let (loaded, path) = (Arc::clone(&config), app.engine.options().config_file.clone());
     let features = app.engine.options().features;
-    let compared = spawn_blocking(move || compare(&loaded, config::load(&path, features)));
+    let teams = app.engine.options().teams.clone();
+    let earlier = Earlier::InUse { versions: config.teams.in_use.clone(), held: Vec::new() };
+    let compared =
+        spawn_blocking(move || compare(&loaded, load_with(&path, &teams, features, &earlier)));
     let (disk, changes) = compared.await.unwrap_or_default();
     let (view, failed) = (app.engine.cluster().view(), app.engine.failed_reloads());
     answer(

@@ -27,6 +27,8 @@ use crate::ui::parts::when::When;
 #[template(path = "routes.html", whitespace = "minimize")]
 struct RoutesPage {
     f: Frame,
+    /// The name and the file of each team.
+    teams: Vec<(String, String)>,
     labels: String,
     mistake: String,
     tested: bool,
@@ -149,6 +151,14 @@ fn show(
     answer(
         request,
         &RoutesPage {
+            teams: Vec::from_iter(
+                app.engine
+                    .config()
+                    .teams
+                    .in_use
+                    .iter()
+                    .map(|one| (one.name.clone(), one.path.display().to_string())),
+            ),
             testable: request.may_test_receivers(app) && f.is_admin(),
             is_dry_run: app.engine.options().notify_dry_run,
             tested_receiver,
@@ -271,7 +281,7 @@ fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
         let latest = |one| app.engine.history().latest(&receiver.name, one);
         let last: Vec<Latest> = receiver.integrations.iter().filter_map(latest).collect();
         let fallback = app.engine.fallback(&receiver.name);
-        let is_fallback = is_fallback(&app.engine.options().notify_fallbacks, &receiver.name);
+        let is_fallback = is_fallback(&app.engine.config().fallbacks, &receiver.name);
         ShownReceiver {
             name: receiver.name.to_string(),
             integrations: kinds.join(", "),

@@ -1,0 +1,49 @@
+//! The teams' versions in use, in a file of the data directory that is never replicated.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use tracing::{error, warn};
+
+use super::Version;
+
+const FILE: &str = "teams.json";
+
+/// Empty if there is no usable file.
+pub(crate) fn read(storage: &Path) -> Vec<Version> {
+    let path = storage.join(FILE);
+    // The parser's message could quote a secret.
+    let parse = |bytes: Vec<u8>| {
+        serde_json::from_slice(&bytes).map_err(|_| io::ErrorKind::InvalidData.into())
+    };
+
+    fs::read(&path).and_then(parse).unwrap_or_else(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            warn!(file = %path.display(), %error, "last valid versions of the teams' files cannot be read");
+        }
+        Vec::new()
+    })
+}
+
+pub(crate) fn write(storage: &Path, versions: &[Version]) {
+    let path = storage.join(FILE);
+    if let Err(error) = replace(&path, versions) {
+        error!(file = %path.display(), %error, "last valid versions of the teams' files cannot be stored");
+    }
+}
+
+fn replace(path: &Path, versions: &[Version]) -> io::Result<()> {
+    let bytes = serde_json::to_vec(versions)?;
+    if fs::read(path).is_ok_and(|stored| stored == bytes) {
+        return Ok(());
+    }
+
+    let fresh = path.with_extension("new");
+    let mut file =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&fresh)?;
+    file.write_all(&bytes)?;
+    file.sync_all()?;
+    fs::rename(fresh, path)
+}
