@@ -18,10 +18,19 @@ use tocsin_go::regex::Regex;
 use tocsin_service::duration::flag_duration as duration;
 
 use crate::budget::MemoryBudget;
-use crate::notify::Style;
 
 /// The directory of a dry run below `--storage.path`, and the prefix of its cluster label.
 const DRY_RUN: &str = "dry-run";
+
+/// The wording of built-in messages.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum Style {
+    /// Alertmanager's default templates
+    #[default]
+    Alertmanager,
+    /// Short texts that say what is wrong, since when, and what to do
+    Readable,
+}
 
 /// All flags of `tocsin node` but those of the process itself.
 #[derive(Clone, Debug, Args)]

@@ -303,9 +303,14 @@ pub(super) struct AlertPreviewFlags {
     /// With --config.file: the address for links, as the node's flag of this name
     #[arg(long = "web.external-url", value_name = "URL")]
     pub(super) external_url: Option<String>,
-    /// With --config.file: the wording of built-in messages, as the node's flag of this name
-    #[arg(long = "notify.style", value_name = "STYLE", default_value = "alertmanager")]
-    pub(super) style: tocsin_node::notify::Style,
+    /// With --config.file: the wording of built-in messages, alertmanager or readable
+    #[arg(
+        long = "notify.style",
+        value_name = "STYLE",
+        default_value = "alertmanager",
+        hide_possible_values = true
+    )]
+    pub(super) style: tocsin_node::options::Style,
     /// Only receivers whose whole name matches
     #[arg(long, short, value_name = "REGEX")]
     pub(super) receiver: Option<String>,

@@ -534,7 +534,7 @@ mod tests {
         let two = "global\n stats socket /run/tocsin-lb/a\n stats socket /run/b\n";
         left(two, "one admin socket", LeftKind::Operation);
         left("global\n stats socket /run/a user root\n", "its group", LeftKind::Adapted);
-        left("global\n tune.bufsize 1\n", "no such setting", LeftKind::Operation);
+        left("global\n tune.maxaccept 1\n", "no such setting", LeftKind::Operation);
         left("peers p\n peer x 1.1.1.1:1\n", "no such section", LeftKind::Operation);
         left("resolvers d\n nameserver a 1.1.1.1:53\n", "looks up names", LeftKind::Adapted);
         left("global\n log \"$HOST\" local0\n", "environment variable", LeftKind::Operation);

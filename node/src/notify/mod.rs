@@ -31,7 +31,6 @@ pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::{hash as group_id, hex};
 pub use support::preview::FieldPreview;
-pub use support::style::Style;
 pub(crate) use support::waits::WAIT_MAX;
 pub use support::waits::Waits;
 pub use support::warning::{SendWarning as Warning, WarningKind};
@@ -43,6 +42,7 @@ use crate::client::{
     BuildError, Client, Deny, FailureReason, SendError, read_secret, report, scrub,
 };
 use crate::message::{Alert, ChatMarkup, Dialect, Kv, Situation, Templates};
+use crate::options::Style;
 use receivers::Sender;
 use support::call::Call;
 use support::preview::Previewer;

@@ -183,7 +183,7 @@ fn the_preview_shows_an_email_in_a_sandbox() {
     let page = format!("/alerts/{}", alerts[0]["fingerprint"].as_str().expect("a text"));
     assert!(pod.get(&format!("{page}?preview=true")).contains("<iframe sandbox"));
 
-    let email = http::get(pod.port, &format!("{page}?email=0-0")).expect("it responds");
+    let email = http::get(pod.port, &format!("{page}?html=0-0")).expect("it responds");
     assert!(email.body.contains("[FIRING] Checkout: east") && email.body.contains("/ack/"));
     assert!(email.header("Content-Security-Policy").is_some_and(|it| it.starts_with("sandbox;")));
 

@@ -15,7 +15,7 @@ use super::mutes::{MutedMember, Mutes};
 use crate::engine::state::event_data;
 use crate::events::{EventData, NotifiedAlert};
 use crate::message::{self, Situation};
-use crate::notify::Style;
+use crate::options::Style;
 
 /// A snapshot of a group, to decide on and to render from.
 #[derive(Debug, Clone, Default)]

@@ -10,8 +10,8 @@ use tocsin_core::outages::{Member, Outage, Outages, Period};
 use tocsin_core::time;
 
 use crate::engine::state::Shared;
-use crate::engine::tables::life::{LifeSketch, life_key};
-use crate::engine::{AlertLife, PairIter};
+use crate::engine::tables::life::{AlertLife, LifeSketch, life_key};
+use crate::engine::tables::pairs::Iter as PairIter;
 
 /// The outages of a period.
 pub struct FoundOutages {

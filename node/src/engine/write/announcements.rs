@@ -25,7 +25,8 @@ use crate::engine::state::ledgers::LedgerView;
 use crate::engine::state::owner_actions::{Action, OwnerChange};
 use crate::message::cut::{listed, short_line};
 use crate::message::time_of_day;
-use crate::notify::{Batch, Context, Style};
+use crate::notify::{Batch, Context};
+use crate::options::Style;
 
 /// Requests that arrive within this time count as one action: clients of the API of silences make
 /// one request for each alert.

@@ -3,9 +3,9 @@
 use serde::de::IgnoredAny;
 
 use super::call::Call;
-use super::style::Style;
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{ACKNOWLEDGE_LABEL, Dialect, Markup, notice_line};
+use crate::options::Style;
 
 /// Where a footer goes.
 #[derive(Clone, Copy)]

@@ -4,16 +4,7 @@ use jiff::tz::TimeZone;
 
 use super::call::Call;
 use crate::message::{Markup, Readable};
-
-/// The wording of built-in messages.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Style {
-    /// Alertmanager's default templates
-    #[default]
-    Alertmanager,
-    /// Short texts that say what is wrong, since when, and what to do
-    Readable,
-}
+use crate::options::Style;
 
 /// What a key holds in the readable style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

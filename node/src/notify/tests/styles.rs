@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::testing::*;
 use super::texts::{Received, deliver_with};
 use crate::message::{Alert, Kv, Situation, Templates};
-use crate::notify::{Batch, KINDS, Parts, Style};
+use crate::notify::{Batch, KINDS, Parts};
+use crate::options::Style;
 
 /// The sample of each integration, and the keys of its texts: the main one first.
 const READ_BY_PEOPLE: [(&str, &[&str]); 17] = [

@@ -8,9 +8,10 @@ pub(crate) use tocsin_testkit::{Authority, Reply, Seen, Server, Tunnel, authorit
 
 use crate::message::{Alert, AlertStatus, Kv, Templates};
 use crate::notify::{
-    Batch, Context, Deny, Integration, Notifier, Parts, SendError, Sent, Settings, Style,
+    Batch, Context, Deny, Integration, Notifier, Parts, SendError, Sent, Settings,
 };
 use crate::options::Features;
+use crate::options::Style;
 
 /// A configuration of a receiver, for the tests in `every.rs` that all receivers share, and for `tests/e2e/security/secrets.rs`, which reads it
 /// from the source.

@@ -60,7 +60,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let topics = if has_preview { "cluster" } else { "alerts silences log" };
     let f = Frame::new(app, request, "alerts", topics);
     let Ok(fingerprint) = text.parse::<Fingerprint>() else { return not_found(app, request) };
-    if let Some(place) = request.query.last("email").split_once('-') {
+    if let Some(place) = request.query.last("html").split_once('-') {
         return email(app, fingerprint, place).map_or_else(|| not_found(app, request), sandboxed);
     }
 

@@ -177,6 +177,7 @@ fn pages_offer_only_permitted_actions_and_fill_in_the_team() {
     let own = admin.fire("Own", "db");
     let other = admin.fire("Other", "web");
     let owned = admin.fire("Owned", "web");
+    admin.fire("Second", "db");
     admin.fire("Watchdog", "db");
     expect(303, admin.form("/alerts", &[("take", &owned)]));
     let own_silence = admin.save(&silence("", "db"));
