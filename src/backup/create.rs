@@ -100,7 +100,16 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
 
     let mut omitted = NEVER_INCLUDED.map(str::to_owned).to_vec();
     let mut paths = BTreeSet::from_iter(site.service_files.clone());
-    paths.extend(site.team_files());
+
+    let teams = site.teams();
+    paths.extend(teams.all_files());
+    for team in teams.differing_teams(&site.storage()) {
+        omitted.push(format!(
+            "the version that team {team} runs: its file has changed or is missing, or \
+             --config.teams is not given"
+        ));
+    }
+
     for file in site.flag_files() {
         let is_file_key =
             |key: &str| key.ends_with("_file") || matches!(key, "templates" | "files");

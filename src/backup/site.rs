@@ -136,13 +136,13 @@ impl Site {
         files
     }
 
-    /// The files of `--config.teams`, and everything in the teams' directories.
-    pub(super) fn team_files(&self) -> Vec<PathBuf> {
+    /// `--config.teams`, with absolute patterns.
+    pub(super) fn teams(&self) -> tocsin_node::options::TeamFlags {
         let mut teams = self.options.teams.clone();
         for pattern in &mut teams.patterns {
             *pattern = self.absolute(Path::new(pattern)).display().to_string();
         }
-        teams.all_files()
+        teams
     }
 
     /// The files with which a host could join the cluster.

@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::harness::from_now;
 use crate::harness::pod::{Pod, cluster, until, until_joined};
 use crate::harness::sink::Sink;
+use crate::harness::tocsin::tocsin;
 
 const FLAG: &str = "--config.teams=teams/*.yml";
 
@@ -150,9 +151,23 @@ fn a_broken_file_harms_only_its_team() {
     let copy = pods[0].directory.path().join("data/teams.json").metadata().expect("it exists");
     assert_eq!(copy.permissions().mode() & 0o777, 0o600);
 
-    for pod in &pods {
+    let flags = ["--config.file=alertmanager.yml", "--storage.path=data", "--", FLAG];
+    let mut backup = tocsin();
+    backup.current_dir(&pods[0].directory).args(["backup", "b.tgz"]).args(flags);
+    let output = backup.output().expect("it runs");
+    let summary = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(summary.contains("team db runs") && !summary.contains("team web runs"), "{summary}");
+
+    // A team is removed only when no node has its file.
+    let remove = |pod: &Pod| {
         std::fs::remove_file(pod.directory.path().join("teams/db.yml")).expect("it exists");
-    }
+    };
+    write(&pods, "teams/db.yml", &team_file(&db));
+    remove(&pods[0]);
+    reload(&pods, 1);
+    assert!(pods[0].get("/api/v2/receivers").contains("db/chat"));
+
+    pods[1..].iter().for_each(remove);
     assert!(reload(&pods, 0).contains("team db is removed"));
     deliver(&pods, "Third", "db", &default);
 }

@@ -8,6 +8,7 @@ mod templates;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use crate::harness::pod::{Pod, QUIET};
 use crate::harness::tocsin::tocsin;
 
 fn docs() -> PathBuf {
@@ -166,6 +167,22 @@ fn examples_of_the_balancer_load() {
     assert!(loaded >= 2, "only {loaded} examples were found");
 }
 
+/// The page whose example is a team's file.
+const TEAMS: &str = "guides/teams.md";
+
+#[test]
+fn the_example_of_a_team_passes_the_check() {
+    let pod = Pod::new(&[
+        QUIET,
+        ("teams/db.yml", &blocks(&page(TEAMS), "yaml")[0]),
+        ("teams/db/db.tmpl", r#"{{ define "db.text" }}text{{ end }}"#),
+    ]);
+
+    let (code, output) =
+        pod.amtool("check-config --strict --config.teams=teams/db.yml alertmanager.yml");
+    assert_eq!(code, Some(0), "{output}");
+}
+
 #[test]
 fn examples_of_the_node_load() {
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -176,8 +193,9 @@ fn examples_of_the_node_load() {
         for template in blocks(&text, "gotemplate") {
             std::fs::write(here.join("templates/example.tmpl"), template).expect("writable");
         }
-        let is_config =
-            |block: &&String| block.contains("receivers:") && !block.starts_with("tests:");
+        let is_config = |block: &&String| {
+            block.contains("receivers:") && !block.starts_with("tests:") && !name.ends_with(TEAMS)
+        };
         for block in blocks(&text, "yaml").iter().filter(is_config) {
             let block = block.replace("/etc/tocsin", &here.to_string_lossy());
             for rest in block.split("_file: ").skip(1) {

@@ -84,6 +84,20 @@ impl TeamFlags {
         Ok(files)
     }
 
+    /// The teams that the node with this data directory runs in another version than their files.
+    #[must_use]
+    pub fn differing_teams(&self, storage: &Path) -> Vec<String> {
+        let files = self.files().unwrap_or_default();
+        let mut versions = copies::read(storage);
+
+        versions.retain(|used| {
+            let on_disk =
+                files.get(&used.name).and_then(|paths| Version::read(&used.name, paths).ok());
+            !on_disk.is_some_and(|on_disk| on_disk.texts().eq(used.texts()))
+        });
+        versions.into_iter().map(|version| version.name).collect()
+    }
+
     /// The teams' files, and those in their directories up to three levels deep.
     #[must_use]
     pub fn all_files(&self) -> Vec<PathBuf> {
@@ -189,7 +203,7 @@ fn choose(
                 teams.push(team);
                 continue;
             }
-            Ok(team) => team.version.mistake("another node cannot load its copy of this file"),
+            Ok(team) => team.version.mistake("another node lacks this file or cannot load it"),
             Err(mistakes) if matches!(earlier, Earlier::None) => return Err(mistakes),
             Err(mistakes) => mistakes,
         };

@@ -90,6 +90,11 @@ impl Version {
         Ok(glob::expand(&patterns).unwrap_or_default())
     }
 
+    /// The content of the file and of each template.
+    pub(super) fn texts(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.text).chain(self.templates.iter().map(|(_, text)| text))
+    }
+
     pub(super) fn parse(&self) -> Result<yaml::Document, Mistakes> {
         let document = crate::config::own::parse(&self.text, &self.path.display().to_string())?;
         if document.is_empty() {

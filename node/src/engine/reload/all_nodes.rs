@@ -94,7 +94,14 @@ async fn ask(
     let bodies = nodes
         .iter()
         .filter_map(|node| shared.tables.reloads.get(&format!("answer/{request}/{node}")));
-    failed_teams.extend(bodies.flat_map(|body| body.failed_teams));
+    let bodies = Vec::from_iter(bodies);
+
+    // A file that only some nodes have is an unfinished copy or removal.
+    let is_missing = |team: &&String| bodies.iter().any(|body| !body.teams.contains(team));
+    for body in &bodies {
+        failed_teams
+            .extend(body.teams.iter().filter(is_missing).chain(&body.failed_teams).cloned());
+    }
     nodes.iter().map(|node| (node.clone(), answer(node).unwrap_or(NodeReload::Silent))).collect()
 }
 
@@ -143,6 +150,7 @@ fn good_answer(active: &ActiveConfig) -> ReloadBody {
 
     ReloadBody {
         failed_teams: problems.map(|problem| problem.team.clone()).collect(),
+        teams: config.teams.hashes.keys().cloned().collect(),
         config_hash: config.cfg_hash,
         secrets_digest: Some(config.secrets_digest),
         file_names_digest: Some(config.file_names_digest),

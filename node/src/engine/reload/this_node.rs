@@ -217,7 +217,7 @@ async fn keep_team_copies(shared: &Arc<Shared>) {
     if !shared.options.teams.patterns.is_empty() {
         let shared = Arc::clone(shared);
         let write = move || {
-            copies::write(&shared.options.storage_path, &shared.active.load().config.teams.in_use)
+            copies::write(&shared.options.storage_path, &shared.active.load().config.teams.in_use);
         };
         // The writer logs its errors.
         let _ = tocsin_service::host::spawn_blocking(write).await;

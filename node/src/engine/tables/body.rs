@@ -650,6 +650,9 @@ pub(in crate::engine) struct ReloadBody {
     /// In a response: the teams whose files are broken. In a request: those to leave as they are.
     #[prost(string, repeated, tag = "7")]
     pub(in crate::engine) failed_teams: Vec<String>,
+    /// In a response: the teams that the node would run.
+    #[prost(string, repeated, tag = "8")]
+    pub(in crate::engine) teams: Vec<String>,
 }
 
 /// The source of a heartbeat, without its [`LABELS`]. Nodes that do not know the kind pass it on.
