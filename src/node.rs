@@ -35,6 +35,7 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
         return check(&options);
     }
     info!(version = tocsin_node::VERSION, "Starting Alertmanager");
+    info!(budget = %options.memory, "memory is limited");
     for feature in flags.feature_names() {
         warn!(feature, "feature enabled by flag");
     }

@@ -1,38 +1,44 @@
 //! How `--memory.limit` is divided. Each share is compared with estimates that include headroom.
 
+use std::fmt;
 use std::str::FromStr;
 
-use tocsin_service::{capacity, size::parse_size};
+use tocsin_service::capacity::{self, MemoryLimit};
+use tocsin_service::size::parse_size;
 
 const MIN_BYTES: usize = 64 << 20;
 
 /// The memory budget of the whole process. All results are bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemoryBudget(usize);
+pub struct MemoryBudget {
+    bytes: usize,
+    /// What `auto` has found.
+    found: Option<MemoryLimit>,
+}
 
 impl MemoryBudget {
     pub(crate) fn total(self) -> usize {
-        self.0
+        self.bytes
     }
 
     /// Stored alerts with their groups.
     pub(crate) fn alerts(self) -> usize {
-        self.0 / 2
+        self.bytes / 2
     }
 
     /// Records that outlive their alerts. Any excess is taken from [`Self::alerts`].
     pub(crate) fn history(self) -> usize {
-        self.0 / 8
+        self.bytes / 8
     }
 
     /// Compiled regular expressions of silences.
     pub(crate) fn regexes(self) -> usize {
-        self.0 / 6
+        self.bytes / 6
     }
 
     /// Large messages that are being rendered or sent.
     pub(crate) fn messages(self) -> usize {
-        self.0 / 8
+        self.bytes / 8
     }
 
     /// The output of one template. Encoding copies the output several times.
@@ -42,12 +48,24 @@ impl MemoryBudget {
 
     /// Request bodies in flight.
     pub(crate) fn bodies(self) -> usize {
-        self.0 / 16
+        self.bytes / 16
     }
 
     /// Leaves a fifth to the kernel and to other processes.
-    fn of_host(available_bytes: usize) -> Self {
-        Self((available_bytes / 5 * 4).max(MIN_BYTES))
+    fn of_host(limit: MemoryLimit) -> Self {
+        Self { bytes: (limit.bytes / 5 * 4).max(MIN_BYTES), found: Some(limit) }
+    }
+}
+
+impl fmt::Display for MemoryBudget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let own = self.bytes >> 20;
+        match self.found {
+            Some(limit) => {
+                write!(f, "{own} MiB, from {} of {} MiB", limit.source, limit.bytes >> 20)
+            }
+            None => write!(f, "{own} MiB"),
+        }
     }
 }
 
@@ -56,7 +74,7 @@ impl FromStr for MemoryBudget {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if text == "auto" {
-            return Ok(Self::of_host(capacity::memory_bytes()));
+            return Ok(Self::of_host(capacity::memory_limit()));
         }
 
         match parse_size(text)? {
@@ -64,7 +82,7 @@ impl FromStr for MemoryBudget {
                 "the minimum is {}MiB; write a size such as 1GiB, or auto",
                 MIN_BYTES >> 20
             )),
-            bytes => Ok(Self(bytes)),
+            bytes => Ok(Self { bytes, found: None }),
         }
     }
 }
@@ -75,9 +93,12 @@ mod tests {
 
     #[test]
     fn the_limit_is_a_size_or_derived_from_the_host() {
-        assert_eq!("1GiB".parse(), Ok(MemoryBudget(1 << 30)));
-        assert_eq!(MemoryBudget::of_host(1000 << 20), MemoryBudget(800 << 20));
-        assert!("auto".parse::<MemoryBudget>().unwrap().total() < capacity::memory_bytes());
+        let given: MemoryBudget = "1GiB".parse().unwrap();
+        assert_eq!(given.to_string(), "1024 MiB");
+
+        let found = MemoryBudget::of_host(MemoryLimit { bytes: 1000 << 20, source: "a limit" });
+        assert_eq!(found.to_string(), "800 MiB, from a limit of 1000 MiB");
+        assert!("auto".parse::<MemoryBudget>().unwrap().total() < capacity::memory_limit().bytes);
 
         for wrong in ["", "0", "1024", "1G", "-1GiB", "99999999999999GiB"] {
             assert!(wrong.parse::<MemoryBudget>().is_err(), "{wrong}");

@@ -213,6 +213,7 @@ fn flags(app: &App) -> Vec<(&'static str, String)> {
         ("--config.file", path(&options.config_file)),
         ("--storage.path", path(&options.storage_path)),
         ("--data.retention", span(options.data_retention)),
+        ("--memory.limit", options.memory.to_string()),
         ("--silences.files", options.silences_files.join(", ")),
         ("--web.external-url", app.engine.external_url().to_owned()),
         ("--web.route-prefix", app.prefix.clone() + "/"),
