@@ -12,6 +12,11 @@ save_server_state() {
         printf '%s\n' "$servers" >/var/lib/tocsin-lb/servers.state
 }
 
+# A balancer passes its sockets to the new program, so that no request fails.
+hand_over() {
+    [ "$1" = tocsin-lb ] && tocsin lb --upgrade --config.file=/etc/tocsin/lb.yml
+}
+
 # After an upgrade: what ran runs the new program, unless that would end it. To reload, a unit has its files checked first.
 restart_what_ran() {
     manager || return 0
@@ -20,7 +25,8 @@ restart_what_ran() {
         systemctl is-active --quiet "$unit.service" || continue
         [ "$unit" != tocsin-lb ] || save_server_state || echo "warning: drained servers will be in use again" >&2
         if systemctl reload "$unit.service"; then
-            systemctl restart "$unit.service" || echo "warning: $unit did not restart: journalctl -u $unit" >&2
+            hand_over "$unit" || systemctl restart "$unit.service" ||
+                echo "warning: $unit did not restart: journalctl -u $unit" >&2
         else
             echo "warning: this version does not accept the configuration of $unit: journalctl -u $unit" >&2
             echo "warning: the old process goes on; mend the file, then: systemctl restart $unit" >&2

@@ -23,15 +23,27 @@ pub(crate) use server::{
     AdminState, ClusterView, HealthChange, Server, ServerSnapshot, ServerTarget,
 };
 
-/// A stream's slot on a server, counted against `maxconn` until it is dropped.
+/// A stream's slot on a server, counted against `maxconn` until it is released or dropped.
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub server: Arc<Server>,
     backend: Arc<Backend>,
+    is_released: bool,
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
+        self.release();
+    }
+}
+
+impl Slot {
+    /// Lets another request have the slot.
+    pub(crate) fn release(&mut self) {
+        if std::mem::replace(&mut self.is_released, true) {
+            return;
+        }
+
         self.server.active.fetch_sub(1, Relaxed);
         // Both are woken: only one request gets the slot, the others go on waiting.
         self.server.queue.wake();
@@ -201,7 +213,7 @@ impl Backend {
     fn slot(self: &Arc<Self>, position: usize) -> Slot {
         let server = self.servers[position].clone();
         server.active.fetch_add(1, Relaxed);
-        Slot { server, backend: self.clone() }
+        Slot { server, backend: self.clone(), is_released: false }
     }
 
     /// Next number of a splitmix64 sequence.

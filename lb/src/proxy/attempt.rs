@@ -1,7 +1,7 @@
 //! One attempt at one server: the request goes there while the answer is awaited, then the answer goes to the client. Both directions at once.
 
 use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -34,6 +34,16 @@ pub(super) struct Plan<'a> {
     pub limit: Duration,
     /// Statuses that count as a failure.
     pub repeated: &'a [u16],
+    pub progress: &'a Progress,
+}
+
+/// How far an attempt has come.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The server has the whole request, and has not begun to respond.
+    pub is_unanswered: AtomicBool,
+    /// The response goes to the client, so the attempt must not be cancelled.
+    pub is_responding: AtomicBool,
 }
 
 /// The header of an answer, and where its body comes from.
@@ -68,8 +78,8 @@ impl Request<'_> {
     /// Why the client has no answer yet.
     pub(super) async fn attempt(
         &mut self,
-        visit: &Visit,
-        upstream: Upstream,
+        visit: &mut Visit,
+        upstream: &Upstream,
         plan: Plan<'_>,
     ) -> Result<Keep, Failure> {
         self.record.reused = upstream.reused;
@@ -78,7 +88,7 @@ impl Request<'_> {
         head.clear();
         let target = visit.server().target();
         self.client.head.forward(&self.raw, &self.forward(&target.text, plan.length), &mut head);
-        let passed = self.exchange(visit.server(), &upstream, &plan, &head).await;
+        let passed = self.exchange(visit, upstream, &plan, &head).await;
         self.client.out = head;
         let Passed { keep, result, reusable } = passed?;
         if let Err(broken) = result {
@@ -88,7 +98,9 @@ impl Request<'_> {
 
         if let Some(session) = reusable {
             let worker = &self.client.worker;
-            worker.give_back(self.backend, visit.server(), upstream.wire, *session).await;
+            // pingora does not know the method, and expects the body that a HEAD only announces.
+            let session = (self.client.head.method(&self.raw) != "HEAD").then_some(*session);
+            worker.give_back(self.backend, visit.server(), upstream.wire.clone(), session).await;
         }
         Ok(keep)
     }
@@ -96,11 +108,12 @@ impl Request<'_> {
     /// Sends the request and passes the answer on.
     async fn exchange(
         &mut self,
-        server: &Arc<Server>,
+        visit: &mut Visit,
         upstream: &Upstream,
         plan: &Plan<'_>,
         head: &[u8],
     ) -> Result<Passed, Failure> {
+        let server = visit.server();
         let began = Instant::now();
         let client = &mut *self.client;
         let timeouts = self.frontend.options.timeouts;
@@ -127,6 +140,8 @@ impl Request<'_> {
         };
         let answered = answered.map_err(|error| {
             let some = upstream.wire.has_read();
+            plan.progress.is_unanswered.store(uploading.has_succeeded() && !some, Relaxed);
+
             let failure = header_failure(error.as_ref(), &client.watch, some);
             if matches!(failure, Failure::Junk | Failure::Cut) {
                 client.capture_answer(self.backend, server, upstream.wire.first_bytes());
@@ -141,6 +156,13 @@ impl Request<'_> {
             return Err(Failure::RetryStatus);
         }
         self.record.status = status;
+        plan.progress.is_responding.store(true, Relaxed);
+
+        let is_endless = is_event_stream(&client.answer, &raw);
+        if is_endless {
+            visit.slot.release();
+        }
+
         let framing = framing(&client.answer, status, is_head, client.head.is_11);
         let keep =
             client.keeps_open() && framing != Framing::UntilClose && uploading.has_succeeded();
@@ -163,11 +185,20 @@ impl Request<'_> {
                 biased;
                 copied = &mut copying => copied,
                 _ = uploading.run() => copying.await,
+                () = client.worker.lb.process.closed.cancelled(), if is_endless => {
+                    return Ok(Passed { keep: Keep::Close, result: Ok(()), reusable: None });
+                }
             }
         };
         client.back = out;
+
+        // A server that accepts a request early still expects the rest of its body.
+        if result.is_ok() && status < 300 && framing != Framing::UntilClose {
+            uploading.finish().await;
+        }
+
         let uploaded = uploading.has_succeeded();
-        let is_whole = uploaded && has_body != is_head && framing != Framing::UntilClose;
+        let is_whole = uploaded && framing != Framing::UntilClose;
         let keep = match (keep, uploaded) {
             (true, _) => Keep::Open,
             (false, true) => Keep::Close,
@@ -237,6 +268,14 @@ pub(super) fn header_failure(error: Option<&BError>, watch: &Watch, some_bytes: 
     }
 }
 
+/// Such a response never ends by itself, and its client reconnects.
+fn is_event_stream(response: &Head, raw: &Bytes) -> bool {
+    const TYPE: &[u8] = b"text/event-stream";
+
+    let mut types = response.values(raw, "content-type");
+    types.any(|value| value.get(..TYPE.len()).is_some_and(|start| start.eq_ignore_ascii_case(TYPE)))
+}
+
 /// How the body of an answer goes to the client.
 fn framing(answer: &Head, status: u16, is_head: bool, is_11: bool) -> Framing {
     if status == 204 {
@@ -290,11 +329,15 @@ impl<F: Future<Output = Result<(), Broken>>> Uploading<'_, F> {
         matches!(self.result, Some(Ok(())))
     }
 
-    /// Sends the rest. Returns only when the client's body does not come to its end.
-    async fn run(&mut self) -> Failure {
+    async fn finish(&mut self) {
         if self.result.is_none() {
             self.result = Some(self.future.as_mut().await);
         }
+    }
+
+    /// Sends the rest. Returns only when the client's body does not come to its end.
+    async fn run(&mut self) -> Failure {
+        self.finish().await;
         match self.result {
             Some(Err(Broken::Body(failure))) => failure,
             _ => std::future::pending().await,

@@ -18,6 +18,7 @@ use crate::backend::failure::Failure;
 use crate::backend::{Backend, Server};
 use crate::http::head::{Framing, Head};
 use crate::http::watch::{Phase, Watch};
+use crate::http::wire::Wire;
 use crate::state::clock::us;
 
 /// How long the others may take once one has accepted.
@@ -115,7 +116,7 @@ impl Request<'_> {
     }
 
     /// Passes an answer on to the client.
-    async fn pass_on(&mut self, answer: &Bytes, status: u16, body: &[u8]) -> Keep {
+    pub(super) async fn pass_on(&mut self, answer: &Bytes, status: u16, body: &[u8]) -> Keep {
         self.record.status = status;
         let client = &mut *self.client;
         let keep = client.keeps_open();
@@ -231,9 +232,22 @@ async fn exchange(
     watch.enter(Phase::Server, options.alerts.deadline.min(options.timeouts.server));
     // A server that answers early may cut what is sent; then its answer counts.
     let _ = upstream.wire.send(head, pieces).await;
-    let mut session = ServerSide::new(Box::new(upstream.wire.clone()));
-    let failed =
-        |error: &pingora_core::BError| header_failure(Some(error), watch, upstream.wire.has_read());
+
+    let response = read_whole(worker, backend, &copied.server, upstream.wire, watch).await;
+    copied.response_us = us(began.elapsed());
+    response
+}
+
+/// Reads the status, header and body of a response, and returns the connection to the pool.
+pub(super) async fn read_whole(
+    worker: &Worker,
+    backend: &Backend,
+    server: &Arc<Server>,
+    wire: Wire,
+    watch: &Watch,
+) -> Result<(u16, Bytes, Vec<u8>), Failure> {
+    let mut session = ServerSide::new(Box::new(wire.clone()));
+    let failed = |error: &pingora_core::BError| header_failure(Some(error), watch, wire.has_read());
     let status = loop {
         session.read_response().await.map_err(|e| failed(&e))?;
         match session.resp_header().map_or(0, |h| h.status.as_u16()) {
@@ -243,7 +257,6 @@ async fn exchange(
         }
     };
     let answer = session.get_headers_raw_bytes();
-    copied.response_us = us(began.elapsed());
     let mut body = Vec::new();
     while let Some(piece) = session.read_body_ref().await.map_err(|_| Failure::Cut)? {
         body.extend_from_slice(piece);
@@ -254,7 +267,7 @@ async fn exchange(
     let mut read = Head::default();
     read.read_response(&answer).map_err(|_| Failure::Junk)?;
     if read.keep_alive && (read.chunked || read.content_length.is_some()) {
-        worker.give_back(backend, &copied.server, upstream.wire, session).await;
+        worker.give_back(backend, server, wire, Some(session)).await;
     }
     Ok((status, answer, body))
 }

@@ -1,6 +1,7 @@
 //! A request from its header to its log line. One loop serves all: it chooses a server, connects and attempts, until a server has
 //! answered, the tries are spent or the time is up.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -8,11 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::attempt::Plan;
+use super::attempt::{Plan, Progress};
 use super::body::{Pieces, Reserved, Rest};
 use super::client::{Arrived, Client, Keep};
 use super::policy::{Kind, Policy, pause};
 use super::record::Record;
+use super::slow::{LateResponse, SlowAttempt, SlowAttempts};
 use super::upstream::{Upstream, Visit};
 use crate::backend::failure::{self, Failure};
 use crate::backend::{Backend, ServerChoice};
@@ -49,6 +51,10 @@ pub(super) enum Turn {
     Answered(Keep),
     /// No server has answered. A further turn may follow after the pause, if there is one.
     Failed(Failure, Option<Duration>),
+    /// No server has a slot: the status for the client, and the letters for the log.
+    Unplaced(u16, [u8; 2]),
+    /// An earlier attempt has succeeded first.
+    Overtaken(LateResponse),
 }
 
 /// What the turns so far leave for the next.
@@ -60,6 +66,8 @@ struct Tries {
     bound: Option<u32>,
     /// Whether an idle connection will do.
     reuse: bool,
+    /// The last attempt, if its server may still respond.
+    slow: Option<SlowAttempt>,
 }
 
 impl<'c> Request<'c> {
@@ -244,14 +252,35 @@ impl<'c> Request<'c> {
     /// Asks servers by these rules until one has answered.
     async fn ask(&mut self, policy: Policy) -> Keep {
         let reuse = policy.may_reuse(self.client.head.method(&self.raw));
-        let mut tries = Tries { began: Instant::now(), servers: Vec::new(), bound: None, reuse };
+        let began = Instant::now();
+        let mut tries = Tries { began, servers: Vec::new(), bound: None, reuse, slow: None };
+        let mut slow = SlowAttempts::default();
+
         loop {
-            let turn = match policy.kind {
+            let mut turn = match policy.kind {
                 Kind::Copies => self.ask_all(policy, tries.began).await,
-                Kind::Stream | Kind::Alerts => self.ask_one(policy, &mut tries).await,
+                Kind::Stream | Kind::Alerts => self.race(policy, &mut tries, &mut slow).await,
             };
+            if let Some(attempt) = tries.slow.take() {
+                slow.add(attempt, self.client.worker.clone(), self.backend.clone());
+            }
+
+            if matches!(turn, Turn::Failed(_, None) | Turn::Unplaced(..)) {
+                self.client.watch.enter(Phase::Free, Duration::ZERO);
+                let late = tokio::select! {
+                    biased;
+                    late = slow.first_response() => late,
+                    () = self.rest.client_end() => None,
+                };
+                turn = late.map_or(turn, Turn::Overtaken);
+            }
+
             let (failure, pause) = match turn {
                 Turn::Answered(keep) => return keep,
+                Turn::Overtaken(response) => return self.pass_on_late(response).await,
+                Turn::Unplaced(status, term) => {
+                    return self.refuse(policy.replayable, status, term).await;
+                }
                 Turn::Failed(failure, pause) => (failure, pause),
             };
             let Some(pause) = pause else {
@@ -269,30 +298,42 @@ impl<'c> Request<'c> {
         }
     }
 
+    /// Makes one more attempt, which a response to a slow one cancels.
+    async fn race(&mut self, policy: Policy, tries: &mut Tries, slow: &mut SlowAttempts) -> Turn {
+        let progress = Progress::default();
+        let mut attempt = pin!(self.ask_one(policy, tries, &progress));
+
+        let late = tokio::select! {
+            biased;
+            Some(late) = slow.first_response() => late,
+            turn = &mut attempt => return turn,
+        };
+        if progress.is_responding.load(Relaxed) { attempt.await } else { Turn::Overtaken(late) }
+    }
+
     /// Chooses a server, connects, attempts.
-    async fn ask_one(&mut self, policy: Policy, tries: &mut Tries) -> Turn {
+    async fn ask_one(&mut self, policy: Policy, tries: &mut Tries, progress: &Progress) -> Turn {
         let backend = self.backend;
         let avoided = policy.avoided(backend, &tries.servers);
-        let (visit, others) = match self.place(&avoided, tries.bound).await {
+        let (mut visit, others) = match self.place(&avoided, tries.bound).await {
             Ok(place) => place,
-            Err((status, term)) => {
-                return Turn::Answered(self.refuse(policy.replayable, status, term).await);
-            }
+            Err((status, term)) => return Turn::Unplaced(status, term),
         };
         let left = policy.time_left(backend, tries.began.elapsed());
         let limit = || policy.connect_limit(backend, others, avoided.len(), left);
         let upstream = self.connect(&visit, tries.reuse, limit).await;
         let reused = upstream.as_ref().is_ok_and(|upstream| upstream.reused);
-        let attempted = match upstream {
+        let connected = Instant::now();
+        let attempted = match &upstream {
             Ok(upstream) => {
                 let left = policy.time_left(backend, tries.began.elapsed());
                 let limit = policy.answer_limit(backend, others, avoided.len(), left);
                 let method = self.client.head.method(&self.raw);
                 let repeated = policy.repeated(backend, method, self.record.retries, left);
-                let plan = Plan { length: policy.length(&self.body), limit, repeated };
-                self.attempt(&visit, upstream, plan).await
+                let plan = Plan { length: policy.length(&self.body), limit, repeated, progress };
+                self.attempt(&mut visit, upstream, plan).await
             }
-            Err(failure) => Err(failure),
+            Err(failure) => Err(*failure),
         };
         let (server, is_alerts) = (visit.server(), policy.kind == Kind::Alerts);
         let failure = match attempted {
@@ -313,10 +354,8 @@ impl<'c> Request<'c> {
         let left = policy.time_left(backend, tries.began.elapsed());
         let method = self.client.head.method(&self.raw);
         let may = policy.may_repeat(backend, method, failure, reused, left);
-        let Some(pause) = self.again(&visit, failure, may) else {
-            return Turn::Failed(failure, None);
-        };
-        if is_alerts && !failure.is_connect() {
+        let pause = self.again(&visit, failure, may);
+        if is_alerts && pause.is_some() && !failure.is_connect() {
             let shard = server.counters.shard(self.client.worker.id);
             shard.replays.add(1);
             shard.replayed_bytes.add(self.body.iter().map(|piece| piece.len() as u64).sum());
@@ -328,7 +367,13 @@ impl<'c> Request<'c> {
             tries.servers.push(server.id);
             tries.bound = policy.is_bound(backend).then_some(server.id);
         }
-        Turn::Failed(failure, Some(pause))
+
+        let limit = backend.options.timeouts.server.saturating_sub(connected.elapsed()).min(left);
+        let is_slow = is_alerts && is_late && progress.is_unanswered.load(Relaxed);
+        if let Some(Upstream { wire, .. }) = upstream.ok().filter(|_| is_slow && !limit.is_zero()) {
+            tries.slow = Some(SlowAttempt { visit, wire, began: connected, limit });
+        }
+        Turn::Failed(failure, pause)
     }
 
     /// Takes a place on a server, waiting in the queue where all are full.
@@ -452,13 +497,16 @@ impl<'c> Request<'c> {
         Some(if failure.is_connect() { pause(backend) } else { Duration::ZERO })
     }
 
-    /// Whether the client has closed its side since it sent the request.
+    /// Whether the client has closed its side since it sent the request. A client that only reads
+    /// may still wait for the response then, and a repeat cannot be stale.
     pub(super) fn is_client_gone(&mut self, failure: Failure) -> bool {
         let client = &*self.client;
         // A wait that was ended says nothing of the client, unless an operator ended it.
         client.watch.reset();
+
+        let only_reads = matches!(client.head.method(&self.raw), "GET" | "HEAD");
         failure.is_clients()
-            || self.rest.has_client_ended(&client.wire)
+            || (!only_reads && self.rest.has_client_ended(&client.wire))
             || matches!(client.watch.fired(), Some(Fired::Killed))
     }
 }

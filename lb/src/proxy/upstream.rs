@@ -125,16 +125,23 @@ impl Worker {
         }
     }
 
-    /// Puts a connection back into the pool, if its server keeps it open.
+    /// Puts a connection back into the pool, if its server keeps it open. Without a `session`, the
+    /// caller knows that the response is complete.
     pub(super) async fn give_back(
         &self,
         backend: &Backend,
         server: &Arc<Server>,
         wire: Wire,
-        mut session: ServerSide,
+        session: Option<ServerSide>,
     ) {
-        session.respect_keepalive();
-        if backend.options.keep_alive && session.reuse().await.is_some() {
+        if let Some(mut session) = session {
+            session.respect_keepalive();
+            if session.reuse().await.is_none() {
+                return;
+            }
+        }
+
+        if backend.options.keep_alive {
             let size = backend.options.pool_size;
             self.pool().put(server, wire, self.lb.clock.about_now_ms(), size);
         }

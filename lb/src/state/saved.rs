@@ -18,6 +18,7 @@ pub(crate) fn of(lb: &Balancer) -> Value {
         "stats": counters(&lb.stats.counters),
         "maxconn": lb.admission.maxconn.load(std::sync::atomic::Ordering::Relaxed),
         "configured_maxconn": topology.config.global.maxconn,
+        "token": lb.admin.to_hand_over(),
     })
 }
 
@@ -67,6 +68,10 @@ fn counters(counters: &Counters) -> Value {
 
 /// Takes in what the process before knew of what is still configured.
 pub(crate) fn restore(lb: &Balancer, state: &Value) {
+    if let Some(token) = state["token"].as_str() {
+        lb.admin.take_over(token);
+    }
+
     let topology = lb.topology.load();
     let list = |of: &Value, key: &str| of[key].as_array().cloned().unwrap_or_default();
     let named = |all: &[Value], name: &str| all.iter().find(|v| v["name"] == name).cloned();

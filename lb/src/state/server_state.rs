@@ -108,6 +108,10 @@ impl StoredServer {
         })
     }
 
+    pub(super) fn has_manual_settings(&self) -> bool {
+        self.admin & (FORCED_MAINT | FORCED_DRAIN) != 0 || self.weight != self.configured_weight
+    }
+
     /// A setting that the configuration has changed since takes precedence, as in a reload.
     pub(super) fn apply(&self, server: &Server) {
         if self.configured_weight == server.options.weight {

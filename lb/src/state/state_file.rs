@@ -21,11 +21,22 @@ impl Balancer {
             Err(error) => vec![Err(error.to_string())],
         };
 
+        let mut dropped = Vec::new();
         for stored in lines.iter().flatten() {
             if let Ok((backend, server)) = self.server(&stored.path) {
                 stored.apply(&server);
                 backend.refresh(self.clock.now_ms());
+            } else if stored.has_manual_settings() {
+                dropped.push(stored.path.as_str());
             }
+        }
+
+        if !dropped.is_empty() {
+            self.warn_of_state_file(format!(
+                "the stored drain, maintenance or weight of these servers is dropped, because they \
+                 are not configured: {:.500}; set it again if they were renamed",
+                dropped.join(", ")
+            ));
         }
 
         match lines.into_iter().find_map(Result::err) {

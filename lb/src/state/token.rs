@@ -18,6 +18,7 @@ const VARIABLE: &str = "TOCSIN_LB_ADMIN_TOKEN";
 pub(crate) struct Token {
     token: ArcSwap<String>,
     key: String,
+    is_random: bool,
 }
 
 impl std::fmt::Debug for Token {
@@ -31,8 +32,22 @@ impl Token {
     /// # Errors
     /// [`LbError::File`] when a file is named that cannot be read.
     pub(crate) fn load(stats: Option<&StatsOptions>) -> Result<Self, LbError> {
-        let token = Token::given(stats)?.map_or_else(random, Ok)?;
-        Ok(Token { token: ArcSwap::from_pointee(token), key: random()? })
+        let given = Token::given(stats)?;
+        let is_random = given.is_none();
+        let token = given.map_or_else(random, Ok)?;
+        Ok(Token { token: ArcSwap::from_pointee(token), key: random()?, is_random })
+    }
+
+    /// The token for the process that takes over. That process reads a configured one itself.
+    pub(crate) fn to_hand_over(&self) -> Option<String> {
+        self.is_random.then(|| self.token().to_string())
+    }
+
+    /// Continues with the former process's token, unless one is configured now.
+    pub(crate) fn take_over(&self, token: &str) {
+        if self.is_random {
+            self.token.store(Arc::new(token.to_owned()));
+        }
     }
 
     /// The token of its file, else that of the environment, if there is one.
@@ -116,7 +131,8 @@ mod tests {
 
     #[test]
     fn only_the_whole_token_passes() {
-        let token = Token { token: ArcSwap::from_pointee("abc".into()), key: "k".into() };
+        let token =
+            Token { token: ArcSwap::from_pointee("abc".into()), key: "k".into(), is_random: false };
         assert!(token.is("abc") && !token.is("ab") && !token.is("abcd") && !token.is("abd"));
         assert_eq!(format!("{token:?}"), "<secret>");
     }

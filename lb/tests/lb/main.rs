@@ -22,5 +22,6 @@ mod reload;
 mod repeat;
 mod smuggle;
 mod stats;
+mod timing;
 mod tls;
 mod traffic;

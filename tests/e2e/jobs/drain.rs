@@ -104,6 +104,17 @@ fn haproxy_and_the_balancer_read_each_others_state() {
 }
 
 #[test]
+fn the_state_of_an_unknown_server_is_reported() {
+    let server = Sink::start();
+    let directory = prepare(free_port(), [server.port; 2]);
+    let rows = "1\n2 old 1 a 127.0.0.1 2 8 1 1 0 1 0 0 0 0 0 0\n2 old 2 b 127.0.0.1 2 0 1 1 0 1 0 0 0 0 0 0";
+    fs::write(directory.path().join("state"), rows).expect("writable");
+
+    let mut balancer = start(directory.path());
+    balancer.wait_line("the warning", |line| line.find("are not configured: old/a;"));
+}
+
+#[test]
 fn an_unusable_state_file_only_warns() {
     let server = Sink::start();
     let directory = prepare(free_port(), [server.port; 2]);

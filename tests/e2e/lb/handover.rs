@@ -122,6 +122,18 @@ impl Drop for Balancer {
 }
 
 #[test]
+fn the_admin_token_stays() {
+    let servers = [server(), server()];
+    let mut balancer = Balancer::start(&servers);
+    let token = balancer.say("show admin-token");
+    assert_eq!(token.trim().len(), 32, "{token}");
+
+    assert_eq!(balancer.say("upgrade").trim(), "");
+    balancer.first.wait_end(Duration::from_secs(60));
+    assert_eq!(balancer.say("show admin-token"), token);
+}
+
+#[test]
 fn the_new_process_keeps_the_state_file() {
     let servers = [server(), server()];
     let mut balancer = Balancer::start(&servers);

@@ -1,0 +1,83 @@
+//! Posts of alerts that a server has not answered within `try_timeout`. They stay open while other
+//! servers are asked, because all servers may be slow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::Worker;
+use super::client::Keep;
+use super::copies::read_whole;
+use super::request::Request;
+use super::upstream::Visit;
+use crate::backend::{Backend, Server};
+use crate::http::watch::Phase;
+use crate::http::wire::Wire;
+use crate::state::clock::us;
+
+/// An attempt whose request was sent whole.
+pub(super) struct SlowAttempt {
+    pub visit: Visit,
+    pub wire: Wire,
+    pub began: Instant,
+    /// How much longer the response may take.
+    pub limit: Duration,
+}
+
+/// The response to a [`SlowAttempt`].
+pub(super) struct LateResponse {
+    server: Arc<Server>,
+    took: Duration,
+    status: u16,
+    header: Bytes,
+    body: Vec<u8>,
+}
+
+/// Dropping them closes their connections.
+#[derive(Default)]
+pub(super) struct SlowAttempts(Option<JoinSet<Option<LateResponse>>>);
+
+impl SlowAttempts {
+    pub(super) fn add(&mut self, attempt: SlowAttempt, worker: Arc<Worker>, backend: Arc<Backend>) {
+        let SlowAttempt { visit, wire, began, limit } = attempt;
+
+        self.0.get_or_insert_default().spawn(async move {
+            let registered = worker.lb.threads.registers[worker.id].add();
+            let watch = &registered.watch;
+            let server = visit.server().clone();
+            watch.served_by(server.key);
+            watch.enter(Phase::Server, limit);
+            wire.set_watch(watch);
+
+            let (status, header, body) =
+                read_whole(&worker, &backend, &server, wire, watch).await.ok()?;
+            Some(LateResponse { server, took: began.elapsed(), status, header, body })
+        });
+    }
+
+    /// The first response that is no failure of its server; `None` once all have failed.
+    pub(super) async fn first_response(&mut self) -> Option<LateResponse> {
+        loop {
+            match self.0.as_mut()?.join_next().await? {
+                Ok(Some(response)) if response.status < 500 => return Some(response),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Request<'_> {
+    pub(super) async fn pass_on_late(&mut self, response: LateResponse) -> Keep {
+        // The cancelled attempt may have used the watch.
+        self.client.watch.served_by(0);
+        self.client.watch.reset();
+
+        response.server.set_unresponsive(false);
+        self.record.server = Some(response.server);
+        self.record.response_us = Some(us(response.took));
+        self.pass_on(&response.header, response.status, &response.body).await
+    }
+}
