@@ -493,8 +493,8 @@ fn with_folded(
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-/// The labels that most but not all of many alerts have, with their share in percent. Those of the
-/// filter and the severities are shown anyway.
+/// The labels that most of many alerts have, with their share in percent. Those of the filter and
+/// the severities are shown anyway.
 fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<CommonLabel> {
     let is_new = |name: &str, value: &str| {
         name != "severity" && !params.matchers.contains(&Matcher::equal(name, value))
@@ -503,7 +503,7 @@ fn overview(params: &AlertsParams, labels: &[(&str, &str, usize)]) -> Vec<Common
         .iter()
         .copied()
         .take_while(|(.., share)| SHARE_MIN <= *share)
-        .filter(|(name, value, share)| *share < 100 && is_new(name, value));
+        .filter(|(name, value, _)| is_new(name, value));
     let chip = |(name, value, percent): (&str, &str, usize)| CommonLabel {
         chip: Chip::short(name, value),
         percent,
