@@ -174,11 +174,11 @@ impl Main {
             None => root.mistake("no route provided"),
         }
 
-        if let Some(field) = root.given("global") {
-            field.mistake_with_hint(
-                "only the main file can have global settings",
-                "set the values in the team's receivers",
-            );
+        // The search for secret files reads these keys, so they would not count as unknown.
+        for field in
+            ["global", "tracing", "event_recorder"].into_iter().filter_map(|key| root.given(key))
+        {
+            field.mistake_with_hint("only the main file can have this section", "remove it");
         }
 
         self.check_collisions(root, version);

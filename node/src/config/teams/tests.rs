@@ -109,7 +109,8 @@ fn a_broken_file_keeps_its_last_version_and_names_its_mistake() {
         ("teams/db.yml", DB.replace("receiver: chat", "receiver: ops"), "db.yml:2:13"),
         ("teams/db.yml", DB.replace("  receiver: chat\n", ""), "must name one of its receivers"),
         ("teams/db.yml", format!("{DB}global: {{smtp_from: a}}\n"), "only the main file"),
-        ("teams/db.yml", format!("{DB}tracing: {{}}\n"), "db.yml:12:1"),
+        ("teams/db.yml", format!("{DB}tracing: {{}}\n"), "only the main file"),
+        ("teams/db.yml", format!("{DB}routes: []\n"), "db.yml:12:1"),
         ("teams/db.yml", format!("{DB}---\n{DB}"), "a second YAML document"),
         (
             "teams/db.yml",
