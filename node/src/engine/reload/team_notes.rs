@@ -13,8 +13,6 @@ use crate::engine::tables::alerts::AlertRef;
 
 /// Alerts that must notify nobody, or only a dead man's switch.
 const PLUMBING: [&str; 2] = ["Watchdog", "InfoInhibitor"];
-/// Alerts that are read under one lock.
-const READ_TOGETHER: usize = 512;
 
 /// One line for each warning about the change to `new`.
 pub(super) fn find(shared: &Shared, new: &Config) -> Vec<String> {
@@ -29,21 +27,19 @@ pub(super) fn find(shared: &Shared, new: &Config) -> Vec<String> {
         notes.insert(format!("team {team} is removed: its alerts follow the main routes"));
     }
 
-    for chunk in query::alerts(shared, &AlertQuery::default()).chunks(READ_TOGETHER) {
-        shared.tables.alerts.each(chunk, |alert| {
-            let team = alert.get(&shared.options.teams.label).to_owned();
-            if !teams.contains(&team) {
-                return;
-            }
+    shared.tables.alerts.each(&query::alerts(shared, &AlertQuery::default()), |alert| {
+        let team = alert.get(&shared.options.teams.label).to_owned();
+        if !teams.contains(&team) {
+            return;
+        }
 
-            if !group_keys(&old.routes, &alert).is_subset(&group_keys(&new.routes, &alert)) {
-                notes.insert(format!(
-                    "group keys of team {team} change, so its firing alerts may be notified again"
-                ));
-            }
-            notes.extend(misrouted(shared, new, &team, &alert));
-        });
-    }
+        if !group_keys(&old.routes, &alert).is_subset(&group_keys(&new.routes, &alert)) {
+            notes.insert(format!(
+                "group keys of team {team} change, so its firing alerts may be notified again"
+            ));
+        }
+        notes.extend(misrouted(shared, new, &team, &alert));
+    });
     notes.into_iter().collect()
 }
 

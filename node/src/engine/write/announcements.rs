@@ -33,8 +33,6 @@ use crate::options::Style;
 const COLLECT_FOR: Duration = Duration::from_millis(500);
 const DROP_AFTER: Duration = Duration::from_secs(120);
 const RETRY_MIN: Duration = Duration::from_secs(2);
-/// Alerts that are read under one lock.
-const READ_TOGETHER: usize = 512;
 const NAMES_MAX: usize = 3;
 
 /// The line for one destination.
@@ -128,25 +126,23 @@ fn groups(
     let now = shared.clock.now();
 
     let mut groups = BTreeMap::new();
-    for chunk in Vec::from_iter(action.alerts.iter().copied()).chunks(READ_TOGETHER) {
-        shared.tables.alerts.each(chunk, |alert| {
-            if tocsin_core::ends::has_ended(&alert.times(), &evidence, now) {
-                return;
-            }
+    shared.tables.alerts.each(&Vec::from_iter(action.alerts.iter().copied()), |alert| {
+        if tocsin_core::ends::has_ended(&alert.times(), &evidence, now) {
+            return;
+        }
 
-            for index in routes.matching(&alert) {
-                let route = routes.get(index).filter(|route| chats(active, route).next().is_some());
-                let Some(route) = route else { continue };
+        for index in routes.matching(&alert) {
+            let route = routes.get(index).filter(|route| chats(active, route).next().is_some());
+            let Some(route) = route else { continue };
 
-                let labels = route.group_labels(&alert);
-                let group = groups
-                    .entry((index, route.group_key(&labels)))
-                    .or_insert(Covered { labels, alerts: Vec::new() });
-                let name = alert.get("alertname").to_owned();
-                group.alerts.push((alert.fingerprint(), alert.hash_xx(), name));
-            }
-        });
-    }
+            let labels = route.group_labels(&alert);
+            let group = groups
+                .entry((index, route.group_key(&labels)))
+                .or_insert(Covered { labels, alerts: Vec::new() });
+            let name = alert.get("alertname").to_owned();
+            group.alerts.push((alert.fingerprint(), alert.hash_xx(), name));
+        }
+    });
     groups
 }
 
