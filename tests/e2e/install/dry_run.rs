@@ -154,6 +154,9 @@ fn the_same_configuration_behaves_the_same() {
     eventually("three groups are notified", LIMIT, || {
         (old.receiver.seen().len() >= 3).then_some(())
     });
+    until(from_ref(&pod), "the node has recorded them too", |pod| {
+        pod.get("/api/v2/history/alerts").matches("(dry run)").count() >= 3
+    });
     [old.port, pod.port].into_iter().for_each(|port| post(port, &["Load"], 0));
 
     assert!(comparison.wait_end(LIMIT).success(), "{:?}", comparison.output());
