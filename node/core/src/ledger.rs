@@ -1,6 +1,6 @@
 //! What one integration has been told about one group, and what it is still owed.
 //!
-//! A pure state machine whose versions merge without loss; see docs/design/delivery.md. This file
+//! A pure state machine whose versions merge without loss; see docs/dev/delivery.md. This file
 //! has the state and its merge, `flush` what a flush records, `incident` what the receiver holds,
 //! `due` the next message, and `attempt` the effect of sending it. Alerts are named by their hashes
 //! in the notification log.

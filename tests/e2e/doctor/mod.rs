@@ -13,7 +13,7 @@ use tocsin_service::health::Code;
 
 #[test]
 fn the_manual_explains_every_code() {
-    let manual = include_str!("../../../docs/guides/trouble.md");
+    let manual = include_str!("../../../docs/guides/runbooks.md");
 
     for code in Code::ALL {
         assert!(manual.contains(&format!("`{}`", code.as_str())), "{code:?}");

@@ -24,7 +24,7 @@ impl Teams {
         let directory = site.directory.path();
         let port = free_port();
 
-        let mut blocks = include_str!("../../../../docs/guides/access.md").split("```");
+        let mut blocks = include_str!("../../../../docs/guides/security.md").split("```");
         let example = blocks
             .find_map(|block| block.strip_prefix("nginx"))
             .expect("an example")
