@@ -162,9 +162,10 @@ impl ClusterFaults {
     pub(super) fn hides(&self, earlier: &Request, node: usize, at: Ms) -> bool {
         let recorded_at = earlier.closed_at.unwrap_or(at) + self.margin;
         let is_apart = |(during, side): &(Range<Ms>, Vec<usize>)| {
+            let apart = during.start..during.end + REJOIN;
             side.contains(&node) != side.contains(&earlier.node)
                 && during.start <= recorded_at
-                && (during.start..during.end + REJOIN).contains(&at.max(recorded_at))
+                && (apart.contains(&at) || apart.contains(&at.max(recorded_at)))
         };
         let was_down = earlier.node != node
             && self.down[node].touches(earlier.at, recorded_at)

@@ -287,7 +287,7 @@ impl Stream<'_> {
         }
 
         // Only their clocks order the messages from two sides of a partition.
-        let doubt = if self.cluster.divergent.contains(told.at) { self.cluster.skew } else { 0 };
+        let doubt = if self.cluster.divergent.contains(told.at) { self.cluster.margin } else { 0 };
         let breach = match self.mentions(alert).find(|(at, fires)| !fires && *at >= told.at - doubt)
         {
             Some((at, _)) if at <= deadline => return None,

@@ -73,11 +73,13 @@ impl Stream<'_> {
         let follows_close = earlier.split_last().is_some_and(|(last, rest)| {
             last.at + self.cluster.margin >= began && self.closes_catch_up(last, rest)
         });
+        let may_have_unseen_debt = !is_first_outage && self.delivery.unreachable.contains(began);
         if (self.escalates && !is_first_outage)
             || self.id.key.is_fallback
             || last.is_some_and(|last| !self.is_confirmed(last))
             || last.is_some_and(|last| last.at >= began && !last.firing.is_empty())
             || follows_close
+            || may_have_unseen_debt
             || self.resumes_timer_of_sibling(began, request)
             || self.cluster.wrong_clocks.touches(began, request.at)
             || !request.resolved.is_empty()
@@ -134,7 +136,7 @@ impl Stream<'_> {
             || !(is_known || self.may_be_owed(request, alert, earlier))
     }
 
-    /// Whether the alert may have been active, and unknown to the receiver, since its last mention.
+    /// Whether a node may still owe the alert as firing.
     pub(super) fn may_be_owed(
         &self,
         request: &Request,
@@ -142,23 +144,26 @@ impl Stream<'_> {
         earlier: &[&Request],
     ) -> bool {
         let facts = &self.alerts[&alert];
+        let oldest = self.delivery.rendered_from(request.at) - self.max_delay;
+        let has_just_ended = |one: &Report| {
+            one.ends_at <= one.exchange.at
+                && (oldest - self.cluster.margin..request.at).contains(&one.ends_at)
+        };
+
+        let is_recent = facts.unreported.not().touches(oldest, request.at)
+            || facts.reports.iter().any(has_just_ended);
+        is_recent && self.may_be_untold(request, alert, earlier)
+    }
+
+    /// Whether the alert may have been active, and unknown to the receiver, since its last mention.
+    fn may_be_untold(&self, request: &Request, alert: usize, earlier: &[&Request]) -> bool {
+        let facts = &self.alerts[&alert];
         let reported = facts.unreported.not();
         let oldest = self.delivery.rendered_from(request.at) - self.max_delay;
         let mut may_be_active = reported.without(&facts.muted).and(&facts.routed);
         if self.cluster.cold.touches(oldest, request.at) {
             // The flushes of a downtime follow the routes that the nodes start with.
             may_be_active = may_be_active.or(&reported.without(&facts.routed));
-        }
-
-        let has_just_ended =
-            |one: &Report| (oldest - self.cluster.skew..request.at).contains(&one.ends_at);
-        if !reported.touches(oldest, request.at)
-            && !facts
-                .reports
-                .iter()
-                .any(|one| one.ends_at <= one.exchange.at && has_just_ended(one))
-        {
-            return false;
         }
 
         let is_told =
@@ -204,16 +209,20 @@ impl Stream<'_> {
 
         // A node records an attempt before the request, and may die in between.
         let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
-        // The other side of a one-way partition learns of an attempt that hangs before it connects.
-        let interruptions = interruptions.or(&self.cluster.divergent.and(&self.delivery.outages));
+        // The other side of a partition learns of an attempt that hangs before it connects.
+        let hangs = self.cluster.divergent.and(&self.delivery.outages.or(&self.delivery.partial));
+        let may_attempt = |node: usize| {
+            let attempt = Request { node, ..request.clone() };
+            self.may_be_untold(&attempt, alert, earlier)
+        };
         // A node that died during a request may return after the resolution, with that attempt.
         let absence =
             self.cluster.incomplete.around(request.at).filter(|span| span.contains(&since));
         let unanswered = self.cluster.any_exit.and(&self.delivery.outages);
         earlier.iter().any(opens)
             || absence.is_some_and(|span| unanswered.touches(span.start, since))
-            || (interruptions.touches(since, request.at)
-                && self.may_be_owed(request, alert, earlier))
+            || (interruptions.touches(since, request.at) && may_attempt(request.node))
+            || (hangs.touches(since, request.at) && self.scenario.nodes().any(may_attempt))
     }
 
     /// Whether the sender of `request` may know of the attempt `earlier`, but not of its failure.
@@ -274,7 +283,12 @@ impl Stream<'_> {
                 && other.catch_up == request.catch_up
                 && other.resolved == request.resolved
         };
-        earlier.iter().filter(is_same).count() > 1
+        // To a clock that is behind, a fresh resolution fires, and starts the group's timer anew.
+        let may_restart = self.cluster.skew > 0
+            && !request.catch_up.is_empty()
+            && self.alerts.values().any(|facts| facts.may_fire_anew.touches(since, request.at));
+
+        earlier.iter().filter(is_same).count() > 1 + usize::from(may_restart)
             && !self.cluster.any_reload.or(&self.cluster.incomplete).touches(since, request.at)
     }
 
