@@ -21,6 +21,7 @@ def arguments():
     parser.add_argument("--scenario", action="append", choices=sorted(ALL), help="only this one (repeatable)")
     parser.add_argument("--balancer", action="append", choices=BALANCERS, help="only behind this one; else behind both")
     parser.add_argument("--short", action="store_true", help="scale long times down; such runs are counted apart")
+    parser.add_argument("--regions", action="store_true", help="150 ms of round-trip time and 1 %% loss between the nodes; counted apart")
     parser.add_argument("--jobs", type=int, default=1, help="runs at the same time")
     parser.add_argument("--binary", help="the tocsin to test; else a debug build of this tree")
     parser.add_argument("--results", default=os.path.join(TARGET, "faults.jsonl"), help="the result file")
@@ -39,9 +40,13 @@ def results(file):
         return []
 
 
+def is_same_kind(result, options):
+    return result["short"] == options.short and result.get("regions", False) == options.regions
+
+
 def open_runs(options):
     """What is still to do, in rounds, so that an interrupted command has a bit of everything."""
-    passed = Counter((r["scenario"], r["balancer"]) for r in results(options.results) if r["passed"] and r["short"] == options.short)
+    passed = Counter((r["scenario"], r["balancer"]) for r in results(options.results) if r["passed"] and is_same_kind(r, options))
     for turn in range(options.runs):
         for name in options.scenario or ALL:
             for balancer in options.balancer or BALANCERS:
@@ -62,12 +67,13 @@ def work(options, todo, lock, failures):
         if job is None:
             return
         name, balancer, turn = job
-        directory = os.path.join(TARGET, "faults", f"{name}-{balancer}-{turn}")
+        directory = os.path.join(TARGET, "faults", f"{name}-{balancer}-{turn}" + "-regions" * options.regions)
         command = [sys.executable, sys.argv[0], "--one", name, balancer, directory, "--binary", options.binary]
-        done = subprocess.run(command + ["--short"] * options.short + ["--keep"] * options.keep, capture_output=True, text=True)
+        command += [f"--{flag}" for flag in ("short", "regions", "keep") if getattr(options, flag)]
+        done = subprocess.run(command, capture_output=True, text=True)
         lines = done.stdout.splitlines()
         if done.returncode or not lines:
-            result = {"scenario": name, "balancer": balancer, "short": options.short, "figures": {}, "seconds": 0, "passed": False}
+            result = {"scenario": name, "balancer": balancer, "short": options.short, "regions": options.regions, "figures": {}, "seconds": 0, "passed": False}
             result["broken"] = [done.stderr.strip()[-2000:] or "no result"]
         else:
             result = json.loads(lines[-1])
@@ -88,7 +94,7 @@ def table(options):
     print("|---|---|---|---|---|---|---|---|---|")
     rows = {}
     for result in results(options.results):
-        if result["short"] == options.short:
+        if is_same_kind(result, options):
             rows.setdefault((result["scenario"], result["balancer"]), []).append(result)
     for (name, balancer), runs in sorted(rows.items(), key=lambda row: (list(ALL).index(row[0][0]), row[0][1])):
         good = [run["figures"] for run in runs if run["passed"]]
@@ -112,7 +118,7 @@ def main():
     options = arguments()
     if options.one:
         name, balancer, directory = options.one
-        print(json.dumps(play(ALL[name], directory, [options.binary], balancer, options.short, options.keep)))
+        print(json.dumps(play(ALL[name], directory, [options.binary], balancer, options.short, options.regions, options.keep)))
         return
     if options.list:
         for each in ALL.values():

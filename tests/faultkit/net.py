@@ -70,7 +70,12 @@ class Namespaces(Loopback):
         return f"ha{self.number}n{index}"
 
     def inside(self, index):
-        return ["ip", "netns", "exec", self.name(index)]
+        return ["ip", "netns", "exec", self.name(index)] if index < self.nodes else self.guest(index)
+
+    def guest(self, index):
+        """A further node lives on the bridge."""
+        run("ip", "address", "replace", f"{self.node(index)}/24", "dev", self.bridge)
+        return []
 
     def drop(self, to, senders):
         """From now on nothing that `senders` send reaches `to`."""

@@ -8,6 +8,7 @@ import time
 from . import net
 from .client import Source
 from .history import BOUND_CALM, History
+from .regions import Regions
 from .sink import Sink
 from .topology import GROUP_INTERVAL, GROUP_WAIT, Topology, wait_for
 
@@ -15,11 +16,11 @@ from .topology import GROUP_INTERVAL, GROUP_WAIT, Topology, wait_for
 class Run:
     """What a scenario works with. `figures` and `broken` become its result."""
 
-    def __init__(self, directory, binary, balancer, short, cuts=False, flags=(), prepare=lambda _run, _node: None, **source):
+    def __init__(self, directory, binary, balancer, short, regions, cuts=False, flags=(), prepare=lambda _run, _node: None, **source):
         self.directory, self.short = directory, short
         self.history, self.figures, self.broken = History(), {}, []
         self.mounts, self.helpers = [], []
-        self.place = net.Namespaces() if cuts else net.Loopback()
+        self.place = Regions() if regions else net.Namespaces() if cuts else net.Loopback()
         self.source = self.sink = self.topology = None
         try:
             self.sink = Sink(self.place.outside, net.SINK, self.history)
@@ -125,15 +126,15 @@ class Run:
             self.check("I8", not missing, f"{node.name} lacks {len(missing)}: {missing[:5]}")
 
 
-def play(scenario, directory, binary, balancer, short, keep):
+def play(scenario, directory, binary, balancer, short, regions, keep):
     """Runs it; answers its result as plain values."""
     begun = time.time()
     shutil.rmtree(directory, ignore_errors=True)
     os.makedirs(directory)
-    result = {"scenario": scenario.name, "balancer": balancer, "short": short, "broken": [], "figures": {}}
+    result = {"scenario": scenario.name, "balancer": balancer, "short": short, "regions": regions, "broken": [], "figures": {}}
     run = None
     try:
-        run = Run(directory, binary, balancer, short, **scenario.needs)
+        run = Run(directory, binary, balancer, short, regions, **scenario.needs)
         scenario.play(run)
     except (TimeoutError, RuntimeError, OSError) as error:
         result["broken"].append(f"{type(error).__name__}: {error}")

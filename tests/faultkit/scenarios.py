@@ -59,6 +59,27 @@ def calm(run):
     run.finish()
 
 
+@scenario("burst", "I1 I2 I5 I6 I7", minutes=2, every=60.0, lasts=240.0)
+def burst(run):
+    """No fault: measures the latency of 200 posts in a row, and the rate at which 3,000 new groups are notified."""
+    latencies = []
+    for name in names("Single", 200):
+        begun = time.time()
+        run.source.fire(name)
+        latencies.append(round((time.time() - begun) * 1000))
+    run.wait_told(GROUP_WAIT + 15)
+
+    begun = time.time()
+    run.source.fire(*names("Burst", 3000))
+    run.wait_told(GROUP_WAIT + 60)
+    rate = 3000 / (time.time() - begun - GROUP_WAIT)
+
+    latencies.sort()
+    run.figures.update(post_p50_ms=latencies[99], post_p99_ms=latencies[197], per_second=round(rate))
+    run.settle()
+    run.finish(bound=60.0)
+
+
 @scenario("one-shot", "I1 I2 I8")
 def one_shot(run):
     """Alerts posted once, SIGKILL for a node that has just acknowledged some."""

@@ -68,12 +68,18 @@ pub(super) struct Stage {
 
 impl Stage {
     fn new(scenario: Scenario) -> Self {
-        let hub = Arc::new(Hub::new(scenario.seed, 1));
-        hub.slow_down(2, scenario.latency.unsigned_abs());
+        let latency = scenario.latency.unsigned_abs();
+        let hub = if scenario.spans_regions {
+            Hub::new(scenario.seed, latency).with_loss(100)
+        } else {
+            let hub = Hub::new(scenario.seed, 1);
+            hub.slow_down(2, latency);
+            hub
+        };
 
         Self {
             started: Instant::now(),
-            hub,
+            hub: Arc::new(hub),
             directory: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
             running: Mutex::new(vec![None; scenario.nodes().len()]),
             random: Mutex::new(Random(scenario.seed)),

@@ -21,6 +21,8 @@ pub(super) struct Scenario {
     pub(super) skews: Vec<Ms>,
     /// The greatest latency of a connection between nodes.
     pub(super) latency: Ms,
+    /// Every connection has that latency, and loses 1 % of its transfers.
+    pub(super) spans_regions: bool,
     /// Each sync of a disk takes this much longer than usual.
     pub(super) disk_delay: Ms,
     pub(super) alerts: Vec<Alert>,
@@ -37,6 +39,11 @@ pub(super) struct Scenario {
 }
 
 impl Scenario {
+    /// The same scenario with 150 ms of round-trip time between the nodes.
+    pub(super) fn across_regions(self) -> Self {
+        Self { latency: 75, spans_regions: true, ..self }
+    }
+
     pub(super) fn nodes(&self) -> Range<usize> {
         0..self.skews.len()
     }

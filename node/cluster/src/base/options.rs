@@ -157,7 +157,7 @@ pub struct Options {
     #[arg(help_heading = OWN_FLAGS, long = "cluster.write-timeout", value_name = "TIME", default_value = "500ms", value_parser = duration)]
     pub write_timeout: Duration,
     /// How long to wait for peers to report that they have already sent a notification; up to four
-    /// times as long for busy peers. 0: do not ask
+    /// times as long for busy or distant peers. 0: do not ask
     #[arg(help_heading = OWN_FLAGS, long = "cluster.claim-wait", value_name = "TIME", default_value = "250ms", value_parser = duration)]
     pub claim_wait: Duration,
     /// File with the cluster's shared secret, made by tocsin secret new

@@ -73,9 +73,8 @@ impl Core {
         let mut silent = self.net.send_to_all(&question);
         let slow = self.net.slow();
         let mut answers = Vec::new();
-        let bounds =
-            [(false, self.claim_timeout(&silent)), (true, self.options.claim_wait / SLOW_SHARE)];
-        for (slow_too, bound) in bounds {
+        let (timeout, slow_timeout) = self.claim_timeouts(&silent);
+        for (slow_too, bound) in [(false, timeout), (true, slow_timeout)] {
             let all = async {
                 while silent.iter().any(|id| slow_too || !slow.contains(id))
                     && let Some((by, answer)) = rx.recv().await
@@ -93,12 +92,17 @@ impl Core {
         answers
     }
 
-    /// How long to wait for answers: longer if a peer is slow or new.
-    fn claim_timeout(&self, asked: &[String]) -> Duration {
-        let (wait, now) = (self.options.claim_wait, mono::now());
+    /// How long to wait for responses, and how long for those of peers that count as slow.
+    fn claim_timeouts(&self, asked: &[String]) -> (Duration, Duration) {
+        let wait = self.options.claim_wait;
+        let now = mono::now();
         let members = lock(&self.members);
-        let peers = asked.iter().filter_map(|id| members.peers.get(id));
-        peers.map(|peer| peer.claim_timeout(wait, now)).max().unwrap_or(wait)
+        let peers = || asked.iter().filter_map(|id| members.peers.get(id));
+
+        let timeout = peers().map(|peer| peer.claim_timeout(wait, now)).max().unwrap_or(wait);
+        // With less than a round trip, a distant peer would count as slow for ever.
+        let round_trip = peers().filter_map(|peer| peer.round_trip).max().unwrap_or_default();
+        (timeout, timeout.min(wait / SLOW_SHARE + round_trip))
     }
 
     /// Whether the notification was logged after the decision to claim it.

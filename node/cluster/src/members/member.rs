@@ -18,6 +18,8 @@ const OFFSET_ROUND_TRIP_MAX: Duration = Duration::from_secs(2);
 
 /// A member counts as new for this long after it became live.
 const NEW_FOR: Duration = Duration::from_secs(10);
+/// Linux repeats a lost segment this long after its acknowledgement was due, or later.
+const RETRANSMIT_MIN: Duration = Duration::from_millis(200);
 /// The wait for an answer to a claim grows to this many times its usual length at most.
 const CLAIM_WAITS_MAX: u32 = 4;
 
@@ -422,12 +424,13 @@ impl Peer {
         }
     }
 
-    /// How long to wait for its answer to a claim: `wait`, or up to four times that if it is new or slow to answer Pings.
+    /// How long to wait for its response to a claim: `wait`, or up to four times that if it is new,
+    /// slow or far away. The time covers one lost packet.
     pub(crate) fn claim_timeout(&self, wait: Duration, now: Duration) -> Duration {
         if now.saturating_sub(self.live_since) < NEW_FOR {
             return wait * CLAIM_WAITS_MAX;
         }
-        (self.worst_round_trip * 3).clamp(wait, wait * CLAIM_WAITS_MAX)
+        (self.worst_round_trip * 3 + RETRANSMIT_MIN).clamp(wait, wait * CLAIM_WAITS_MAX)
     }
 
     /// How long ago it was last heard; zero while it is connected.
@@ -709,7 +712,7 @@ mod tests {
         let (wait, ms) = (Duration::from_millis(250), Duration::from_millis);
         let timeout = |members: &Members, at| members.peers["b"].claim_timeout(wait, secs(at));
         assert_eq!((timeout(&members, 9), timeout(&members, 10)), (wait * 4, wait));
-        for (round_trip, expected) in [(ms(200), ms(600)), (ms(1), ms(300)), (ms(5_000), wait * 4)]
+        for (round_trip, expected) in [(ms(200), ms(800)), (ms(1), ms(500)), (ms(5_000), wait * 4)]
         {
             members.pong("b", secs(3), round_trip, 0);
             assert_eq!(timeout(&members, 10), expected);

@@ -38,6 +38,8 @@ pub struct Hub {
     latency_ms: u64,
     /// One of so many new connections is slow, by this many milliseconds at most.
     slow: Mutex<Option<(u64, u64)>>,
+    /// One of so many transfers is lost, and repeated.
+    loss: Option<u64>,
     /// A pair, dialling and dialled, whose connections are slow by so many milliseconds.
     slow_pair: Mutex<Option<(IpAddr, IpAddr, u64)>>,
 }
@@ -53,8 +55,15 @@ impl Hub {
             random: Mutex::new(Random(seed ^ 0x5eed)),
             latency_ms,
             slow: Mutex::default(),
+            loss: None,
             slow_pair: Mutex::default(),
         }
+    }
+
+    /// Loses one of so many transfers. TCP repeats a transfer after a round trip and 200 ms.
+    #[must_use]
+    pub fn with_loss(self, one_of: u64) -> Self {
+        Self { loss: Some(one_of), ..self }
     }
 
     /// Makes one of so many new connections slow, by up to so many milliseconds in each direction.
@@ -117,6 +126,8 @@ impl Hub {
 struct OneWay {
     cut: watch::Receiver<bool>,
     latency: Duration,
+    /// See [`Hub::with_loss`].
+    loss: Option<(u64, Random)>,
     hosts: [CancellationToken; 2],
 }
 
@@ -124,6 +135,9 @@ impl OneWay {
     async fn pass(&mut self) {
         // The hub outlives all connections.
         let _ = self.cut.wait_for(|cut| !cut).await;
+        while self.loss.as_mut().is_some_and(|(one_of, random)| random.one_in(*one_of)) {
+            sleep(2 * self.latency + Duration::from_millis(200)).await;
+        }
         if !self.latency.is_zero() {
             sleep(self.latency).await;
         }
@@ -196,6 +210,10 @@ impl Network for HostNetwork {
         let way = |from, to, latency| OneWay {
             cut: self.hub.direction(from, to),
             latency,
+            loss: self
+                .hub
+                .loss
+                .map(|one_of| (one_of, Random(lock(&self.hub.random).below(u64::MAX)))),
             hosts: [self.host.clone(), self.host.clone()],
         };
         let mut there = way(self.ip, address.ip(), latency);

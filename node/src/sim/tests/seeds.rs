@@ -9,17 +9,27 @@ use super::Replay;
 use crate::sim::check::{Breach, check, report};
 use crate::sim::generate::scenario;
 use crate::sim::run::run;
-use crate::sim::scenario::MINUTE;
+use crate::sim::scenario::{MINUTE, Scenario};
 
 #[test]
-#[expect(clippy::print_stdout, reason = "a long run reports as it goes")]
 fn random_scenarios_keep_the_promises() {
+    check_all(seeds(32).map(scenario));
+}
+
+#[test]
+fn clusters_across_regions_keep_the_promises() {
+    let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
+    check_all(clusters.map(Scenario::across_regions));
+}
+
+#[expect(clippy::print_stdout, reason = "a long run reports as it goes")]
+fn check_all(scenarios: impl Iterator<Item = Scenario>) {
     let mut failed = BTreeMap::<Breach, Vec<u64>>::new();
     let mut simulated = 0;
 
-    for seed in seeds(32) {
+    for scenario in scenarios {
+        let seed = scenario.seed;
         let replay = Replay(seed);
-        let scenario = scenario(seed);
         let trace = run(&scenario);
         simulated += scenario.length;
 
