@@ -33,8 +33,9 @@ const SYNC_WITHIN: Duration = Duration::from_millis(100);
 /// Space is reserved and filled with zeros in steps: a sync then stores neither a new file length nor that a page holds
 /// something now, which costs more than the page itself.
 const RESERVE_STEP: u64 = 1024 * 1024;
-/// Zeros of one write. Linux caches a file in blocks as large as its writes, and each sync goes through a whole block.
-const ZEROS_BYTES: u64 = 32 * 1024;
+/// Zeros of one write. Linux caches a file in blocks as large as its writes, and counts a whole
+/// block as written at each sync.
+const ZEROS_BYTES: u64 = 8 * 1024;
 /// Limit of queued bytes; appends beyond it are refused, and a snapshot stores them.
 const QUEUE_BYTES: usize = 64 * 1024 * 1024;
 const _: () = assert!(QUEUE_BYTES <= segment::ENTRY_MAX, "all its short records are one entry");
