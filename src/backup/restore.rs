@@ -19,8 +19,8 @@ const NOT_INSTALLED: &str = "not-installed";
 
 const NEXT_STEPS: &str = "Next steps:
   1. Flags are not restored. Set the previous flags, such as --web.access-file and --notify.fallback.
-  2. Give the other nodes the same configuration files and flags.
-  3. Start this node, then the others. They will notify the configured receivers.
+  2. Restore the same archive on every other node. A node with newer data would undo the restore.
+  3. Start the nodes. They will notify the configured receivers.
 ";
 
 pub(super) fn run(flags: &RestoreFlags) -> Result<String> {
