@@ -1,4 +1,4 @@
-//! How `--memory.limit` is divided. Each share is compared with estimates that include headroom.
+//! How `--memory.limit` is divided. Each share is compared with estimates of its memory.
 
 use std::fmt;
 use std::str::FromStr;
@@ -39,6 +39,12 @@ impl MemoryBudget {
     /// Large messages that are being rendered or sent.
     pub(crate) fn messages(self) -> usize {
         self.bytes / 8
+    }
+
+    /// The most that one message takes of [`Self::messages`], so that any two fit: a hanging
+    /// request and its fallback.
+    pub(crate) fn one_message(self) -> usize {
+        self.messages() / 5 * 2
     }
 
     /// The output of one template. Encoding copies the output several times.

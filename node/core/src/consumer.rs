@@ -35,29 +35,73 @@ impl Consumer for AlertConsumer<'_> {
     }
 }
 
-/// Estimated memory of an alert in a group of its own, with headroom. Messages copy all texts;
-/// group keys, sort keys and the history also copy the labels.
-pub fn alert_bytes<'a>(
-    labels: impl Iterator<Item = (&'a str, &'a str)>,
-    annotations: impl Iterator<Item = (&'a str, &'a str)>,
-    generator_url: &str,
-) -> usize {
-    const ALERT_BYTES: usize = 1536;
-    const PAIR_BYTES: usize = 32;
-    const LABEL_COPIES: usize = 6;
-    const TEXT_COPIES: usize = 4;
-    /// Further bytes count twice: they fill large buffers, which the allocator is slow to reuse.
-    const USUAL_VALUE_BYTES: usize = 4 << 10;
+/// The size of an alert's texts, from which its memory is estimated.
+#[derive(Debug, Clone, Copy)]
+pub struct AlertSize {
+    pairs: usize,
+    label_bytes: usize,
+    /// Annotations and generator URL.
+    text_bytes: usize,
+}
 
-    let pair = |copies| {
-        move |(name, value): (&str, &str)| {
-            PAIR_BYTES
-                + copies
-                    * (name.len() + value.len() + value.len().saturating_sub(USUAL_VALUE_BYTES))
-        }
-    };
-    let pairs = labels.map(pair(LABEL_COPIES)).chain(annotations.map(pair(TEXT_COPIES)));
-    ALERT_BYTES + pairs.sum::<usize>() + TEXT_COPIES * generator_url.len()
+/// An alert's place in one group.
+#[derive(Debug, Clone, Copy)]
+pub struct Membership {
+    /// The alerts of the group, including this one.
+    pub members: usize,
+    /// The integrations of the group's receiver.
+    pub integrations: usize,
+}
+
+impl AlertSize {
+    /// Measures an alert.
+    pub fn new<'a>(
+        labels: impl Iterator<Item = (&'a str, &'a str)>,
+        annotations: impl Iterator<Item = (&'a str, &'a str)>,
+        generator_url: &str,
+    ) -> Self {
+        /// Further bytes count twice: they fill large buffers, which the allocator is slow to
+        /// reuse.
+        const USUAL_VALUE_BYTES: usize = 4 << 10;
+
+        let mut pairs = 0;
+        let mut bytes = |(name, value): (&str, &str)| {
+            pairs += 1;
+            name.len() + value.len() + value.len().saturating_sub(USUAL_VALUE_BYTES)
+        };
+        let label_bytes = labels.map(&mut bytes).sum();
+        let text_bytes = annotations.map(&mut bytes).sum::<usize>() + generator_url.len();
+
+        Self { pairs, label_bytes, text_bytes }
+    }
+
+    /// The alert's record in memory.
+    #[must_use]
+    pub fn stored_bytes(self) -> usize {
+        192 + 8 * self.pairs + self.label_bytes + self.text_bytes
+    }
+
+    /// The alert's part of a message that is being rendered, which copies all texts several times.
+    #[must_use]
+    pub fn message_bytes(self) -> usize {
+        1536 + 32 * self.pairs + 6 * self.label_bytes + 4 * self.text_bytes
+    }
+
+    /// What the alert adds to one group whose integrations are all failing. The memory for messages
+    /// covers a message of `message_max_bytes`; members of a larger group bring their own.
+    #[must_use]
+    pub fn member_bytes(self, membership: Membership, message_max_bytes: usize) -> usize {
+        let Membership { members, integrations } = membership;
+
+        // The alert's history, and its rows in ledgers and notification log.
+        let own = 192 + 32 * integrations;
+        // Timer, key and flush; then ledger, log entry, attempts and delivery of each integration.
+        // Each member bears a part, so the group stays charged while its members come and go.
+        let group = 512 + 3 * self.label_bytes + integrations * (1536 + 2 * self.label_bytes);
+        let is_oversized = members.saturating_mul(self.message_bytes()) > message_max_bytes;
+
+        own + group / members.max(1) + if is_oversized { self.message_bytes() } else { 0 }
+    }
 }
 
 #[cfg(test)]

@@ -53,6 +53,15 @@ pub enum Inserted {
     Made(GroupId),
 }
 
+impl Inserted {
+    /// The group that holds the alert now.
+    #[must_use]
+    pub fn id(self) -> GroupId {
+        let (Self::Held(id) | Self::Joined(id) | Self::Made(id)) = self;
+        id
+    }
+}
+
 /// One group.
 #[derive(Debug)]
 pub struct Group {
@@ -105,6 +114,12 @@ impl Group {
     /// Its alerts, in the order of their fingerprints.
     pub fn members(&self) -> impl Iterator<Item = Fingerprint> {
         self.members.iter().map(|(alert, _)| alert)
+    }
+
+    /// How many alerts it holds.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.members.len()
     }
 
     /// Whether it holds the alert.

@@ -6,16 +6,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tocsin_cluster::{Cluster, TurnChange};
-use tocsin_core::group::Occasion;
+use tocsin_core::group::{Batch, GroupId, Occasion};
+use tocsin_core::notification::Urgency;
 use tocsin_core::time;
 use tokio::sync::{broadcast, mpsc};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
 use super::delivery::{Deliveries, Finished, group_key_of};
-use super::flush::{Flush, report_removed};
+use super::flush::{Flush, is_large, report_removed};
 use super::handle::Handle;
 use super::state::config::ActiveConfig;
 use super::state::dispatch::GroupingContext;
@@ -47,6 +50,7 @@ pub struct Engine {
     started: Instant,
     listed: ListedSilences,
     heartbeats: Heartbeats,
+    large_flushes: JoinSet<EndedFlush>,
     deliveries: Deliveries,
     turns: broadcast::Receiver<TurnChange>,
     /// Groups whose ledgers peers have changed since the last upkeep.
@@ -62,7 +66,9 @@ enum LoopEvent {
     Turn(TurnChange),
     /// A group or a delivery.
     Due,
-    AttemptEnded(Finished),
+    LargeFlushEnded(Box<EndedFlush>),
+    /// An attempt, or the evaluation of a large group for a delivery.
+    TaskEnded(Finished),
     Reload(ReloadRequest),
     /// Silences of files may be due, heartbeats may have ended.
     Upkeep,
@@ -70,6 +76,13 @@ enum LoopEvent {
     Maintenance,
     /// The files that Alertmanager reads are to be written.
     Snapshot,
+}
+
+struct EndedFlush {
+    group: GroupId,
+    occasion: Occasion,
+    /// See [`Flush::run_large`].
+    result: std::thread::Result<Option<(Flush, Vec<Option<Urgency>>)>>,
 }
 
 /// The timers of the loop.
@@ -97,6 +110,7 @@ impl Engine {
             started: Instant::now(),
             listed: ListedSilences::default(),
             heartbeats: Heartbeats::default(),
+            large_flushes: JoinSet::new(),
             deliveries: Deliveries::default(),
             turns: shared.cluster.turns(),
             changed_by_peers: BTreeSet::new(),
@@ -222,6 +236,7 @@ impl Engine {
             now: shared.clock.now(),
             evidence: shared.evidence(),
             recorder: &shared.recorder,
+            memory: shared.options.memory,
         }
     }
 
@@ -231,7 +246,10 @@ impl Engine {
             biased;
             () = stop.cancelled() => None,
             request = self.inbox.recv() => request.map(LoopEvent::Reload),
-            Some(attempt) = self.deliveries.finished() => Some(LoopEvent::AttemptEnded(attempt)),
+            Some(task) = self.deliveries.finished() => Some(LoopEvent::TaskEnded(task)),
+            Some(Ok(flush)) = self.large_flushes.join_next() => {
+                Some(LoopEvent::LargeFlushEnded(Box::new(flush)))
+            }
             // After missed changes, any delivery may have its turn.
             turn = self.turns.recv() => Some(LoopEvent::Turn(turn.unwrap_or(TurnChange::Ranks))),
             // Before groups are due: an alert whose silence was just ended waits for others.
@@ -280,7 +298,8 @@ impl Engine {
             LoopEvent::PeersWrote => self.follow_peers(),
             LoopEvent::SilencesChanged => self.shared.wake_all(),
             LoopEvent::Due => self.flush(),
-            LoopEvent::AttemptEnded(attempt) => self.deliveries.conclude(attempt),
+            LoopEvent::LargeFlushEnded(flush) => self.end_flush(*flush),
+            LoopEvent::TaskEnded(task) => self.deliveries.conclude(task),
             LoopEvent::Turn(TurnChange::Failed(key)) => self.peer_progressed(group_key_of(&key)),
             LoopEvent::Turn(TurnChange::Ranks) => self.deliveries.peer_progressed(None, PEER_DELAY),
             LoopEvent::Reload((active, done)) => {
@@ -347,16 +366,40 @@ impl Engine {
         let max = if FLUSH_INSERTS_MAX <= changed { usize::MAX } else { FLUSHES_MAX };
         let active = self.shared.active.load_full();
         for batch in self.shared.dispatch.take_due(self.shared.clock.now(), max) {
-            let Some(mut flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(&active), batch)
-            else {
-                continue;
-            };
-            match catch_unwind(AssertUnwindSafe(|| flush.run())) {
-                Ok(due) => self.deliveries.flushed(flush, &due),
-                Err(_) => error!(
-                    group = flush.batch.id.0,
-                    "flush panicked, the group goes on at its next interval"
-                ),
+            self.begin_flush(batch, &active);
+        }
+    }
+
+    fn begin_flush(&mut self, batch: Batch, active: &Arc<ActiveConfig>) {
+        let Batch { id: group, occasion, .. } = batch;
+        let Some(mut flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(active), batch)
+        else {
+            return;
+        };
+
+        if is_large(flush.batch.members.len()) {
+            self.large_flushes.spawn(async move {
+                let result = AssertUnwindSafe(flush.run_large()).catch_unwind().await;
+                EndedFlush { group, occasion, result }
+            });
+        } else {
+            let result = catch_unwind(AssertUnwindSafe(|| flush.run()));
+            let result = result.map(|due| Some((flush, due)));
+            self.end_flush(EndedFlush { group, occasion, result });
+        }
+    }
+
+    fn end_flush(&mut self, EndedFlush { group, occasion, result }: EndedFlush) {
+        self.shared.dispatch.finish(group, occasion);
+
+        match result {
+            Ok(Some((flush, due))) if !flush.active.stop.is_cancelled() => {
+                self.deliveries.flushed(flush, &due);
+            }
+            // After a reload, the group's successor is due at once.
+            Ok(_) => {}
+            Err(_) => {
+                error!(group = group.0, "flush panicked, the group goes on at its next interval")
             }
         }
     }
@@ -364,6 +407,7 @@ impl Engine {
     /// Waits for the requests under way.
     async fn drain(mut self) {
         drop(self.inbox);
+        drop(self.large_flushes);
         self.deliveries.clear();
         self.shared.tasks.close();
 

@@ -30,11 +30,10 @@ impl GroupKeys {
         entry.or_insert_with(|| (hash, key.into())).get().clone()
     }
 
-    /// Estimated memory of the keys, with the notification records that each key has.
+    /// The bytes of all keys.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        const RECORDS_BYTES: usize = 768;
-        self.lock().iter().map(|(_, key)| RECORDS_BYTES + key.len()).sum()
+        self.lock().iter().map(|(_, key)| key.len()).sum()
     }
 
     /// Frees the keys that nobody holds.

@@ -61,6 +61,13 @@ impl Members {
         one.into_iter().chain(many).map(|(alert, mark)| (*alert, *mark))
     }
 
+    pub(super) fn len(&self) -> usize {
+        match self {
+            Self::One(..) => 1,
+            Self::Many(all) => all.len(),
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         matches!(self, Self::Many(all) if all.is_empty())
     }

@@ -54,7 +54,7 @@ pub(super) struct Series {
     key_suffix: Box<str>,
 }
 
-pub(super) struct AttemptReport {
+pub(in crate::engine) struct AttemptReport {
     pub(super) flush: Arc<Flush>,
     pub(super) series: Option<Box<Series>>,
     pub(super) outcome: AttemptOutcome,
@@ -178,7 +178,7 @@ impl AttemptTask {
             Ok(attempt) => attempt,
             Err(outcome) => return outcome,
         };
-        if !self.may_send(stalls) || flush.is_muted_otherwise(&attempt.group) {
+        if flush.is_muted_otherwise(&attempt.group).await || !self.may_send(stalls) {
             self.record_failure(&attempt, None).await;
             return AttemptOutcome::NotPermitted;
         }
@@ -215,10 +215,9 @@ impl AttemptTask {
     fn group_bytes(&self) -> usize {
         let Flush { shared, batch, .. } = &*self.flush;
         let mut bytes = 0;
-        shared
-            .tables
-            .alerts
-            .each(&shared.dispatch.members(batch.id), |alert| bytes += alert.charged_bytes());
+        shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
+            bytes += alert.size().message_bytes()
+        });
         bytes
     }
 

@@ -1,7 +1,8 @@
-//! Sends what the ledgers call for. docs/design/delivery.md describes the steps.
+//! Sends what the ledgers call for. docs/dev/delivery.md describes the steps.
 //!
 //! A delivery is a row of a table while it waits for a peer, a request slot or a retry, and a task
-//! only during an attempt. This file has the table; `progress` decides what each row does next.
+//! only during an attempt or the evaluation of a large group. This file has the table; `progress`
+//! decides what each row does next.
 
 mod attempt;
 mod claim;
@@ -25,7 +26,7 @@ use tokio::time::Instant;
 
 pub(super) use claim::group_key_of;
 
-use super::flush::Flush;
+use super::flush::{Flush, GroupContent};
 use attempt::{AttemptReport, SLOW_REQUEST_MIN};
 use gates::{GateKey, Gates, Ticket};
 use lane::RequestLane;
@@ -55,7 +56,7 @@ pub(super) struct Deliveries {
     timers: BTreeSet<(Instant, DeliveryId)>,
     lanes: BTreeMap<u64, RequestLane>,
     gates: Gates<DeliveryId>,
-    attempts: JoinSet<Finished>,
+    tasks: JoinSet<Finished>,
     last_number: u64,
 }
 
@@ -82,12 +83,10 @@ enum Stage {
     Running,
 }
 
-/// An attempt that has ended.
-pub(super) struct Finished {
-    id: DeliveryId,
-    lane: u64,
-    route: RouteIndex,
-    report: AttemptReport,
+/// A task that has ended.
+pub(super) enum Finished {
+    Attempt { id: DeliveryId, lane: u64, route: RouteIndex, report: AttemptReport },
+    Evaluation { id: DeliveryId, flush: Arc<Flush>, group: GroupContent },
 }
 
 impl Deliveries {
@@ -105,7 +104,7 @@ impl Deliveries {
                 let mut progress = Progress::new(Arc::clone(&flush), index);
                 let next = match urgency.filter(|_| !integration.is_fallback()) {
                     Some(urgency) => progress.take_turn(Class::Due(urgency)),
-                    None => progress.review(),
+                    None => Next::Review,
                 };
 
                 self.last_number += 1;
@@ -224,17 +223,56 @@ impl Deliveries {
             Stage::Running => {}
         }
 
-        let next = delivery.progress.review();
-        self.proceed(id, next);
+        self.proceed(id, Next::Review);
     }
 
-    /// Waits for the end of an attempt; `None` if there is none.
+    /// Evaluates the group of a delivery, in a task if the group is large.
+    fn evaluate(&mut self, id: DeliveryId) {
+        let Some(delivery) = self.rows.get_mut(&id) else { return };
+        let flush = Arc::clone(delivery.progress.flush());
+        delivery.stage = Stage::Running;
+
+        if flush.has_large_group() {
+            self.tasks.spawn(async move {
+                let (group, _) = flush.evaluate_now(false).await;
+                Finished::Evaluation { id, flush, group }
+            });
+        } else {
+            let next = delivery.progress.review(&flush.current(false));
+            self.proceed(id, next);
+        }
+    }
+
+    /// Waits for the end of a task; `None` if there is none.
     pub(super) async fn finished(&mut self) -> Option<Finished> {
         // An attempt catches its panics, and nobody aborts it.
-        self.attempts.join_next().await?.ok()
+        self.tasks.join_next().await?.ok()
     }
 
-    pub(super) fn conclude(&mut self, Finished { id, lane, route, report }: Finished) {
+    pub(super) fn conclude(&mut self, task: Finished) {
+        match task {
+            Finished::Attempt { id, lane, route, report } => {
+                self.conclude_attempt(id, lane, route, report);
+            }
+            Finished::Evaluation { id, flush, group } => {
+                let Some(Delivery { progress, .. }) = self.rows.get_mut(&id).map(Box::as_mut)
+                else {
+                    return;
+                };
+                let is_current = Arc::ptr_eq(&flush, progress.flush());
+                let next = if is_current { progress.review(&group) } else { Next::Review };
+                self.proceed(id, next);
+            }
+        }
+    }
+
+    fn conclude_attempt(
+        &mut self,
+        id: DeliveryId,
+        lane: u64,
+        route: RouteIndex,
+        report: AttemptReport,
+    ) {
         if let Some(lane) = self.lanes.get_mut(&lane) {
             lane.finish(id, route);
             if report.is_answered() {
@@ -290,6 +328,10 @@ impl Deliveries {
         let pass_on_at = if matches!(next, Next::Wait(_)) { now + PEER_TURN } else { now };
 
         match next {
+            Next::Review => {
+                delivery.released_by = released_by;
+                return self.evaluate(id);
+            }
             Next::End => {
                 delivery.progress.end();
                 self.rows.remove(&id);
@@ -372,8 +414,8 @@ impl Deliveries {
 
             delivery.stage = Stage::Running;
             let attempt = delivery.progress.attempt();
-            self.attempts.spawn(async move {
-                Finished { id, lane: key, route, report: attempt.run().await }
+            self.tasks.spawn(async move {
+                Finished::Attempt { id, lane: key, route, report: attempt.run().await }
             });
         }
 

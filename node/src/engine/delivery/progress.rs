@@ -20,7 +20,7 @@ use super::fallback::{Stall, Watch, has_fallback, record_stall};
 use super::order::Class;
 use super::retry::{GiveUp, Retries};
 use crate::client::{FailureReason, SendError};
-use crate::engine::flush::Flush;
+use crate::engine::flush::{Flush, GroupContent};
 use crate::engine::state::integration::ActiveIntegration;
 use crate::notify::WAIT_MAX;
 
@@ -35,6 +35,8 @@ const RATE_LIMIT_WAITS: [Duration; 2] = [Duration::from_secs(1), Duration::from_
 
 pub(super) enum Next {
     End,
+    /// Evaluate the group, and call [`Progress::review`].
+    Review,
     Attempt(Class),
     /// For a peer, a pause, or as a fallback for a failure; until then at the latest.
     Wait(Instant),
@@ -121,9 +123,12 @@ impl Progress {
         self.is_refused = false;
     }
 
+    pub(super) fn flush(&self) -> &Arc<Flush> {
+        &self.flush
+    }
+
     /// Decides on the group as it is now.
-    pub(super) fn review(&mut self) -> Next {
-        let group = self.flush.current(false);
+    pub(super) fn review(&mut self, group: &GroupContent) -> Next {
         let state = self.flush.state(&group.members);
         let watch = Watch::read(&self.flush, self.integration(), &state);
         watch.hand_over(&self.flush, self.integration());
@@ -294,12 +299,12 @@ impl Progress {
             return Next::End;
         }
         self.note_lives();
-        self.review()
+        Next::Review
     }
 
     pub(super) fn end(&self) {
         self.note_lives();
-        self.flush.after_delivery();
+        self.flush.in_turn(Flush::after_delivery);
     }
 
     /// The node stops, or has another configuration.
@@ -312,7 +317,10 @@ impl Progress {
     }
 
     fn note_lives(&self) {
-        self.flush.note_lives(std::slice::from_ref(self.integration()), self.noted_from);
+        let Self { index, noted_from, .. } = *self;
+        self.flush.in_turn(move |flush| {
+            flush.note_lives(&flush.integrations()[index..=index], noted_from);
+        });
     }
 
     /// 100 ms, doubling to 3.2 s, ± 25 %. The end of the other attempt usually ends the wait
@@ -357,7 +365,7 @@ impl Progress {
                 self.record_rate_limit();
             }
             // The message may have changed during the request.
-            return self.review();
+            return Next::Review;
         }
 
         self.not_before = now + error.retry_after().min(OUTAGE_WAIT_MAX);

@@ -40,7 +40,7 @@ impl AttemptTask {
     pub(super) async fn record_attempt(&self) -> Result<RecordedAttempt, AttemptOutcome> {
         let Flush { shared, route, .. } = &*self.flush;
         let integration = self.integration();
-        let group = self.flush.current(true);
+        let (group, turn) = self.flush.evaluate_now(true).await;
         let mut view = self.flush.ledger(integration);
         let state = self.flush.state(&group.members);
         let content = due(&self.flush, integration, &view.ledger, &state, self.limit)
@@ -81,6 +81,7 @@ impl AttemptTask {
                 shared.tables.history.write(writer, &view.key, orphan_entry(orphan));
             }
         });
+        drop(turn);
         write.await;
 
         Ok(RecordedAttempt {

@@ -1,6 +1,7 @@
 //! A group at one moment: which of its alerts fire, which are over, and what mutes them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
@@ -182,12 +183,16 @@ impl Flush {
         evaluation
     }
 
-    /// Whether silences have changed since an evaluation, and with them what mutes one of its alerts. Others may never stop changing.
-    pub(in crate::engine) fn is_muted_otherwise(&self, before: &GroupContent) -> bool {
+    /// Whether silences have changed since an evaluation, and with them what mutes one of its
+    /// alerts. Other silences may never stop changing.
+    pub(in crate::engine) async fn is_muted_otherwise(
+        self: &Arc<Self>,
+        before: &GroupContent,
+    ) -> bool {
         if before.silences_version == self.shared.tables.silences.version() {
             return false;
         }
-        let now = self.current(false);
+        let (now, _) = self.evaluate_now(false).await;
         let mutes: HashMap<_, _> = now.members.iter().map(|one| (one.hash, one.mute)).collect();
         before.members.iter().any(|one| mutes.get(&one.hash).is_some_and(|mute| *mute != one.mute))
     }

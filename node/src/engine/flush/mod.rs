@@ -1,9 +1,11 @@
 //! The flush of a due group: evaluates its alerts, and records in the ledgers what is owed.
 //!
-//! A flush never waits. Its deliveries keep the [`Flush`] until the next one replaces it.
+//! A flush waits for no peer and no disk. Its deliveries keep the [`Flush`] until the next one
+//! replaces it.
 
 mod drops;
 mod evaluation;
+mod large;
 mod life;
 mod moved;
 mod mutes;
@@ -24,6 +26,7 @@ use tracing::{debug, warn};
 
 pub(super) use drops::report_removed;
 pub(super) use evaluation::GroupContent;
+pub(super) use large::is_large;
 
 use super::state::Shared;
 use super::state::config::ActiveConfig;
@@ -35,6 +38,9 @@ use crate::access::Actor;
 use crate::client::report;
 use crate::trace::{Kind, Span};
 use evaluation::Findings;
+
+/// Members that leave under one lock of the groups, for which other flushes wait.
+const REMOVED_TOGETHER: usize = 1024;
 
 /// One flush of one group. Every group may have one, so it holds no texts of alerts.
 pub(super) struct Flush {
@@ -74,25 +80,34 @@ impl Flush {
     /// Returns for each integration the urgency of the notification that is due, if any.
     pub(super) fn run(&mut self) -> Vec<Option<Urgency>> {
         let members = self.evaluate_first();
+        let (ledgers, due) = self.record_all(&members);
+
+        self.follow_up(&members, &ledgers);
+        due
+    }
+
+    /// Updates the ledgers. Returns them, and the urgency of what each one has due.
+    fn record_all(&mut self, members: &[MemberState]) -> (Vec<Ledger>, Vec<Option<Urgency>>) {
         self.yields_to_twin = self.found.closed.is_some() && self.has_open_twin();
+        if self.yields_to_twin {
+            return self.ledgers().into_iter().map(|ledger| (ledger, None)).unzip();
+        }
 
-        let group = self.state(&members);
-        let (ledgers, due): (Vec<_>, Vec<_>) = if self.yields_to_twin {
-            self.ledgers().into_iter().map(|ledger| (ledger, None)).unzip()
-        } else {
-            self.integrations().iter().map(|integration| self.record(integration, &group)).unzip()
-        };
+        let group = self.state(members);
+        self.integrations().iter().map(|integration| self.record(integration, &group)).unzip()
+    }
 
+    /// Writes the history, removes finished members, and sets the group's timer.
+    fn follow_up(&self, members: &[MemberState], ledgers: &[Ledger]) {
         // A peer may have sent its message for this flush already.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
         self.note_lives(self.integrations(), since);
         self.end_acknowledgements();
-        self.keep_needed(&ledgers);
-        self.remove_finished(&ledgers);
+        self.keep_needed(ledgers);
+        self.remove_finished(ledgers);
 
-        self.shared.dispatch.set_activity(self.batch.id, self.activity(&members, &ledgers));
+        self.shared.dispatch.set_activity(self.batch.id, self.activity(members, ledgers));
         self.shared.wake(&[self.batch.id]);
-        due
     }
 
     fn activity(&self, members: &[MemberState], ledgers: &[Ledger]) -> Activity {
@@ -184,7 +199,9 @@ impl Flush {
             ended.filter(|member| !ledgers.iter().any(|ledger| ledger.needs(member.hash)));
         let finished = Vec::from_iter(finished.map(|member| (member.alert, member.ends_at)));
         let Shared { dispatch, tables, recorder, .. } = &*self.shared;
-        dispatch.remove(&tables.alerts, recorder, self.batch.id, &finished);
+        for few in finished.chunks(REMOVED_TOGETHER) {
+            dispatch.remove(&tables.alerts, recorder, self.batch.id, few);
+        }
     }
 
     pub(super) fn state<'a>(&self, members: &'a [MemberState]) -> GroupState<'a> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use tocsin_core::fallback::is_fallback;
 use tocsin_core::label::Labels;
-use tocsin_core::route::{Route, Routes};
+use tocsin_core::route::{Route, RouteIndex, Routes};
 use tocsin_go::duration::format_go_duration;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
@@ -121,6 +121,11 @@ impl ActiveConfig {
     /// The integrations of a receiver, followed by those of its fallback.
     pub(in crate::engine) fn integrations(&self, receiver: &str) -> &[ActiveIntegration] {
         self.receivers.get(receiver).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// How many integrations a group of this route has.
+    pub(in crate::engine) fn integration_count(&self, route: RouteIndex) -> usize {
+        self.routes().get(route).map_or(0, |route| self.integrations(&route.receiver).len())
     }
 
     /// The integrations of a receiver, without those of its fallback.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
+use tocsin_core::consumer::Membership;
 use tocsin_core::ends::{self, Evidence};
 use tocsin_core::group::{
     Activity, Batch, Due, Group, GroupId, GroupKeys, Groups, Inserted, Member, Occasion,
@@ -20,8 +21,9 @@ use super::config::ActiveConfig;
 use super::event_data;
 use super::fair_queue::FairQueue;
 use super::ledgers;
+use crate::budget::MemoryBudget;
 use crate::engine::tables::Tables;
-use crate::engine::tables::alerts::{AlertRef, AlertTable};
+use crate::engine::tables::alerts::{AlertRef, AlertTable, Placement};
 use crate::events::Recorder;
 
 pub(in crate::engine) struct Dispatch {
@@ -61,6 +63,7 @@ pub(in crate::engine) struct GroupingContext<'a> {
     pub(in crate::engine) now: Timestamp,
     pub(in crate::engine) evidence: Evidence,
     pub(in crate::engine) recorder: &'a Recorder,
+    pub(in crate::engine) memory: MemoryBudget,
 }
 
 impl Dispatch {
@@ -89,20 +92,23 @@ impl Dispatch {
         if inner.backlog.is_empty() { inner.groups.next_due() } else { Some(now) }
     }
 
-    /// Moves the groups that are due into the backlog, and takes up to `max` from it.
+    /// Moves the groups that are due into the backlog, and takes up to `max` from it. A group is
+    /// not due again before [`Dispatch::finish`].
     pub(in crate::engine) fn take_due(&self, now: Timestamp, max: usize) -> Vec<Batch> {
         let DispatchedGroups { groups, backlog } = &mut *self.lock();
         for due in groups.take_due(now) {
             backlog.push(due.route, due);
         }
 
-        let begin = |due: Due| {
-            if due.occasion == Occasion::Tick {
-                groups.finish(due.id);
-            }
-            groups.batch(due)
-        };
-        std::iter::from_fn(|| backlog.pop()).filter_map(begin).take(max).collect()
+        let batches = std::iter::from_fn(|| backlog.pop()).filter_map(|due| groups.batch(due));
+        batches.take(max).collect()
+    }
+
+    /// Ends a flush.
+    pub(in crate::engine) fn finish(&self, group: GroupId, occasion: Occasion) {
+        if occasion == Occasion::Tick {
+            self.lock().groups.finish(group);
+        }
     }
 
     /// Makes the groups with this key follow the ticks in their ledgers.
@@ -168,8 +174,8 @@ impl Dispatch {
         let groups = &mut inner.groups;
         let mut quiet = Vec::new();
         known.tables.alerts.take_changed(max, |alert| {
-            insert(groups, alert, |groups, inserted| {
-                let (Inserted::Held(id) | Inserted::Joined(id) | Inserted::Made(id)) = inserted;
+            insert(groups, alert, known, |groups, inserted| {
+                let id = inserted.id();
                 if !matches!(inserted, Inserted::Held(_)) {
                     known.recorder.record(|| event_data::grouped_event(known, groups, id, alert));
                 }
@@ -203,9 +209,9 @@ impl Dispatch {
             let keys = (!needed.is_empty()).then(|| needed.get(&alert.hash_xx())).flatten();
             notified.extend(keys.map(|keys| (member(alert), keys)));
             if keys.is_none() && ends::has_ended(&alert.times(), &known.evidence, known.now) {
-                return 0;
+                return Placement::default();
             }
-            insert(&mut groups, alert, |_, _| {})
+            insert(&mut groups, alert, known, |_, _| {})
         });
 
         for (member, keys) in notified {
@@ -245,21 +251,31 @@ impl Dispatch {
     }
 }
 
-/// Puts an alert into its groups; answers how many of them did not hold it before.
+/// Puts an alert into its groups.
 fn insert(
     groups: &mut Groups,
     alert: &AlertRef<'_>,
+    known: &GroupingContext<'_>,
     mut visit: impl FnMut(&mut Groups, Inserted),
-) -> u16 {
+) -> Placement {
     let member = member(alert);
+    let size = alert.size();
     let routes = Arc::clone(groups.routes());
-    let mut joined = 0;
+
+    let mut new_groups = 0;
+    let mut bytes = size.stored_bytes();
     for route in routes.matching(alert) {
         let inserted = groups.insert(route, alert, member);
-        joined += u16::from(!matches!(inserted, Inserted::Held(_)));
+        new_groups += u16::from(!matches!(inserted, Inserted::Held(_)));
+
+        let members = groups.get(inserted.id()).map_or(1, Group::size);
+        let integrations = known.active.integration_count(route);
+        bytes +=
+            size.member_bytes(Membership { members, integrations }, known.memory.one_message());
+
         visit(groups, inserted);
     }
-    joined
+    Placement { new_groups, bytes: Some(bytes) }
 }
 
 fn member(alert: &AlertRef<'_>) -> Member {

@@ -146,7 +146,8 @@ impl Shared {
     /// History outlives alerts by days. Without this charge, a rule could add to the history
     /// each time that its resolved alerts expire.
     pub(super) fn charge_history(&self) {
-        let bytes = self.tables.lives.bytes() + self.tables.group_keys.bytes();
+        let tables = &self.tables;
+        let bytes = tables.lives.bytes() + tables.ledgers.bytes() + tables.group_keys.bytes();
         let excess = bytes.saturating_sub(self.options.memory.history());
         self.tables.alerts.with_quotas(|quotas| quotas.bytes.withhold(excess));
     }

@@ -17,7 +17,7 @@ pub(in crate::engine) struct MessageBudget {
     released: Notify,
     /// When a message last exceeded the budget.
     exceeded_at: Mutex<Option<Instant>>,
-    /// No message counts for more, so that any two fit: a hanging request and its fallback.
+    /// No message counts for more.
     charge_max_bytes: usize,
 }
 
@@ -31,14 +31,14 @@ pub(in crate::engine) struct MessagePermit<'a> {
 struct LaneConsumer(u64);
 
 impl MessageBudget {
-    pub(super) fn new(bytes: usize) -> Self {
+    pub(super) fn new(bytes: usize, charge_max_bytes: usize) -> Self {
         // Half of the budget is the reserve.
         let half = bytes / 2;
         Self {
             quota: Mutex::new(Quota::with_reserve(half, half)),
             released: Notify::new(),
             exceeded_at: Mutex::default(),
-            charge_max_bytes: bytes / 5 * 2,
+            charge_max_bytes,
         }
     }
 
@@ -109,7 +109,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn huge_messages_take_turns_and_leave_room_for_other_integrations() {
-        let budget = MessageBudget::new(1000);
+        let budget = MessageBudget::new(1000, 400);
         let first = budget.reserve(1, 5000).await.unwrap();
         assert!(budget.reserve(1, 5000).await.is_none());
 

@@ -97,6 +97,14 @@ impl LedgerTable {
         self.inner.lock().by_group.keys().cloned().collect()
     }
 
+    /// Estimated memory of the ledgers, with the log entry and the attempts that each one has.
+    pub(in crate::engine) fn bytes(&self) -> usize {
+        const RECORDS_BYTES: usize = 768;
+
+        let inner = self.inner.lock();
+        inner.by_group.values().flatten().map(|stored| RECORDS_BYTES + stored.body.len()).sum()
+    }
+
     /// The hashes of the alerts that some ledger needs.
     pub(super) fn needed(&self) -> HashSet<u64> {
         let mut needed = HashSet::new();

@@ -6,6 +6,7 @@ use tocsin_cluster::Table as _;
 use tocsin_core::alert::{AlertInput, IntakeRules};
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, Matcher, NameRule};
+use tocsin_core::quota::QuotaUsage;
 use tocsin_core::silence::{RawMatcher, Silence, SilenceInput};
 use tocsin_core::time;
 
@@ -41,6 +42,11 @@ async fn post(node: &TestNode, alerts: Vec<AlertInput>) -> String {
 
 fn stored(node: &TestNode) -> usize {
     node.shared.tables.alerts.len()
+}
+
+async fn memory_when_grouped(world: &World, node: &TestNode) -> QuotaUsage {
+    world.until(&[node], |node| node.shared.tables.alerts.changed_len() == 0).await;
+    node.shared.limit(LimitKind::Memory).usage
 }
 
 fn regex_silence(pattern: &str, count: usize) -> SilenceInput {
@@ -100,20 +106,65 @@ async fn resolved_alerts_hold_their_room_until_they_expire() {
 
 #[tokio::test(start_paused = true)]
 async fn repeats_cannot_outgrow_the_budget() {
-    let (_world, node) = start().await;
-    let usage = || node.shared.limit(LimitKind::Memory).usage;
+    let (world, node) = start().await;
     post(&node, runaway(0..90, 0)).await;
-    let before = usage();
+    let before = memory_when_grouped(&world, &node).await;
 
     let annotations = Labels::from([("trace", "x".repeat(100_000))]);
     let grown = runaway(0..90, 0)
         .into_iter()
         .map(|alert| AlertInput { annotations: annotations.clone(), ..alert });
     assert_eq!(post(&node, grown.collect()).await, "");
-    assert!((before.max / 2..before.max).contains(&usage().used));
+    let used = memory_when_grouped(&world, &node).await.used;
+    assert!((before.max / 2..before.max).contains(&used), "{used}");
 
     post(&node, runaway(0..90, 0)).await;
-    assert_eq!(usage(), before);
+    assert!(memory_when_grouped(&world, &node).await.used <= before.used);
+}
+
+/// How many alerts of a runaway the smallest budget admits under this root route.
+async fn capacity(route: &str, padding: usize) -> usize {
+    let hooks = "webhook_configs: [url: URL/a, url: URL/b]";
+    let world = World::new().await;
+    world.configure(&format!(
+        "route: {{receiver: one, group_wait: 1h, {route}}}
+receivers: [{{name: one, webhook_configs: [url: URL/a]}}, {{name: a, {hooks}}}, {{name: b, {hooks}}}]"
+    ));
+    let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+
+    while post(&node, runaway(stored(&node)..stored(&node) + 100, padding)).await.is_empty() {
+        memory_when_grouped(&world, &node).await;
+    }
+    stored(&node)
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alert_is_charged_for_its_routes_groups_and_integrations() {
+    let fan_out = "routes: [{receiver: a, continue: true}, {receiver: b}]";
+    let unused_fan_out = "routes: [{receiver: a, matchers: [x=y], continue: true}]";
+
+    let alone = capacity("group_by: ['...']", 200).await;
+    assert_eq!(capacity(&format!("group_by: ['...'], {unused_fan_out}"), 200).await, alone);
+
+    let fanned_out = capacity(&format!("group_by: ['...'], {fan_out}"), 200).await;
+    assert!((alone / 4..alone / 2).contains(&fanned_out), "{fanned_out} against {alone}");
+
+    let together = capacity(&format!("group_by: [alertname], {fan_out}"), 200).await;
+    assert!(together > fanned_out * 3 / 2, "{together} against {fanned_out}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_post_cannot_outrun_the_charge_for_its_groups() {
+    let world = World::new().await;
+    world.configure(&CONFIG.replace("receiver: nobody,", "receiver: hook, group_by: ['...'],"));
+    let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+
+    assert!(post(&node, runaway(0..6_000, 1_000)).await.contains("--memory.limit"));
+
+    let usage = memory_when_grouped(&world, &node).await;
+    assert!((usage.max / 2..usage.max).contains(&usage.used), "{usage:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,6 +12,7 @@ mod growth;
 mod heartbeats;
 #[cfg(feature = "kafka")]
 mod kafka;
+mod large;
 mod life;
 mod limits;
 mod listed;

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use tocsin_cluster::Table as _;
 use tocsin_core::alert::Alert;
-use tocsin_core::consumer::{AlertConsumer, alert_bytes};
-use tocsin_core::label::{Fingerprint, LABELS_MAX};
+use tocsin_core::consumer::{AlertConsumer, AlertSize, Membership};
+use tocsin_core::label::{Fingerprint, LABELS_MAX, Labels};
 use tocsin_core::quota::Consumer as _;
 use tracing::{error, warn};
 
 use super::heartbeats;
 use crate::engine::state::Shared;
+use crate::engine::state::config::ActiveConfig;
 use crate::engine::state::limits::LimitKind;
 use crate::engine::state::metrics::ApiVersion;
 
@@ -21,11 +22,19 @@ const USUAL_ANNOTATIONS_MAX_BYTES: usize = 1 << 10;
 /// The decisions about the alerts of one post.
 pub(super) struct Admission<'a> {
     shared: &'a Shared,
+    active: &'a ActiveConfig,
     version: ApiVersion,
     now: Timestamp,
     refused: BTreeMap<RefusalCause, RefusedAlerts>,
     /// The consumer of a repeat whose annotations did not fit.
     outgrown: Option<String>,
+}
+
+/// An alert to store.
+pub(super) struct Admitted {
+    pub(super) alert: Alert,
+    /// The most that a new or grown alert may need, until it has joined its groups.
+    pub(super) reserved_bytes: Option<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,23 +49,28 @@ struct RefusedAlerts {
 }
 
 impl<'a> Admission<'a> {
-    pub(super) fn new(shared: &'a Shared, version: ApiVersion, now: Timestamp) -> Self {
-        Self { shared, version, now, refused: BTreeMap::new(), outgrown: None }
+    pub(super) fn new(
+        shared: &'a Shared,
+        active: &'a ActiveConfig,
+        version: ApiVersion,
+        now: Timestamp,
+    ) -> Self {
+        Self { shared, active, version, now, refused: BTreeMap::new(), outgrown: None }
     }
 
-    /// The alert to store, if any.
-    pub(super) fn check(&mut self, fingerprint: Fingerprint, alert: Alert) -> Option<Alert> {
+    pub(super) fn check(&mut self, fingerprint: Fingerprint, alert: Alert) -> Option<Admitted> {
         let tables = &self.shared.tables;
-        if let Some(bytes) = tables.alerts.with(fingerprint, |stored| stored.charged_bytes()) {
-            return Some(self.repeat(fingerprint, alert, bytes));
+        if tables.alerts.with(fingerprint, |_| ()).is_some() {
+            return Some(self.repeat(fingerprint, alert));
         }
 
         let consumer = AlertConsumer::of(&alert.labels);
-        let Some(cause) = self.obstacle(&alert, &consumer) else { return Some(alert) };
+        let bytes = self.most_bytes(&alert.labels, measure(&alert));
         // A heartbeat's source outlives the record of the alert.
-        if tables.heartbeats.stamp(&heartbeats::key(fingerprint)).is_some() {
-            return Some(alert);
-        }
+        let is_watched = || tables.heartbeats.stamp(&heartbeats::key(fingerprint)).is_some();
+        let Some(cause) = self.obstacle(&alert, &consumer, bytes).filter(|_| !is_watched()) else {
+            return Some(Admitted { alert, reserved_bytes: Some(bytes) });
+        };
 
         // The resolution of an alert that was never stored has nothing to resolve, and is no error.
         if alert.ends_at > self.now {
@@ -78,7 +92,28 @@ impl<'a> Admission<'a> {
         self.refused.iter().map(|(cause, alerts)| self.report_cause(*cause, alerts)).collect()
     }
 
-    fn obstacle(&self, alert: &Alert, consumer: &AlertConsumer<'_>) -> Option<RefusalCause> {
+    /// The most that an alert of this size may need on its routes: in groups of its own, or in very
+    /// large ones. A write must not take the lock of the groups to find out.
+    fn most_bytes(&self, labels: &Labels, size: AlertSize) -> usize {
+        let message_max_bytes = self.shared.options.memory.one_message();
+        let on_route = |route| {
+            let integrations = self.active.integration_count(route);
+            let among = |members| {
+                size.member_bytes(Membership { members, integrations }, message_max_bytes)
+            };
+            among(1).max(among(usize::MAX))
+        };
+
+        let routes = self.active.routes().matching(labels);
+        size.stored_bytes() + routes.into_iter().map(on_route).sum::<usize>()
+    }
+
+    fn obstacle(
+        &self,
+        alert: &Alert,
+        consumer: &AlertConsumer<'_>,
+        bytes: usize,
+    ) -> Option<RefusalCause> {
         if alert.labels.len() > LABELS_MAX {
             return Some(RefusalCause::TooManyLabels);
         }
@@ -86,7 +121,7 @@ impl<'a> Admission<'a> {
         self.shared.tables.alerts.with_quotas(|quotas| {
             if !quotas.count.admits(consumer, 1) {
                 Some(RefusalCause::Full(LimitKind::Alerts))
-            } else if !quotas.bytes.admits(consumer, bytes_of(alert)) {
+            } else if !quotas.bytes.admits(consumer, bytes) {
                 Some(RefusalCause::Full(LimitKind::Memory))
             } else {
                 None
@@ -95,21 +130,29 @@ impl<'a> Admission<'a> {
     }
 
     /// A repeat is always stored, but keeps the stored annotations if larger ones do not fit.
-    fn repeat(&mut self, fingerprint: Fingerprint, alert: Alert, stored_bytes: usize) -> Alert {
+    fn repeat(&mut self, fingerprint: Fingerprint, alert: Alert) -> Admitted {
         if alert.annotations.text_len() <= USUAL_ANNOTATIONS_MAX_BYTES {
-            return alert;
+            return Admitted { alert, reserved_bytes: None };
         }
 
         let alerts = &self.shared.tables.alerts;
+        let size = measure(&alert);
+        let before = alerts.with(fingerprint, |stored| stored.size()).unwrap_or(size);
+        if size.stored_bytes() <= before.stored_bytes() {
+            return Admitted { alert, reserved_bytes: None };
+        }
+
         let consumer = AlertConsumer::of(&alert.labels);
-        let growth = bytes_of(&alert).saturating_sub(stored_bytes);
-        if growth == 0 || alerts.with_quotas(|quotas| quotas.bytes.admits(&consumer, growth)) {
-            return alert;
+        let bytes = self.most_bytes(&alert.labels, size);
+        let growth = bytes.saturating_sub(self.most_bytes(&alert.labels, before));
+        if alerts.with_quotas(|quotas| quotas.bytes.admits(&consumer, growth)) {
+            return Admitted { alert, reserved_bytes: Some(bytes) };
         }
 
         self.outgrown.get_or_insert_with(|| consumer.name());
         let stored = alerts.with(fingerprint, |stored| stored.annotations().collect());
-        Alert { annotations: stored.unwrap_or_default(), ..alert }
+        let alert = Alert { annotations: stored.unwrap_or_default(), ..alert };
+        Admitted { alert, reserved_bytes: None }
     }
 
     fn report_cause(&self, cause: RefusalCause, alerts: &RefusedAlerts) -> String {
@@ -135,6 +178,6 @@ impl<'a> Admission<'a> {
     }
 }
 
-fn bytes_of(alert: &Alert) -> usize {
-    alert_bytes(alert.labels.iter(), alert.annotations.iter(), &alert.generator_url)
+fn measure(alert: &Alert) -> AlertSize {
+    AlertSize::new(alert.labels.iter(), alert.annotations.iter(), &alert.generator_url)
 }

@@ -12,7 +12,7 @@ use tocsin_core::outage::{self, Continuity};
 use tocsin_core::time;
 use tracing::warn;
 
-use super::admission::Admission;
+use super::admission::{Admission, Admitted};
 use super::silence_edits;
 use crate::engine::state::Shared;
 use crate::engine::state::event_data;
@@ -71,11 +71,17 @@ pub(in crate::engine) async fn post(
     }
     let keep = tombstone(active.largest_group_interval, shared.options.data_retention);
     let write = |writer: &mut Writer<'_>| {
-        let mut admission = Admission::new(shared, version, now);
+        let mut admission = Admission::new(shared, &active, version, now);
         for (fingerprint, alert) in accepted {
-            let Some(alert) = admission.check(fingerprint, alert) else { continue };
+            let Some(Admitted { alert, reserved_bytes }) = admission.check(fingerprint, alert)
+            else {
+                continue;
+            };
             if shared.admits(&alert.labels, fingerprint, now) {
                 store(shared, writer, fingerprint, alert, now, keep);
+                if let Some(bytes) = reserved_bytes {
+                    shared.tables.alerts.reserve(fingerprint, bytes);
+                }
             } else {
                 let alertname = alert.labels.get("alertname");
                 warn!(component = "provider", alertname, %fingerprint, "alert refused: too many alerts of that name");

@@ -52,9 +52,9 @@ impl Shared {
         silence_edits::wait_ready(self).await;
 
         let mut largest = 1;
-        for chunk in alerts.chunks(WRITTEN_TOGETHER) {
-            self.tables.alerts.each(chunk, |alert| largest = alert.charged_bytes().max(largest));
-        }
+        self.tables
+            .alerts
+            .each(alerts, |alert| largest = alert.size().message_bytes().max(largest));
 
         let mut results = AckResults::default();
         for chunk in alerts.chunks((WRITTEN_MAX_BYTES / largest).clamp(1, WRITTEN_TOGETHER)) {

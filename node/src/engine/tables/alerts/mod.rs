@@ -34,6 +34,7 @@ use quotas::AlertQuotas;
 pub use slot::AlertRef;
 
 use slots::AlertSlots;
+pub(in crate::engine) use slots::Placement;
 
 /// The least time for which a resolved alert is remembered, so that no older copy of it fires again.
 const TOMBSTONE_MIN: Duration = Duration::from_secs(90 * 60);
@@ -185,9 +186,14 @@ impl AlertTable {
         let mut slots = self.slots.lock();
 
         for alert in slots.live() {
-            quotas.resize(&alert, 0, alert.charged_bytes());
+            quotas.resize(&alert, 0, alert.slot.charged_bytes as usize);
         }
         slots.quotas = quotas;
+    }
+
+    /// Charges a changed alert for at least `bytes` until it joins its groups.
+    pub(in crate::engine) fn reserve(&self, alert: Fingerprint, bytes: usize) {
+        self.slots.lock().reserve(alert, bytes);
     }
 
     /// Uses the quotas under the table's lock.
@@ -251,12 +257,12 @@ impl AlertTable {
         self.slots.lock().changed_len()
     }
 
-    /// Takes up to `max` alerts off the list of changed ones, the oldest first. `join` puts an alert into all its groups
-    /// and answers how many of them did not hold it before.
+    /// Takes up to `max` alerts off the list of changed ones, the oldest first. `join` puts an
+    /// alert into all its groups.
     pub(in crate::engine) fn take_changed(
         &self,
         max: usize,
-        join: impl FnMut(&AlertRef<'_>) -> u16,
+        join: impl FnMut(&AlertRef<'_>) -> Placement,
     ) {
         let mut slots = self.slots.lock();
         slots.take_changed(max, join);
@@ -266,7 +272,7 @@ impl AlertTable {
     }
 
     /// Puts every alert into new groups, by `join` as in [`AlertTable::take_changed`]. What changes meanwhile is on the list again.
-    pub(in crate::engine) fn regroup(&self, mut join: impl FnMut(&AlertRef<'_>) -> u16) {
+    pub(in crate::engine) fn regroup(&self, mut join: impl FnMut(&AlertRef<'_>) -> Placement) {
         let chunks = self.slots.lock().forget_groups();
         for chunk in 0..chunks {
             self.slots.lock().regroup_chunk(chunk, &mut join);
@@ -430,6 +436,10 @@ mod tests {
         }
     }
 
+    fn in_groups(new_groups: u16) -> Placement {
+        Placement { new_groups, bytes: None }
+    }
+
     struct Fixture {
         alerts: Arc<AlertTable>,
         hlc: u64,
@@ -463,7 +473,7 @@ mod tests {
             let mut changed = Vec::new();
             self.alerts.take_changed(100, |alert| {
                 changed.push(alert.fingerprint());
-                1
+                in_groups(1)
             });
             changed
         }
@@ -547,7 +557,9 @@ mod tests {
         let mut table = Fixture::new();
         let fingerprint = table.put(&alert(&[("alertname", "Down")], 300));
         let lonely = table.put(&alert(&[("alertname", "Lonely")], 300));
-        table.alerts.take_changed(100, |alert| u16::from(alert.fingerprint() == fingerprint));
+        table
+            .alerts
+            .take_changed(100, |alert| in_groups((alert.fingerprint() == fingerprint).into()));
         for gone in [fingerprint, lonely] {
             table.alerts.remove(&gone.0.to_be_bytes());
             assert_eq!(table.alerts.read(&gone.0.to_be_bytes()), None);
@@ -561,7 +573,7 @@ mod tests {
         };
         assert_eq!(remains(), [&fingerprint.0.to_be_bytes()[..]], "the disk keeps it");
         assert!(table.end(lonely).is_none());
-        table.alerts.regroup(|_| 1);
+        table.alerts.regroup(|_| in_groups(1));
         assert!(table.end(fingerprint).is_some(), "nor after a reload");
         let seen = table.end(fingerprint);
         assert!(table.alerts.ungroup(fingerprint, seen));

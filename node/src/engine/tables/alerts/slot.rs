@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use tocsin_cluster::Stamp;
 use tocsin_core::alert::Times;
-use tocsin_core::consumer::alert_bytes;
+use tocsin_core::consumer::AlertSize;
 use tocsin_core::ends::Evidence;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
@@ -242,14 +242,8 @@ impl<'a> AlertRef<'a> {
         Some((inhibitor.rules().get(rule)?, source))
     }
 
-    /// See [`alert_bytes`].
-    pub(super) fn estimated_bytes(&self) -> usize {
-        alert_bytes(self.labels(), self.annotations(), self.generator_url())
-    }
-
-    /// [`AlertRef::estimated_bytes`] without reading the texts; 0 if the record has expired.
-    pub(in crate::engine) fn charged_bytes(&self) -> usize {
-        self.slot.charged_bytes as usize
+    pub(in crate::engine) fn size(&self) -> AlertSize {
+        AlertSize::new(self.labels(), self.annotations(), self.generator_url())
     }
 
     /// The stamp of its record.

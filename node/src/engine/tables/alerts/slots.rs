@@ -24,6 +24,15 @@ const CHUNK: usize = 1024;
 /// See [`AlertSlots::get_all`].
 const FETCHED_TOGETHER: usize = 16;
 
+/// What has become of an alert that was put into its groups.
+#[derive(Default)]
+pub(in crate::engine) struct Placement {
+    /// How many groups did not hold the alert before.
+    pub(in crate::engine) new_groups: u16,
+    /// The memory of the alert with its part of the groups; `None` keeps its charge.
+    pub(in crate::engine) bytes: Option<usize>,
+}
+
 /// All slots.
 ///
 /// A slot outlives its record as long as a group holds the alert: its end is still to be notified.
@@ -195,7 +204,8 @@ impl AlertSlots {
         same_texts: bool,
     ) -> bool {
         if !same_texts || !self.slot(place).is_live() {
-            self.charge(place, self.view(place).estimated_bytes());
+            // The charge is corrected when the alert joins its groups.
+            self.charge_at_least(place, self.view(place).size().stored_bytes());
         }
 
         let slot = &mut self.chunks[place as usize / CHUNK][place as usize % CHUNK];
@@ -216,6 +226,18 @@ impl AlertSlots {
         }
         self.limit.track(&labels, slot.fingerprint, times.ends_at);
         only_prolonged
+    }
+
+    /// See [`super::AlertTable::reserve`].
+    pub(super) fn reserve(&mut self, alert: Fingerprint, bytes: usize) {
+        let place = self.find_live(alert);
+        if let Some(place) = place.filter(|place| self.slot(*place).flags & CHANGED != 0) {
+            self.charge_at_least(place, bytes);
+        }
+    }
+
+    fn charge_at_least(&mut self, place: u32, bytes: usize) {
+        self.charge(place, bytes.max(self.slot(place).charged_bytes as usize));
     }
 
     fn charge(&mut self, place: u32, bytes: usize) {
@@ -249,7 +271,11 @@ impl AlertSlots {
     }
 
     /// See [`super::AlertTable::take_changed`].
-    pub(super) fn take_changed(&mut self, max: usize, mut join: impl FnMut(&AlertRef<'_>) -> u16) {
+    pub(super) fn take_changed(
+        &mut self,
+        max: usize,
+        mut join: impl FnMut(&AlertRef<'_>) -> Placement,
+    ) {
         for _ in 0..max {
             let Some(place) = self.changed.pop_front() else { return };
             self.slot_mut(place).flags &= !CHANGED;
@@ -275,7 +301,7 @@ impl AlertSlots {
     pub(super) fn regroup_chunk(
         &mut self,
         chunk: usize,
-        join: &mut dyn FnMut(&AlertRef<'_>) -> u16,
+        join: &mut dyn FnMut(&AlertRef<'_>) -> Placement,
     ) {
         for place in (chunk * CHUNK..).take(self.chunks[chunk].len()) {
             let place = u32::try_from(place).unwrap_or(u32::MAX);
@@ -379,10 +405,14 @@ impl AlertSlots {
         self.find(alert).filter(|&place| self.slot(place).is_live())
     }
 
-    fn join(&mut self, place: u32, join: &mut dyn FnMut(&AlertRef<'_>) -> u16) {
-        let joined = join(&self.view(place));
+    fn join(&mut self, place: u32, join: &mut dyn FnMut(&AlertRef<'_>) -> Placement) {
+        let Placement { new_groups, bytes } = join(&self.view(place));
+        if let Some(bytes) = bytes.filter(|_| self.slot(place).is_live()) {
+            self.charge(place, bytes);
+        }
+
         let slot = self.slot_mut(place);
-        slot.holders = slot.holders.saturating_add(joined);
+        slot.holders = slot.holders.saturating_add(new_groups);
         // An alert that no group took has been notified as resolved: when it fires again, it must be listed as changed.
         if slot.holders != 0 {
             slot.flags |= GROUPED;
