@@ -249,7 +249,7 @@ mod tests {
         let stop = tokio_util::sync::CancellationToken::new();
         let options = tocsin_cluster::Options::alone();
         let cluster = Cluster::start(options, Vec::new(), clocks, stop).await.unwrap();
-        let has_grace = || cluster.view().outage(clock.now().as_millisecond()).is_some();
+        let has_grace = || cluster.view().ingest_gap(clock.now().as_millisecond()).is_some();
         assert!(has_grace());
         let started = clock.now();
         machine.1.store(0, Ordering::Relaxed);

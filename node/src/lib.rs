@@ -18,7 +18,7 @@
 //! | `config` | `alertmanager.yml` as a whole |
 //! | `notify` | receivers, one file each |
 //! | `client` | the HTTP client |
-//! | `block` | how a block of `alertmanager.yml` is read, and the blocks that several receivers have |
+//! | `config_reader` | how a block of `alertmanager.yml` is read, and the blocks that several receivers have |
 //! | `message`, `trace` | what templates see; spans |
 //! | `clock`, `glob`, `md5`, `options`, `version` | for all |
 //! | `budget` | the shares of `--memory.limit` |
@@ -26,11 +26,11 @@
 pub mod access;
 mod api;
 mod app;
-pub mod block;
 pub mod budget;
 pub mod client;
 mod clock;
 pub mod config;
+pub mod config_reader;
 mod credentials;
 pub mod engine;
 pub mod events;
@@ -66,7 +66,7 @@ use tracing::{info, warn};
 use client::{BadNetwork, Deny};
 use clock::ClusterClock;
 use engine::{Engine, Handle, ReloadError, Tables};
-use notify::Parts;
+use notify::NotifierEnv;
 pub use options::Options;
 pub use tocsin_cluster::backup;
 pub use version::VERSION;
@@ -143,12 +143,12 @@ pub async fn run(
         let text_max_bytes = options.memory.rendered_text();
         let is_dry_run = options.notify_dry_run;
         let style = options.notify_style;
-        move |templates| Parts {
+        move |templates| NotifierEnv {
             style,
             is_dry_run,
             has_pages,
             text_max_bytes,
-            ..Parts::new(templates, clock, external_url, deny)
+            ..NotifierEnv::new(templates, clock, external_url, deny)
         }
     };
     let gate = web::gate(&options).map_err(NodeError::Web)?;
@@ -224,7 +224,7 @@ pub async fn run(
 pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeError> {
     let external_url = external_url(options, &[])?.into();
     let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
-    let parts = |templates| Parts::new(templates, clock, external_url, deny);
+    let parts = |templates| NotifierEnv::new(templates, clock, external_url, deny);
     let active = engine::load(options, parts, CancellationToken::new()).await;
     let active = active.map_err(NodeError::Config)?;
     active.log_warnings();

@@ -3,8 +3,8 @@
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
-use tocsin_node::block::Warning;
 use tocsin_node::config::{self, Config};
+use tocsin_node::config_reader::Warning;
 
 use super::cli::CheckConfigFlags;
 use super::context::Context;

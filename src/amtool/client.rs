@@ -6,8 +6,8 @@ use std::sync::Arc;
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tocsin_node::block::http::{self as http_config, HttpConfig};
 use tocsin_node::client::{self, Answer, Request, SendError, report};
+use tocsin_node::config_reader::http::{self as http_config, HttpConfig};
 use url::Url;
 
 use super::failure::Failure;

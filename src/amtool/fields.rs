@@ -2,7 +2,7 @@
 
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Parsed, parse_matcher, parse_matchers};
 use tocsin_go::quote::quoted;
-use tocsin_node::block::log_matchers;
+use tocsin_node::config_reader::log_matchers;
 use tracing::debug;
 
 use super::context::Context;

@@ -321,7 +321,7 @@ fn balancer(
     for left in &converted.left {
         let start = starts.iter().rfind(|(start, _)| *start < left.number);
         let (start, path) = start.copied().unwrap_or((0, first));
-        let left = convert::Left { number: left.number - start, ..left.clone() };
+        let left = convert::UnconvertedLine { number: left.number - start, ..left.clone() };
         say(&format!("  {}: {left}", path.display()));
     }
     if converted.changes_traffic() && !flags.accept_unsupported {

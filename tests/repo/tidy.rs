@@ -106,7 +106,7 @@ const FLOORS: [(&str, Floors); 3] = [
             &["budget"],
             &["clock", "glob", "md5", "options", "version"],
             &["message", "trace"],
-            &["block"],
+            &["config_reader"],
             &["client"],
             &["notify"],
             &["config"],
@@ -175,7 +175,7 @@ const ENGINE_FLOORS: Floors = &[
     &["flush"],
     &["delivery"],
     &["read"],
-    &["reload", "trial"],
+    &["reload", "test_notification"],
     &["handle"],
     &["event_loop"],
 ];

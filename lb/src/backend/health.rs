@@ -15,7 +15,7 @@ pub(crate) struct Health {
 
 /// Change of a server between up and down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flip {
+pub(crate) enum HealthTransition {
     Up,
     Down,
 }
@@ -62,7 +62,7 @@ impl Health {
     }
 
     /// Records a check.
-    pub(crate) fn record(&mut self, passed: bool) -> Option<Flip> {
+    pub(crate) fn record(&mut self, passed: bool) -> Option<HealthTransition> {
         let was_up = self.is_up();
         self.checked = true;
         self.value = match (passed, was_up) {
@@ -76,24 +76,24 @@ impl Health {
     }
 
     /// Sets full health or none, for an operator or observed traffic; the next check may change it.
-    pub(crate) fn force(&mut self, up: bool) -> Option<Flip> {
+    pub(crate) fn force(&mut self, up: bool) -> Option<HealthTransition> {
         let was_up = self.is_up();
         self.value = if up { self.full() } else { 0 };
         self.flip(was_up)
     }
 
     /// Up, but down after one more failure: after maintenance, and with `on-error sudden-death`.
-    pub(crate) fn restart(&mut self) -> Option<Flip> {
+    pub(crate) fn restart(&mut self) -> Option<HealthTransition> {
         let was_up = self.is_up();
         self.value = self.rise;
         self.checked = false;
         self.flip(was_up)
     }
 
-    fn flip(self, was_up: bool) -> Option<Flip> {
+    fn flip(self, was_up: bool) -> Option<HealthTransition> {
         match (was_up, self.is_up()) {
-            (false, true) => Some(Flip::Up),
-            (true, false) => Some(Flip::Down),
+            (false, true) => Some(HealthTransition::Up),
+            (true, false) => Some(HealthTransition::Down),
             _ => None,
         }
     }
@@ -279,9 +279,9 @@ mod tests {
         check(health(), &[false], &["DOWN"]);
         check(health(), &[true], &["UP"]);
         let mut health = health();
-        assert_eq!(health.record(false), Some(Flip::Down));
+        assert_eq!(health.record(false), Some(HealthTransition::Down));
         assert_eq!(health.record(true), None);
-        assert_eq!(health.record(true), Some(Flip::Up));
+        assert_eq!(health.record(true), Some(HealthTransition::Up));
     }
 
     #[test]

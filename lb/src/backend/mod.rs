@@ -367,7 +367,7 @@ fn largest_cluster(sizes: impl Iterator<Item = u32> + Clone) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::health::{CheckResult, CheckStatus, Flip};
+    use crate::backend::health::{CheckResult, CheckStatus, HealthTransition};
     use crate::config::{CheckOptions, Observe, OnError, ServerOptions};
 
     fn pool(servers: &[(&str, bool)]) -> Arc<Backend> {
@@ -416,7 +416,7 @@ mod tests {
         let pool = pool(&[("a", false), ("b", true), ("c", true)]);
         assert_eq!(names(&pool, 2), "a a");
         let change = pool.servers[0].check_ends(result(CheckStatus::L4Connection), None, 5);
-        assert_eq!(change.unwrap().flip, Flip::Down);
+        assert_eq!(change.unwrap().flip, HealthTransition::Down);
         assert_eq!(names(&pool, 2), "b b");
         pool.servers[1].set_admin(AdminState::Drain, 6);
         pool.servers[2].set_admin(AdminState::Maint, 6);

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use tocsin_service::health::Member;
 
-use crate::backend::health::{CheckResult, CheckStatus, Flip, Health};
+use crate::backend::health::{CheckResult, CheckStatus, Health, HealthTransition};
 use crate::backend::node::{NodeReport, NodeStatus, ServerKind};
 use crate::backend::queue::Queue;
 use crate::backend::series::History;
@@ -51,7 +51,7 @@ pub(crate) struct ClusterView {
 /// Change of a server between up and down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HealthChange {
-    pub flip: Flip,
+    pub flip: HealthTransition,
     /// The check that caused it.
     pub result: CheckResult,
 }
@@ -486,18 +486,18 @@ impl Server {
     fn flipped(
         &self,
         state: &mut ServerState,
-        flip: Option<Flip>,
+        flip: Option<HealthTransition>,
         now_ms: u64,
     ) -> Option<HealthChange> {
         if let Some(flip) = flip {
             let spent = now_ms.saturating_sub(state.changed_ms);
             state.changed_ms = now_ms;
             match flip {
-                Flip::Down => {
+                HealthTransition::Down => {
                     state.downs += 1;
                     state.refuses_load = false;
                 }
-                Flip::Up => state.down_ms += spent,
+                HealthTransition::Up => state.down_ms += spent,
             }
         }
         self.changed(state, now_ms);

@@ -1,6 +1,6 @@
 //! Addresses as HAProxy writes them, in the form of `lb.yml`.
 
-use super::line::Left;
+use super::line::UnconvertedLine;
 use super::traffic;
 
 /// Most ports of one range: each becomes an address of its own.
@@ -23,7 +23,7 @@ struct Address<'a> {
 }
 
 impl<'a> Address<'a> {
-    fn read(text: &'a str) -> Result<Self, Left> {
+    fn read(text: &'a str) -> Result<Self, UnconvertedLine> {
         let (family, rest) = match text.split_once('@') {
             None if text.starts_with('/') => return traffic("there are no unix sockets here"),
             None => (Family::Any, text),
@@ -41,7 +41,7 @@ impl<'a> Address<'a> {
     }
 
     /// The host as it stands before a port.
-    fn host(&self) -> Result<String, Left> {
+    fn host(&self) -> Result<String, UnconvertedLine> {
         let is_ip = self.host.parse::<std::net::IpAddr>().is_ok();
         match (self.family, self.host) {
             (Family::V6, "" | "*") => Ok("[::]".to_owned()),
@@ -56,7 +56,7 @@ impl<'a> Address<'a> {
 }
 
 /// The addresses of a `bind`: several at commas, and one for each port of a range.
-pub(super) fn to_listen_on(text: &str) -> Result<Vec<String>, Left> {
+pub(super) fn to_listen_on(text: &str) -> Result<Vec<String>, UnconvertedLine> {
     let mut all = Vec::new();
     for text in text.split(',') {
         let address = Address::read(text)?;
@@ -74,7 +74,7 @@ pub(super) fn to_listen_on(text: &str) -> Result<Vec<String>, Left> {
 }
 
 /// The address of a server, `HOST:PORT`, or `HOST` alone where the port is that of the clients.
-pub(super) fn of_server(text: &str) -> Result<(String, Option<&str>), Left> {
+pub(super) fn of_server(text: &str) -> Result<(String, Option<&str>), UnconvertedLine> {
     let address = Address::read(text)?;
     let host = address.host()?;
     if ["", "*", "[::]"].contains(&&*host) {
@@ -90,7 +90,7 @@ pub(super) fn of_server(text: &str) -> Result<(String, Option<&str>), Left> {
 }
 
 /// The address of a syslog server.
-pub(super) fn of_log(text: &str) -> Result<String, Left> {
+pub(super) fn of_log(text: &str) -> Result<String, UnconvertedLine> {
     let address = Address::read(text)?;
     let port = address.port.filter(|port| !port.is_empty()).unwrap_or("514");
     Ok(format!("{}:{port}", address.host()?))

@@ -1,7 +1,7 @@
 //! A line `bind`: addresses, and what is offered there.
 
 use super::global::GlobalSection;
-use super::line::{Left, LeftKind};
+use super::line::{LeftKind, UnconvertedLine};
 use super::proxy::{Proxy, carried_without};
 use super::{Result, Settings, address, traffic};
 
@@ -119,7 +119,12 @@ impl Proxy {
             let why = "without transparent: for an address that this host does not have yet, set \
                        net.ipv4.ip_nonlocal_bind=1 with sysctl";
             let kind = LeftKind::Adapted;
-            return Err(Left { number: 0, line: String::new(), why: why.to_owned(), kind });
+            return Err(UnconvertedLine {
+                number: 0,
+                line: String::new(),
+                why: why.to_owned(),
+                kind,
+            });
         }
         without.retain(|word| !UNSAID.contains(&word.as_str()));
         carried_without(&without)

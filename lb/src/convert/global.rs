@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::line::{Left, LeftKind, duration, is_zero, quoted};
+use super::line::{LeftKind, UnconvertedLine, duration, is_zero, quoted};
 use super::{Result, Settings, UserList, adapted, address, harmless, traffic};
 
 /// Where the service's unit may make files.
@@ -212,7 +212,7 @@ fn below(base: Option<&str>, file: &str) -> String {
 }
 
 /// A target of `log` with its words.
-pub(super) fn log(target: &str, words: &[&str]) -> std::result::Result<Settings, Left> {
+pub(super) fn log(target: &str, words: &[&str]) -> std::result::Result<Settings, UnconvertedLine> {
     let to = match target.split_once('@') {
         None if matches!(target, "stdout" | "stderr") => target.to_owned(),
         None if target.starts_with('/') => quoted(&format!("unix://{target}")),
@@ -252,7 +252,7 @@ pub(super) fn log(target: &str, words: &[&str]) -> std::result::Result<Settings,
     Ok(settings)
 }
 
-fn log_level(level: &str) -> std::result::Result<&'static str, Left> {
+fn log_level(level: &str) -> std::result::Result<&'static str, UnconvertedLine> {
     Ok(match level {
         "debug" => "debug",
         "info" => "info",
@@ -263,6 +263,11 @@ fn log_level(level: &str) -> std::result::Result<&'static str, Left> {
     })
 }
 
-fn no_log(why: &str) -> Left {
-    Left { number: 0, line: String::new(), why: why.to_owned(), kind: LeftKind::Operation }
+fn no_log(why: &str) -> UnconvertedLine {
+    UnconvertedLine {
+        number: 0,
+        line: String::new(),
+        why: why.to_owned(),
+        kind: LeftKind::Operation,
+    }
 }

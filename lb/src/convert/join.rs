@@ -1,7 +1,7 @@
 //! What HAProxy puts together at each request out of several sections, and we say in one of them.
 
 use super::bind::BindLine;
-use super::line::{Left, LeftKind};
+use super::line::{LeftKind, UnconvertedLine};
 use super::proxy::{
     Auth, Connections, ForwardForOption, OWN_HEALTH, Proxy, SectionKind, TWO_LISTS,
 };
@@ -20,7 +20,7 @@ pub(super) struct StatsSection {
 }
 
 /// Takes out the sections that are there for the page or for metrics: the first page with an address is ours.
-pub(super) fn page(proxies: &mut Vec<Proxy>) -> (StatsSection, Vec<Left>) {
+pub(super) fn page(proxies: &mut Vec<Proxy>) -> (StatsSection, Vec<UnconvertedLine>) {
     let is_page = |p: &Proxy| {
         let answers = p.stats.enabled || !p.metrics.is_empty();
         answers && p.servers.is_empty() && p.default_backend.is_none()
@@ -61,19 +61,23 @@ pub(super) fn page(proxies: &mut Vec<Proxy>) -> (StatsSection, Vec<Left>) {
 }
 
 /// Only the page's section keeps its `monitor-uri`.
-fn lost_monitors(monitored: &[Proxy], page: Option<&Proxy>) -> Vec<Left> {
+fn lost_monitors(monitored: &[Proxy], page: Option<&Proxy>) -> Vec<UnconvertedLine> {
     let others = monitored.iter().filter(|proxy| page.is_none_or(|page| page.at != proxy.at));
     let mut lines: Vec<_> = others.map(|proxy| proxy.monitor_at.clone()).collect();
     // Sections may share the line of their `defaults`.
     lines.dedup();
 
-    let left =
-        |(number, line)| Left { number, line, why: OWN_HEALTH.to_owned(), kind: LeftKind::Traffic };
+    let left = |(number, line)| UnconvertedLine {
+        number,
+        line,
+        why: OWN_HEALTH.to_owned(),
+        kind: LeftKind::Traffic,
+    };
     lines.into_iter().map(left).collect()
 }
 
 /// Reports metrics that get the page's password because lines were left out.
-fn guarded_metrics(page: &Proxy) -> Option<Left> {
+fn guarded_metrics(page: &Proxy) -> Option<UnconvertedLine> {
     let why = "its metrics need the page's password, unless you set stats.public_metrics";
     let is_guarded =
         !page.metrics.is_empty() && !page.public_metrics && !page.stats.users.is_empty();
@@ -81,7 +85,10 @@ fn guarded_metrics(page: &Proxy) -> Option<Left> {
 }
 
 /// Where all sections log: what those say that have clients. Without any, requests were not logged, and only what happens to servers is logged.
-pub(super) fn logs(global: &[Settings], proxies: &[Proxy]) -> (Vec<Settings>, Vec<Left>) {
+pub(super) fn logs(
+    global: &[Settings],
+    proxies: &[Proxy],
+) -> (Vec<Settings>, Vec<UnconvertedLine>) {
     let targets = |proxy: &Proxy| -> Vec<Settings> {
         let global = if proxy.logs_globally { global } else { &[] };
         global.iter().chain(&proxy.logs).cloned().collect()
@@ -103,7 +110,7 @@ pub(super) fn logs(global: &[Settings], proxies: &[Proxy]) -> (Vec<Settings>, Ve
         let why =
             "requests were not logged, and are not: for them, take level: notice out of the log";
         let kind = LeftKind::Adapted;
-        let told = Left { number: 0, line: String::new(), why: why.to_owned(), kind };
+        let told = UnconvertedLine { number: 0, line: String::new(), why: why.to_owned(), kind };
         let told = if fronts.is_empty() { Vec::new() } else { vec![told] };
         return (quiet.collect(), told);
     }
@@ -114,7 +121,7 @@ pub(super) fn logs(global: &[Settings], proxies: &[Proxy]) -> (Vec<Settings>, Ve
 }
 
 /// Gives frontends what their backends say of clients, and backends what their frontends say of servers.
-pub(super) fn join(proxies: &mut [Proxy], nodes: &Nodes) -> Vec<Left> {
+pub(super) fn join(proxies: &mut [Proxy], nodes: &Nodes) -> Vec<UnconvertedLine> {
     let said = proxies.to_vec();
     let mut left = Vec::new();
     for (at, front) in said.iter().enumerate() {

@@ -5,7 +5,7 @@ pub(super) type Words = Vec<String>;
 
 /// A line that has no equivalent, or another than one might think.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Left {
+pub struct UnconvertedLine {
     /// Its number, from 1; 0 where the whole file is meant.
     pub number: usize,
     /// The line.
@@ -27,7 +27,7 @@ pub enum LeftKind {
     Traffic,
 }
 
-impl std::fmt::Display for Left {
+impl std::fmt::Display for UnconvertedLine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let about = match self.kind {
             LeftKind::Operation => "left out",
@@ -73,7 +73,7 @@ pub(super) fn words(line: &str) -> Words {
 }
 
 /// A time. What a plain number means is said in HAProxy's manual for each key: mostly milliseconds.
-pub(super) fn duration(text: &str, plain: &str) -> Result<String, Left> {
+pub(super) fn duration(text: &str, plain: &str) -> Result<String, UnconvertedLine> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit = &text[digits.len()..];
     let number = digits.parse::<u64>().ok().filter(|_| !digits.starts_with('+'));
@@ -84,7 +84,7 @@ pub(super) fn duration(text: &str, plain: &str) -> Result<String, Left> {
         (Some(number), "us") => Ok(format!("{}ms", number.div_ceil(1000))),
         _ => {
             let why = format!("{text:?} is not a time");
-            Err(Left { number: 0, line: String::new(), why, kind: LeftKind::Traffic })
+            Err(UnconvertedLine { number: 0, line: String::new(), why, kind: LeftKind::Traffic })
         }
     }
 }

@@ -14,7 +14,7 @@ use bind::BindLine;
 use std::collections::BTreeSet;
 
 use global::GlobalSection;
-pub use line::{Left, LeftKind};
+pub use line::{LeftKind, UnconvertedLine};
 use line::{Words, words};
 use proxy::{Proxy, SectionKind};
 use server::{OTHER_PORT, ServerLine};
@@ -27,7 +27,7 @@ pub struct Converted {
     /// Our YAML.
     pub yaml: String,
     /// Lines that are not in it.
-    pub left: Vec<Left>,
+    pub left: Vec<UnconvertedLine>,
     /// Whether it has servers.
     pub balances: bool,
 }
@@ -93,7 +93,7 @@ struct Reader {
     defaults: Vec<(String, Proxy)>,
     proxies: Vec<Proxy>,
     section: Section,
-    left: Vec<Left>,
+    left: Vec<UnconvertedLine>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -109,18 +109,33 @@ enum Section {
 }
 
 /// Why a line could not be translated.
-type Result = std::result::Result<(), Left>;
+type Result = std::result::Result<(), UnconvertedLine>;
 
 fn harmless(why: &str) -> Result {
-    Err(Left { number: 0, line: String::new(), why: why.to_owned(), kind: LeftKind::Operation })
+    Err(UnconvertedLine {
+        number: 0,
+        line: String::new(),
+        why: why.to_owned(),
+        kind: LeftKind::Operation,
+    })
 }
 
 fn adapted(why: &str) -> Result {
-    Err(Left { number: 0, line: String::new(), why: why.to_owned(), kind: LeftKind::Adapted })
+    Err(UnconvertedLine {
+        number: 0,
+        line: String::new(),
+        why: why.to_owned(),
+        kind: LeftKind::Adapted,
+    })
 }
 
-fn traffic<T>(why: &str) -> std::result::Result<T, Left> {
-    Err(Left { number: 0, line: String::new(), why: why.to_owned(), kind: LeftKind::Traffic })
+fn traffic<T>(why: &str) -> std::result::Result<T, UnconvertedLine> {
+    Err(UnconvertedLine {
+        number: 0,
+        line: String::new(),
+        why: why.to_owned(),
+        kind: LeftKind::Traffic,
+    })
 }
 
 /// The section whose lines are being read.
@@ -198,7 +213,7 @@ impl Reader {
             {
                 proxy.lacks = true;
             }
-            self.left.push(Left { number, line: line.to_owned(), ..left });
+            self.left.push(UnconvertedLine { number, line: line.to_owned(), ..left });
         }
     }
 
@@ -255,7 +270,8 @@ impl Reader {
         let balances = self.proxies.iter().any(|p| !p.servers.is_empty());
         let yaml = emit::yaml(&self.global, &self.proxies, &stats);
         let mut converted = Converted { yaml, left: self.left, balances };
-        let whole = |why| Left { number: 0, line: String::new(), why, kind: LeftKind::Traffic };
+        let whole =
+            |why| UnconvertedLine { number: 0, line: String::new(), why, kind: LeftKind::Traffic };
         if converted.changes_traffic() {
             return converted;
         }
@@ -271,7 +287,7 @@ impl Reader {
 }
 
 /// Takes out the sections that HAProxy does not start, those that are not for HTTP, and backends that serve nobody.
-fn unused(proxies: &mut Vec<Proxy>) -> Vec<Left> {
+fn unused(proxies: &mut Vec<Proxy>) -> Vec<UnconvertedLine> {
     let mut left = Vec::new();
     proxies.retain(|proxy| {
         let is_empty = proxy.servers.is_empty() && !proxy.stats.enabled && !proxy.lacks;
@@ -291,7 +307,7 @@ fn unused(proxies: &mut Vec<Proxy>) -> Vec<Left> {
 
 /// Takes out the frontends that lead nowhere: here they would lead to the first backend.
 /// If there is no other one, they stay with their addresses and rights: a file without frontends would open the default one.
-fn closed(proxies: &mut Vec<Proxy>) -> Vec<Left> {
+fn closed(proxies: &mut Vec<Proxy>) -> Vec<UnconvertedLine> {
     let is_closed = |p: &Proxy| {
         p.kind != SectionKind::Backend && p.default_backend.is_none() && p.servers.is_empty()
     };
@@ -315,7 +331,7 @@ fn closed(proxies: &mut Vec<Proxy>) -> Vec<Left> {
 }
 
 /// Gives servers without a port that of the clients' connections, as HAProxy does. They are left out where that is not one port.
-fn ports(proxies: &mut [Proxy]) -> Vec<Left> {
+fn ports(proxies: &mut [Proxy]) -> Vec<UnconvertedLine> {
     let mut left = Vec::new();
     for at in 0..proxies.len() {
         let fronts = proxies.iter().filter(|p| p.leads_to() == Some(&proxies[at].name));
@@ -341,7 +357,12 @@ fn ports(proxies: &mut [Proxy]) -> Vec<Left> {
                 }
             };
             let why = format!("server {}: {why}, the server is left out", server.name);
-            left.push(Left { number: *number, line: line.clone(), why, kind: LeftKind::Traffic });
+            left.push(UnconvertedLine {
+                number: *number,
+                line: line.clone(),
+                why,
+                kind: LeftKind::Traffic,
+            });
             false
         });
     }
@@ -349,7 +370,7 @@ fn ports(proxies: &mut [Proxy]) -> Vec<Left> {
 }
 
 /// Addresses that two sections have: there the system gives each client to one of them.
-fn shared(proxies: &[Proxy], stats: &join::StatsSection) -> Vec<Left> {
+fn shared(proxies: &[Proxy], stats: &join::StatsSection) -> Vec<UnconvertedLine> {
     let plain = |bind: &BindLine| match bind.address.rsplit_once(':') {
         Some(("" | "*" | "0.0.0.0", port)) => format!("*:{port}"),
         _ => bind.address.clone(),
@@ -368,7 +389,7 @@ fn shared(proxies: &[Proxy], stats: &join::StatsSection) -> Vec<Left> {
 }
 
 /// What a section means that HAProxy did not mean by it.
-fn notes(proxy: &Proxy) -> Vec<Left> {
+fn notes(proxy: &Proxy) -> Vec<UnconvertedLine> {
     let mut notes = Vec::new();
     let mut note = |kind, why| notes.push(proxy.note(kind, why));
     if !proxy.says_mode {
@@ -400,7 +421,7 @@ fn has_variable(line: &str, words: &[&str]) -> bool {
 }
 
 /// A frontend whose backend is nowhere, or has become the page.
-fn astray(proxy: &Proxy, all: &[Proxy]) -> Option<Left> {
+fn astray(proxy: &Proxy, all: &[Proxy]) -> Option<UnconvertedLine> {
     let wanted = proxy.leads_to()?;
     if all.iter().any(|other| other.kind != SectionKind::Frontend && other.name == wanted) {
         return None;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::bind::BindLine;
 use super::check::Check;
 use super::global::{self, GlobalSection};
-use super::line::{Left, LeftKind, duration, is_zero};
+use super::line::{LeftKind, UnconvertedLine, duration, is_zero};
 use super::server::{OTHER_PORT, ServerLine, ServerWords, out, over, server_options};
 use super::{Result, Settings, adapted, address, harmless, traffic};
 use crate::config::is_name;
@@ -212,9 +212,9 @@ impl Proxy {
     }
 
     /// Something about the section as a whole.
-    pub(super) fn note(&self, kind: LeftKind, why: &str) -> Left {
+    pub(super) fn note(&self, kind: LeftKind, why: &str) -> UnconvertedLine {
         let (number, line) = self.at.clone();
-        Left { number, line, why: why.to_owned(), kind }
+        UnconvertedLine { number, line, why: why.to_owned(), kind }
     }
 
     pub(super) fn line(&mut self, words: &[&str], global: &GlobalSection) -> Result {
@@ -440,7 +440,11 @@ impl Proxy {
     }
 
     /// `[realm R] unless …` with a list of users.
-    fn auth(&self, words: &[&str], global: &GlobalSection) -> std::result::Result<Auth, Left> {
+    fn auth(
+        &self,
+        words: &[&str],
+        global: &GlobalSection,
+    ) -> std::result::Result<Auth, UnconvertedLine> {
         let (realm, rest) = match words {
             ["realm", realm, rest @ ..] => (*realm, rest),
             rest => (self.name.as_str(), rest),

@@ -2,7 +2,7 @@
 
 use super::Settings;
 use super::global::GlobalSection;
-use super::line::{Left, LeftKind, duration, quoted};
+use super::line::{LeftKind, UnconvertedLine, duration, quoted};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct ServerLine {
@@ -74,7 +74,7 @@ const VALUED: [&str; 20] = [
 pub(super) fn server_options(
     words: &[&str],
     global: &GlobalSection,
-) -> std::result::Result<ServerWords, Left> {
+) -> std::result::Result<ServerWords, UnconvertedLine> {
     let mut read = ServerWords::default();
     let mut words = words.iter();
     while let Some(word) = words.next() {
@@ -167,7 +167,7 @@ pub(super) fn over(settings: &mut Settings, more: &Settings) {
 }
 
 /// A server that would not be what it was.
-pub(super) fn out<T>(why: &str) -> std::result::Result<T, Left> {
+pub(super) fn out<T>(why: &str) -> std::result::Result<T, UnconvertedLine> {
     let why = format!("{why}, the server is left out");
-    Err(Left { number: 0, line: String::new(), why, kind: LeftKind::Traffic })
+    Err(UnconvertedLine { number: 0, line: String::new(), why, kind: LeftKind::Traffic })
 }

@@ -14,7 +14,7 @@ use super::body::{Rest, is_malformed};
 use super::client::Keep;
 use super::poll_once;
 use super::request::Request;
-use super::upstream::{Upstream, Visit};
+use super::upstream::{ServerLease, Upstream};
 use crate::backend::Server;
 use crate::backend::failure::Failure;
 use crate::http::head::{Forward, Framing, Head};
@@ -78,7 +78,7 @@ impl Request<'_> {
     /// Why the client has no answer yet.
     pub(super) async fn attempt(
         &mut self,
-        visit: &mut Visit,
+        visit: &mut ServerLease,
         upstream: &Upstream,
         plan: Plan<'_>,
     ) -> Result<Keep, Failure> {
@@ -108,7 +108,7 @@ impl Request<'_> {
     /// Sends the request and passes the answer on.
     async fn exchange(
         &mut self,
-        visit: &mut Visit,
+        visit: &mut ServerLease,
         upstream: &Upstream,
         plan: &Plan<'_>,
         head: &[u8],

@@ -13,7 +13,7 @@ use super::attempt::header_failure;
 use super::client::Keep;
 use super::policy::{Policy, connect_limit, pause};
 use super::request::{Request, Turn};
-use super::upstream::Visit;
+use super::upstream::ServerLease;
 use crate::backend::failure::Failure;
 use crate::backend::{Backend, Server};
 use crate::http::head::{Framing, Head};
@@ -106,7 +106,7 @@ impl Request<'_> {
         let mut head = Vec::with_capacity(1024);
         self.client.head.forward(&self.raw, &self.forward(&target.text, Some(length)), &mut head);
         let worker = self.client.worker.clone();
-        let visit = Visit::begin(slot, &worker);
+        let visit = ServerLease::begin(slot, &worker);
         for counters in [&*self.backend.counters, &server.counters] {
             counters.shard(worker.id).chosen.add(1);
         }
@@ -176,7 +176,7 @@ async fn gather(
 async fn copy(
     worker: &Worker,
     backend: &Backend,
-    visit: &Visit,
+    visit: &ServerLease,
     head: &[u8],
     pieces: &[Bytes],
 ) -> Copied {

@@ -52,7 +52,9 @@ pub(super) async fn serve(
     let shaken = tokio::time::timeout(limit, builder.handshake(stream)).await;
     let Ok(Ok(connection)) = shaken else { return };
     let origin = Arc::new(origin);
-    Talk { worker, frontend, origin, registered, resets: 0, ended: 0 }.run(connection).await;
+    H2Connection { worker, frontend, origin, registered, resets: 0, ended: 0 }
+        .run(connection)
+        .await;
 }
 
 /// How a stream ended.
@@ -65,7 +67,7 @@ enum End {
 }
 
 /// A connection and what is counted of it.
-struct Talk {
+struct H2Connection {
     worker: Arc<Worker>,
     frontend: Arc<Frontend>,
     origin: Arc<Origin>,
@@ -74,7 +76,7 @@ struct Talk {
     ended: u32,
 }
 
-impl Talk {
+impl H2Connection {
     async fn run(mut self, mut connection: Connection<TlsStream<TcpStream>, Bytes>) {
         let keep_alive = self.frontend.options.timeouts.http_keep_alive;
         let draining = self.worker.lb.process.draining.clone();

@@ -15,7 +15,7 @@ use super::client::{Arrived, Client, Keep};
 use super::policy::{Kind, Policy, pause};
 use super::record::Record;
 use super::slow::{LateResponse, SlowAttempt, SlowAttempts};
-use super::upstream::{Upstream, Visit};
+use super::upstream::{ServerLease, Upstream};
 use crate::backend::failure::{self, Failure};
 use crate::backend::{Backend, ServerChoice};
 use crate::http::head::{Refusal, is_alert_post};
@@ -381,7 +381,7 @@ impl<'c> Request<'c> {
         &mut self,
         tried: &[u32],
         bound: Option<u32>,
-    ) -> Result<(Visit, bool), (u16, [u8; 2])> {
+    ) -> Result<(ServerLease, bool), (u16, [u8; 2])> {
         let (worker, backend) = (self.client.worker.clone(), self.backend);
         let own = bound.and_then(|id| backend.servers.iter().find(|s| s.id == id));
         // Where too many wait for it already, any other will do.
@@ -394,7 +394,7 @@ impl<'c> Request<'c> {
             };
             match choice {
                 ServerChoice::Server(slot, others) => {
-                    Some(Ok((Visit::begin(slot, &worker), others)))
+                    Some(Ok((ServerLease::begin(slot, &worker), others)))
                 }
                 ServerChoice::NoneAvailable => Some(Err((503, *b"SC"))),
                 ServerChoice::Full => None,
@@ -450,7 +450,7 @@ impl<'c> Request<'c> {
     /// Gets a connection to the server: an idle one if that will do, else a new one.
     async fn connect(
         &mut self,
-        visit: &Visit,
+        visit: &ServerLease,
         reuse: bool,
         limit: impl FnOnce() -> Duration,
     ) -> Result<Upstream, Failure> {
@@ -462,7 +462,7 @@ impl<'c> Request<'c> {
     }
 
     /// Counts a failed try. Says how long to wait before the next, if there is to be one.
-    fn again(&mut self, visit: &Visit, failure: Failure, may: bool) -> Option<Duration> {
+    fn again(&mut self, visit: &ServerLease, failure: Failure, may: bool) -> Option<Duration> {
         // What ended this try ends neither the next nor the look at the client.
         self.client.watch.served_by(0);
         self.client.watch.reset();

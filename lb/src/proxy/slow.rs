@@ -12,7 +12,7 @@ use super::Worker;
 use super::client::Keep;
 use super::copies::read_whole;
 use super::request::Request;
-use super::upstream::Visit;
+use super::upstream::ServerLease;
 use crate::backend::{Backend, Server};
 use crate::http::watch::Phase;
 use crate::http::wire::Wire;
@@ -20,7 +20,7 @@ use crate::state::clock::us;
 
 /// An attempt whose request was sent whole.
 pub(super) struct SlowAttempt {
-    pub visit: Visit,
+    pub visit: ServerLease,
     pub wire: Wire,
     pub began: Instant,
     /// How much longer the response may take.

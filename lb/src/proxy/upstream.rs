@@ -22,17 +22,17 @@ pub(super) struct Upstream {
 
 /// A stream's stay at a server, counted from choice to end.
 #[derive(Debug)]
-pub(super) struct Visit {
+pub(super) struct ServerLease {
     /// Its place there.
     pub slot: Slot,
     worker: Arc<Worker>,
 }
 
-impl Visit {
+impl ServerLease {
     /// Begins a stay.
     pub(super) fn begin(slot: Slot, worker: &Arc<Worker>) -> Self {
         slot.server.counters.begin_as_one_of(slot.server.active().into(), worker.id);
-        Visit { slot, worker: worker.clone() }
+        ServerLease { slot, worker: worker.clone() }
     }
 
     /// The server.
@@ -41,7 +41,7 @@ impl Visit {
     }
 }
 
-impl Drop for Visit {
+impl Drop for ServerLease {
     fn drop(&mut self) {
         let now_ms = self.worker.lb.clock.about_now_ms();
         self.slot.server.counters.end(self.worker.id, now_ms);

@@ -2,7 +2,7 @@
 
 use std::sync::PoisonError;
 
-use crate::backend::health::Flip;
+use crate::backend::health::HealthTransition;
 use crate::backend::{Backend, HealthChange, Server};
 use crate::http::watch::Fired;
 use crate::log::sink::Severity;
@@ -65,8 +65,8 @@ impl Balancer {
         let pool_changed = backend.refresh(now_ms);
         let pool = backend.snapshot(now_ms);
         let (word, kept) = match change.flip {
-            Flip::Up => ("UP", "online"),
-            Flip::Down => ("DOWN", "left"),
+            HealthTransition::Up => ("UP", "online"),
+            HealthTransition::Down => ("DOWN", "left"),
         };
         let result = &change.result;
         let code = result.http.map(|c| format!(", code: {c}")).unwrap_or_default();
@@ -84,8 +84,10 @@ impl Balancer {
             _ => "changed from Web interface".to_owned(),
         };
         let tail = match change.flip {
-            Flip::Up => format!("0 sessions requeued, {} total in queue", backend.queue.len()),
-            Flip::Down => format!(
+            HealthTransition::Up => {
+                format!("0 sessions requeued, {} total in queue", backend.queue.len())
+            }
+            HealthTransition::Down => format!(
                 "{} sessions active, 0 requeued, {} remaining in queue",
                 server.active(),
                 backend.queue.len()
@@ -99,11 +101,11 @@ impl Balancer {
             pool.backup,
         );
         let severity = match change.flip {
-            Flip::Up => Severity::Notice,
-            Flip::Down => Severity::Alert,
+            HealthTransition::Up => Severity::Notice,
+            HealthTransition::Down => Severity::Alert,
         };
         self.event(severity, who, text);
-        if change.flip == Flip::Down && backend.options.shut_when_down {
+        if change.flip == HealthTransition::Down && backend.options.shut_when_down {
             self.end_streams(server, Fired::ServerDown);
         }
         if pool_changed && !pool.up {

@@ -95,7 +95,8 @@ fn the_whole_page_may_be_for_users_only() {
         assert_eq!(lb.page(path).status, 401, "{path}");
     }
     assert_eq!((lb.page("/-/healthy").status, lb.page("/-/ready").status), (200, 200));
-    let page = Talk::to(lb.stats).ask(&format!("GET /stats HTTP/1.1\r\nHost: t\r\n{RIGHT}\r\n"));
+    let page =
+        RawClient::to(lb.stats).ask(&format!("GET /stats HTTP/1.1\r\nHost: t\r\n{RIGHT}\r\n"));
     assert_eq!(page.status, 200);
     // Who may read may not write.
     let patch = "PATCH /api/v1/backends/alertmanager_backend/servers/n1";
@@ -113,7 +114,7 @@ fn the_page_has_aliases_and_knows_its_names() {
     });
     assert!(lb.page("/haproxy?stats").body.contains("<html"));
     assert!(lb.page("/haproxy?stats;csv").body.starts_with("# pxname,"));
-    let other = Talk::to(lb.stats).ask("GET /stats HTTP/1.1\r\nHost: evil.example\r\n\r\n");
+    let other = RawClient::to(lb.stats).ask("GET /stats HTTP/1.1\r\nHost: evil.example\r\n\r\n");
     assert_eq!(other.status, 403);
 }
 

@@ -65,7 +65,7 @@ fn exported(uri: &str) -> String {
         Some(rest.trim().to_owned())
     });
     let address = address.expect("the exporter says where it listens");
-    let mut talk = Talk::to(address.parse().unwrap());
+    let mut talk = RawClient::to(address.parse().unwrap());
     let reply = talk.ask("GET /metrics HTTP/1.1\r\nHost: t\r\n\r\n");
     drop(exporter);
     assert_eq!(reply.status, 200);

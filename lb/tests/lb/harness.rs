@@ -391,8 +391,8 @@ impl Lb {
         Lb::start(config(&fakes.iter().map(|f| f.address).collect::<Vec<_>>()))
     }
 
-    pub(crate) fn connect(&self) -> Talk {
-        Talk::to(self.address)
+    pub(crate) fn connect(&self) -> RawClient {
+        RawClient::to(self.address)
     }
 
     /// Sends one request on a connection of its own.
@@ -412,7 +412,7 @@ impl Lb {
 
     /// A page of the stats listener.
     pub(crate) fn page(&self, path: &str) -> Reply {
-        Talk::to(self.stats).ask(&format!("GET {path} HTTP/1.1\r\nHost: t\r\n\r\n"))
+        RawClient::to(self.stats).ask(&format!("GET {path} HTTP/1.1\r\nHost: t\r\n\r\n"))
     }
 
     /// Sends something to the stats listener.
@@ -421,7 +421,7 @@ impl Lb {
         let text = format!(
             "{request} HTTP/1.1\r\nHost: t\r\n{fields}Content-Length: {length}\r\n\r\n{body}"
         );
-        Talk::to(self.stats).ask(&text)
+        RawClient::to(self.stats).ask(&text)
     }
 
     /// A field of a row of the CSV.
@@ -485,12 +485,12 @@ impl Reply {
 }
 
 /// A client's connection.
-pub(crate) struct Talk {
+pub(crate) struct RawClient {
     pub stream: TcpStream,
     bytes: Vec<u8>,
 }
 
-impl Talk {
+impl RawClient {
     pub(crate) fn to(address: SocketAddr) -> Self {
         Self::try_to(address).unwrap()
     }
@@ -498,7 +498,7 @@ impl Talk {
     pub(crate) fn try_to(address: SocketAddr) -> std::io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(PATIENCE))?;
-        Ok(Talk { stream, bytes: Vec::new() })
+        Ok(RawClient { stream, bytes: Vec::new() })
     }
 
     pub(crate) fn send(&mut self, text: &str) {

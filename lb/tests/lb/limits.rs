@@ -51,7 +51,7 @@ fn requests_wait_for_a_full_server_and_are_served_in_turn() {
 }
 
 /// Holds the only place of one server with `/0`, then sends `/1` to `/COUNT`, which wait in this order.
-fn crowd(lb: &Lb, count: usize) -> Vec<Talk> {
+fn crowd(lb: &Lb, count: usize) -> Vec<RawClient> {
     let send = |n: usize| {
         let mut talk = lb.connect();
         talk.send(&format!("GET /{n} HTTP/1.1\r\nHost: t\r\n\r\n"));
@@ -182,7 +182,7 @@ fn a_client_over_the_limit_is_accepted_when_another_leaves() {
 
 /// A balancer with one place, which the first client holds until the gate opens. The second has been accepted by another frontend, which
 /// saw a free place before, and waits. The file is `lb.yml` in `directory`, the admin socket `s`. A drain may outlast [`PATIENCE`].
-fn full(directory: &Path, server: &Fake) -> (Lb, [Talk; 2]) {
+fn full(directory: &Path, server: &Fake) -> (Lb, [RawClient; 2]) {
     let (place, server) = (directory.display(), server.address);
     let text = format!(
         "global: {{threads: 1, maxconn: 1, hard_stop_after: 90s, log: [{{to: {place}/log}}]}}\n\
@@ -196,7 +196,7 @@ fn full(directory: &Path, server: &Fake) -> (Lb, [Talk; 2]) {
     let mut first = lb.connect();
     first.send(get);
     eventually("it runs", || (lb.field("n1", "scur") == "1").then_some(()));
-    let mut second = Talk::to(lb.others[0]);
+    let mut second = RawClient::to(lb.others[0]);
     second.send(get);
     eventually("it is accepted", || unaccepted(lb.others[0]).filter(|clients| *clients == 0));
     (lb, [first, second])
@@ -214,7 +214,7 @@ fn an_accepted_client_that_waits_for_a_place_is_served_before_the_end() {
     let ((fake, gate), directory) = (gated(), tempfile::tempdir().unwrap());
     let (lb, clients) = full(directory.path(), &fake);
     lb.stop();
-    eventually("no client is accepted", || Talk::try_to(lb.others[0]).err());
+    eventually("no client is accepted", || RawClient::try_to(lb.others[0]).err());
     gate.store(1, SeqCst);
     assert_eq!(clients.map(|mut client| client.reply(false).status), [200, 200]);
     eventually("it ends", || lb.has_ended().then_some(()));
@@ -324,13 +324,13 @@ fn a_full_or_paused_frontend_costs_only_its_own_clients() {
     }
     let lb = Lb::start(config);
     let get = "GET / HTTP/1.1\r\nHost: t\r\n\r\n";
-    let mut kept = [lb.address, lb.others[1]].map(Talk::to);
+    let mut kept = [lb.address, lb.others[1]].map(RawClient::to);
     kept.iter_mut().for_each(|talk| assert_eq!(talk.ask(get).status, 200));
     say(&path, "disable frontend paused");
-    let _waits = Talk::to(lb.others[1]);
-    let mut idle = Talk::to(lb.others[0]);
+    let _waits = RawClient::to(lb.others[1]);
+    let mut idle = RawClient::to(lb.others[0]);
     assert_eq!(idle.ask(get).status, 200);
-    assert_eq!(Talk::to(lb.others[0]).ask(get).status, 200);
+    assert_eq!(RawClient::to(lb.others[0]).ask(get).status, 200);
     assert!(idle.is_closed());
     kept.iter_mut().for_each(|talk| assert_eq!(talk.ask(get).status, 200));
 }

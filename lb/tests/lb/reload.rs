@@ -161,7 +161,7 @@ fn addresses_logs_and_the_socket_change_in_the_running_process() {
     let mut kept = lb.connect();
     let get = "GET / HTTP/1.1\r\nHost: t\r\n\r\n";
     assert_eq!(kept.ask(get).status, 200);
-    let reaches = |address| Talk::try_to(address).is_ok_and(|mut t| t.ask(get).status == 200);
+    let reaches = |address| RawClient::try_to(address).is_ok_and(|mut t| t.ask(get).status == 200);
     file.write(&[("a", &fake)], &front(&format!("'{first}', '{second}'"), ""));
     assert_eq!(file.say("reload"), "Success=1\n\n");
     assert!(reaches(first) && reaches(second));

@@ -45,7 +45,7 @@ fn the_page_and_its_neighbours_answer() {
     assert_eq!(lb.page("/nothing").status, 404);
     assert_eq!(lb.page("/-/healthy").status, 200);
     assert_eq!(lb.page("/-/ready").status, 200);
-    let head = Talk::to(lb.stats).ask("HEAD /stats HTTP/1.1\r\nHost: t\r\n\r\n");
+    let head = RawClient::to(lb.stats).ask("HEAD /stats HTTP/1.1\r\nHost: t\r\n\r\n");
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     assert!(lb.page("/stats?scope=nothing").body.contains("0 of 0"));
     let style = page.body.split("href=\"").nth(1).unwrap().split('"').next().unwrap();

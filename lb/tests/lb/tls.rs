@@ -221,7 +221,7 @@ fn a_client_without_a_certificate_is_refused_where_one_is_required() {
     };
     assert_eq!(outer(&inner, with).get("/").status, 200);
     assert!(fake.healthy.load(SeqCst));
-    let mut plain = Talk::to(inner.address);
+    let mut plain = RawClient::to(inner.address);
     assert_eq!(plain.ask("GET / HTTP/1.1\r\nHost: t\r\n\r\n").status, 0);
 }
 

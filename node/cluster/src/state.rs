@@ -364,7 +364,7 @@ impl Writer<'_> {
 
 impl Slots {
     fn slot(&mut self, kind: Kind) -> &mut Slot {
-        self.kinds.entry(kind).or_insert_with(|| Slot::new(Arc::new(Bag::new(kind))))
+        self.kinds.entry(kind).or_insert_with(|| Slot::new(Arc::new(OpaqueTable::new(kind))))
     }
 
     /// As [`Slots::merge`]; `None` unless the record has won.
@@ -502,12 +502,12 @@ pub(crate) fn root(digests: &[u64]) -> u64 {
 }
 
 /// A table for kinds that this version does not know, and for tests.
-pub struct Bag {
+pub struct OpaqueTable {
     kind: Kind,
     records: Mutex<HashMap<Bytes, (Stamp, i64, Bytes)>>,
 }
 
-impl Bag {
+impl OpaqueTable {
     /// An empty table for `kind`.
     #[must_use]
     pub fn new(kind: Kind) -> Self {
@@ -515,7 +515,7 @@ impl Bag {
     }
 }
 
-impl Table for Bag {
+impl Table for OpaqueTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
         lock(&self.records).get(key).map(|(stamp, expires, _)| (*stamp, *expires))
     }
@@ -558,7 +558,11 @@ mod tests {
     use proptest::prelude::*;
 
     fn state() -> State {
-        State::new(7, vec![(kind::ALERT, Arc::new(Bag::new(kind::ALERT)))], &Registry::new())
+        State::new(
+            7,
+            vec![(kind::ALERT, Arc::new(OpaqueTable::new(kind::ALERT)))],
+            &Registry::new(),
+        )
     }
 
     fn records(changes: &[Change]) -> Vec<Record> {
@@ -640,7 +644,7 @@ mod tests {
 
     #[test]
     fn a_decoded_record_is_stored_by_its_writer() {
-        let bag = Arc::new(Bag::new(kind::ALERT));
+        let bag = Arc::new(OpaqueTable::new(kind::ALERT));
         let tables: Vec<(_, Arc<dyn Table>)> = vec![(kind::ALERT, Arc::clone(&bag) as _)];
         let state = State::new(7, tables, &Registry::new());
         let store = |record: &Record| bag.put(record, true).unwrap();

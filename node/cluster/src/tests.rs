@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::base::record::kind;
 use crate::{
-    Bag, Claim, ClaimRequest, Cluster, Draft, MemberState, Need, Options, Release, Table,
-    TurnChange, View,
+    Claim, ClaimRequest, Cluster, Draft, Durability, MemberState, OpaqueTable, Options, Release,
+    Table, TurnChange, View,
 };
 
 /// Timeout of every step, enough for a busy machine.
@@ -80,7 +80,7 @@ async fn pump(
 
 struct Node {
     cluster: Arc<Cluster>,
-    alerts: Arc<Bag>,
+    alerts: Arc<OpaqueTable>,
 }
 
 fn options(name: &str, peers: &[&Node]) -> Options {
@@ -99,7 +99,7 @@ fn options(name: &str, peers: &[&Node]) -> Options {
 }
 
 async fn start(options: Options) -> Node {
-    let alerts = Arc::new(Bag::new(kind::ALERT));
+    let alerts = Arc::new(OpaqueTable::new(kind::ALERT));
     let table: Arc<dyn Table> = Arc::clone(&alerts) as _;
     let tables = vec![(kind::ALERT, table)];
     let stop = CancellationToken::new();
@@ -136,8 +136,8 @@ impl Node {
         assert!(is_ready, "{} never ready: {reason}", self.cluster.name());
     }
 
-    async fn write(&self, need: Need, key: &str) -> crate::Outcome {
-        self.cluster.write(need, |writer| writer.put(draft(key))).await.1
+    async fn write(&self, durability: Durability, key: &str) -> crate::Outcome {
+        self.cluster.write(durability, |writer| writer.put(draft(key))).await.1
     }
 
     fn has(&self, key: &str) -> bool {
@@ -200,9 +200,9 @@ async fn a_joining_node_knows_the_first_of_two_starts_in_a_row() {
     a.ready().await;
     let b = start(options("b", &[&a])).await;
     b.ready().await;
-    let outage = b.cluster.view().outage(now_ms).unwrap();
-    assert_eq!(outage.first_start_ms, now_ms - 240_000);
-    assert!(now_ms <= outage.over_ms + 1_000, "{outage:?}");
+    let ingest_gap = b.cluster.view().ingest_gap(now_ms).unwrap();
+    assert_eq!(ingest_gap.first_start_ms, now_ms - 240_000);
+    assert!(now_ms <= ingest_gap.over_ms + 1_000, "{ingest_gap:?}");
 }
 
 #[tokio::test]
@@ -241,13 +241,13 @@ async fn two_nodes_that_advertise_one_address_are_noticed() {
 #[tokio::test]
 async fn three_nodes_find_each_other_and_a_write_reaches_all() {
     let [a, b, c] = three().await;
-    let outcome = b.write(Need::Alerts, "one").await;
+    let outcome = b.write(Durability::Alerts, "one").await;
     assert_eq!(outcome.degraded, None);
     assert!(outcome.peers >= 1);
     a.gets("one").await;
     c.gets("one").await;
     // A silence is on all of them when the answer is there.
-    let outcome = c.write(Need::Silences, "two").await;
+    let outcome = c.write(Durability::Silences, "two").await;
     assert_eq!((outcome.degraded, outcome.peers), (None, 2));
     assert!(a.has("two") && b.has("two"));
     let pushes = |node: &Node, way: &str| {
@@ -271,7 +271,7 @@ async fn a_large_record_is_pushed_and_synced() {
     let b = start(options("b", &[&a])).await;
     b.ready().await;
     let large = Draft { body: vec![1; 5 << 20].into(), ..draft("large") };
-    a.cluster.write(Need::Log, |writer| writer.put(large)).await;
+    a.cluster.write(Durability::Log, |writer| writer.put(large)).await;
     b.gets("large").await;
     start(options("c", &[&a])).await.gets("large").await;
 }
@@ -279,7 +279,7 @@ async fn a_large_record_is_pushed_and_synced() {
 #[tokio::test]
 async fn a_killed_node_is_dead_soon_and_the_ranks_move() {
     let [a, b, c] = three().await;
-    let outcome = a.write(Need::Alerts, "before").await;
+    let outcome = a.write(Durability::Alerts, "before").await;
     assert_eq!(outcome.degraded, None);
     drop(c);
     a.until("c dead", |view| view.live == 2).await;
@@ -288,7 +288,7 @@ async fn a_killed_node_is_dead_soon_and_the_ranks_move() {
     assert!(a.cluster.view().split);
     let ranks = [&a, &b].map(|node| node.cluster.rank(b"group").own);
     assert_eq!(ranks.iter().sum::<usize>(), 1);
-    let outcome = a.write(Need::Silences, "after").await;
+    let outcome = a.write(Durability::Silences, "after").await;
     assert_eq!((outcome.degraded, outcome.peers), (None, 1));
 }
 
@@ -312,7 +312,7 @@ async fn an_empty_node_has_everything_before_it_is_ready() {
             writer.put(draft(key));
         });
     };
-    assert_eq!(a.cluster.write(Need::Silences, put).await.1.degraded, None);
+    assert_eq!(a.cluster.write(Durability::Silences, put).await.1.degraded, None);
     drop(c);
     a.until("c dead", |view| view.live == 2).await;
     let c = start(options("c", &[&a, &b])).await;
@@ -333,7 +333,7 @@ async fn without_an_answer_a_node_becomes_ready_alone() {
     assert_eq!(a.cluster.view().known, 2);
     a.ready().await;
     assert!(settle_timeout <= began.elapsed());
-    let outcome = a.write(Need::Alerts, "alone").await;
+    let outcome = a.write(Durability::Alerts, "alone").await;
     assert_eq!(outcome.degraded, None);
 }
 
@@ -414,8 +414,8 @@ async fn a_partition_is_noticed_and_heals() {
     assert_eq!(a.state_of("b"), Some(MemberState::Unreachable));
     assert_eq!(a.cluster.facts().health_score, 1);
     // Both sides go on alone.
-    assert_eq!(a.write(Need::Silences, "from a").await.degraded, None);
-    assert_eq!(b.write(Need::Silences, "from b").await.degraded, None);
+    assert_eq!(a.write(Durability::Silences, "from a").await.degraded, None);
+    assert_eq!(b.write(Durability::Silences, "from b").await.degraded, None);
     assert!(a.cluster.rank(b"group").is_owner() && b.cluster.rank(b"group").is_owner());
     proxies.iter().for_each(Proxy::heal);
     for node in [&a, &b] {
@@ -432,8 +432,8 @@ async fn a_peer_that_does_not_answer_degrades_a_write() {
     let ([a, _b], proxies) = two_behind_proxies(short_timeout).await;
     a.until("b ready", |view| view.members.iter().all(|member| member.ready)).await;
     proxies.iter().for_each(Proxy::cut);
-    let outcome = a.write(Need::Alerts, "lonely").await;
-    assert_eq!((outcome.degraded, outcome.peers), (Some(crate::Why::Peers), 0));
+    let outcome = a.write(Durability::Alerts, "lonely").await;
+    assert_eq!((outcome.degraded, outcome.peers), (Some(crate::DegradedReason::Peers), 0));
     assert_eq!(a.count("tocsin_write_degraded_total{why=\"peers\"}"), Some(1));
 }
 
@@ -466,7 +466,7 @@ async fn a_second_claim_is_busy_then_done() {
         panic!("it is in flight");
     };
     assert_eq!(busy.by, nodes[1].cluster.name());
-    nodes[1].write(Need::Log, "sent").await;
+    nodes[1].write(Durability::Log, "sent").await;
     grant.release(Release::Ok);
     busy.wait(LIMIT).await;
     nodes[0].gets("sent").await;
@@ -531,7 +531,7 @@ async fn all_restart_at_once_with_what_each_had() {
         node.live(3).await;
         node.ready().await;
     }
-    assert_eq!(c.write(Need::Silences, "kept").await.degraded, None);
+    assert_eq!(c.write(Durability::Silences, "kept").await.degraded, None);
     for node in [a, b, c] {
         node.cluster.leave().await;
     }

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
-use tocsin_core::ends::Evidence;
 use tocsin_core::group::{Groups, Inserted, Member};
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{Fingerprint, Labels};
@@ -18,6 +17,7 @@ use tocsin_core::ledger::Ledger;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::nflog::Entry;
 use tocsin_core::notification::{GroupState, MemberState, Policy, Status};
+use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::route::{GroupBy, RouteSpec, Routes};
 use tocsin_core::silence::{Silence, Silencer};
 
@@ -134,7 +134,7 @@ fn inhibit(alerts: &[(Fingerprint, Labels)]) {
         ends_at: now + Duration::from_secs(300),
         updated_at: now,
         received_at: now,
-        continuity: tocsin_core::outage::Continuity::default(),
+        continuity: tocsin_core::firing_period::Continuity::default(),
         timeout: false,
         explicit_end: false,
         settled: false,
@@ -147,7 +147,7 @@ fn inhibit(alerts: &[(Fingerprint, Labels)]) {
     });
     report("inhibit: 50 rules, each alert asked", ALERTS, || {
         for (_, labels) in alerts {
-            black_box(inhibitor.inhibited_by(labels, now, &Evidence::COMPLETE));
+            black_box(inhibitor.inhibited_by(labels, now, &IngestCoverage::COMPLETE));
         }
     });
 }

@@ -9,9 +9,9 @@ use tocsin_go::quote::quoted;
 
 pub use limit::NameLimit;
 
+use crate::firing_period::Continuity;
 use crate::label::Labels;
 use crate::matcher::NameRule;
-use crate::outage::Continuity;
 use crate::time::{self, Offset, OffsetTime, Offsets};
 
 /// An end that is at most this long after the post says that the alert is resolved; a later one is an expiry.
@@ -230,7 +230,7 @@ impl Times {
         times
     }
 
-    /// Whether `ends_at` has passed. Whether the alert has ended is for [`crate::ends`] to say.
+    /// Whether `ends_at` has passed. Whether the alert has ended is for [`crate::resolution`] to say.
     #[must_use]
     pub fn is_past_end(&self, now: Timestamp) -> bool {
         self.ends_at <= now

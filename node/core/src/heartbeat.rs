@@ -5,10 +5,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::alert::{Alert, Times};
-use crate::ends::{self, Evidence};
+use crate::firing_period::Continuity;
 use crate::label::{Labels, Lookup};
 use crate::matcher::Matchers;
-use crate::outage::Continuity;
+use crate::resolution::{self, IngestCoverage};
 use crate::time::{self, Offsets};
 
 /// The name of the alert about a lost heartbeat. Usual routes send the heartbeat's own name to nobody.
@@ -35,7 +35,7 @@ pub fn lost_labels(heartbeat: &Labels) -> Labels {
 
 /// How a source is doing, the worst last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pulse {
+pub enum HeartbeatState {
     /// Somebody has said that it is gone for good.
     Forgotten,
     /// Its heartbeat fires.
@@ -63,7 +63,7 @@ pub struct HeartbeatSource {
 
 /// What a node has seen for itself of an overdue heartbeat.
 #[derive(Debug, Clone, Copy)]
-pub struct Doubt {
+pub struct OverdueObservation {
     /// Since when it finds it overdue.
     pub since: Timestamp,
     /// When it last missed a node that may have taken posts.
@@ -73,26 +73,35 @@ pub struct Doubt {
 impl HeartbeatSource {
     /// How it is doing.
     #[must_use]
-    pub fn pulse(&self, now: Timestamp) -> Pulse {
+    pub fn pulse(&self, now: Timestamp) -> HeartbeatState {
         let counts =
             |beat: Times| !beat.is_past_end(now) && self.forgotten_at < Some(beat.updated_at);
         match (self.heartbeat.is_some_and(counts), self.forgotten_at, self.lost) {
-            (true, ..) => Pulse::Alive,
-            (false, Some(_), _) => Pulse::Forgotten,
-            (false, None, Some(_)) => Pulse::Lost,
-            (false, None, None) => Pulse::Overdue,
+            (true, ..) => HeartbeatState::Alive,
+            (false, Some(_), _) => HeartbeatState::Forgotten,
+            (false, None, Some(_)) => HeartbeatState::Lost,
+            (false, None, None) => HeartbeatState::Overdue,
         }
     }
 
     /// The alert to store, if it is to be raised, renewed or resolved now.
     #[must_use]
-    pub fn change(&self, evidence: &Evidence, doubt: Doubt, now: Timestamp) -> Option<Alert> {
+    pub fn change(
+        &self,
+        coverage: &IngestCoverage,
+        doubt: OverdueObservation,
+        now: Timestamp,
+    ) -> Option<Alert> {
         let (starts_at, fires) = match (self.pulse(now), self.lost.filter(|_| !self.is_shared)) {
-            (Pulse::Overdue, _) if self.is_silent(evidence, doubt, now) => (now, true),
-            (Pulse::Lost, Some(lost)) if time::since(lost.ends_at, now) < LOST_LASTS / 2 => {
+            (HeartbeatState::Overdue, _) if self.is_silent(coverage, doubt, now) => (now, true),
+            (HeartbeatState::Lost, Some(lost))
+                if time::since(lost.ends_at, now) < LOST_LASTS / 2 =>
+            {
                 (lost.starts_at, true)
             }
-            (Pulse::Alive | Pulse::Forgotten, Some(lost)) => (lost.starts_at, false),
+            (HeartbeatState::Alive | HeartbeatState::Forgotten, Some(lost)) => {
+                (lost.starts_at, false)
+            }
             _ => return None,
         };
         let description = "Its source is down or cannot reach Tocsin, so its other alerts are missing too. If it is gone for good, forget it on the status page.";
@@ -118,10 +127,15 @@ impl HeartbeatSource {
     }
 
     /// Whether the heartbeat has ended, and its source had time to repeat it after every outage and split.
-    fn is_silent(&self, evidence: &Evidence, doubt: Doubt, now: Timestamp) -> bool {
-        let is_over = |split_at| evidence.grace < time::since(now, split_at);
-        self.heartbeat.is_none_or(|beat| ends::has_ended(&beat, evidence, now))
-            && evidence.outage.is_none()
+    fn is_silent(
+        &self,
+        coverage: &IngestCoverage,
+        doubt: OverdueObservation,
+        now: Timestamp,
+    ) -> bool {
+        let is_over = |split_at| coverage.grace < time::since(now, split_at);
+        self.heartbeat.is_none_or(|beat| resolution::has_ended(&beat, coverage, now))
+            && coverage.ingest_gap.is_none()
             && (doubt.split_at.is_none_or(is_over) || DOUBT_MAX <= time::since(now, doubt.since))
     }
 }
@@ -145,11 +159,14 @@ mod tests {
             lost: None,
             is_shared: false,
         };
-        let evidence = Evidence { grace: Duration::from_secs(300), ..Evidence::COMPLETE };
+        let coverage =
+            IngestCoverage { grace: Duration::from_secs(300), ..IngestCoverage::COMPLETE };
         (0..200).find(|minute| {
-            let doubt =
-                Doubt { since: at(4), split_at: split_until.map(|until| at(until.min(*minute))) };
-            source.change(&evidence, doubt, at(*minute)).is_some()
+            let doubt = OverdueObservation {
+                since: at(4),
+                split_at: split_until.map(|until| at(until.min(*minute))),
+            };
+            source.change(&coverage, doubt, at(*minute)).is_some()
         })
     }
 

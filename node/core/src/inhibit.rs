@@ -5,10 +5,10 @@ mod source;
 use jiff::Timestamp;
 
 use crate::alert::Times;
-use crate::ends::Evidence;
 use crate::label::{Fingerprint, Lookup};
 use crate::matcher::Matchers;
 use crate::matcher_set::{Conditions, Evaluation, MatcherSet};
+use crate::resolution::IngestCoverage;
 use source::{BucketKey, Sources};
 
 /// While a source fires, targets with the same values of the `equal` labels are inhibited.
@@ -109,9 +109,9 @@ impl Inhibitor {
         &self,
         labels: &dyn Lookup,
         now: Timestamp,
-        evidence: &Evidence,
+        coverage: &IngestCoverage,
     ) -> Option<Fingerprint> {
-        self.rule_and_source(labels, now, evidence).map(|(_, source)| source)
+        self.rule_and_source(labels, now, coverage).map(|(_, source)| source)
     }
 
     /// As [`Inhibitor::inhibited_by`], with the number of the rule.
@@ -120,7 +120,7 @@ impl Inhibitor {
         &self,
         labels: &dyn Lookup,
         now: Timestamp,
-        evidence: &Evidence,
+        coverage: &IngestCoverage,
     ) -> Option<(usize, Fingerprint)> {
         if self.sources.len() == 0 {
             return None;
@@ -128,7 +128,7 @@ impl Inhibitor {
         let evaluation = self.matchers.evaluate(labels);
         let mut rules = self.compiled.iter().enumerate();
         rules.find_map(|(rule, compiled)| {
-            Some((rule, self.by_rule(rule, compiled, &evaluation, labels, (now, evidence))?))
+            Some((rule, self.by_rule(rule, compiled, &evaluation, labels, (now, coverage))?))
         })
     }
 
@@ -138,7 +138,7 @@ impl Inhibitor {
         compiled: &CompiledRule,
         evaluation: &Evaluation,
         labels: &dyn Lookup,
-        (now, evidence): (Timestamp, &Evidence),
+        (now, coverage): (Timestamp, &IngestCoverage),
     ) -> Option<Fingerprint> {
         if !evaluation.holds(&compiled.target) {
             return None;
@@ -149,7 +149,7 @@ impl Inhibitor {
         }
         let values = self.values(rule, labels);
         let two_sided = evaluation.holds(&compiled.source);
-        self.sources.firing(found, &values, two_sided, now, evidence)
+        self.sources.firing(found, &values, two_sided, now, coverage)
     }
 
     /// The values of the rule's `equal` labels as one key; no text holds the byte between them.
@@ -170,9 +170,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::ends::Outage;
     use crate::label::Labels;
     use crate::matcher::{Mode, parse_matchers};
+    use crate::resolution::IngestGap;
     use crate::time::Offsets;
 
     fn at(second: i64) -> Timestamp {
@@ -196,7 +196,7 @@ mod tests {
             ends_at,
             updated_at: now,
             received_at: now,
-            continuity: crate::outage::Continuity::default(),
+            continuity: crate::firing_period::Continuity::default(),
             timeout: false,
             explicit_end,
             settled: false,
@@ -221,7 +221,7 @@ mod tests {
         #[track_caller]
         fn check(&self, target: &str, now: i64, by: Option<&str>) {
             let by = by.map(|source| labels(source).fingerprint());
-            let found = self.0.inhibited_by(&labels(target), at(now), &Evidence::COMPLETE);
+            let found = self.0.inhibited_by(&labels(target), at(now), &IngestCoverage::COMPLETE);
             assert_eq!(found, by, "{target}");
         }
     }
@@ -303,32 +303,34 @@ mod tests {
     }
 
     #[test]
-    fn a_held_source_inhibits_after_an_outage_but_not_for_a_missing_peer() {
+    fn a_held_source_inhibits_after_an_ingest_gap_but_not_for_a_missing_peer() {
         let mut inhibitor = Inhibitor::new(vec![rule("a=~.", "b=1", &[])]);
         let (expired, resolved) = (labels("a=1"), labels("a=2"));
         inhibitor.update(expired.fingerprint(), &expired, &times(10, false));
         inhibitor.update(resolved.fingerprint(), &resolved, &times(20, true));
-        let by = |evidence: Evidence| inhibitor.inhibited_by(&labels("b=1"), at(100), &evidence);
+        let by =
+            |coverage: IngestCoverage| inhibitor.inhibited_by(&labels("b=1"), at(100), &coverage);
         let split = |grace| {
             let grace = Duration::from_secs(grace);
-            Evidence { split: true, grace, ..Evidence::COMPLETE }
+            IngestCoverage { split: true, grace, ..IngestCoverage::COMPLETE }
         };
-        assert_eq!(by(Evidence::COMPLETE), None);
+        assert_eq!(by(IngestCoverage::COMPLETE), None);
         assert_eq!(by(split(300)), None);
-        let after_outage = |over_at| {
-            let outage = Outage { began_at: at(0), over_at: at(over_at), grace_until: at(101) };
-            Evidence { outage: Some(outage), ..Evidence::COMPLETE }
+        let after_gap = |over_at| {
+            let ingest_gap =
+                IngestGap { began_at: at(0), over_at: at(over_at), grace_until: at(101) };
+            IngestCoverage { ingest_gap: Some(ingest_gap), ..IngestCoverage::COMPLETE }
         };
-        assert_eq!(by(after_outage(1)), Some(expired.fingerprint()));
-        assert_eq!(by(after_outage(0)), None);
+        assert_eq!(by(after_gap(1)), Some(expired.fingerprint()));
+        assert_eq!(by(after_gap(0)), None);
         let posted_since = labels("a=3");
         let since = Times { updated_at: at(1), ..times(30, false) };
         inhibitor.update(posted_since.fingerprint(), &posted_since, &since);
-        let by = inhibitor.inhibited_by(&labels("b=1"), at(100), &after_outage(1));
+        let by = inhibitor.inhibited_by(&labels("b=1"), at(100), &after_gap(1));
         assert_eq!(by, Some(expired.fingerprint()));
         inhibitor.remove(posted_since.fingerprint());
         inhibitor.settle(expired.fingerprint());
-        assert_eq!(inhibitor.inhibited_by(&labels("b=1"), at(100), &after_outage(1)), None);
+        assert_eq!(inhibitor.inhibited_by(&labels("b=1"), at(100), &after_gap(1)), None);
     }
 
     fn alert() -> impl Strategy<Value = String> {
@@ -362,7 +364,7 @@ mod tests {
         fn index_agrees_with_a_search_through_all_sources(
             rules in proptest::collection::vec(any_rule(), 1..4),
             changes in proptest::collection::vec((alert(), 0..50_i64, 0..20_i64, any::<bool>()), 1..12),
-            (split, grace, outage) in (any::<bool>(), 0..15_u64, proptest::option::of((0..20_i64, 0..20_i64, 15..25_i64))),
+            (split, grace, ingest_gap) in (any::<bool>(), 0..15_u64, proptest::option::of((0..20_i64, 0..20_i64, 15..25_i64))),
             target in alert(),
             (settled, alone, last_post) in (0..6_usize, any::<bool>(), -130..-90_i64),
         ) {
@@ -384,19 +386,19 @@ mod tests {
                 times.settled = true;
             }
             let target = labels(&target);
-            let outage = outage.map(|(began, over, until)| Outage { began_at: at(began), over_at: at(over), grace_until: at(until) });
-            let evidence = Evidence { split, outage, alone, last_post: at(last_post), grace: Duration::from_secs(grace) };
+            let ingest_gap = ingest_gap.map(|(began, over, until)| IngestGap { began_at: at(began), over_at: at(over), grace_until: at(until) });
+            let coverage = IngestCoverage { split, ingest_gap, alone, last_post: at(last_post), grace: Duration::from_secs(grace) };
             let expected = rules.iter().find_map(|rule| {
                 let two_sided = rule.source.matches(&target);
                 all.iter()
                     .filter(|_| rule.target.matches(&target))
-                    .filter(|(_, (source, times))| (at(20) < times.ends_at || crate::ends::inhibits_while_held(times, &evidence, at(20))) && rule.source.matches(source))
+                    .filter(|(_, (source, times))| (at(20) < times.ends_at || crate::resolution::inhibits_while_held(times, &coverage, at(20))) && rule.source.matches(source))
                     .filter(|(_, (source, _))| rule.equal.iter().all(|name| source.get(name) == target.get(name)))
                     .filter(|(_, (source, _))| !(two_sided && rule.target.matches(source)))
                     .max_by_key(|(fingerprint, (_, times))| (times.ends_at, std::cmp::Reverse(**fingerprint)))
                     .map(|(fingerprint, _)| *fingerprint)
             });
-            prop_assert_eq!(inhibitor.inhibited_by(&target, at(20), &evidence), expected);
+            prop_assert_eq!(inhibitor.inhibited_by(&target, at(20), &coverage), expected);
         }
     }
 }

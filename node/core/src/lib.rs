@@ -4,8 +4,8 @@
 
 pub mod alert;
 pub mod consumer;
-pub mod ends;
 pub mod fallback;
+pub mod firing_period;
 pub mod group;
 pub mod heartbeat;
 pub mod history;
@@ -22,11 +22,11 @@ pub mod mute;
 pub mod nflog;
 pub mod notification;
 pub mod notified;
-pub mod outage;
 pub mod outages;
 pub mod ownership;
 pub mod quota;
 pub mod report;
+pub mod resolution;
 pub mod rights;
 pub mod route;
 pub mod silence;

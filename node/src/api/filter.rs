@@ -5,7 +5,7 @@ use tocsin_go::regex::Regex;
 
 use super::error::ApiError;
 use crate::app::Query;
-use crate::block::log_matchers;
+use crate::config_reader::log_matchers;
 use crate::engine::{AlertQuery, GroupQuery};
 
 /// Reads the query of `/alerts`.

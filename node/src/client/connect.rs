@@ -23,7 +23,7 @@ use tower_service::Service;
 use super::proxy::Proxies;
 use super::tls::{self, Material};
 use super::{BoxError, BuildError, Deny, HEADERS_MAX, Wire, tunnel};
-use crate::block::http::TlsConfig;
+use crate::config_reader::http::TlsConfig;
 
 /// For name resolution, connection, proxy and TLS together: the system waits 5 s for a dead name server before it asks the next.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -327,8 +327,8 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     use super::{Connections, Material, Version};
-    use crate::block::http::{ProxyConfig, TlsConfig};
     use crate::client::{Deny, Proxies, report};
+    use crate::config_reader::http::{ProxyConfig, TlsConfig};
     use crate::notify::testing::*;
 
     /// A webhook at `url` with the `server_name` `hooks.test`, the CA `ca`, and `more` in `http_config`.

@@ -25,7 +25,7 @@ use tocsin_service::clock::{Clock, SystemClock};
 use tocsin_service::secret::{read_file, shown_path};
 use url::{Position, Url};
 
-use crate::block::http::{Auth, HttpConfig, Source};
+use crate::config_reader::http::{Auth, HttpConfig, Source};
 use crate::trace::Span;
 pub(crate) use connect::{Connections, Version};
 pub use deny::{BadNetwork, Deny};
@@ -388,7 +388,7 @@ mod tests {
     #[tokio::test]
     async fn others_reach_their_service_with_the_same_configuration() {
         let server = Server::start([Reply::text(200, "")]);
-        let mut config = crate::block::http::HttpConfig::default();
+        let mut config = crate::config_reader::http::HttpConfig::default();
         let credentials = Source::Inline("abc".into());
         config.auth = Auth::Header { scheme: "Bearer".to_owned(), credentials };
         let client = super::Client::new(&config).unwrap();

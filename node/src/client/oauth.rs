@@ -23,7 +23,7 @@ use url::form_urlencoded::{Serializer, byte_serialize, parse};
 
 use super::{Answer, BuildError, Client, Deny, FailureReason, Request, SendError};
 use super::{basic, read_secret, report, scrub, secret_header};
-use crate::block::http::{Auth, HttpConfig, OAuth2, Source};
+use crate::config_reader::http::{Auth, HttpConfig, OAuth2, Source};
 
 const JWT_GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
 const FORM: &str = "application/x-www-form-urlencoded";

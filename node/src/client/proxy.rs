@@ -9,7 +9,7 @@ use tocsin_service::network::Network;
 use url::{Host, Url};
 
 use super::{BuildError, secret_header};
-use crate::block::http::ProxyConfig;
+use crate::config_reader::http::ProxyConfig;
 
 /// The environment of the process; tests have another one.
 pub(crate) fn environment(name: &str) -> Option<String> {

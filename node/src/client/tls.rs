@@ -11,7 +11,7 @@ use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::trust::Servers;
 
 use super::BuildError;
-use crate::block::http::{Source, TlsConfig, TlsVersion};
+use crate::config_reader::http::{Source, TlsConfig, TlsVersion};
 
 /// PEM texts of a `tls_config`, files included.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

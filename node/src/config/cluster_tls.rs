@@ -7,8 +7,8 @@ use tocsin_service::mistake::Mistakes;
 use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::yaml::{self, Section};
 
-use crate::block::file::{File, file, reason};
-use crate::block::source::rebase;
+use crate::config_reader::file::{File, file, reason};
+use crate::config_reader::source::rebase;
 
 /// Reads the file and those that it names; relative paths begin in its directory.
 /// # Errors

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tocsin_service::yaml::Value;
 
-use crate::block::http::{self, HttpConfig, Source, TlsConfig};
-use crate::block::{Block, Form};
+use crate::config_reader::http::{self, HttpConfig, Source, TlsConfig};
+use crate::config_reader::{Block, Form};
 
 /// Outputs of the event recorder.
 #[derive(Clone, Debug, Default)]

@@ -12,8 +12,8 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::Config;
 use super::load::parse;
-use crate::block::file::{File, file};
-use crate::block::source::rebase;
+use crate::config_reader::file::{File, file};
+use crate::config_reader::source::rebase;
 use crate::glob;
 use crate::notify::receiver::Receiver;
 use crate::options::Options;

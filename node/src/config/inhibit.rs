@@ -5,7 +5,7 @@ use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_service::yaml::Value;
 
 use super::matchers;
-use crate::block::Block;
+use crate::config_reader::Block;
 
 const SOURCE: [&str; 3] = ["source_match", "source_match_re", "source_matchers"];
 const TARGET: [&str; 3] = ["target_match", "target_match_re", "target_matchers"];

@@ -12,7 +12,7 @@ use tocsin_core::interval::{
 use tocsin_service::clock::time_zone;
 use tocsin_service::yaml::{Field, Value};
 
-use crate::block::Block;
+use crate::config_reader::Block;
 
 /// Keys that limit an interval.
 pub(super) const PARTS: [&str; 5] = ["times", "weekdays", "days_of_month", "months", "years"];

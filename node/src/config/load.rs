@@ -12,8 +12,8 @@ use tocsin_service::yaml::{self, Document, Expanded, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{Config, Teams, events, files, inhibit, interval, route, tracing};
-use crate::block::file::{File, file, reason};
-use crate::block::{Block, Rules, Warning, global, source};
+use crate::config_reader::file::{File, file, reason};
+use crate::config_reader::{Block, Rules, Warning, global, source};
 use crate::notify::receiver;
 use crate::options::Features;
 use crate::{glob, md5};

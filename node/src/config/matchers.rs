@@ -5,7 +5,7 @@ use tocsin_core::matcher::{
 };
 use tocsin_service::yaml::Field;
 
-use crate::block::{Block, Warning};
+use crate::config_reader::{Block, Warning};
 
 /// Reads the three forms of matchers, and warns of matchers that cannot match as meant.
 /// `inherited` are the matchers of enclosing routes.

@@ -15,10 +15,10 @@ pub mod preview;
 mod route;
 mod silences;
 pub(crate) mod teams;
+mod template_check;
 #[cfg(test)]
 mod tests;
 mod tracing;
-mod trial;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub use teams::{Teams, expand_teams, load_teams};
 pub use tocsin_service::mistake::Mistakes;
 pub use tracing::Tracing;
 
-use crate::block::{Text, Warning};
+use crate::config_reader::{Text, Warning};
 use crate::message::{TemplateError, Templates};
 use crate::notify::receiver::Receiver;
 

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use tocsin_service::mistake::{Mistake, Mistakes, Place};
 use tocsin_service::yaml::{self, Document, Field};
 
-use crate::block::file::{File, file};
+use crate::config_reader::file::{File, file};
 
 /// Parses a file.
 /// # Errors

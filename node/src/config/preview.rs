@@ -12,7 +12,7 @@ use tocsin_service::yaml::Value;
 
 use super::Config;
 use crate::message::{Alert, Data, Group, Kv, Situation};
-use crate::notify::{Batch, Context, FieldPreview, Integration, Parts};
+use crate::notify::{Batch, Context, FieldPreview, Integration, NotifierEnv};
 
 /// Groups in one preview.
 pub const GROUPS_MAX: usize = 10;
@@ -56,7 +56,7 @@ impl Config {
     #[must_use]
     pub fn preview(
         &self,
-        parts: &Parts,
+        parts: &NotifierEnv,
         route: &Route,
         labels: &Labels,
         alerts: Vec<Alert>,
@@ -90,7 +90,7 @@ impl Config {
     }
 }
 
-fn route_labels(parts: &Parts, route: &Route, labels: &Labels, alerts: &[Alert]) -> Kv {
+fn route_labels(parts: &NotifierEnv, route: &Route, labels: &Labels, alerts: &[Alert]) -> Kv {
     let group = Group {
         receiver: route.receiver.to_string(),
         labels: labels.iter().collect(),

@@ -9,7 +9,7 @@ use tocsin_service::duration::format_duration;
 use tocsin_service::yaml::{Field, Section, Value};
 
 use super::matchers;
-use crate::block::{Block, Rules};
+use crate::config_reader::{Block, Rules};
 use crate::notify::receiver::{QUOTE_NULL, Receiver};
 
 /// The tree, how it is shown, and the names in it that other sections must define.

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::load::mode;
 use super::{Config, interval, matchers, own};
-use crate::block::{Block, Rules, Warning};
+use crate::config_reader::{Block, Rules, Warning};
 use crate::glob;
 use crate::options::Options;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::block::Block;
-use crate::block::http::{self, Source, TlsConfig};
+use crate::config_reader::Block;
+use crate::config_reader::http::{self, Source, TlsConfig};
 
 /// Settings for the export of traces.
 #[derive(Clone, Debug)]

@@ -234,7 +234,7 @@ impl Engine {
             tables: &shared.tables,
             active,
             now: shared.clock.now(),
-            evidence: shared.evidence(),
+            coverage: shared.coverage(),
             recorder: &shared.recorder,
             memory: shared.options.memory,
         }

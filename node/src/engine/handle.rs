@@ -35,7 +35,7 @@ use super::tables::history::{HistoryTable, Latest};
 use super::tables::life::{AlertLife, LifeKey, LifeTable};
 use super::tables::nflog::LogTable;
 use super::tables::pairs::Iter as PairIter;
-use super::trial::{self, Trial};
+use super::test_notification::{self, TestResult};
 use super::write::heartbeats;
 use super::write::ingest::{self, Posted};
 use super::write::ownership::AckResults;
@@ -463,8 +463,8 @@ impl Handle {
 
     /// Sends a test notification to every integration of a receiver and answers the results; `None` if no route names
     /// the receiver.
-    pub async fn test_receiver(&self, actor: &Actor, receiver: &str) -> Option<Vec<Trial>> {
-        trial::test(&self.shared, actor, receiver).await
+    pub async fn test_receiver(&self, actor: &Actor, receiver: &str) -> Option<Vec<TestResult>> {
+        test_notification::test(&self.shared, actor, receiver).await
     }
 
     /// Has all live nodes check their files and, if all are good, load them.

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `event_loop` | [`Engine`], the loop that starts flushes |
 //! | `handle` | [`Handle`], the interface for the API, the web UI and the metrics |
-//! | `reload`, `trial` | configuration reloads; test notifications |
+//! | `reload`, `test_notification` | configuration reloads; test notifications |
 //! | `read` | queries |
 //! | `delivery` | attempts to send what is owed, and the waits between them |
 //! | `flush` | evaluation of a due group, which records what is owed |
@@ -32,9 +32,9 @@ mod read;
 mod reload;
 mod state;
 mod tables;
+mod test_notification;
 #[cfg(test)]
 mod tests;
-mod trial;
 mod write;
 
 pub use event_loop::Engine;
@@ -63,7 +63,7 @@ pub use tables::pairs::Iter as PairIter;
 pub use tables::reloads::NodeReload;
 pub use tables::silences::SilenceTable;
 pub use tables::snapshot::{Counted, LoggedMessage, counted, read_log};
-pub use trial::Trial;
+pub use test_notification::TestResult;
 pub(crate) use write::file_silences::lists as silence_lists;
 pub use write::ingest::Posted;
 pub use write::ownership::AckResults;

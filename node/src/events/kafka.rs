@@ -26,7 +26,7 @@ use super::counts::EventCounts;
 use super::instance;
 use crate::client::{BuildError, report, tls};
 use crate::config;
-use crate::notify::Parts;
+use crate::notify::NotifierEnv;
 
 /// For a connection to the partition's leader, and for each request.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,7 +59,7 @@ impl KafkaOutput {
     pub(super) fn start(
         name: &Arc<str>,
         config: &config::Kafka,
-        parts: &Parts,
+        parts: &NotifierEnv,
         counts: Arc<EventCounts>,
     ) -> Result<Self, BuildError> {
         if !parts.deny.is_empty() {
@@ -438,7 +438,7 @@ mod tests {
         let config = crate::config::check(&format!("{ROUTE}{text}"), "", Features::default());
         let kafka = config.unwrap().event_recorder.unwrap().kafka.remove(0);
         let deny = Deny::parse(["10.0.0.0/8"]).unwrap();
-        let parts = Parts { deny, ..crate::notify::testing::parts() };
+        let parts = NotifierEnv { deny, ..crate::notify::testing::parts() };
         let queue = mpsc::channel::<()>(1).0;
         let counts = Arc::new(EventCounts::new(&Registry::new(), &queue));
         let refused = KafkaOutput::start(&"k".into(), &kafka.target, &parts, counts);

@@ -26,7 +26,7 @@ pub(crate) use shape::{
 };
 
 use crate::config::EventRecorder;
-use crate::notify::Parts;
+use crate::notify::NotifierEnv;
 use counts::EventCounts;
 use json::EventFormat;
 use output::Outputs;
@@ -58,7 +58,7 @@ struct Active {
 #[derive(Clone)]
 struct Wanted {
     config: EventRecorder,
-    parts: Parts,
+    parts: NotifierEnv,
 }
 
 impl Recorder {
@@ -120,7 +120,7 @@ impl Recorder {
     }
 
     /// Replaces the outputs by those of a configuration.
-    pub(crate) fn apply(&self, config: Option<&EventRecorder>, parts: &Parts) {
+    pub(crate) fn apply(&self, config: Option<&EventRecorder>, parts: &NotifierEnv) {
         let Some(active) = &self.0 else { return };
         let wanted = config.map(|config| Wanted { config: config.clone(), parts: parts.clone() });
         active.wanted.send_replace(wanted);

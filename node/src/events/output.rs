@@ -18,7 +18,7 @@ use super::kafka::KafkaOutput;
 use super::webhook::WebhookOutput;
 use crate::client::report;
 use crate::config::{EventOutput, EventRecorder};
-use crate::notify::Parts;
+use crate::notify::NotifierEnv;
 
 /// Time that replaced outputs wait for a broker that cannot be reached.
 const REPLACED_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,7 +46,7 @@ impl Outputs {
     /// Opens all outputs; returns also whether some failed, which is logged.
     pub(super) fn build(
         config: &EventRecorder,
-        parts: &Parts,
+        parts: &NotifierEnv,
         counts: &Arc<EventCounts>,
     ) -> (Self, bool) {
         let mut outputs = Vec::new();

@@ -16,7 +16,7 @@ use url::Url;
 use super::counts::EventCounts;
 use crate::client::{BuildError, Client, Request, read_secret, report, scrub};
 use crate::config::{self, BatchBounds, EventOutput};
-use crate::notify::Parts;
+use crate::notify::NotifierEnv;
 
 /// Most events in the queue; further ones are dropped.
 const QUEUE_MAX: usize = 1024;
@@ -47,7 +47,7 @@ impl WebhookOutput {
     /// When there is no usable URL, or the client cannot be built.
     pub(super) fn start(
         output: &EventOutput<config::Webhook>,
-        parts: &Parts,
+        parts: &NotifierEnv,
         counts: Arc<EventCounts>,
     ) -> Result<(Arc<str>, Self), BuildError> {
         let config = &output.target;

@@ -7,8 +7,8 @@ use tocsin_service::secret::Secret;
 use tracing::warn;
 use url::Url;
 
-use crate::block::http::Source;
 use crate::config::Tracing;
+use crate::config_reader::http::Source;
 
 const PREFIX: &str = "OTEL_EXPORTER_OTLP_";
 const PATH: &str = "/v1/traces";

@@ -12,12 +12,12 @@ use prost::Message as _;
 use tracing::warn;
 
 use super::environment::{self, Variables};
-use crate::block::http::{ProxyConfig, Source};
 use crate::client::tls::Material;
 use crate::client::{
     BoxError, BuildError, Connections, Proxies, Version, retry_after, secret_header,
 };
 use crate::config::Tracing;
+use crate::config_reader::http::{ProxyConfig, Source};
 use crate::trace::otlp;
 
 /// Default bound of one attempt.

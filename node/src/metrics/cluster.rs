@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use tocsin_cluster::{Behind, ClusterFacts, Kind, MemberState, View, kind};
+use tocsin_cluster::{ClusterFacts, Kind, MemberState, RankPenalty, View, kind};
 use tocsin_service::metrics::{DEFAULT_SECONDS, Family, Gauge, Registry};
 
 use super::float;
@@ -124,7 +124,7 @@ impl ClusterMetrics {
             info.with(&[&view.name]).set(1.0);
         }
         let me = view.me().and_then(|me| me.behind);
-        for why in [Behind::Config, Behind::Clock, Behind::Disk] {
+        for why in [RankPenalty::Config, RankPenalty::Clock, RankPenalty::Disk] {
             self.behind.with(&[why.label()]).set(flag(me == Some(why)));
         }
         self.show_peers(facts);

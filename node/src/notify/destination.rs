@@ -3,7 +3,7 @@
 use ring::digest::{Context, SHA256};
 use tocsin_service::yaml::{Kind, Node};
 
-use crate::block::tree::Tree;
+use crate::config_reader::tree::Tree;
 
 /// The keys, of any kind of integration, that select a server, an account or a recipient. Each also
 /// counts with the suffix `_file`.

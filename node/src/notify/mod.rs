@@ -37,10 +37,10 @@ pub use support::warning::{SendWarning as Warning, WarningKind};
 #[cfg(test)]
 pub(crate) use tests::testing;
 
-use crate::block::http::{HttpConfig, Source};
 use crate::client::{
     BuildError, Client, Deny, FailureReason, SendError, read_secret, report, scrub,
 };
+use crate::config_reader::http::{HttpConfig, Source};
 use crate::message::{Alert, ChatMarkup, Dialect, Kv, Situation, Templates};
 use crate::options::Style;
 use receivers::Sender;
@@ -79,7 +79,7 @@ pub(crate) trait Notify: Sized {
     /// Makes what all notifications share, such as the HTTP client.
     /// # Errors
     /// On settings that cannot be used: the configuration is then not loaded.
-    fn build(config: &Self::Config, parts: &Parts) -> Result<Self, BuildError>;
+    fn build(config: &Self::Config, parts: &NotifierEnv) -> Result<Self, BuildError>;
 
     /// Names the texts that people read; never a destination or a credential.
     fn preview(config: &Self::Config, texts: &mut Previewer<'_>);
@@ -141,7 +141,7 @@ fn data_of<const N: usize>(texts: [(&str, String); N]) -> ReceiverData {
 
 /// What all integrations of a configuration share.
 #[derive(Clone)]
-pub struct Parts {
+pub struct NotifierEnv {
     /// The templates of the configuration.
     pub templates: Arc<Templates>,
     /// Clock of the attempts.
@@ -168,7 +168,7 @@ pub struct Parts {
     pub variables: Arc<Expanded>,
 }
 
-impl Parts {
+impl NotifierEnv {
     /// Parts without pages, waits and accounts.
     #[must_use]
     pub fn new(
@@ -203,7 +203,7 @@ impl Parts {
     }
 }
 
-impl fmt::Debug for Parts {
+impl fmt::Debug for NotifierEnv {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Parts").field("external_url", &self.external_url).finish_non_exhaustive()
     }
@@ -298,7 +298,7 @@ pub struct Notifier {
     sender: Sender,
     /// In a dry run: the settings whose texts are rendered instead of sending.
     dry_run: Option<Integration>,
-    parts: Parts,
+    parts: NotifierEnv,
 }
 
 impl fmt::Debug for Notifier {
@@ -314,7 +314,7 @@ impl Notifier {
     pub fn build(
         receiver: &str,
         integration: &Integration,
-        parts: &Parts,
+        parts: &NotifierEnv,
     ) -> Result<Self, BuildError> {
         let (kind, index) = (integration.config.kind(), integration.index);
         let name = format!("{receiver}/{kind}[{index}]");

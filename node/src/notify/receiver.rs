@@ -8,10 +8,10 @@ use tocsin_service::yaml::{Field, Section, Value};
 use super::support::call::Call;
 use super::support::preview::Previewer;
 use super::support::style::{Part, Wording};
-use super::{Batch, Context, Parts, Settings, destination};
-use crate::block::global::Global;
-use crate::block::{Block, Rules};
+use super::{Batch, Context, NotifierEnv, Settings, destination};
 use crate::client::Proxies;
+use crate::config_reader::global::Global;
+use crate::config_reader::{Block, Rules};
 
 /// The hint for an unquoted `null` as the name of a receiver.
 pub(crate) const QUOTE_NULL: &str = "write \"null\" in quotes: without them, YAML reads no name";
@@ -50,7 +50,7 @@ impl Integration {
         receiver: &'a str,
         context: &'a Context,
         batch: &'a Batch,
-        parts: &'a Parts,
+        parts: &'a NotifierEnv,
         is_secret: &'a dyn Fn(&str) -> bool,
     ) -> Previewer<'a> {
         let alerts = batch.alerts.clone();

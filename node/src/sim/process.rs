@@ -13,7 +13,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::client::{Deny, Dialer};
 use crate::clock::ClusterClock;
 use crate::engine::{self, Engine, Handle, Tables};
-use crate::notify::Parts;
+use crate::notify::NotifierEnv;
 use crate::options::Options;
 
 /// What a process gets from its surroundings.
@@ -52,7 +52,8 @@ impl Process {
         let kill = CancellationToken::new();
         let deliveries = kill.child_token();
         let deny = Deny::simulated(Arc::clone(&host.receivers));
-        let parts = |templates| Parts::new(templates, Arc::clone(&clock), "http://am".into(), deny);
+        let parts =
+            |templates| NotifierEnv::new(templates, Arc::clone(&clock), "http://am".into(), deny);
         let active = engine::load(&options, parts, deliveries.child_token()).await.unwrap();
 
         let tables = Tables::new(&clock);

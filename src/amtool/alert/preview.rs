@@ -11,7 +11,7 @@ use tocsin_core::route::{Route, Routes};
 use tocsin_go::regex::Regex;
 use tocsin_node::config::preview::{ALERTS_MAX, GROUPS_MAX, NotificationPreview};
 use tocsin_node::message::{self, AlertStatus};
-use tocsin_node::notify::Parts;
+use tocsin_node::notify::NotifierEnv;
 use tocsin_service::clock::SystemClock;
 
 use super::query::States;
@@ -67,7 +67,7 @@ fn render(
     let url =
         flags.external_url.as_deref().unwrap_or("http://localhost:9093").trim_end_matches('/');
     let mut parts =
-        Parts::new(Arc::new(templates), Arc::new(SystemClock), url.into(), Arc::default());
+        NotifierEnv::new(Arc::new(templates), Arc::new(SystemClock), url.into(), Arc::default());
     parts.has_pages = flags.external_url.is_some();
     parts.style = flags.style;
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
-use tocsin_core::ends::Evidence;
 use tocsin_core::inhibit::Inhibitor;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::mute::out_of_hours;
+use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::route::Route;
 use tocsin_node::config::Config;
 
@@ -71,7 +71,7 @@ fn outcomes<'a>(case: &'a Case, config: &'a Config) -> HashMap<Fingerprint, Outc
                 None => routes.push(&**route),
             }
         }
-        let source = inhibitor.rule_and_source(labels, now, &Evidence::COMPLETE);
+        let source = inhibitor.rule_and_source(labels, now, &IngestCoverage::COMPLETE);
         Outcome {
             labels,
             routes,

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use http::{HeaderValue, Method, header};
-use tocsin_node::block::http as http_config;
 use tocsin_node::client::{Answer, Client, Request, report};
+use tocsin_node::config_reader::http as http_config;
 use tocsin_service::health::{self, Code, Finding, Report};
 use url::Url;
 

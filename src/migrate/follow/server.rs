@@ -5,8 +5,8 @@ use std::time::Duration;
 use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tocsin_node::block::http::HttpConfig;
 use tocsin_node::client::{Client, Request, report};
+use tocsin_node::config_reader::http::HttpConfig;
 use url::{Position, Url};
 
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -24,7 +24,8 @@ struct Key {
 
 #[test]
 fn reference_has_the_keys_of_every_block() {
-    let mut candidates = quoted_words(&["node/src/block", "node/src/config", "node/src/notify"]);
+    let mut candidates =
+        quoted_words(&["node/src/config_reader", "node/src/config", "node/src/notify"]);
     candidates.retain(|word| !word.contains(|c: char| c.is_uppercase() || c == '.'));
     candidates.extend(KINDS.iter().map(|kind| format!("{kind}_configs")));
 

@@ -98,7 +98,7 @@ fn figures_are_haproxys() {
             if stage.fault {
                 traffic(stage);
             }
-            let reply = Talk::to(stage.stats).ask(&get("/stats;csv;norefresh"));
+            let reply = RawClient::to(stage.stats).ask(&get("/stats;csv;norefresh"));
             stage.fact(format!(
                 "{} {:?}",
                 reply.status,
@@ -197,10 +197,10 @@ fn figures_are_haproxys() {
             }
         }),
         scenario("the page refreshes itself", |stage| {
-            let reply = Talk::to(stage.stats).ask(&get("/stats"));
+            let reply = RawClient::to(stage.stats).ask(&get("/stats"));
             stage.fact(format!("{} {:?}", reply.status, reply.value("refresh")));
             stage.fact(format!("{}", reply.body.contains("alertmanager1")));
-            let reply = Talk::to(stage.stats).ask(&get("/stats;norefresh"));
+            let reply = RawClient::to(stage.stats).ask(&get("/stats;norefresh"));
             stage.fact(format!("{} {:?}", reply.status, reply.value("refresh")));
         })
         .twin(&[("    stats refresh 30s\n", "")]),
@@ -208,7 +208,7 @@ fn figures_are_haproxys() {
             stage.servers[0].healthy.store(false, std::sync::atomic::Ordering::SeqCst);
             stage.wait_field("alertmanager1", "status", "DOWN");
             let path = if stage.fault { "/stats;csv;up" } else { "/stats;csv" };
-            let reply = Talk::to(stage.stats).ask(&get(path));
+            let reply = RawClient::to(stage.stats).ask(&get(path));
             stage.fact(format!("{}", reply.body.contains("alertmanager1")));
             stage.fact(format!("{}", reply.body.contains("alertmanager2")));
         })
@@ -216,7 +216,7 @@ fn figures_are_haproxys() {
         .file(&[("inter 10s", "inter 150ms")]),
         scenario("the page's port serves nothing else", |stage| {
             let path = if stage.fault { "/other" } else { "/stats" };
-            stage.fact(Talk::to(stage.stats).ask(&get(path)).status.to_string());
+            stage.fact(RawClient::to(stage.stats).ask(&get(path)).status.to_string());
         })
         .better(
             "503",
@@ -234,7 +234,7 @@ fn metrics_have_every_name_of_haproxys_exporter() {
     );
     let families = |subject| -> BTreeSet<String> {
         let stage = Stage::set(subject, 1, &[EXPORTER], true);
-        let text = Talk::to(stage.stats).ask(&get("/metrics")).body;
+        let text = RawClient::to(stage.stats).ask(&get("/metrics")).body;
         text.lines().filter(|l| l.starts_with("# TYPE haproxy_")).map(str::to_owned).collect()
     };
     let theirs = families(Subject::HAProxy);

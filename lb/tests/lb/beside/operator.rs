@@ -151,7 +151,7 @@ fn operators_find_haproxys_commands() {
         }),
         scenario("the page changes state with admin if TRUE", |stage| {
             let body = "s=alertmanager1&action=maint&b=alertmanager_backend";
-            let mut talk = Talk::to(stage.stats);
+            let mut talk = RawClient::to(stage.stats);
             let reply = talk.ask(&format!(
                 "POST /stats HTTP/1.1\r\nHost: t\r\nContent-Type: application/x-www-form-urlencoded\r\n\
                  Content-Length: {}\r\n\r\n{body}", body.len()
@@ -169,7 +169,7 @@ fn operators_find_haproxys_commands() {
                 "s=alertmanager1&s=nobody&action=drain&b=alertmanager_backend",
                 "action=ready&b=alertmanager_backend",
             ] {
-                let reply = Talk::to(stage.stats).ask(&format!(
+                let reply = RawClient::to(stage.stats).ask(&format!(
                     "POST /stats HTTP/1.1\r\nHost: t\r\nContent-Type: application/x-www-form-urlencoded\r\n\
                      Content-Length: {}\r\n\r\n{body}", body.len()
                 ));

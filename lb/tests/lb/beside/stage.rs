@@ -125,8 +125,8 @@ impl Stage {
         std::mem::take(&mut self.facts.lock().unwrap())
     }
 
-    pub(crate) fn connect(&self) -> Talk {
-        Talk::to(self.address)
+    pub(crate) fn connect(&self) -> RawClient {
+        RawClient::to(self.address)
     }
 
     /// Sends bytes on a connection of their own and notes the answer and what becomes of the connection.
@@ -135,7 +135,7 @@ impl Stage {
         self.ask_on(&mut talk, request)
     }
 
-    pub(crate) fn ask_on(&self, talk: &mut Talk, request: &str) -> Reply {
+    pub(crate) fn ask_on(&self, talk: &mut RawClient, request: &str) -> Reply {
         let reply = talk.ask(request);
         self.note(talk, &reply);
         reply
@@ -146,7 +146,7 @@ impl Stage {
     }
 
     /// Notes an answer and what becomes of the connection.
-    pub(crate) fn note(&self, talk: &mut Talk, reply: &Reply) {
+    pub(crate) fn note(&self, talk: &mut RawClient, reply: &Reply) {
         let connection = match reply.value("connection") {
             Some(value) if value.eq_ignore_ascii_case("close") => {
                 if talk.is_closed() {

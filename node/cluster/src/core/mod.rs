@@ -23,16 +23,16 @@ use crate::base::mono;
 use crate::base::options::Options;
 use crate::base::record::{self, Record};
 use crate::core::net::Net;
+use crate::members::ingest_gap::IngestGap;
 use crate::members::member::{Members, Status, StatusChange};
 use crate::members::metrics::Counts;
-use crate::members::outage::Outage;
-use crate::members::owner::{Behind, have_same_ranks};
+use crate::members::owner::{RankPenalty, have_same_ranks};
 use crate::members::view::{Member, MemberState, Ready, View};
 use crate::state::{State, Writer};
 use crate::store::{Identity, Notice, Stage, Store};
 use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
-use crate::writes::wait::{Deadlines, FIRST_COPY_TIMEOUT, Need, Outcome, Wait};
+use crate::writes::wait::{Deadlines, Durability, FIRST_COPY_TIMEOUT, Outcome, Wait};
 
 pub(crate) struct Core {
     pub(crate) options: Options,
@@ -106,7 +106,7 @@ fn log_rank_change(before: &View, after: &View) {
     }
     let live = after.live;
     match why {
-        Some(Behind::Config) => {
+        Some(RankPenalty::Config) => {
             let same = |member: &&Member| {
                 member.state == MemberState::Live
                     && member.config.map(|config| config.hash) == after.leading_config
@@ -117,10 +117,12 @@ fn log_rank_change(before: &View, after: &View) {
                 live, "other nodes run another configuration: this node lets them notify first"
             );
         }
-        Some(Behind::Clock) => {
+        Some(RankPenalty::Clock) => {
             warn!(live, "the clock is far from the others': this node lets them notify first");
         }
-        Some(Behind::Disk) => warn!(live, "storage failed: this node lets others notify first"),
+        Some(RankPenalty::Disk) => {
+            warn!(live, "storage failed: this node lets others notify first")
+        }
         None => info!(live, "this node notifies in its turn again"),
     }
 }
@@ -185,26 +187,32 @@ impl Core {
     /// Writes, stores and pushes records; returns what to wait for.
     pub(crate) fn write<R>(
         &self,
-        need: Need,
+        durability: Durability,
         f: impl FnOnce(&mut Writer<'_>) -> R,
     ) -> (R, Option<oneshot::Receiver<Outcome>>) {
         let (value, put) = self.state.write(self.now_ms(), f);
         if put.is_empty() {
             return (value, None);
         }
-        (value, self.spread(need, put))
+        (value, self.spread(durability, put))
     }
 
-    fn spread(&self, need: Need, put: Vec<Change>) -> Option<oneshot::Receiver<Outcome>> {
-        let (wanted, bound) = match need {
-            Need::Alerts | Need::Attempt => (self.options.write_acks, self.options.write_timeout),
-            Need::Silences => (usize::MAX, self.options.silence_timeout),
-            Need::Log => (usize::MAX, self.options.write_timeout),
-            Need::History => (0, Duration::ZERO),
+    fn spread(
+        &self,
+        durability: Durability,
+        put: Vec<Change>,
+    ) -> Option<oneshot::Receiver<Outcome>> {
+        let (wanted, bound) = match durability {
+            Durability::Alerts | Durability::Attempt => {
+                (self.options.write_acks, self.options.write_timeout)
+            }
+            Durability::Silences => (usize::MAX, self.options.silence_timeout),
+            Durability::Log => (usize::MAX, self.options.write_timeout),
+            Durability::NoWait => (0, Duration::ZERO),
         };
         let links = self.links();
         let batches = if links.is_empty() { Vec::new() } else { encode(&put) };
-        if need == Need::History {
+        if durability == Durability::NoWait {
             links.iter().for_each(|link| link.push(&batches, None));
             self.store.append(put, None);
             return None;
@@ -213,17 +221,17 @@ impl Core {
         let answering: Vec<bool> = links.iter().map(|link| link.answers(now, bound)).collect();
         let asked = answering.iter().filter(|answers| **answers).count();
         let live = links.iter().filter(|link| link.is_live()).count();
-        let (wait, outcome) = Wait::new(need, asked, live, wanted);
+        let (wait, outcome) = Wait::new(durability, asked, live, wanted);
         for (link, answers) in links.iter().zip(answering) {
             link.push(&batches, answers.then(|| Arc::clone(&wait)));
         }
         let waiting = Arc::clone(&wait);
         let call = Box::new(move |done| waiting.disk(done));
         // A notification that was sent is not undone by waiting.
-        let stage = if need == Need::Log { Stage::Written } else { Stage::Synced };
+        let stage = if durability == Durability::Log { Stage::Written } else { Stage::Synced };
         self.store.append(put, Some(Notice { stage, call }));
         self.deadlines.add(&wait, bound);
-        if need == Need::Silences {
+        if durability == Durability::Silences {
             self.deadlines.add(&wait, FIRST_COPY_TIMEOUT);
         }
         Some(outcome)
@@ -313,32 +321,32 @@ impl Core {
         lock(&self.members).my_status.clone()
     }
 
-    /// Notes an outage that is over now: expired alerts count as firing for a while, since reports of them may have been missed. `ahead`: how
+    /// Notes an ingest gap that is over now: expired alerts count as firing for a while, since reports of them may have been missed. `ahead`: how
     /// far the clock is about to be set forward. If peers did get the reports, resolved notifications are only delayed.
-    pub(crate) fn note_outage(&self, ahead: Duration) {
+    pub(crate) fn note_ingest_gap(&self, ahead: Duration) {
         let now_ms = self.now_ms().saturating_add(ms(ahead));
         let until_ms = now_ms.saturating_add(ms(self.options.expiry_hold));
-        self.set_outage(Outage::before(now_ms, until_ms).after(self.status().outage));
+        self.set_ingest_gap(IngestGap::before(now_ms, until_ms).after(self.status().ingest_gap));
     }
 
-    /// Moves an outage that lies in the future because the cluster's time was set back.
-    pub(crate) fn move_outage_back(&self, by: Duration) {
-        let (now_ms, outage) = (self.now_ms(), self.status().outage);
-        if outage.grace_until_ms <= now_ms || outage.is_recent(now_ms) {
+    /// Moves an ingest gap that lies in the future because the cluster's time was set back.
+    pub(crate) fn move_ingest_gap_back(&self, by: Duration) {
+        let (now_ms, ingest_gap) = (self.now_ms(), self.status().ingest_gap);
+        if ingest_gap.grace_until_ms <= now_ms || ingest_gap.is_recent(now_ms) {
             return;
         }
-        self.set_outage(outage.earlier(ms(by)));
+        self.set_ingest_gap(ingest_gap.earlier(ms(by)));
     }
 
-    /// Publishes the outage and stores it for the next start.
-    fn set_outage(&self, outage: Outage) {
-        self.set_status(|status| status.outage = outage);
+    /// Publishes the ingest gap and stores it for the next start.
+    fn set_ingest_gap(&self, ingest_gap: IngestGap) {
+        self.set_status(|status| status.ingest_gap = ingest_gap);
         if let Some(storage) = self.options.storage.clone() {
-            outage.keep(storage);
+            ingest_gap.keep(storage);
         }
     }
 
-    /// Publishes that this node is ready. If no other node is, reports of alerts may have been missed: that is an outage. Peers get both in one
+    /// Publishes that this node is ready. If no other node is, reports of alerts may have been missed: that is an ingest gap. Peers get both in one
     /// status: they may become ready because of it.
     pub(crate) fn set_ready(&self) {
         if self.status().ready {
@@ -351,15 +359,15 @@ impl Core {
             self.machine_ms().saturating_sub(lock(&self.members).clock_offset().unwrap_or(0));
         let start_ms = now_ms.saturating_sub(ms(mono::now().saturating_sub(self.started_at)));
         let until_ms = now_ms.saturating_add(ms(self.options.expiry_hold));
-        let mut outage = Outage::before(start_ms, until_ms);
+        let mut ingest_gap = IngestGap::before(start_ms, until_ms);
         if let Some(storage) = self.options.storage.clone().filter(|_| cold) {
-            outage = outage.after(Outage::read(&storage).unwrap_or_default());
-            outage.keep(storage);
+            ingest_gap = ingest_gap.after(IngestGap::read(&storage).unwrap_or_default());
+            ingest_gap.keep(storage);
         }
         self.set_status(|status| {
             status.ready = true;
             if cold {
-                status.outage = outage;
+                status.ingest_gap = ingest_gap;
             }
         });
         self.ready.send_replace(Ready::Yes);

@@ -24,7 +24,7 @@ use crate::state::{Table, Writer};
 use crate::store::Lock;
 use crate::wire::network::Tcp;
 use crate::writes::claim::{Claim, ClaimRequest, TurnChange};
-use crate::writes::wait::{Need, Outcome, Why};
+use crate::writes::wait::{DegradedReason, Durability, Outcome};
 
 /// This node in its cluster. Dropping it stops its thread at once; [`Cluster::leave`] informs the peers before.
 pub struct Cluster {
@@ -49,19 +49,23 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Writes records in one critical section: `f` sees no change by others. Then waits as `need` says; the cluster's own thread keeps the
+    /// Writes records in one critical section: `f` sees no change by others. Then waits as `durability` says; the cluster's own thread keeps the
     /// timeout.
-    pub async fn write<R>(&self, need: Need, f: impl FnOnce(&mut Writer<'_>) -> R) -> (R, Outcome) {
+    pub async fn write<R>(
+        &self,
+        durability: Durability,
+        f: impl FnOnce(&mut Writer<'_>) -> R,
+    ) -> (R, Outcome) {
         let begun = mono::now();
-        let (value, waiting) = self.core.write(need, f);
+        let (value, waiting) = self.core.write(durability, f);
         let Some(waiting) = waiting else { return (value, Outcome::NOTHING) };
-        let lost = Outcome { degraded: Some(Why::Disk), on_disk: false, peers: 0 };
+        let lost = Outcome { degraded: Some(DegradedReason::Disk), on_disk: false, peers: 0 };
         let mut outcome = waiting.await.unwrap_or(lost);
         // One copy makes an outcome safe. The other peers are only spared a duplicate.
-        outcome.degraded.take_if(|_| need == Need::Log && outcome.peers > 0);
+        outcome.degraded.take_if(|_| durability == Durability::Log && outcome.peers > 0);
         self.core.counts.wrote(begun, &outcome);
         if let Some(why) = outcome.degraded
-            && !matches!(need, Need::Attempt | Need::Log)
+            && !matches!(durability, Durability::Attempt | Durability::Log)
             && self.core.net.may_log("degraded")
         {
             warn!(
@@ -74,7 +78,7 @@ impl Cluster {
 
     /// As [`Cluster::write`] without waiting.
     pub fn put<R>(&self, f: impl FnOnce(&mut Writer<'_>) -> R) -> R {
-        self.core.write(Need::History, f).0
+        self.core.write(Durability::NoWait, f).0
     }
 
     /// The cluster as it is now.
@@ -185,17 +189,17 @@ impl Cluster {
         }
     }
 
-    /// To be called before the cluster's time is set forward: that counts as an outage, since alerts would expire before their sources can renew them.
+    /// To be called before the cluster's time is set forward: that counts as an ingest gap, since alerts would expire before their sources can renew them.
     pub fn clock_leaps(&self, by: Duration) {
         // The first correction of a starting node hides no post.
         if *self.core.clock_checked.borrow() {
-            self.core.note_outage(by);
+            self.core.note_ingest_gap(by);
         }
     }
 
-    /// To be called after the cluster's time was set back: moves the outage.
+    /// To be called after the cluster's time was set back: moves the ingest gap.
     pub fn clock_set_back(&self, by: Duration) {
-        self.core.move_outage_back(by);
+        self.core.move_ingest_gap_back(by);
     }
 
     /// Publishes the hash of the configuration in use.
@@ -279,7 +283,7 @@ mod tests {
     use super::*;
     use crate::base::error::StoreError;
     use crate::base::record::{Draft, kind};
-    use crate::state::Bag;
+    use crate::state::OpaqueTable;
     use bytes::Bytes;
     use tocsin_service::clock::{Clock, SystemClock};
 
@@ -288,12 +292,12 @@ mod tests {
         clock.into()
     }
 
-    async fn start(options: Options) -> (Arc<Cluster>, Arc<Bag>) {
+    async fn start(options: Options) -> (Arc<Cluster>, Arc<OpaqueTable>) {
         start_by(clocks(), options).await
     }
 
-    async fn start_by(clocks: Clocks, options: Options) -> (Arc<Cluster>, Arc<Bag>) {
-        let bag = Arc::new(Bag::new(kind::ALERT));
+    async fn start_by(clocks: Clocks, options: Options) -> (Arc<Cluster>, Arc<OpaqueTable>) {
+        let bag = Arc::new(OpaqueTable::new(kind::ALERT));
         let table: Arc<dyn Table> = Arc::clone(&bag) as _;
         let tables = vec![(kind::ALERT, table)];
         let stop = CancellationToken::new();
@@ -312,7 +316,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let options = || Options { storage: Some(dir.path().into()), ..Options::alone() };
         let (cluster, _) = start(options()).await;
-        let (stamp, outcome) = cluster.write(Need::Alerts, |writer| writer.put(draft("a"))).await;
+        let (stamp, outcome) =
+            cluster.write(Durability::Alerts, |writer| writer.put(draft("a"))).await;
         assert_eq!(outcome, Outcome { degraded: None, on_disk: true, peers: 0 });
         let id = cluster.name().to_owned();
         cluster.leave().await;
@@ -336,7 +341,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let options = || Options { storage: Some(dir.path().into()), ..Options::alone() };
         let (cluster, _) = start(options()).await;
-        let (stamp, _) = cluster.write(Need::Alerts, |writer| writer.put(draft("a"))).await;
+        let (stamp, _) = cluster.write(Durability::Alerts, |writer| writer.put(draft("a"))).await;
         cluster.leave().await;
         drop(cluster);
         let clock: Arc<dyn Clock> = Arc::new(Wrong(-50 * 365 * 24));
@@ -350,7 +355,7 @@ mod tests {
         let (cluster, bag) = start_by(clocks, Options::alone()).await;
         let expires_at_ms = SystemClock.now().as_millisecond() + 3_600_000;
         let draft = Draft { expires_at_ms, ..draft("a") };
-        cluster.write(Need::Alerts, |writer| writer.put(draft)).await;
+        cluster.write(Durability::Alerts, |writer| writer.put(draft)).await;
         cluster.core.state.expire(cluster.core.now_ms());
         assert!(bag.stamp(b"a").is_some());
     }
@@ -383,29 +388,29 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_long_stall_is_an_outage() {
+    async fn a_long_stall_is_an_ingest_gap() {
         let options = Options { name: "a".into(), ..Options::alone() };
         let grace_ms = i64::try_from(options.expiry_hold.as_millis()).unwrap();
         let (cluster, _) = start(options).await;
         let before = cluster.core.now_ms();
-        cluster.core.note_outage(Duration::ZERO);
-        let outage = cluster.view().outage(before).unwrap();
-        assert_eq!(outage.grace_until_ms - outage.over_ms, grace_ms);
-        assert!(before <= outage.over_ms);
+        cluster.core.note_ingest_gap(Duration::ZERO);
+        let ingest_gap = cluster.view().ingest_gap(before).unwrap();
+        assert_eq!(ingest_gap.grace_until_ms - ingest_gap.over_ms, grace_ms);
+        assert!(before <= ingest_gap.over_ms);
         cluster.awake().await;
     }
 
     #[tokio::test]
-    async fn an_outage_in_the_future_moves_back_with_the_clock() {
+    async fn an_ingest_gap_in_the_future_moves_back_with_the_clock() {
         let (cluster, _) = start(Options::alone()).await;
         let (now_ms, hour) = (cluster.core.now_ms(), Duration::from_secs(3_600));
         cluster.clock_leaps(hour);
-        assert_eq!(cluster.view().outage(now_ms), None);
+        assert_eq!(cluster.view().ingest_gap(now_ms), None);
         cluster.clock_set_back(hour);
-        let outage = cluster.view().outage(now_ms);
-        assert!(outage.is_some());
+        let ingest_gap = cluster.view().ingest_gap(now_ms);
+        assert!(ingest_gap.is_some());
         cluster.clock_set_back(hour);
-        assert_eq!(cluster.view().outage(now_ms), outage, "it is recent already");
+        assert_eq!(cluster.view().ingest_gap(now_ms), ingest_gap, "it is recent already");
     }
 
     #[tokio::test]

@@ -9,7 +9,7 @@ use crate::base::options::Trust;
 use crate::core::Core;
 use crate::members::metrics::{ClusterFacts, Counts, PeerFacts};
 use crate::members::view::MemberState;
-use crate::writes::wait::{Outcome, Why};
+use crate::writes::wait::{DegradedReason, Outcome};
 
 impl Core {
     pub(crate) fn facts(&self) -> ClusterFacts {
@@ -57,9 +57,9 @@ impl Counts {
         self.write_time.observe(mono::now().saturating_sub(begun).as_secs_f64());
         let Some(why) = outcome.degraded else { return };
         let counter = match why {
-            Why::Disk => &self.degraded_disk,
-            Why::SlowDisk => &self.degraded_slow_disk,
-            Why::Peers => &self.degraded_peers,
+            DegradedReason::Disk => &self.degraded_disk,
+            DegradedReason::SlowDisk => &self.degraded_slow_disk,
+            DegradedReason::Peers => &self.degraded_peers,
         };
         counter.inc();
     }

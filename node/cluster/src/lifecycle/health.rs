@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::ready::RESOLVE_EVERY;
 use crate::base::lock::lock;
 use crate::base::mono;
-use crate::members::member::Line;
+use crate::members::member::ConnectionKind;
 
 /// The state of this node's connections.
 #[derive(Clone, Debug, Default)]
@@ -65,8 +65,10 @@ impl Cluster {
         let members = lock(&self.core.members);
         let links = members.peers.iter().map(|(name, peer)| {
             let link = PeerLink {
-                incoming: members.is_open(name, Line::ControlIn) && is_recent(peer.last_ping),
-                outgoing: members.is_open(name, Line::ControlOut) && is_recent(peer.last_pong),
+                incoming: members.is_open(name, ConnectionKind::ControlIn)
+                    && is_recent(peer.last_ping),
+                outgoing: members.is_open(name, ConnectionKind::ControlOut)
+                    && is_recent(peer.last_pong),
                 error: peer.address.parse().ok().and_then(|address| errors.get(&address).cloned()),
             };
             (name.clone(), link)

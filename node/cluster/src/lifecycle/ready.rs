@@ -355,8 +355,8 @@ async fn expire(core: &Core) {
         core.set_status(|status| {
             status.disk_failed = !healthy;
             status.ready_members = view.present().filter(|member| member.ready).count() as u64;
-            // Every node passes on the outage whose grace ends last, so that it reaches nodes without a connection to its origin.
-            status.outage = view.outage(core.now_ms()).unwrap_or(status.outage);
+            // Every node passes on the ingest gap whose grace ends last, so that it reaches nodes without a connection to its origin.
+            status.ingest_gap = view.ingest_gap(core.now_ms()).unwrap_or(status.ingest_gap);
             if let Some(offset) = offset.filter(|at| 100 <= (status.clock_offset_ms - at).abs()) {
                 status.clock_offset_ms = offset;
             }
@@ -401,7 +401,7 @@ fn update_ready(core: &Core, healthy: bool) {
     });
 }
 
-/// Stalls from this length on are outages: reports of alerts may have been missed.
+/// Stalls from this length on are ingest gaps: reports of alerts may have been missed.
 const LONG_STALL: Duration = Duration::from_secs(60);
 
 /// Detects silent members and stalls of this process.
@@ -424,7 +424,7 @@ async fn tick(core: &Core) {
             warn!(?length, "process stood still, catching up");
             if LONG_STALL <= length {
                 // Before others see that the stall is over.
-                core.note_outage(Duration::ZERO);
+                core.note_ingest_gap(Duration::ZERO);
             }
         }
         if core.status().ready && !live.is_empty() {

@@ -199,7 +199,7 @@ mod tests {
 
     use super::*;
     use crate::base::record::{Stamp, kind};
-    use crate::state::{Bag, Malformed};
+    use crate::state::{Malformed, OpaqueTable};
 
     /// Collects the fields of warnings, a line each.
     #[derive(Default)]
@@ -250,7 +250,7 @@ mod tests {
     }
 
     /// A table that needs all expired records.
-    struct Keeping(Bag);
+    struct Keeping(OpaqueTable);
 
     impl Table for Keeping {
         fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
@@ -286,7 +286,7 @@ mod tests {
         let store = open(dir.path(), Vec::new());
         store.append(crate::base::change::tests::changes(&records), None);
         store.close();
-        let table = Arc::new(Keeping(Bag::new(kind::ALERT)));
+        let table = Arc::new(Keeping(OpaqueTable::new(kind::ALERT)));
         open(dir.path(), vec![(kind::ALERT, Arc::clone(&table) as _)]);
         assert_eq!(table.stamp(b"key"), Some((records[1].stamp, i64::MAX)));
     }

@@ -52,7 +52,7 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::members::member::{Line, PeerInfo};
+    use crate::members::member::{ConnectionKind, PeerInfo};
     use crate::members::view::Member;
 
     #[test]
@@ -61,11 +61,11 @@ mod tests {
         let mut members = Members::new(Member::new("a"), true, secs(4), secs(6 * 3600));
         let info =
             PeerInfo { id: "b".into(), address: "127.0.0.1:2".into(), ..PeerInfo::default() };
-        let line = members.opened(Line::ControlIn, &info, secs(0)).unwrap();
+        let line = members.opened(ConnectionKind::ControlIn, &info, secs(0)).unwrap();
         members.pinged("b", secs(100));
         assert_eq!(members.heard_recently("b", secs(900)), Some(secs(0)), "still connected");
 
-        members.closed("b", Line::ControlIn, line);
+        members.closed("b", ConnectionKind::ControlIn, line);
         assert_eq!(members.heard_recently("b", secs(399)), Some(secs(299)));
         assert_eq!(members.heard_recently(&info.address, secs(399)), Some(secs(299)));
         assert_eq!(members.heard_recently("b", secs(400)), None);
@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(members.forget("b", &addresses), ["127.0.0.1:2"]);
         assert!(!members.view(secs(400)).split);
 
-        members.opened(Line::ControlIn, &info, secs(401)).unwrap();
+        members.opened(ConnectionKind::ControlIn, &info, secs(401)).unwrap();
         assert_eq!(members.view(secs(401)).known, 2);
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::credentials::CredentialDigests;
-use super::outage::Outage;
+use super::ingest_gap::IngestGap;
 use super::owner;
 use super::view::{ClusterStatus, ConfigHash, Member, MemberState, View};
 
@@ -32,7 +32,7 @@ pub(crate) struct Status {
     pub(crate) credentials: Option<CredentialDigests>,
     pub(crate) config: Option<ConfigHash>,
     pub(crate) disk_failed: bool,
-    pub(crate) outage: Outage,
+    pub(crate) ingest_gap: IngestGap,
     pub(crate) clock_offset_ms: i64,
     /// How many live, ready members the node sees. Older releases say 0.
     pub(crate) ready_members: u64,
@@ -40,7 +40,7 @@ pub(crate) struct Status {
 
 /// The connections between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) enum Line {
+pub(crate) enum ConnectionKind {
     ControlOut,
     ControlIn,
     DataOut,
@@ -66,7 +66,7 @@ pub(crate) struct Peer {
     pub(crate) status: Status,
     pub(crate) state: MemberState,
     /// Open connections and their numbers. A line may have two: a second one is opened when the first is silent.
-    lines: BTreeSet<(Line, u64)>,
+    lines: BTreeSet<(ConnectionKind, u64)>,
     pub(crate) last_pong: Option<Duration>,
     pub(crate) last_ping: Option<Duration>,
     /// Its latest health report. Older releases send none.
@@ -170,7 +170,7 @@ impl Members {
             let fresh = |at: Option<Duration>| {
                 at.is_some_and(|at| now.saturating_sub(at) < self.unreachable_after)
             };
-            let open = peer.has(Line::ControlIn);
+            let open = peer.has(ConnectionKind::ControlIn);
             peer.incarnation != info.incarnation
                 && open
                 && fresh(peer.last_ping.max(peer.connected_at))
@@ -178,10 +178,15 @@ impl Members {
     }
 
     /// A connection has passed its handshake; returns its number. `None`: it belongs to an older incarnation than the connected one.
-    pub(crate) fn opened(&mut self, line: Line, info: &PeerInfo, now: Duration) -> Option<u64> {
+    pub(crate) fn opened(
+        &mut self,
+        line: ConnectionKind,
+        info: &PeerInfo,
+        now: Duration,
+    ) -> Option<u64> {
         let stale = self.peers.get(&info.id).is_some_and(|peer| {
             info.incarnation < peer.incarnation
-                && (peer.has(Line::ControlIn) || peer.has(Line::ControlOut))
+                && (peer.has(ConnectionKind::ControlIn) || peer.has(ConnectionKind::ControlOut))
         });
         if stale {
             return None;
@@ -215,19 +220,19 @@ impl Members {
         peer.address.clone_from(&info.address);
         peer.software.clone_from(&info.version);
         peer.lines.insert((line, number));
-        if line == Line::ControlIn {
+        if line == ConnectionKind::ControlIn {
             peer.connected_at = Some(now);
         }
         Some(number)
     }
 
     /// The connection has ended; returns whether it was the last of its line.
-    pub(crate) fn closed(&mut self, id: &str, line: Line, number: u64) -> bool {
+    pub(crate) fn closed(&mut self, id: &str, line: ConnectionKind, number: u64) -> bool {
         let Some(peer) = self.peers.get_mut(id) else { return false };
         peer.lines.remove(&(line, number)) && !peer.has(line)
     }
 
-    pub(crate) fn is_open(&self, id: &str, line: Line) -> bool {
+    pub(crate) fn is_open(&self, id: &str, line: ConnectionKind) -> bool {
         self.peers.get(id).is_some_and(|peer| peer.has(line))
     }
 
@@ -271,7 +276,7 @@ impl Members {
     /// The member's address has refused two connections in a row.
     pub(crate) fn refused(&mut self, id: &str) {
         if let Some(peer) = self.peers.get_mut(id) {
-            peer.refused = !peer.has(Line::ControlOut);
+            peer.refused = !peer.has(ConnectionKind::ControlOut);
         }
     }
 
@@ -350,7 +355,7 @@ impl Members {
             (true, false) => ClusterStatus::Settling,
             (true, true) => ClusterStatus::Ready,
         };
-        // Live peers only: the outage of a member that died before the clocks were set back may lie in the future.
+        // Live peers only: the ingest gap of a member that died before the clocks were set back may lie in the future.
         let peers = self.peers.values().filter(|peer| peer.state == MemberState::Live);
         let statuses = peers.map(|peer| &peer.status).chain([&self.my_status]);
         View {
@@ -362,14 +367,14 @@ impl Members {
             known: staying + unreached,
             split: unreached > 0 || self.peers.values().any(missing),
             leading_config,
-            outages: statuses.map(|status| status.outage).collect(),
+            ingest_gaps: statuses.map(|status| status.ingest_gap).collect(),
             members,
         }
     }
 
     fn rival(&self, member: &Member, members: &[Member]) -> Option<String> {
         let is_here = |member: &Member| {
-            let lines = [Line::ControlIn, Line::ControlOut];
+            let lines = [ConnectionKind::ControlIn, ConnectionKind::ControlOut];
             member.me || lines.iter().any(|line| self.is_open(&member.name, *line))
         };
         let is_rival = |other: &&Member| {
@@ -441,17 +446,17 @@ impl Peer {
         now.saturating_sub(self.last_ping.max(self.last_pong).unwrap_or(self.last_live))
     }
 
-    fn has(&self, line: Line) -> bool {
+    fn has(&self, line: ConnectionKind) -> bool {
         self.lines.range((line, 0)..=(line, u64::MAX)).next().is_some()
     }
 
     fn state_at(&self, now: Duration, bound: Duration) -> MemberState {
         let fresh = |at: Option<Duration>| at.is_some_and(|at| now.saturating_sub(at) < bound);
         let answers = fresh(self.last_pong) && fresh(self.last_ping);
-        let both = self.has(Line::ControlOut) && self.has(Line::ControlIn);
+        let both = self.has(ConnectionKind::ControlOut) && self.has(ConnectionKind::ControlIn);
         if self.left {
             MemberState::Left
-        } else if self.refused && !self.has(Line::ControlOut) {
+        } else if self.refused && !self.has(ConnectionKind::ControlOut) {
             MemberState::Dead
         } else if answers && (both || self.state == MemberState::Live) {
             // A live member whose connection broke may reconnect in time.
@@ -515,8 +520,8 @@ mod tests {
     /// A peer with both control connections, a Ping and a Pong.
     fn live() -> (Members, u64) {
         let mut members = members();
-        let out = members.opened(Line::ControlOut, &info(1), secs(0)).unwrap();
-        members.opened(Line::ControlIn, &info(1), secs(0));
+        let out = members.opened(ConnectionKind::ControlOut, &info(1), secs(0)).unwrap();
+        members.opened(ConnectionKind::ControlIn, &info(1), secs(0));
         members.pinged("b", secs(0));
         members.pong("b", secs(0), Duration::from_millis(1), 0);
         members.tick(secs(0));
@@ -527,11 +532,11 @@ mod tests {
     #[test]
     fn live_needs_both_directions_a_pong_and_a_ping() {
         let mut members = members();
-        members.opened(Line::ControlOut, &info(1), secs(0));
+        members.opened(ConnectionKind::ControlOut, &info(1), secs(0));
         members.pong("b", secs(0), Duration::from_millis(1), 0);
         members.tick(secs(0));
         assert_eq!(state(&members), Some(MemberState::Unreachable));
-        members.opened(Line::ControlIn, &info(1), secs(0));
+        members.opened(ConnectionKind::ControlIn, &info(1), secs(0));
         members.tick(secs(0));
         // Connected, but no Ping came yet.
         assert_eq!(state(&members), Some(MemberState::Unreachable));
@@ -546,7 +551,7 @@ mod tests {
         let (mut members, out) = live();
         members.tick(secs(7 * 3600));
         assert_eq!(state(&members), Some(MemberState::Unreachable));
-        members.closed("b", Line::ControlOut, out);
+        members.closed("b", ConnectionKind::ControlOut, out);
         let (line, number) = *members.peers["b"].lines.first().unwrap();
         members.tick(secs(14 * 3600));
         assert!(members.closed("b", line, number));
@@ -583,7 +588,7 @@ mod tests {
         members.refused("b");
         members.tick(secs(1));
         assert_eq!(state(&members), Some(MemberState::Live));
-        assert!(members.closed("b", Line::ControlOut, out));
+        assert!(members.closed("b", ConnectionKind::ControlOut, out));
         members.refused("b");
         members.tick(secs(1));
         assert_eq!(state(&members), Some(MemberState::Dead));
@@ -592,7 +597,7 @@ mod tests {
     #[test]
     fn a_broken_connection_alone_is_no_death() {
         let (mut members, out) = live();
-        members.closed("b", Line::ControlOut, out);
+        members.closed("b", ConnectionKind::ControlOut, out);
         members.tick(secs(1));
         assert_eq!(state(&members), Some(MemberState::Live));
     }
@@ -600,11 +605,11 @@ mod tests {
     #[test]
     fn of_two_connections_of_a_line_either_may_close() {
         let (mut members, first) = live();
-        let second = members.opened(Line::ControlOut, &info(1), secs(1)).unwrap();
-        assert!(!members.closed("b", Line::ControlOut, second));
-        assert!(members.is_open("b", Line::ControlOut));
-        assert!(members.closed("b", Line::ControlOut, first));
-        assert!(!members.is_open("b", Line::ControlOut));
+        let second = members.opened(ConnectionKind::ControlOut, &info(1), secs(1)).unwrap();
+        assert!(!members.closed("b", ConnectionKind::ControlOut, second));
+        assert!(members.is_open("b", ConnectionKind::ControlOut));
+        assert!(members.closed("b", ConnectionKind::ControlOut, first));
+        assert!(!members.is_open("b", ConnectionKind::ControlOut));
     }
 
     #[test]
@@ -623,7 +628,7 @@ mod tests {
         assert!(members.conflicts(&info(2), secs(1)));
         assert!(!members.conflicts(&info(1), secs(1)));
         assert!(!members.conflicts(&info(2), secs(9)));
-        members.opened(Line::ControlIn, &info(2), secs(9));
+        members.opened(ConnectionKind::ControlIn, &info(2), secs(9));
         members.tick(secs(9));
         assert_ne!(state(&members), Some(MemberState::Live));
     }
@@ -631,10 +636,10 @@ mod tests {
     #[test]
     fn a_late_connection_of_an_old_incarnation_changes_nothing() {
         let (mut members, _) = live();
-        members.opened(Line::ControlOut, &info(2), secs(5));
-        members.opened(Line::ControlIn, &info(2), secs(5));
-        assert_eq!(members.opened(Line::ControlOut, &info(1), secs(6)), None);
-        assert!(members.is_open("b", Line::ControlIn));
+        members.opened(ConnectionKind::ControlOut, &info(2), secs(5));
+        members.opened(ConnectionKind::ControlIn, &info(2), secs(5));
+        assert_eq!(members.opened(ConnectionKind::ControlOut, &info(1), secs(6)), None);
+        assert!(members.is_open("b", ConnectionKind::ControlIn));
     }
 
     #[test]
@@ -670,11 +675,11 @@ mod tests {
     #[test]
     fn a_member_replaced_at_its_address_has_left() {
         let (mut members, out) = live();
-        members.closed("b", Line::ControlOut, out);
-        members.closed("b", Line::ControlIn, out + 1);
+        members.closed("b", ConnectionKind::ControlOut, out);
+        members.closed("b", ConnectionKind::ControlIn, out + 1);
         let new = PeerInfo { id: "c".into(), ..info(1) };
-        members.opened(Line::ControlOut, &new, secs(5));
-        members.opened(Line::ControlIn, &new, secs(5));
+        members.opened(ConnectionKind::ControlOut, &new, secs(5));
+        members.opened(ConnectionKind::ControlIn, &new, secs(5));
         members.pinged("c", secs(5));
         members.pong("c", secs(5), Duration::from_millis(1), 0);
         members.tick(secs(5));
@@ -690,15 +695,15 @@ mod tests {
         let mut members = members();
         members.expect("127.0.0.1:9".parse().unwrap(), Some("b"), secs(0));
         assert!(members.view(secs(0)).split);
-        members.opened(Line::ControlIn, &info(1), secs(1));
+        members.opened(ConnectionKind::ControlIn, &info(1), secs(1));
         assert_eq!(members.unreached().count(), 0);
     }
 
     #[test]
     fn a_quick_restart_is_reported_as_a_death() {
         let (mut members, _) = live();
-        members.opened(Line::ControlOut, &info(2), secs(1));
-        members.opened(Line::ControlIn, &info(2), secs(1));
+        members.opened(ConnectionKind::ControlOut, &info(2), secs(1));
+        members.opened(ConnectionKind::ControlIn, &info(2), secs(1));
         members.pinged("b", secs(1));
         members.pong("b", secs(1), Duration::from_millis(1), 0);
         let told: Vec<_> = members.tick(secs(1)).iter().map(|change| change.to).collect();

@@ -2,8 +2,8 @@
 
 pub(crate) mod credentials;
 pub(crate) mod forget;
+pub(crate) mod ingest_gap;
 pub(crate) mod member;
 pub(crate) mod metrics;
-pub(crate) mod outage;
 pub(crate) mod owner;
 pub(crate) mod view;

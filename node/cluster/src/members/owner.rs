@@ -9,7 +9,7 @@ pub(crate) const CLOCK_OUTLIER_MS: i64 = 5_000;
 
 /// Why a member ranks behind the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Behind {
+pub enum RankPenalty {
     /// Its configuration is not the one that most members have.
     Config,
     /// Its clock is far from the median.
@@ -18,7 +18,7 @@ pub enum Behind {
     Disk,
 }
 
-impl Behind {
+impl RankPenalty {
     /// The label value of `tocsin_cluster_ranked_behind`.
     #[must_use]
     pub fn label(self) -> &'static str {
@@ -101,11 +101,11 @@ pub(crate) fn mark_behind(members: &mut [Member]) -> Option<u64> {
         let foreign = member.config.is_some_and(|config| Some(config.hash) != leading);
         let outlier = live >= 3 && CLOCK_OUTLIER_MS < member.clock_offset_ms.abs();
         member.behind = if !member.disk_ok {
-            Some(Behind::Disk)
+            Some(RankPenalty::Disk)
         } else if outlier {
-            Some(Behind::Clock)
+            Some(RankPenalty::Clock)
         } else if foreign && leading.is_some() {
-            Some(Behind::Config)
+            Some(RankPenalty::Config)
         } else {
             None
         };
@@ -192,7 +192,7 @@ mod tests {
             member.config = Some(ConfigHash { hash, loaded_hlc });
         }
         let view = view(members, 2);
-        assert_eq!(view.members[2].behind, Some(Behind::Config));
+        assert_eq!(view.members[2].behind, Some(RankPenalty::Config));
         assert!((0..50u32).all(|key| rank(&view, &key.to_be_bytes()).own == 2));
     }
 
@@ -227,7 +227,7 @@ mod tests {
     fn a_clock_outlier_needs_three_to_be_seen() {
         let mut members: Vec<_> = ["a", "b", "c"].map(member).into();
         members[0].clock_offset_ms = -6_000;
-        assert_eq!(view(members.clone(), 1).members[0].behind, Some(Behind::Clock));
+        assert_eq!(view(members.clone(), 1).members[0].behind, Some(RankPenalty::Clock));
         members.pop();
         assert_eq!(view(members, 1).members[0].behind, None);
     }

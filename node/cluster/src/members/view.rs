@@ -1,7 +1,7 @@
 //! The cluster as this node sees it: plain values for ranks, status, headers and pages.
 
-use super::outage::Outage;
-use super::owner::Behind;
+use super::ingest_gap::IngestGap;
+use super::owner::RankPenalty;
 use crate::base::record::key_hash;
 
 /// State of a member, as this node sees it.
@@ -65,7 +65,7 @@ pub struct Member {
     /// Its clock minus the median of the cluster, in milliseconds, as it measures itself.
     pub clock_offset_ms: i64,
     /// Why it ranks behind the others, if it does.
-    pub behind: Option<Behind>,
+    pub behind: Option<RankPenalty>,
     /// Another connected node that advertises the same address, at which only one of them can be reached.
     pub rival: Option<String>,
 }
@@ -164,8 +164,8 @@ pub struct View {
     pub split: bool,
     /// Configuration hash of most live ready nodes.
     pub leading_config: Option<u64>,
-    /// The latest outage that each live member knows.
-    pub outages: Vec<Outage>,
+    /// The latest ingest gap that each live member knows.
+    pub ingest_gaps: Vec<IngestGap>,
 }
 
 impl View {
@@ -192,11 +192,12 @@ impl View {
         self.split && (dead == 0 || dead < self.failed())
     }
 
-    /// The outage after which sources still get time to repeat their alerts at `now_ms` (wall milliseconds); of several, the one with most time.
+    /// The ingest gap after which sources still get time to repeat their alerts at `now_ms` (wall milliseconds); of several, the one with most time.
     #[must_use]
-    pub fn outage(&self, now_ms: i64) -> Option<Outage> {
-        let recent = self.outages.iter().copied().filter(|outage| outage.is_recent(now_ms));
-        recent.max_by_key(|outage| outage.grace_until_ms)
+    pub fn ingest_gap(&self, now_ms: i64) -> Option<IngestGap> {
+        let recent =
+            self.ingest_gaps.iter().copied().filter(|ingest_gap| ingest_gap.is_recent(now_ms));
+        recent.max_by_key(|ingest_gap| ingest_gap.grace_until_ms)
     }
 
     /// This node among the members.

@@ -15,7 +15,7 @@ use super::{control, count_reject, data, dial, note_untrusted, report_refusal, s
 use crate::base::lock::lock;
 use crate::base::record::key_hash;
 use crate::core::Core;
-use crate::members::member::{self, Line, Status};
+use crate::members::member::{self, ConnectionKind, Status};
 use crate::members::view::Ready;
 use crate::wire::frame::{FRAME_MAX, FrameReader, HELLO_MAX};
 use crate::wire::message::{Hello, Message, PROTO_MAX, PROTO_MIN, Reject, RejectCode};
@@ -186,7 +186,7 @@ impl Session {
     async fn run(self, core: Arc<Core>) {
         let Self { opened, data } = self;
         let peer = opened.peer;
-        let line = if data { Line::DataIn } else { Line::ControlIn };
+        let line = if data { ConnectionKind::DataIn } else { ConnectionKind::ControlIn };
         let number = core.with_members(|members, now| {
             let number = members.opened(line, &peer, now)?;
             if let Some(status) = opened.status {
@@ -196,7 +196,7 @@ impl Session {
         });
         let Some(number) = number else { return };
         if let Ok(address) = peer.address.parse() {
-            let is_dialled = lock(&core.members).is_open(&peer.id, Line::ControlOut);
+            let is_dialled = lock(&core.members).is_open(&peer.id, ConnectionKind::ControlOut);
             dial::ensure(&core, address, !is_dialled);
         }
         let (tx, rx) = mpsc::channel(64);

@@ -15,7 +15,7 @@ use super::{control, count_reject, data, note_untrusted};
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::core::Core;
-use crate::members::member::{self, Line, Status};
+use crate::members::member::{self, ConnectionKind, Status};
 use crate::members::view::MemberState;
 use crate::wire::frame::{FRAME_MAX, FrameReader, HELLO_MAX};
 use crate::wire::message::{Message, Reject, RejectCode};
@@ -88,7 +88,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
                     lock(&core.net.own).insert(address);
                     return;
                 }
-                let open = lock(&core.members).is_open(&opened.peer.id, Line::ControlOut);
+                let open = lock(&core.members).is_open(&opened.peer.id, ConnectionKind::ControlOut);
                 if open {
                     // Another address of a connected node: tried again later.
                     failures = REDIAL_MS.len() + 1;
@@ -169,7 +169,8 @@ fn is_only_incoming(core: &Core, address: SocketAddr) -> bool {
     let members = lock(&core.members);
     let mut there = members.peers.iter().filter(|(_, peer)| peer.address == text);
     there.any(|(id, _)| {
-        members.is_open(id, Line::ControlIn) && !members.is_open(id, Line::ControlOut)
+        members.is_open(id, ConnectionKind::ControlIn)
+            && !members.is_open(id, ConnectionKind::ControlOut)
     })
 }
 
@@ -286,7 +287,7 @@ async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Optio
     let Opened { mut reader, writer, peer, status, .. } = opened;
     let (tx, rx) = mpsc::channel(256);
     let number = core.with_members(|members, now| {
-        let number = members.opened(Line::ControlOut, &peer, now)?;
+        let number = members.opened(ConnectionKind::ControlOut, &peer, now)?;
         if let Some(status) = status {
             members.update_status(&peer.id, peer.incarnation, Status::from(status));
         }
@@ -315,7 +316,7 @@ async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Optio
             controls.remove(&peer.id);
         }
     }
-    core.with_members(|members, _| members.closed(&peer.id, Line::ControlOut, number));
+    core.with_members(|members, _| members.closed(&peer.id, ConnectionKind::ControlOut, number));
     drop(tx);
     // It ends at once.
     let _ = data.await;
@@ -378,7 +379,8 @@ async fn data_session(
 ) -> Option<()> {
     let opened = connect(core, address, true).await.ok().filter(|it| it.peer.id == peer.id)?;
     let (mut reader, link) = (opened.reader, core.link(&peer.id));
-    let number = core.with_members(|members, now| members.opened(Line::DataOut, peer, now))?;
+    let number =
+        core.with_members(|members, now| members.opened(ConnectionKind::DataOut, peer, now))?;
     let (tx, rx) = mpsc::channel(8);
     let writing = core.spawn(stream::write_all(Arc::clone(core), opened.writer, rx));
     let _closes = Closes { core, peer, number, writing };
@@ -400,7 +402,7 @@ impl Drop for Closes<'_> {
     fn drop(&mut self) {
         self.writing.abort();
         let (id, number) = (&self.peer.id, self.number);
-        self.core.with_members(|members, _| members.closed(id, Line::DataOut, number));
+        self.core.with_members(|members, _| members.closed(id, ConnectionKind::DataOut, number));
     }
 }
 

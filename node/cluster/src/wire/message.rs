@@ -6,8 +6,8 @@ use prost::Message as _;
 use super::frame::Frame;
 use crate::base::record::{self, Kind, Record, Stamp};
 use crate::members::credentials::CredentialDigests;
+use crate::members::ingest_gap::IngestGap;
 use crate::members::member::Status;
-use crate::members::outage::Outage;
 use crate::members::view::ConfigHash;
 
 /// Oldest protocol version that this node speaks.
@@ -406,11 +406,11 @@ impl From<&Status> for WireStatus {
             config: status.config.map(|config| config.hash),
             config_hlc: status.config.map_or(0, |config| config.loaded_hlc),
             disk_failed: status.disk_failed,
-            hold_until_ms: status.outage.grace_until_ms,
-            hold_start_ms: status.outage.over_ms,
+            hold_until_ms: status.ingest_gap.grace_until_ms,
+            hold_start_ms: status.ingest_gap.over_ms,
             clock_offset_ms: status.clock_offset_ms,
             ready_members: status.ready_members,
-            hold_first_start_ms: status.outage.first_start_ms,
+            hold_first_start_ms: status.ingest_gap.first_start_ms,
         }
     }
 }
@@ -425,7 +425,7 @@ impl From<WireStatus> for Status {
             credentials: wire.credentials,
             config: wire.config.map(|hash| ConfigHash { hash, loaded_hlc }),
             disk_failed: wire.disk_failed,
-            outage: Outage {
+            ingest_gap: IngestGap {
                 grace_until_ms: wire.hold_until_ms,
                 over_ms: wire.hold_start_ms,
                 first_start_ms: wire.hold_first_start_ms,

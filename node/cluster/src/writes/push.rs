@@ -213,7 +213,7 @@ impl SendQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::writes::wait::Need;
+    use crate::writes::wait::Durability;
 
     fn batch(size: usize) -> Vec<Bytes> {
         vec![Bytes::from(vec![0; size])]
@@ -229,8 +229,8 @@ mod tests {
     #[test]
     fn an_ack_ends_what_it_covers() {
         let link = open();
-        let (first, mut first_outcome) = Wait::new(Need::Log, 1, 1, 1);
-        let (second, mut second_outcome) = Wait::new(Need::Log, 1, 1, 1);
+        let (first, mut first_outcome) = Wait::new(Durability::Log, 1, 1, 1);
+        let (second, mut second_outcome) = Wait::new(Durability::Log, 1, 1, 1);
         link.push(&batch(10), Some(first));
         link.push(&batch(10), Some(second));
         assert_eq!(link.take(1), Some((1, batch(10))));
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn a_dead_peer_is_not_waited_for() {
         let link = open();
-        let (wait, mut outcome) = Wait::new(Need::Log, 1, 1, 1);
+        let (wait, mut outcome) = Wait::new(Durability::Log, 1, 1, 1);
         link.push(&batch(10), Some(Arc::clone(&wait)));
         link.reset();
         assert!(outcome.try_recv().is_err());

@@ -14,7 +14,7 @@ pub(crate) const FIRST_COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a write waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
+pub enum Durability {
     /// The local disk and `write_acks` live peers, at most `write_timeout`.
     Alerts,
     /// The local disk and all live peers, at most `silence_timeout`; while none of them has it, at most ten seconds.
@@ -24,12 +24,12 @@ pub enum Need {
     /// All live peers; without any, the local disk. At most `write_timeout`.
     Log,
     /// Nothing.
-    History,
+    NoWait,
 }
 
 /// Why a write is not as safe as promised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum DegradedReason {
     /// The disk failed.
     Disk,
     /// The disk took too long.
@@ -38,7 +38,7 @@ pub enum Why {
     Peers,
 }
 
-impl Why {
+impl DegradedReason {
     /// The label value of `tocsin_write_degraded_total`.
     #[must_use]
     pub fn label(self) -> &'static str {
@@ -54,7 +54,7 @@ impl Why {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// `None`: it is stored as needed.
-    pub degraded: Option<Why>,
+    pub degraded: Option<DegradedReason>,
     /// Whether the local disk has it; true without a disk, false when the wait ended before.
     pub on_disk: bool,
     /// Peers that have acknowledged it.
@@ -79,7 +79,7 @@ pub(crate) struct Wait {
 
 struct Progress {
     disk: DiskState,
-    need: Need,
+    durability: Durability,
     /// Timeouts that have passed; a silence has two.
     timeouts: u8,
     acked: usize,
@@ -95,7 +95,7 @@ struct Progress {
 impl Wait {
     /// `asked`: live peers that may answer in time. Without any, the disk is always waited for.
     pub(crate) fn new(
-        need: Need,
+        durability: Durability,
         asked: usize,
         live: usize,
         wanted: usize,
@@ -104,7 +104,7 @@ impl Wait {
         let answer = Some(answer);
         let inner = Progress {
             disk: DiskState::Pending,
-            need,
+            durability,
             timeouts: 0,
             acked: 0,
             asked,
@@ -150,20 +150,20 @@ impl Wait {
 impl Progress {
     fn settle(&mut self) {
         let is_nowhere = self.disk != DiskState::Done && self.acked == 0;
-        let late = self.timeouts > u8::from(self.need == Need::Silences && is_nowhere);
+        let late = self.timeouts > u8::from(self.durability == Durability::Silences && is_nowhere);
         let needed = self.wanted.min(self.live);
-        let needs_disk = self.need != Need::Log || needed.min(self.asked) == 0;
+        let needs_disk = self.durability != Durability::Log || needed.min(self.asked) == 0;
         let disk_open = needs_disk && self.disk == DiskState::Pending;
         let peers_open = self.acked < needed.min(self.asked);
         if !late && (disk_open || peers_open) {
             return;
         }
         let degraded = if needs_disk && self.disk == DiskState::Failed {
-            Some(Why::Disk)
+            Some(DegradedReason::Disk)
         } else if disk_open && !peers_open {
-            Some(Why::SlowDisk)
+            Some(DegradedReason::SlowDisk)
         } else {
-            (self.acked < needed).then_some(Why::Peers)
+            (self.acked < needed).then_some(DegradedReason::Peers)
         };
         if let Some(answer) = self.answer.take() {
             let on_disk = self.disk == DiskState::Done;
@@ -249,14 +249,14 @@ impl Deadlines {
 
 #[cfg(test)]
 mod tests {
-    use super::Need::{Alerts, Log, Silences};
+    use super::Durability::{Alerts, Log, Silences};
     use super::*;
 
     #[track_caller]
     fn check(
-        wait: (Need, usize, usize, usize),
+        wait: (Durability, usize, usize, usize),
         steps: &str,
-        expected: Option<(Option<Why>, usize)>,
+        expected: Option<(Option<DegradedReason>, usize)>,
     ) {
         let (wait, mut outcome) = Wait::new(wait.0, wait.1, wait.2, wait.3);
         for step in steps.chars() {
@@ -275,8 +275,8 @@ mod tests {
     #[test]
     fn alone_only_the_disk_counts() {
         check((Alerts, 0, 0, 1), "d", Some((None, 0)));
-        check((Alerts, 0, 0, 1), "f", Some((Some(Why::Disk), 0)));
-        check((Alerts, 0, 0, 1), "x", Some((Some(Why::SlowDisk), 0)));
+        check((Alerts, 0, 0, 1), "f", Some((Some(DegradedReason::Disk), 0)));
+        check((Alerts, 0, 0, 1), "x", Some((Some(DegradedReason::SlowDisk), 0)));
         check((Log, 0, 0, 1), "", None);
         check((Log, 0, 0, 1), "d", Some((None, 0)));
     }
@@ -286,9 +286,9 @@ mod tests {
         check((Alerts, 2, 2, 1), "d", None);
         check((Alerts, 2, 2, 1), "a", None);
         check((Alerts, 2, 2, 1), "da", Some((None, 1)));
-        check((Alerts, 2, 2, 1), "dx", Some((Some(Why::Peers), 0)));
+        check((Alerts, 2, 2, 1), "dx", Some((Some(DegradedReason::Peers), 0)));
         check((Alerts, 2, 2, 1), "ggd", Some((None, 0)));
-        check((Alerts, 2, 2, 1), "af", Some((Some(Why::Disk), 1)));
+        check((Alerts, 2, 2, 1), "af", Some((Some(DegradedReason::Disk), 1)));
     }
 
     #[test]
@@ -302,19 +302,19 @@ mod tests {
     fn a_silence_that_is_nowhere_waits_longer_for_its_first_copy() {
         check((Silences, 0, 0, 9), "x", None);
         check((Silences, 0, 0, 9), "xd", Some((None, 0)));
-        check((Silences, 0, 0, 9), "xf", Some((Some(Why::Disk), 0)));
-        check((Silences, 0, 0, 9), "xx", Some((Some(Why::SlowDisk), 0)));
+        check((Silences, 0, 0, 9), "xf", Some((Some(DegradedReason::Disk), 0)));
+        check((Silences, 0, 0, 9), "xx", Some((Some(DegradedReason::SlowDisk), 0)));
         check((Silences, 2, 2, 9), "fx", None);
-        check((Silences, 2, 2, 9), "fxa", Some((Some(Why::Disk), 1)));
-        check((Silences, 2, 2, 9), "xa", Some((Some(Why::Peers), 1)));
-        check((Silences, 2, 2, 9), "dx", Some((Some(Why::Peers), 0)));
+        check((Silences, 2, 2, 9), "fxa", Some((Some(DegradedReason::Disk), 1)));
+        check((Silences, 2, 2, 9), "xa", Some((Some(DegradedReason::Peers), 1)));
+        check((Silences, 2, 2, 9), "dx", Some((Some(DegradedReason::Peers), 0)));
     }
 
     #[test]
     fn a_live_peer_that_is_not_asked_is_missed() {
-        check((Alerts, 0, 1, 1), "d", Some((Some(Why::Peers), 0)));
-        check((Silences, 1, 2, 9), "ad", Some((Some(Why::Peers), 1)));
-        check((Alerts, 1, 2, 1), "gd", Some((Some(Why::Peers), 0)));
+        check((Alerts, 0, 1, 1), "d", Some((Some(DegradedReason::Peers), 0)));
+        check((Silences, 1, 2, 9), "ad", Some((Some(DegradedReason::Peers), 1)));
+        check((Alerts, 1, 2, 1), "gd", Some((Some(DegradedReason::Peers), 0)));
         check((Log, 0, 1, 1), "", None);
     }
 
@@ -330,7 +330,7 @@ mod tests {
         tokio::time::sleep(Duration::from_secs(1)).await;
         deadlines.add(&short, Duration::from_secs(1));
         let outcome = tokio::time::timeout(Duration::from_millis(1_100), short_outcome).await;
-        assert_eq!(outcome.unwrap().unwrap().degraded, Some(Why::Peers));
+        assert_eq!(outcome.unwrap().unwrap().degraded, Some(DegradedReason::Peers));
         assert!(long_outcome.try_recv().is_err());
         task.abort();
     }
@@ -348,6 +348,6 @@ mod tests {
         (0..100).for_each(|_| drop(add()));
         assert_eq!(lock(&deadlines.queues)[0].1.len(), 3);
         deadlines.sweep(Duration::MAX);
-        assert_eq!(outcome.try_recv().unwrap().degraded, Some(Why::Peers));
+        assert_eq!(outcome.try_recv().unwrap().degraded, Some(DegradedReason::Peers));
     }
 }

@@ -7,8 +7,8 @@ use std::hash::{BuildHasherDefault, Hasher};
 use jiff::Timestamp;
 
 use crate::alert::Times;
-use crate::ends::{self, Evidence};
 use crate::label::Fingerprint;
+use crate::resolution::{self, IngestCoverage};
 use crate::time::Nanos;
 
 /// The bucket of a source: a rule and the values of its `equal` labels.
@@ -120,7 +120,7 @@ impl Sources {
         values: &[u8],
         target_is_two_sided: bool,
         now: Timestamp,
-        evidence: &Evidence,
+        coverage: &IngestCoverage,
     ) -> Option<Fingerprint> {
         let id = *found.iter().find(|id| *self.buckets[**id].values == *values)?;
         let sides = &self.by_end[..if target_is_two_sided { 1 } else { 2 }];
@@ -129,8 +129,8 @@ impl Sources {
             return Some(last.1.0);
         }
 
-        evidence.outage?;
-        let fires = |times: &Times| ends::inhibits_while_held(times, evidence, now);
+        coverage.ingest_gap?;
+        let fires = |times: &Times| resolution::inhibits_while_held(times, coverage, now);
         let held = sides.iter().filter_map(|[_, may_be_held]| {
             let sources = latest_first(may_be_held, id);
             let sources = sources.filter_map(|end| Some((end, self.alerts.get(&end.1.0)?.times)));
@@ -181,7 +181,7 @@ impl Source {
         fingerprint: Fingerprint,
     ) -> impl Iterator<Item = (usize, usize, (BucketId, SourceEnd))> {
         let (hold, end) = (
-            usize::from(ends::may_be_held(&self.times)),
+            usize::from(resolution::may_be_held(&self.times)),
             (self.times.ends_at.into(), Reverse(fingerprint)),
         );
         self.buckets.iter().map(move |&(id, two_sided)| (usize::from(two_sided), hold, (id, end)))

@@ -11,14 +11,14 @@ use tocsin_service::yaml::{Document, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{Version, directory_of};
-use crate::block::file::{File, file};
-use crate::block::global::{self, Global};
-use crate::block::{Block, Rules, Text, Warning};
 use crate::client::report;
 use crate::config::{Config, files, inhibit, interval, load, route};
+use crate::config_reader::file::{File, file};
+use crate::config_reader::global::{self, Global};
+use crate::config_reader::{Block, Rules, Text, Warning};
 use crate::message::Templates;
 use crate::notify::receiver::{self, Receiver};
-use crate::notify::{Notifier, Parts};
+use crate::notify::{Notifier, NotifierEnv};
 use crate::options::{Features, TeamFlags};
 
 /// The main file alone.
@@ -118,7 +118,7 @@ impl Main {
             .map_err(|mistakes| team.version.mistake(&mistakes.summary()))?;
 
         let templates = Arc::clone(&self.templates);
-        let parts = Parts::new(templates, Arc::new(SystemClock), "".into(), Arc::default());
+        let parts = NotifierEnv::new(templates, Arc::new(SystemClock), "".into(), Arc::default());
         for Receiver { name, integrations, .. } in &receivers.value {
             for integration in integrations {
                 Notifier::build(name, integration, &parts)

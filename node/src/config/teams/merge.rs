@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::check::{CheckedTeam, Main};
 use super::{Teams, Version};
-use crate::block::{Rules, Warning};
 use crate::config::{Config, files, load};
+use crate::config_reader::{Rules, Warning};
 
 /// The configuration of the main file with these teams.
 pub(super) fn config(main: &Main, teams: &[CheckedTeam]) -> Result<Config, Mistakes> {

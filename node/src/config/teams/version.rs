@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml;
 
-use crate::block::file::{file, reason};
+use crate::config_reader::file::{file, reason};
 use crate::glob;
 
 /// For a team's file and templates together.

@@ -4,7 +4,7 @@ mod clients;
 mod receivers;
 
 use super::{Config, good, mistakes};
-use crate::block::http::Source;
+use crate::config_reader::http::Source;
 use crate::notify::Settings;
 use crate::options::Features;
 

@@ -1,7 +1,7 @@
 //! Settings that receivers inherit, and how the result is shown (sections 13.4, 14 and 15).
 
 use super::{Config, good, load_shown, mistakes, stable};
-use crate::block::http::{Auth, Source};
+use crate::config_reader::http::{Auth, Source};
 use crate::notify::Settings;
 use crate::options::Features;
 

@@ -6,7 +6,7 @@ use tocsin_core::matcher::Mode;
 use tocsin_core::route::GroupBy;
 
 use super::{Config, good, mistakes};
-use crate::block::http::{Auth, Source};
+use crate::config_reader::http::{Auth, Source};
 use crate::notify::Settings;
 
 fn receiver(block: &str) -> Config {

@@ -1,7 +1,7 @@
 //! Configurations that load but cannot do what was meant, each beside correct ones.
 
 use super::{good, mistakes};
-use crate::block::Warning;
+use crate::config_reader::Warning;
 use crate::message::Templates;
 
 /// Expects one warning, with file, line and fix, for each part in `expected`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 use jiff::Timestamp;
-use tocsin_cluster::Need;
+use tocsin_cluster::Durability;
 use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
 use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, Streak, Unconfirmed};
 use tocsin_core::nflog::{Entry, Reason};
@@ -75,7 +75,7 @@ impl AttemptTask {
 
         view.ledger.owe_unlisted(&content, &state, &policy, moment);
         let orphan = view.ledger.begin(&content, shared.cluster.name(), at, moment);
-        let write = shared.cluster.write(Need::Attempt, move |writer| {
+        let write = shared.cluster.write(Durability::Attempt, move |writer| {
             view.write(shared, route, writer);
             if let Some(orphan) = orphan {
                 shared.tables.history.write(writer, &view.key, orphan_entry(orphan));
@@ -131,7 +131,7 @@ impl AttemptTask {
         let entry =
             Entry { timestamp: at, flush_at: batch.tick, firing: content.firing, resolved, data };
 
-        let write = shared.cluster.write(Need::Log, move |writer| {
+        let write = shared.cluster.write(Durability::Log, move |writer| {
             view.write(shared, route, writer);
             shared.tables.log.write(writer, &view.key, entry, shared.log_expiry(route), moment);
             shared.tables.history.write(writer, &view.key, history);
@@ -162,7 +162,7 @@ impl AttemptTask {
             self.extend_streak(&mut view.ledger, attempt, error);
         }
 
-        let write = shared.cluster.write(Need::Log, move |writer| {
+        let write = shared.cluster.write(Durability::Log, move |writer| {
             view.write(shared, route, writer);
             if let Some(history) = history {
                 shared.tables.history.write(writer, &view.key, history);

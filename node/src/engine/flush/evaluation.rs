@@ -64,7 +64,7 @@ fn listed(content: &Content) -> HashSet<u64> {
 #[derive(Debug, Default)]
 pub(super) struct Evaluation {
     pub(super) content: GroupContent,
-    pub(super) found: Findings,
+    pub(super) found: FlushResult,
     /// The members that were found, and why each is left out.
     pub(super) seen: Vec<(Fingerprint, Option<Suppression>)>,
     /// For the event recorder; empty unless it is on.
@@ -73,7 +73,7 @@ pub(super) struct Evaluation {
 
 /// What a flush keeps of its evaluation until it ends.
 #[derive(Debug, Default)]
-pub(super) struct Findings {
+pub(super) struct FlushResult {
     pub(super) at: Timestamp,
     /// Every member that has ended, muted or not.
     pub(super) ended: Vec<EndedMember>,

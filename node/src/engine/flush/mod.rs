@@ -37,7 +37,7 @@ use super::write::silence_edits;
 use crate::access::Actor;
 use crate::client::report;
 use crate::trace::{Kind, Span};
-use evaluation::Findings;
+use evaluation::FlushResult;
 
 /// Members that leave under one lock of the groups, for which other flushes wait.
 const REMOVED_TOGETHER: usize = 1024;
@@ -49,7 +49,7 @@ pub(super) struct Flush {
     pub(super) route: Arc<Route>,
     pub(super) batch: Batch,
     pub(super) span: Span,
-    found: Findings,
+    found: FlushResult,
     /// See [`Flush::has_open_twin`].
     pub(super) yields_to_twin: bool,
     /// A node that stops waits for the attempts that hold a flush.
@@ -68,7 +68,7 @@ impl Flush {
             span: Span::root(active.spans(), "dispatch.AggregationGroup.flush")
                 .with("alerting.aggregation_group.key", &*batch.key)
                 .with("alerting.alerts.count", batch.members.len()),
-            found: Findings::default(),
+            found: FlushResult::default(),
             yields_to_twin: false,
             _running: shared.tasks.token(),
             shared,

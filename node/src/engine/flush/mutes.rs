@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use tocsin_core::ends::{self, Evidence};
+use tocsin_core::firing_period;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression, out_of_hours};
 use tocsin_core::notification::{MemberState, MuteCause, Status};
-use tocsin_core::outage;
+use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::silence::Silence;
 
 use super::Flush;
@@ -22,7 +22,7 @@ use crate::events::EventData;
 pub(super) struct Mutes<'a> {
     flush: &'a Flush,
     now: Timestamp,
-    evidence: Evidence,
+    coverage: IngestCoverage,
     escalation: Option<Escalation<'a>>,
     /// The time intervals that mute the group.
     pub(super) closed: Option<OutOfHours>,
@@ -47,13 +47,13 @@ impl<'a> Mutes<'a> {
         // The time intervals of a borrowed route are meant for other alerts.
         let closed = out_of_hours(route, &active.config.intervals, batch.tick.max(now))
             .filter(|_| route.has_group(&batch.key));
-        let evidence = shared.evidence();
+        let coverage = shared.coverage();
         let escalation = Escalation::of(shared, active, route, now);
-        Self { flush, now, evidence, escalation, closed, events: Vec::new(), over: Vec::new() }
+        Self { flush, now, coverage, escalation, closed, events: Vec::new(), over: Vec::new() }
     }
 
     pub(super) fn of(&mut self, alert: &AlertRef<'_>) -> MutedMember {
-        let status = ends::status(&alert.times(), &self.evidence, self.now);
+        let status = resolution::status(&alert.times(), &self.coverage, self.now);
         let (silences, is_acknowledged) = self.silences(alert);
         let (suppression, muted_by) = if let Some(source) = self.inhibitor(alert) {
             (Some(Suppression::Inhibition), Some(MuteSource::Alert(source)))
@@ -101,7 +101,7 @@ impl<'a> Mutes<'a> {
             if !silence.is_acknowledgement() {
                 return true;
             }
-            let has_ended = outage::is_over(&times, &self.evidence, self.now);
+            let has_ended = firing_period::is_over(&times, &self.coverage, self.now);
             if has_ended {
                 self.over.push(silence.id.clone());
             }
@@ -112,7 +112,7 @@ impl<'a> Mutes<'a> {
     }
 
     fn inhibitor(&mut self, alert: &AlertRef<'_>) -> Option<Fingerprint> {
-        let (rule, source) = alert.inhibition(self.now, &self.evidence)?;
+        let (rule, source) = alert.inhibition(self.now, &self.coverage)?;
         if self.flush.shared.recorder.is_on() {
             self.events.push(event_data::inhibited_event(rule, source, alert));
         }

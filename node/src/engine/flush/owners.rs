@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tocsin_core::ends;
 use tocsin_core::group::GroupLabels;
+use tocsin_core::resolution;
 use tocsin_core::silence::Silence;
 
 use super::life::{LookedAt, LookedGroup, MuteSource, NOTED_TOGETHER};
@@ -27,7 +27,7 @@ impl Shared {
     fn note_some_owners(&self, changes: &[(OwnerChange, Arc<Silence>)], actor: &str) {
         let active = self.active.load_full();
         let routes = active.routes();
-        let evidence = self.evidence();
+        let coverage = self.coverage();
         let now = self.clock.now();
 
         let mut groups = BTreeMap::new();
@@ -43,7 +43,7 @@ impl Shared {
                     group.or_insert((route, labels, Vec::new())).2.push(LookedAt {
                         alert: fingerprint,
                         hash: alert.hash_xx(),
-                        has_ended: ends::has_ended(&alert.times(), &evidence, now),
+                        has_ended: resolution::has_ended(&alert.times(), &coverage, now),
                         muted_by: is_muted.then(|| MuteSource::Silence(Arc::clone(silence))),
                     });
                 }

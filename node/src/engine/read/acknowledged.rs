@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use tocsin_core::ends;
 use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::resolution;
 use tocsin_core::silence::{Silence, State};
 
 use super::query::AlertQuery;
@@ -27,12 +27,12 @@ impl Shared {
     /// See [`crate::engine::Handle::acknowledged`].
     pub(in crate::engine) fn acknowledged(&self) -> Vec<AcknowledgedAlert> {
         let now = self.clock.now();
-        let evidence = self.evidence();
+        let coverage = self.coverage();
         let read = |silence: Arc<Silence>| {
             let labels = silence.acknowledged_labels()?;
             let alert = labels.fingerprint();
             let times = self.tables.alerts.with(alert, |alert| alert.times());
-            let ended = times.filter(|times| ends::has_ended(times, &evidence, now));
+            let ended = times.filter(|times| resolution::has_ended(times, &coverage, now));
             Some(AcknowledgedAlert {
                 alert,
                 labels,
@@ -55,7 +55,7 @@ impl Shared {
         query: &AlertQuery,
         at: Timestamp,
     ) -> Vec<Fingerprint> {
-        let evidence = self.evidence();
+        let coverage = self.coverage();
         let mut listed = Vec::new();
         self.tables.alerts.each(alerts, |alert| {
             let was_silenced = || {
@@ -65,7 +65,7 @@ impl Shared {
 
             if alert.times().received_at <= at
                 && (query.silenced || !was_silenced())
-                && (query.inhibited || alert.inhibited_by(at, &evidence).is_none())
+                && (query.inhibited || alert.inhibited_by(at, &coverage).is_none())
             {
                 listed.push(alert.fingerprint());
             }

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use hashbrown::HashSet;
 use jiff::Timestamp;
-use tocsin_core::ends::{self, Evidence};
 use tocsin_core::group::GroupId;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::nflog::integration_name;
+use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::route::{Route, RouteRef};
 use tocsin_core::time;
 use tocsin_service::health::Flow;
@@ -51,7 +51,7 @@ impl Shared {
             shared: self,
             active: &active,
             now: self.clock.now(),
-            evidence: self.evidence(),
+            coverage: self.coverage(),
             pending: HashSet::new(),
             failing: HashSet::new(),
             backlog: Backlog::default(),
@@ -72,7 +72,7 @@ struct Census<'a> {
     shared: &'a Shared,
     active: &'a ActiveConfig,
     now: Timestamp,
-    evidence: Evidence,
+    coverage: IngestCoverage,
     /// Alerts by hash, since an alert may be in several groups.
     pending: HashSet<u64>,
     failing: HashSet<u64>,
@@ -160,12 +160,12 @@ impl Census<'_> {
     }
 
     fn fires(&self, alert: &AlertRef<'_>) -> bool {
-        !ends::has_ended(&alert.times(), &self.evidence, self.now)
+        !resolution::has_ended(&alert.times(), &self.coverage, self.now)
     }
 
     fn is_muted(&self, alert: &AlertRef<'_>) -> bool {
         let silences = &self.shared.tables.silences;
-        alert.inhibited_by(self.now, &self.evidence).is_some()
+        alert.inhibited_by(self.now, &self.coverage).is_some()
             || !silences.silenced_by(alert.fingerprint(), alert, self.now).is_empty()
     }
 }

@@ -3,10 +3,10 @@
 
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
-use tocsin_core::ends;
 use tocsin_core::label::Labels;
 use tocsin_core::life::{EndCause, Life, Look, MutedBy};
 use tocsin_core::report::{GroupLife, Report};
+use tocsin_core::resolution;
 
 use crate::engine::state::Shared;
 use crate::engine::tables::life::{AlertLife, LifeKey};
@@ -14,7 +14,7 @@ use crate::engine::tables::life::{AlertLife, LifeKey};
 impl Shared {
     /// Adds the end of an alert that no flush has found yet.
     pub(super) fn note_end(&self, life: &mut Life, times: &Times, now: Timestamp) {
-        if !life.has_ended() && ends::has_ended(times, &self.evidence(), now) {
+        if !life.has_ended() && resolution::has_ended(times, &self.coverage(), now) {
             let look = Look {
                 at: now,
                 ended_at: Some(times.ends_at),
@@ -44,7 +44,7 @@ impl Shared {
         let look = Look {
             at: now,
             fired_at: times.starts_at,
-            ended_at: ends::has_ended(&times, &self.evidence(), now).then_some(times.ends_at),
+            ended_at: resolution::has_ended(&times, &self.coverage(), now).then_some(times.ends_at),
             mute: Some(other_mute.cloned().unwrap_or_else(|| MutedBy::from(&*silence))),
             muted_at: stored.life.muted_at(&silence),
             end_cause: EndCause::of(&times),

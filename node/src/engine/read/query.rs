@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
-use tocsin_core::ends::{self, Evidence};
 use tocsin_core::group::{Group, GroupLabels};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::out_of_hours;
+use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::route::{Route, RouteRef, Routes};
 use tocsin_go::regex::Regex;
 
@@ -149,16 +149,16 @@ struct QueryContext<'a> {
     shared: &'a Shared,
     active: &'a ActiveConfig,
     now: Timestamp,
-    evidence: Evidence,
+    coverage: IngestCoverage,
 }
 
 impl<'a> QueryContext<'a> {
     fn new(shared: &'a Shared, active: &'a ActiveConfig) -> Self {
-        Self { shared, active, now: shared.clock.now(), evidence: shared.evidence() }
+        Self { shared, active, now: shared.clock.now(), coverage: shared.coverage() }
     }
 
     fn fires(&self, alert: &AlertRef<'_>) -> bool {
-        !ends::has_ended(&alert.times(), &self.evidence, self.now)
+        !resolution::has_ended(&alert.times(), &self.coverage, self.now)
     }
 
     fn silenced_by(&self, alert: &AlertRef<'_>) -> Vec<Box<str>> {
@@ -174,7 +174,7 @@ impl<'a> QueryContext<'a> {
             return true;
         }
         let silenced = !self.silenced_by(alert).is_empty();
-        let inhibited = alert.inhibited_by(self.now, &self.evidence).is_some();
+        let inhibited = alert.inhibited_by(self.now, &self.coverage).is_some();
         let active = !silenced && !inhibited;
         (query.active || !active)
             && (query.silenced || !silenced)
@@ -252,7 +252,7 @@ pub(in crate::engine) fn each(
             alert,
             receivers: &names,
             silenced_by: &silenced_by,
-            inhibited_by: alert.inhibited_by(context.now, &context.evidence),
+            inhibited_by: alert.inhibited_by(context.now, &context.coverage),
         });
     });
 }
@@ -272,7 +272,7 @@ pub(in crate::engine) fn each_wanted(
                 alert,
                 receivers: &[],
                 silenced_by: &context.silenced_by(&alert),
-                inhibited_by: alert.inhibited_by(context.now, &context.evidence),
+                inhibited_by: alert.inhibited_by(context.now, &context.coverage),
             });
         }
     });

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use tocsin_core::ends;
 use tocsin_core::group::Found;
 use tocsin_core::label::Fingerprint;
+use tocsin_core::resolution;
 
 use crate::engine::state::Shared;
 use crate::engine::state::limits::LimitStatus;
@@ -119,11 +119,11 @@ impl Shared {
     /// All alerts that fire, sorted, each with whether it is past its end. Reading the table in its own order spares a miss of the
     /// processor's cache for each.
     fn firing(&self) -> Vec<(Fingerprint, bool)> {
-        let (now, evidence) = (self.clock.now(), self.evidence());
+        let (now, coverage) = (self.clock.now(), self.coverage());
         let mut firing = Vec::new();
         self.tables.alerts.scan(|alert| {
             let times = alert.times();
-            if !ends::has_ended(&times, &evidence, now) {
+            if !resolution::has_ended(&times, &coverage, now) {
                 firing.push((alert.fingerprint(), times.is_past_end(now)));
             }
         });

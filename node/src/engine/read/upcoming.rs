@@ -39,7 +39,7 @@ impl Shared {
     /// Those of these alerts, in their order and that of the routes.
     pub(in crate::engine) fn upcoming(&self, alerts: &[Fingerprint]) -> Vec<UpcomingNotification> {
         let active = self.active.load_full();
-        let (now, evidence) = (self.clock.now(), self.evidence());
+        let (now, coverage) = (self.clock.now(), self.coverage());
         let mut found = Vec::new();
         // Reading the ledgers costs as much as the group is large, so each group is read once.
         let mut notified = HashMap::new();
@@ -47,7 +47,7 @@ impl Shared {
             self.dispatch.read(|groups| {
                 self.tables.alerts.each(chunk, |alert| {
                     if alert.times().is_past_end(now)
-                        || alert.inhibited_by(now, &evidence).is_some()
+                        || alert.inhibited_by(now, &coverage).is_some()
                     {
                         return;
                     }

@@ -15,8 +15,8 @@ use tocsin_cluster::{Draft, MemberState, kind};
 use tocsin_core::time;
 
 use super::this_node::{self, Reloader};
-use crate::block::Warning;
 use crate::config::teams::TeamProblem;
+use crate::config_reader::Warning;
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
 use crate::engine::tables::body::ReloadBody;

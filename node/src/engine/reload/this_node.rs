@@ -18,7 +18,7 @@ use crate::config::{self, Config};
 use crate::engine::state::Shared;
 use crate::engine::state::config::ActiveConfig;
 use crate::message::Templates;
-use crate::notify::{Parts, SmtpAccounts};
+use crate::notify::{NotifierEnv, SmtpAccounts};
 use crate::options::Options;
 
 /// Mistakes of a reload that are kept.
@@ -88,7 +88,7 @@ pub(super) fn bounded(mut lines: Vec<String>) -> Vec<String> {
 /// [`ReloadError`].
 pub(crate) async fn load(
     options: &Options,
-    parts: impl FnOnce(Arc<Templates>) -> Parts,
+    parts: impl FnOnce(Arc<Templates>) -> NotifierEnv,
     stop: CancellationToken,
 ) -> Result<ActiveConfig, ReloadError> {
     let has_teams = !options.teams.patterns.is_empty();
@@ -99,7 +99,7 @@ pub(crate) async fn load(
 async fn load_after(
     earlier: Earlier,
     options: &Options,
-    parts: impl FnOnce(Arc<Templates>) -> Parts,
+    parts: impl FnOnce(Arc<Templates>) -> NotifierEnv,
     stop: CancellationToken,
 ) -> Result<ActiveConfig, ReloadError> {
     let flags = options.clone();
@@ -129,7 +129,7 @@ async fn load_after(
     ActiveConfig::build(
         config,
         options,
-        Parts { smtp_accounts, variables, ..parts(templates) },
+        NotifierEnv { smtp_accounts, variables, ..parts(templates) },
         stop,
     )
     .map_err(ReloadError::Build)
@@ -193,7 +193,7 @@ pub(in crate::engine) async fn load_again(
 ) -> Result<ActiveConfig, ReloadError> {
     let old = shared.active.load_full();
     let earlier = Earlier::InUse { versions: old.config.teams.in_use.clone(), held };
-    let parts = |templates| Parts { templates, ..old.parts().clone() };
+    let parts = |templates| NotifierEnv { templates, ..old.parts().clone() };
     load_after(earlier, &shared.options, parts, shared.stop.child_token()).await
 }
 

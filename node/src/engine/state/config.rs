@@ -13,14 +13,14 @@ use tracing::{error, info, warn};
 
 use super::integration::{ActiveIntegration, ambiguous_destinations};
 use super::{fallback, flag_mistakes};
-use crate::block::Warning;
 use crate::client::{BuildError, report};
 use crate::config::Config;
 use crate::config::teams::TeamProblem;
+use crate::config_reader::Warning;
 use crate::engine::tables::ledger::Addressee;
 use crate::exporter;
 use crate::message::{self, Kv};
-use crate::notify::Parts;
+use crate::notify::NotifierEnv;
 use crate::options::Options;
 use crate::trace::Sink;
 
@@ -35,7 +35,7 @@ pub(crate) struct ActiveConfig {
     /// Warnings about what the reload of team files does to the stored alerts.
     pub(in crate::engine) team_notes: Vec<String>,
     receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
-    parts: Parts,
+    parts: NotifierEnv,
     /// The exporter of spans, if tracing is configured.
     spans: Option<Arc<Sink>>,
 }
@@ -47,7 +47,7 @@ impl ActiveConfig {
     pub(in crate::engine) fn build(
         config: Arc<Config>,
         options: &Options,
-        parts: Parts,
+        parts: NotifierEnv,
         stop: CancellationToken,
     ) -> Result<Self, Vec<BuildError>> {
         let (mut receivers, mut failures) = (HashMap::new(), Vec::new());
@@ -193,7 +193,7 @@ impl ActiveConfig {
         self.spans.as_ref()
     }
 
-    pub(in crate::engine) fn parts(&self) -> &Parts {
+    pub(in crate::engine) fn parts(&self) -> &NotifierEnv {
         &self.parts
     }
 }

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use jiff::Timestamp;
 use tocsin_core::alert::Times;
 use tocsin_core::consumer::Membership;
-use tocsin_core::ends::{self, Evidence};
 use tocsin_core::group::{
     Activity, Batch, Due, Group, GroupId, GroupKeys, Groups, Inserted, Member, Occasion,
 };
@@ -14,6 +13,7 @@ use tocsin_core::ledger::Ledger;
 use tocsin_core::log_key::LogKey;
 use tocsin_core::mute::Suppression;
 use tocsin_core::nflog::EntryKey;
+use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::route::Routes;
 use tokio::sync::watch;
 
@@ -61,7 +61,7 @@ pub(in crate::engine) struct GroupingContext<'a> {
     pub(in crate::engine) tables: &'a Tables,
     pub(in crate::engine) active: &'a ActiveConfig,
     pub(in crate::engine) now: Timestamp,
-    pub(in crate::engine) evidence: Evidence,
+    pub(in crate::engine) coverage: IngestCoverage,
     pub(in crate::engine) recorder: &'a Recorder,
     pub(in crate::engine) memory: MemoryBudget,
 }
@@ -185,7 +185,7 @@ impl Dispatch {
                 if !groups.get(id).is_some_and(Group::is_quiet) {
                     return;
                 }
-                if alert.inhibited_by(known.now, &known.evidence).is_some() {
+                if alert.inhibited_by(known.now, &known.coverage).is_some() {
                     if let Some(mark) = groups.mark_mut(id, alert.fingerprint()) {
                         mark.was_inhibited = true;
                     }
@@ -208,7 +208,7 @@ impl Dispatch {
         known.tables.alerts.regroup(|alert| {
             let keys = (!needed.is_empty()).then(|| needed.get(&alert.hash_xx())).flatten();
             notified.extend(keys.map(|keys| (member(alert), keys)));
-            if keys.is_none() && ends::has_ended(&alert.times(), &known.evidence, known.now) {
+            if keys.is_none() && resolution::has_ended(&alert.times(), &known.coverage, known.now) {
                 return Placement::default();
             }
             insert(&mut groups, alert, known, |_, _| {})

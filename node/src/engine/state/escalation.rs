@@ -8,7 +8,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tocsin_core::mute::last_opened;
 use tocsin_core::route::Route;
-use tocsin_core::{outage, time};
+use tocsin_core::{firing_period, time};
 
 use super::Shared;
 use super::config::ActiveConfig;
@@ -41,6 +41,6 @@ impl<'a> Escalation<'a> {
     /// When the alert is due, if nothing mutes it from `now` on.
     pub(in crate::engine) fn due_at(&self, alert: &AlertRef<'_>, now: Timestamp) -> Timestamp {
         let unsilenced_at = self.silences.last_end(alert.fingerprint(), alert, now);
-        outage::escalates_at(&alert.times(), self.wait, unsilenced_at.max(self.opened_at))
+        firing_period::escalates_at(&alert.times(), self.wait, unsilenced_at.max(self.opened_at))
     }
 }

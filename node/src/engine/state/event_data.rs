@@ -2,11 +2,11 @@
 
 use jiff::Timestamp;
 use tocsin_core::alert::Alert;
-use tocsin_core::ends;
 use tocsin_core::group::{Group, GroupId, Groups};
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Labels, Lookup};
 use tocsin_core::notification::MemberState;
+use tocsin_core::resolution;
 use tocsin_core::route::Route;
 use tocsin_core::silence::Silence;
 
@@ -53,7 +53,7 @@ pub(in crate::engine) fn grouped_event(
     id: GroupId,
     alert: &AlertRef<'_>,
 ) -> EventData {
-    let resolved = ends::has_ended(&alert.times(), &known.evidence, known.now);
+    let resolved = resolution::has_ended(&alert.times(), &known.coverage, known.now);
     let group_info = groups.get(id).and_then(|group| info(known.recorder, groups, group));
     EventData::AlertGrouped {
         alert: grouped(alert, resolved),

@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::client::BuildError;
 use crate::config::Config;
 use crate::engine::tables::ledger::Addressee;
-use crate::notify::{Integration, Notifier, Parts, Receiver};
+use crate::notify::{Integration, Notifier, NotifierEnv, Receiver};
 use crate::options::Options;
 
 /// The least time for which a request without a configured timeout may run.
@@ -84,7 +84,7 @@ impl ActiveIntegration {
         receiver: &Receiver,
         integration: &Integration,
         ambiguous: &HashSet<(&str, u64)>,
-        parts: &Parts,
+        parts: &NotifierEnv,
     ) -> Result<Self, BuildError> {
         let notifier = Notifier::build(&receiver.name, integration, parts)?;
         let mut destination = integration.destination;

@@ -49,7 +49,7 @@ impl Shared {
         (times.received_at.max(times.starts_at)..times.ends_at).contains(&tick)
             && self.clock.now() <= time::add(times.ends_at, self.options.notify_max_delay)
             && !Escalation::of(self, active, route, tick).is_some_and(is_waiting)
-            && alert.inhibited_by(tick, &self.evidence()).is_none()
+            && alert.inhibited_by(tick, &self.coverage()).is_none()
             && out_of_hours(route, &active.config.intervals, tick).is_none()
             && self.tables.silences.silenced_by(alert.fingerprint(), alert, tick).is_empty()
     }

@@ -1,10 +1,10 @@
 //! What a node derives from its tables and configuration: groups, their timers, metrics.
 
 pub(super) mod config;
+mod coverage;
 pub(super) mod dispatch;
 pub(super) mod escalation;
 pub(super) mod event_data;
-mod evidence;
 pub(super) mod fair_queue;
 mod fallback;
 mod flag_mistakes;

@@ -18,8 +18,8 @@ use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
 
 use super::config::ActiveConfig;
+use super::coverage::Uptime;
 use super::dispatch::Dispatch;
-use super::evidence::Uptime;
 use super::limits::Refusals;
 use super::message_budget::MessageBudget;
 use super::metrics::EngineCounters;

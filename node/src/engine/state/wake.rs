@@ -59,13 +59,13 @@ impl Shared {
     ) -> Option<Timestamp> {
         let route = active.routes().get(group.route)?;
         let opens_at = opens_at(route, &active.config.intervals, from, until)?;
-        let (now, evidence) = (self.clock.now(), self.evidence());
+        let (now, coverage) = (self.clock.now(), self.coverage());
         let escalation = Escalation::of(self, active, route, opens_at);
         let mut earliest = None;
         self.tables.alerts.each(members, |alert| {
             let fires = !alert.times().is_past_end(now);
             let was_inhibited = group.mark(alert.fingerprint()).was_inhibited;
-            if fires && !was_inhibited && alert.inhibited_by(now, &evidence).is_none() {
+            if fires && !was_inhibited && alert.inhibited_by(now, &coverage).is_none() {
                 let due_at =
                     |at| escalation.as_ref().map_or(at, |one| one.due_at(&alert, at).max(at));
                 let at = self

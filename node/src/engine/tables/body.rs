@@ -10,8 +10,8 @@ use prost::Message;
 use prost::encoding::{self, DecodeContext, WireType, encode_varint, message};
 use tocsin_cluster::{Malformed, Renewal};
 use tocsin_core::alert::{Alert, Times};
+use tocsin_core::firing_period::Continuity;
 use tocsin_core::label;
-use tocsin_core::outage::Continuity;
 use tocsin_core::time::{Offset, Offsets};
 
 /// A name with its value.

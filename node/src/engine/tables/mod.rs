@@ -18,7 +18,7 @@ pub(super) mod snapshot;
 
 use std::sync::Arc;
 
-use tocsin_cluster::{Bag, Kind, Table, kind};
+use tocsin_cluster::{Kind, OpaqueTable, Table, kind};
 use tocsin_core::group::GroupKeys;
 use tocsin_service::clock::Clock;
 
@@ -41,7 +41,7 @@ pub struct Tables {
     pub(super) history: Arc<HistoryTable>,
     pub(super) notified: Arc<NotifiedTable>,
     pub(super) lives: Arc<LifeTable>,
-    pub(super) heartbeats: Arc<Bag>,
+    pub(super) heartbeats: Arc<OpaqueTable>,
     pub(super) reloads: Arc<ReloadTable>,
     pub(super) group_keys: Arc<GroupKeys>,
 }
@@ -69,7 +69,7 @@ impl Tables {
             history,
             notified,
             lives: Arc::default(),
-            heartbeats: Arc::new(Bag::new(kind::HEARTBEAT)),
+            heartbeats: Arc::new(OpaqueTable::new(kind::HEARTBEAT)),
             reloads: Arc::default(),
             group_keys,
         }

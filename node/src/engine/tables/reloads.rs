@@ -1,6 +1,6 @@
 //! The table of reload requests and responses. `reload::all_nodes` describes the keys.
 
-use tocsin_cluster::{Bag, Malformed, Record, Stamp, Table, kind};
+use tocsin_cluster::{Malformed, OpaqueTable, Record, Stamp, Table, kind};
 use tokio::sync::watch;
 
 use super::body::{self, ReloadBody};
@@ -21,14 +21,14 @@ pub enum NodeReload {
 
 /// The records, and this node's own last failure.
 pub(in crate::engine) struct ReloadTable {
-    records: Bag,
+    records: OpaqueTable,
     /// What is wrong with the files. Also wakes those who wait for a record.
     pub(in crate::engine) own: watch::Sender<Vec<String>>,
 }
 
 impl Default for ReloadTable {
     fn default() -> Self {
-        Self { records: Bag::new(kind::RELOAD), own: watch::Sender::default() }
+        Self { records: OpaqueTable::new(kind::RELOAD), own: watch::Sender::default() }
     }
 }
 

@@ -92,7 +92,7 @@ async fn an_ended_alert_does_not_return_when_a_node_has_stood_still() {
     site_has_ended(&world, &[&one, &two]).await;
     two.handle.cluster().clock_leaps(hms(0, 0, 0));
     let now_ms = one.handle.now().as_millisecond();
-    world.until_members(&[&one, &two], |node| node.view().outage(now_ms).is_some()).await;
+    world.until_members(&[&one, &two], |node| node.view().ingest_gap(now_ms).is_some()).await;
     site_stays_ended(&world, &[&one, &two]).await;
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tocsin_core::alert::AlertInput;
-use tocsin_core::heartbeat::{HeartbeatSource, Pulse};
+use tocsin_core::heartbeat::{HeartbeatSource, HeartbeatState};
 use tocsin_core::matcher::{Mode, parse_matchers};
 use tocsin_core::time;
 
@@ -31,7 +31,7 @@ async fn after(
     world: &World,
     node: &TestNode,
     time: Duration,
-    expected: &[Pulse],
+    expected: &[HeartbeatState],
 ) -> Vec<HeartbeatSource> {
     // A pass is left out when the machine has stalled.
     for time in [hms(0, 0, 1), time, hms(0, 0, 1), hms(0, 0, 1)] {
@@ -48,15 +48,18 @@ async fn a_lost_heartbeat_is_one_alert_until_it_is_forgotten_and_is_watched_when
     let world = World::new().await;
     let node = world.node_on_disk_with("one", options(&world)).await;
     beat(&node, "Beat/a").await;
-    let first = after(&world, &node, hms(0, 6, 0), &[Pulse::Lost]).await.remove(0);
-    let later = after(&world, &node, hms(3, 0, 0), &[Pulse::Lost]).await.remove(0);
+    let first = after(&world, &node, hms(0, 6, 0), &[HeartbeatState::Lost]).await.remove(0);
+    let later = after(&world, &node, hms(3, 0, 0), &[HeartbeatState::Lost]).await.remove(0);
     assert_eq!(first.lost.unwrap().starts_at, later.lost.unwrap().starts_at);
     assert!(node.handle.forget_heartbeat(&Actor::node(), first.labels.fingerprint()).await);
     node.resolve(&["Beat/a"]).await;
-    assert_eq!(after(&world, &node, hms(0, 0, 1), &[Pulse::Forgotten]).await[0].lost, None);
+    assert_eq!(
+        after(&world, &node, hms(0, 0, 1), &[HeartbeatState::Forgotten]).await[0].lost,
+        None
+    );
     beat(&node, "Beat/a").await;
-    after(&world, &node, hms(0, 3, 0), &[Pulse::Alive]).await;
-    after(&world, &node, hms(0, 1, 0), &[Pulse::Lost]).await;
+    after(&world, &node, hms(0, 3, 0), &[HeartbeatState::Alive]).await;
+    after(&world, &node, hms(0, 1, 0), &[HeartbeatState::Lost]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,13 +68,13 @@ async fn a_cold_start_raises_nothing_but_a_source_that_stays_away_is_missed() {
     let node = world.node_on_disk_with("one", options(&world)).await;
     beat(&node, "Beat/a").await;
     beat(&node, "Beat/b").await;
-    after(&world, &node, hms(0, 0, 1), &[Pulse::Alive; 2]).await;
+    after(&world, &node, hms(0, 0, 1), &[HeartbeatState::Alive; 2]).await;
     node.stop().await;
     world.run(&[], hms(48, 0, 0)).await;
     let node = world.node_on_disk_with("one", options(&world)).await;
-    after(&world, &node, hms(0, 4, 0), &[Pulse::Overdue; 2]).await;
+    after(&world, &node, hms(0, 4, 0), &[HeartbeatState::Overdue; 2]).await;
     beat(&node, "Beat/a").await;
-    after(&world, &node, hms(0, 2, 0), &[Pulse::Alive, Pulse::Lost]).await;
+    after(&world, &node, hms(0, 2, 0), &[HeartbeatState::Alive, HeartbeatState::Lost]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,11 +87,11 @@ async fn a_split_raises_nothing_for_an_hour() {
     };
     let node = world.node_with(options(&world), cluster).await;
     beat(&node, "Beat/a").await;
-    after(&world, &node, hms(0, 30, 0), &[Pulse::Overdue]).await;
+    after(&world, &node, hms(0, 30, 0), &[HeartbeatState::Overdue]).await;
     // With posts of other sources, ordinary alerts expire.
     node.fire(&["Other"]).await;
-    after(&world, &node, hms(0, 30, 0), &[Pulse::Overdue]).await;
-    after(&world, &node, hms(0, 10, 0), &[Pulse::Lost]).await;
+    after(&world, &node, hms(0, 30, 0), &[HeartbeatState::Overdue]).await;
+    after(&world, &node, hms(0, 10, 0), &[HeartbeatState::Lost]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,11 +101,18 @@ async fn heartbeats_that_differ_by_name_alone_share_an_alert_until_both_are_back
     for [first, second] in [["Beat1/a", "Beat2/a"], ["Beat2/a", "Beat1/a"]] {
         beat(&node, first).await;
         beat(&node, second).await;
-        assert_eq!(after(&world, &node, hms(0, 0, 1), &[Pulse::Alive; 2]).await[0].lost, None);
-        after(&world, &node, hms(0, 6, 0), &[Pulse::Lost; 2]).await;
+        assert_eq!(
+            after(&world, &node, hms(0, 0, 1), &[HeartbeatState::Alive; 2]).await[0].lost,
+            None
+        );
+        after(&world, &node, hms(0, 6, 0), &[HeartbeatState::Lost; 2]).await;
         beat(&node, first).await;
-        let early = after(&world, &node, hms(0, 0, 1), &[Pulse::Alive, Pulse::Lost]).await;
-        let late = after(&world, &node, hms(0, 1, 0), &[Pulse::Alive, Pulse::Lost]).await;
+        let early =
+            after(&world, &node, hms(0, 0, 1), &[HeartbeatState::Alive, HeartbeatState::Lost])
+                .await;
+        let late =
+            after(&world, &node, hms(0, 1, 0), &[HeartbeatState::Alive, HeartbeatState::Lost])
+                .await;
         assert_eq!(early[1].lost.unwrap().starts_at, late[1].lost.unwrap().starts_at);
     }
 }
@@ -113,7 +123,7 @@ async fn a_lost_heartbeat_returns_although_the_limit_of_alerts_is_reached() {
     let options = Options { alerts_max: 1, ..options(&world) };
     let node = world.node_on_disk_with("one", options.clone()).await;
     beat(&node, "Beat/a").await;
-    after(&world, &node, hms(2, 0, 0), &[Pulse::Lost]).await;
+    after(&world, &node, hms(2, 0, 0), &[HeartbeatState::Lost]).await;
     // A start leaves out the heartbeat's expired record; the alert about it takes the only place.
     node.stop().await;
     let node = world.node_on_disk_with("one", options).await;

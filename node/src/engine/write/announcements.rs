@@ -122,12 +122,12 @@ fn groups(
     action: &Action,
 ) -> BTreeMap<(RouteIndex, String), Covered> {
     let routes = active.routes();
-    let evidence = shared.evidence();
+    let coverage = shared.coverage();
     let now = shared.clock.now();
 
     let mut groups = BTreeMap::new();
     shared.tables.alerts.each(&Vec::from_iter(action.alerts.iter().copied()), |alert| {
-        if tocsin_core::ends::has_ended(&alert.times(), &evidence, now) {
+        if tocsin_core::resolution::has_ended(&alert.times(), &coverage, now) {
             return;
         }
 

@@ -5,13 +5,15 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_cluster::{Draft, Need, Table as _, Writer, kind};
+use tocsin_cluster::{Draft, Durability, Table as _, Writer, kind};
 use tocsin_core::consumer::AlertConsumer;
-use tocsin_core::ends::{self, Evidence};
-use tocsin_core::heartbeat::{self, Doubt, HeartbeatSource, NAME_ANNOTATION, Pulse};
+use tocsin_core::heartbeat::{
+    self, HeartbeatSource, HeartbeatState, NAME_ANNOTATION, OverdueObservation,
+};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::MatchOp;
 use tocsin_core::quota::Quota;
+use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::time;
 use tracing::{error, info, warn};
 
@@ -52,17 +54,17 @@ impl Heartbeats {
         if stalls != self.stalls || !*cluster.caught_up().borrow() {
             return;
         }
-        let (evidence, before) = (shared.evidence(), std::mem::take(&mut self.overdue_since));
+        let (coverage, before) = (shared.coverage(), std::mem::take(&mut self.overdue_since));
         for source in sources {
             let id = source.labels.fingerprint();
             let since = before.get(&id).map_or(now, |since| now.min(*since));
-            if Pulse::Overdue <= source.pulse(now) {
+            if HeartbeatState::Overdue <= source.pulse(now) {
                 self.overdue_since.insert(id, since);
             }
-            let doubt = Doubt { since, split_at: self.split_at };
-            match cluster.put(|writer| step(shared, writer, id, &evidence, doubt, now)) {
-                Some(Pulse::Overdue) => warn!(source = %source.labels, "heartbeat lost"),
-                Some(Pulse::Alive) => info!(source = %source.labels, "heartbeat is back"),
+            let doubt = OverdueObservation { since, split_at: self.split_at };
+            match cluster.put(|writer| step(shared, writer, id, &coverage, doubt, now)) {
+                Some(HeartbeatState::Overdue) => warn!(source = %source.labels, "heartbeat lost"),
+                Some(HeartbeatState::Alive) => info!(source = %source.labels, "heartbeat is back"),
                 _ => {}
             }
         }
@@ -121,21 +123,21 @@ fn step(
     shared: &Shared,
     writer: &mut Writer<'_>,
     id: Fingerprint,
-    evidence: &Evidence,
-    doubt: Doubt,
+    coverage: &IngestCoverage,
+    doubt: OverdueObservation,
     now: Timestamp,
-) -> Option<Pulse> {
-    let source = source(shared, id, evidence, now)?;
+) -> Option<HeartbeatState> {
+    let source = source(shared, id, coverage, now)?;
     let pulse = source.pulse(now);
     match (pulse, source.forgotten_at) {
-        (Pulse::Forgotten, _) => {}
+        (HeartbeatState::Forgotten, _) => {}
         (_, Some(_)) => _ = writer.put(draft(&source.labels, None, now)),
         (_, None) => writer.renew(kind::HEARTBEAT, &key(id), SOURCE_KEEP),
     }
-    let alert = source.change(evidence, doubt, now)?;
+    let alert = source.change(coverage, doubt, now)?;
     let keep =
         tombstone(shared.active.load().largest_group_interval, shared.options.data_retention);
-    match source.lost.filter(|_| pulse == Pulse::Lost) {
+    match source.lost.filter(|_| pulse == HeartbeatState::Lost) {
         // The heartbeat may be back on the other side of a split.
         Some(lost) => shared.tables.alerts.prolong(writer, &alert.merged_with(&lost, now), keep),
         None => ingest::store(shared, writer, alert.labels.fingerprint(), alert, now, keep),
@@ -145,13 +147,13 @@ fn step(
 
 /// The sources that this node watches, the worst last: one that returns leaves a shared alert to the next in the same pass.
 pub(in crate::engine) fn sources(shared: &Shared, now: Timestamp) -> Vec<HeartbeatSource> {
-    let (mut ids, evidence) = (Vec::new(), shared.evidence());
+    let (mut ids, coverage) = (Vec::new(), shared.coverage());
     shared
         .tables
         .heartbeats
         .walk(&mut |key, _, _| ids.extend(key.try_into().map(u64::from_be_bytes)));
     let mut sources: Vec<_> =
-        ids.into_iter().filter_map(|id| source(shared, Fingerprint(id), &evidence, now)).collect();
+        ids.into_iter().filter_map(|id| source(shared, Fingerprint(id), &coverage, now)).collect();
     sources.sort_by_key(|source| source.pulse(now));
     sources
 }
@@ -159,14 +161,14 @@ pub(in crate::engine) fn sources(shared: &Shared, now: Timestamp) -> Vec<Heartbe
 /// See [`crate::engine::Handle::forget_heartbeat`].
 pub(in crate::engine) async fn forget(shared: &Shared, actor: &Actor, id: Fingerprint) -> bool {
     let now = shared.clock.now();
-    let Some(source) = source(shared, id, &shared.evidence(), now) else { return false };
+    let Some(source) = source(shared, id, &shared.coverage(), now) else { return false };
     actor.audit("heartbeat forgotten", &source.labels.to_string());
 
     // The node that took the last post may have a clock that is ahead.
     let at = source.heartbeat.map_or(now, |beat| beat.updated_at.max(now));
     shared
         .cluster
-        .write(Need::Silences, |writer| writer.put(draft(&source.labels, Some(at), now)))
+        .write(Durability::Silences, |writer| writer.put(draft(&source.labels, Some(at), now)))
         .await;
     true
 }
@@ -174,7 +176,7 @@ pub(in crate::engine) async fn forget(shared: &Shared, actor: &Actor, id: Finger
 fn source(
     shared: &Shared,
     id: Fingerprint,
-    evidence: &Evidence,
+    coverage: &IngestCoverage,
     now: Timestamp,
 ) -> Option<HeartbeatSource> {
     let bytes = shared.tables.heartbeats.read(&key(id))?.body;
@@ -188,8 +190,8 @@ fn source(
     let lost = shared.tables.alerts.with(heartbeat::lost_labels(&labels).fingerprint(), |alert| {
         (alert.times(), alert.annotations().all(|annotation| annotation != own))
     });
-    let lost =
-        lost.filter(|(times, _)| !times.explicit_end && !ends::has_ended(times, evidence, now));
+    let lost = lost
+        .filter(|(times, _)| !times.explicit_end && !resolution::has_ended(times, coverage, now));
     Some(HeartbeatSource {
         forgotten_at: stored
             .forgotten_at

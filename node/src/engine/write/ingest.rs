@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use tocsin_cluster::{Need, Writer};
+use tocsin_cluster::{Durability, Writer};
 use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
+use tocsin_core::firing_period::{self, Continuity};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::outage::{self, Continuity};
 use tocsin_core::time;
 use tracing::warn;
 
@@ -89,7 +89,7 @@ pub(in crate::engine) async fn post(
         }
         admission
     };
-    let (admission, outcome) = shared.cluster.write(Need::Alerts, write).await;
+    let (admission, outcome) = shared.cluster.write(Durability::Alerts, write).await;
     let limits = admission.report();
     posted.is_limited = !limits.is_empty();
     posted.invalid.splice(..0, limits);
@@ -109,18 +109,19 @@ pub(in crate::engine) fn store(
     let stored = shared.tables.alerts.with(fingerprint, |alert| alert.times());
     let alert = match &stored {
         Some(stored) => {
-            let is_new_outage = outage::is_new(stored, &posted.times(), || shared.evidence(), now);
-            if is_new_outage {
+            let is_new_period =
+                firing_period::is_new(stored, &posted.times(), || shared.coverage(), now);
+            if is_new_period {
                 silence_edits::end_acknowledgements(shared, writer, fingerprint, now, now);
             }
 
             let merged = posted.merged_with(stored, now);
-            let continuity = Continuity::after_post(stored, &merged.times(), is_new_outage, now);
+            let continuity = Continuity::after_post(stored, &merged.times(), is_new_period, now);
             Alert { continuity, ..merged }
         }
         None => {
             // The record of an earlier outage may have expired before its acknowledgement.
-            let made_before = time::sub(posted.starts_at.min(now), outage::GAP);
+            let made_before = time::sub(posted.starts_at.min(now), firing_period::GAP);
             silence_edits::end_acknowledgements(shared, writer, fingerprint, made_before, now);
             posted
         }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use tocsin_cluster::{Need, Writer};
-use tocsin_core::ends;
+use tocsin_cluster::{Durability, Writer};
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ownership::{AckEffect, AckRequest};
+use tocsin_core::resolution;
 use tocsin_core::silence::{Edit, InvalidSilence, Silence, State};
 
 use super::silence_edits::{self, SilenceError};
@@ -58,7 +58,7 @@ impl Shared {
 
         let mut results = AckResults::default();
         for chunk in alerts.chunks((WRITTEN_MAX_BYTES / largest).clamp(1, WRITTEN_TOGETHER)) {
-            let evidence = self.evidence();
+            let coverage = self.coverage();
             let mut audit = SilenceAudit::new(actor);
             let write = |writer: &mut Writer<'_>| {
                 self.store_acknowledgements(
@@ -66,11 +66,11 @@ impl Shared {
                     &mut audit,
                     chunk,
                     request,
-                    &evidence,
+                    &coverage,
                     &mut results,
                 )
             };
-            let (edits, outcome) = self.cluster.write(Need::Silences, write).await;
+            let (edits, outcome) = self.cluster.write(Durability::Silences, write).await;
 
             edits.iter().for_each(|edit| silence_edits::report_edit(self, edit));
             results.degraded |= !edits.is_empty() && silence_edits::degraded(outcome)?;
@@ -86,7 +86,7 @@ impl Shared {
         audit: &mut SilenceAudit<'_>,
         alerts: &[Fingerprint],
         request: &AckRequest,
-        evidence: &ends::Evidence,
+        coverage: &resolution::IngestCoverage,
         results: &mut AckResults,
     ) -> Vec<Edit> {
         let now = self.clock.now();
@@ -94,7 +94,7 @@ impl Shared {
         self.tables.alerts.each(alerts, |alert| {
             let current = self.acknowledgements_of(alert.fingerprint(), now);
             let labels = || Labels::new(alert.labels());
-            if current.is_empty() && !ends::has_ended(&alert.times(), evidence, now) {
+            if current.is_empty() && !resolution::has_ended(&alert.times(), coverage, now) {
                 targets.push((labels(), None));
             }
             targets.extend(current.into_iter().map(|silence| (labels(), Some(silence))));

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_cluster::{Need, Outcome, Writer};
+use tocsin_cluster::{Durability, Outcome, Writer};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::silence::rules::original;
 use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput};
@@ -73,7 +73,7 @@ pub(in crate::engine) async fn set(
     let mut audit = SilenceAudit::new(actor);
     let write = |writer: &mut Writer<'_>| store(shared, writer, &mut audit, input, now, &mut None);
     let (edit, outcome): (Result<Edit, InvalidSilence>, _) =
-        shared.cluster.write(Need::Silences, write).await;
+        shared.cluster.write(Durability::Silences, write).await;
     let edit = edit.map_err(|error| match error {
         InvalidSilence::NotFound => SilenceError::NotFound,
         other => SilenceError::Invalid(other),
@@ -172,7 +172,7 @@ pub(in crate::engine) async fn expire(
             };
             Vec::from_iter(ids.iter().map(AsRef::as_ref).filter_map(expire))
         };
-        let (ended, outcome) = shared.cluster.write(Need::Silences, write).await;
+        let (ended, outcome) = shared.cluster.write(Durability::Silences, write).await;
         ended.iter().for_each(|ended| report_end(shared, ended));
         written.degraded |= !ended.is_empty() && degraded(outcome)?;
     }

@@ -8,10 +8,10 @@ use serde_json::Value;
 use tracing::warn;
 use url::Url;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
 use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
@@ -19,7 +19,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
+use crate::notify::{Address, BuildError, NotifierEnv, Notify, SendError, Sent, parse_url, secret};
 
 /// Settings of a Discord integration.
 #[derive(Clone, Debug)]
@@ -86,7 +86,7 @@ impl Notify for Sender {
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const STYLED: &[(&str, Part)] = &[("title", Part::Title), ("message", Part::Body)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

@@ -11,10 +11,10 @@ use tocsin_service::secret::Secret;
 use tracing::error;
 
 use super::webhook::Document;
-use crate::block::global::Global;
-use crate::block::http::{Auth, HttpConfig, Source, of_receiver_at, own_authorization};
-use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{Auth, HttpConfig, Source, of_receiver_at, own_authorization};
+use crate::config_reader::{Block, Form};
 use crate::message::cut::TextLimit;
 use crate::message::{Alert, AlertStatus, Kv, severity_rank};
 use crate::notify::support::built_in::left_out;
@@ -22,7 +22,8 @@ use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::{
-    BuildError, Notify, Parts, SendError, Sent, WarningKind, parse_url, secret, some_time, within,
+    BuildError, NotifierEnv, Notify, SendError, Sent, WarningKind, parse_url, secret, some_time,
+    within,
 };
 
 /// Settings of an incident.io integration.
@@ -88,7 +89,7 @@ impl Notify for Sender {
     const PACE: Pace = Pace::ASYNCHRONOUS;
 
     /// The token is read once and replaces any other authorization.
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let mut http = config.http.clone();
         if !config.alert_source_token.is_none() {
             let token = secret(&config.alert_source_token)

@@ -15,11 +15,11 @@ use tocsin_service::yaml::Kind;
 use tracing::warn;
 use url::Url;
 
-use crate::block::Block;
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, of_receiver};
-use crate::block::tree::Tree;
 use crate::client::{Answer, Client, Request};
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, of_receiver};
+use crate::config_reader::tree::Tree;
 use crate::message::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
@@ -27,7 +27,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::support::style::Part;
 use crate::notify::{
-    BuildError, FailureReason, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url,
+    BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, data_of, kept_text, parse_url,
 };
 
 /// Settings of a Jira integration.
@@ -181,7 +181,7 @@ impl Notify for Sender {
     const PACE: Pace = Pace { after_unknown: Duration::from_secs(15), ..Pace::NONE };
     const STYLED: &[(&str, Part)] = &[("summary", Part::Title), ("description", Part::Body)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

@@ -4,10 +4,10 @@ use http::Method;
 use serde::Serialize;
 use tracing::warn;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
 use crate::message::cut::{TextLimit, json_bytes};
 use crate::notify::support::call::Call;
@@ -15,7 +15,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent, parse_url, secret};
+use crate::notify::{BuildError, NotifierEnv, Notify, SendError, Sent, parse_url, secret};
 
 /// Settings of a Mattermost integration.
 #[derive(Clone, Debug)]
@@ -226,7 +226,7 @@ impl Notify for Sender {
         ("fallback", Part::Line),
     ];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

@@ -27,9 +27,9 @@ use url::Url;
 use super::receiver::{IntegrationKind, ReadIntegrations, read_kind};
 use super::support::call::Call;
 use super::support::preview::Previewer;
-use super::{BuildError, Notify, Parts, SendError, Sent, is_at};
-use crate::block::Block;
-use crate::block::global::Global;
+use super::{BuildError, NotifierEnv, Notify, SendError, Sent, is_at};
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
 use crate::message::Markup;
 
 /// Makes [`KINDS`], [`Settings`] and `Sender` from the list of receivers. Integrations of one
@@ -97,7 +97,7 @@ macro_rules! receivers {
         }
 
         impl Sender {
-            pub(super) fn build(settings: &Settings, parts: &Parts) -> Result<Self, BuildError> {
+            pub(super) fn build(settings: &Settings, parts: &NotifierEnv) -> Result<Self, BuildError> {
                 match settings {
                     $(Settings::$variant(config) => {
                         let sender = $module::Sender::build(config, parts)?;

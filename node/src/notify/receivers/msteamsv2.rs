@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::{Block, Form};
 use crate::client::Client;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
 use crate::message::cut::is_blank;
 use crate::notify::support::call::Call;
@@ -13,7 +13,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::support::teams::{self, TEXTS_MAX, TITLE_MAX};
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
+use crate::notify::{BuildError, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a Teams integration.
 #[derive(Clone, Debug)]
@@ -105,7 +105,7 @@ impl Notify for Sender {
     const INHERITS_PROXY_URL: bool = true;
     const STYLED: &[(&str, Part)] = &[("title", Part::Title), ("text", Part::Body)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

@@ -9,17 +9,17 @@ use serde_json::json;
 use tocsin_core::notification::Pace;
 use url::Url;
 
-use crate::block::Block;
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Client, Request};
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent};
+use crate::notify::{BuildError, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of an Opsgenie integration.
 #[derive(Clone, Debug)]
@@ -169,7 +169,7 @@ impl Notify for Sender {
     const PACE: Pace = Pace::ASYNCHRONOUS;
     const STYLED: &[(&str, Part)] = &[("message", Part::Title), ("description", Part::Body)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

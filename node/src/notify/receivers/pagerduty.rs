@@ -8,11 +8,11 @@ use serde_json::{Map, Value};
 use tocsin_core::notification::Pace;
 use url::Url;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::tree::Tree;
-use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::tree::Tree;
+use crate::config_reader::{Block, Form};
 use crate::message::ACKNOWLEDGE_LABEL;
 use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
@@ -20,8 +20,8 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::style::Part;
 use crate::notify::support::{json, tree};
 use crate::notify::{
-    BuildError, FailureReason, Notify, Parts, SendError, Sent, WarningKind, parse_url, report,
-    some_time, within,
+    BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, WarningKind, parse_url,
+    report, some_time, within,
 };
 
 /// Settings of a PagerDuty integration.
@@ -221,7 +221,7 @@ impl Notify for Sender {
     const PACE: Pace = Pace::ASYNCHRONOUS;
     const STYLED: &[(&str, Part)] = &[("description", Part::Line), ("client_url", Part::Link)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

@@ -9,10 +9,10 @@ use tocsin_core::notification::Pace;
 use tocsin_go::duration::format_go_duration;
 use url::Url;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::{Block, Form};
 use crate::client::{Client, Request};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::{Block, Form};
 use crate::message::Dialect;
 use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
@@ -20,7 +20,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent};
+use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a Pushover integration.
 #[derive(Clone, Debug)]
@@ -118,7 +118,7 @@ impl Notify for Sender {
         if config.html { Dialect::Html } else { Dialect::Plain }
     }
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let url = Url::parse(URL).map_err(|error| BuildError::new("pushover URL", error))?;
         Ok(Self { config: config.clone(), client: parts.client(&config.http)?, url })
     }

@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use tocsin_service::secret::Secret;
 use url::Url;
 
-use crate::block::Block;
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Answer, Client, Request};
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::message::ChatMarkup;
 use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
@@ -19,7 +19,9 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, secret};
+use crate::notify::{
+    BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url, secret,
+};
 
 /// Settings of a Rocket.Chat integration.
 #[derive(Clone, Debug)]
@@ -206,7 +208,7 @@ impl Notify for Sender {
         &[("title", Part::Title), ("title_link", Part::Link), ("text", Part::Body)];
 
     /// The token and the user's id are read once.
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let read = |source: &Source, what: &str| {
             secret(source).map(Secret::new).map_err(|error| BuildError::new(what, error))
         };

@@ -8,10 +8,10 @@ use serde_json::Value;
 use tracing::warn;
 use url::Url;
 
-use crate::block::global::{Global, rebased};
-use crate::block::http::{Auth, HttpConfig, Link, Source, of_receiver, own_authorization};
-use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request};
+use crate::config_reader::global::{Global, rebased};
+use crate::config_reader::http::{Auth, HttpConfig, Link, Source, of_receiver, own_authorization};
+use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
 use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
@@ -20,8 +20,8 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{
-    Address, BuildError, FailureReason, Notify, Parts, ReceiverData, SendError, Sent, data_of,
-    kept_text, parse_url, secret, some_time, within,
+    Address, BuildError, FailureReason, NotifierEnv, Notify, ReceiverData, SendError, Sent,
+    data_of, kept_text, parse_url, secret, some_time, within,
 };
 
 /// Settings of a Slack integration.
@@ -361,7 +361,7 @@ impl Notify for Sender {
         ("fallback", Part::Line),
     ];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let update_url =
             Url::parse(UPDATE_URL).map_err(|error| BuildError::new("slack URL", error))?;
         Ok(Self { config: config.clone(), client: parts.client(&config.http)?, update_url })

@@ -9,10 +9,10 @@ use tocsin_service::yaml::Value;
 use tracing::warn;
 use url::Url;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::{Block, Form};
 use crate::client::{Answer, Client, Request, read_secret};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::{Block, Form};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{ChatMarkup, Dialect, Markup};
 use crate::notify::support::call::Call;
@@ -23,7 +23,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::support::style::Part;
 use crate::notify::{
-    Address, BuildError, FailureReason, Notify, Parts, SendError, Sent, parse_url, some_time,
+    Address, BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url, some_time,
     within,
 };
 
@@ -142,7 +142,7 @@ impl Notify for Sender {
         if config.parse_mode == "HTML" { Dialect::Html } else { Dialect::Plain }
     }
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

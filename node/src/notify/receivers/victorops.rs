@@ -7,10 +7,10 @@ use serde_json::Value;
 use tocsin_core::notification::Pace;
 use url::Url;
 
-use crate::block::Block;
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
 use crate::client::{Client, Request};
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
 use crate::notify::support::directory;
@@ -18,7 +18,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent, secret};
+use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, secret};
 
 /// Settings of a VictorOps integration.
 #[derive(Clone, Debug)]
@@ -97,7 +97,7 @@ impl Notify for Sender {
     const STYLED: &[(&str, Part)] =
         &[("entity_display_name", Part::Title), ("state_message", Part::Body)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

@@ -4,10 +4,10 @@ use http::Method;
 use serde::Serialize;
 use url::Url;
 
-use crate::block::Block;
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, of_receiver, own_authorization};
 use crate::client::{Client, Request};
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, of_receiver, own_authorization};
 use crate::message::ChatMarkup;
 use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
@@ -15,7 +15,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{Address, BuildError, Notify, Parts, SendError, Sent};
+use crate::notify::{Address, BuildError, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a Webex integration.
 #[derive(Clone, Debug)]
@@ -64,7 +64,7 @@ impl Notify for Sender {
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const STYLED: &[(&str, Part)] = &[("message", Part::TitleAndBody)];
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
     }
 

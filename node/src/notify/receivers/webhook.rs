@@ -10,18 +10,18 @@ use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_service::secret::HIDDEN;
 use url::Url;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Link, Source, of_receiver};
-use crate::block::tree::Tree;
-use crate::block::{Block, Form};
 use crate::client::{Client, Request, scrub};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Link, Source, of_receiver};
+use crate::config_reader::tree::Tree;
+use crate::config_reader::{Block, Form};
 use crate::message::{Alert, Kv, NO_TIME};
 use crate::notify::support::bots::ChatBot;
 use crate::notify::support::call::Call;
 use crate::notify::support::preview::{Previewer, is_secret_name};
 use crate::notify::support::{directory, json};
 use crate::notify::{
-    Address, BuildError, Notify, Parts, SendError, Sent, is_at, parse_url, secret, some_time,
+    Address, BuildError, NotifierEnv, Notify, SendError, Sent, is_at, parse_url, secret, some_time,
     within,
 };
 
@@ -111,7 +111,7 @@ impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let client = parts.client(&config.http)?;
         Ok(Self { config: config.clone(), client, last: Mutex::default() })
     }
@@ -297,7 +297,7 @@ fn push_alert(out: &mut Vec<u8>, alert: &Alert) {
 #[cfg(test)]
 pub(super) mod tests {
     use crate::notify::testing::*;
-    use crate::notify::{Batch, Parts};
+    use crate::notify::{Batch, NotifierEnv};
 
     const CONFIG: &str = r#"webhook_configs:
 - url: URL"#;
@@ -329,7 +329,7 @@ pub(super) mod tests {
     async fn the_document_offers_a_page_if_people_can_reach_it() {
         let server = Server::start([Reply::text(200, "")]);
         let config = format!("webhook_configs:\n- url: {}\n  max_alerts: 1", server.url("/"));
-        let notifier = notifier_of(&Parts { has_pages: true, ..parts() }, "", &config);
+        let notifier = notifier_of(&NotifierEnv { has_pages: true, ..parts() }, "", &config);
         let resolved_first =
             Batch { alerts: vec![alert("a:9100", true), alert("b:9100", false)], ..firing() };
         for batch in [firing(), resolved_first, resolved()] {

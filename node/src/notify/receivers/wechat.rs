@@ -10,10 +10,10 @@ use serde_json::{Map, Value};
 use tracing::error;
 use url::Url;
 
-use crate::block::global::Global;
-use crate::block::http::{HttpConfig, Source, of_receiver};
-use crate::block::{Block, Form};
 use crate::client::{Client, Request, scrub};
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{HttpConfig, Source, of_receiver};
+use crate::config_reader::{Block, Form};
 use crate::message::cut::TextLimit;
 use crate::message::{ChatMarkup, Dialect};
 use crate::notify::support::bots::WECOM_BUSY;
@@ -22,7 +22,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, FailureReason, Notify, Parts, SendError, Sent};
+use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a WeChat integration.
 #[derive(Clone, Debug)]
@@ -140,7 +140,7 @@ impl Notify for Sender {
         if config.message_type == "markdown" { Dialect::Markdown } else { Dialect::Plain }
     }
 
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let client = parts.client(&config.http)?;
         Ok(Self { config: config.clone(), client, token: Mutex::default() })
     }

@@ -16,7 +16,7 @@ use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{Alert, AlertStatus, Data, Group, Kv, Readable, Rendering, most_severe_first};
-use crate::notify::{Batch, Context, Parts, SendError};
+use crate::notify::{Batch, Context, NotifierEnv, SendError};
 
 /// One attempt of one integration.
 pub(crate) struct Call<'a> {
@@ -25,7 +25,7 @@ pub(crate) struct Call<'a> {
     pub(crate) data: Data,
     /// Holds also what the receiver kept at the last notification.
     pub(crate) batch: &'a Batch,
-    pub(crate) parts: &'a Parts,
+    pub(crate) parts: &'a NotifierEnv,
     /// Start of the attempt.
     pub(crate) now: Timestamp,
     pub(crate) warnings: Arc<AttemptWarnings>,
@@ -46,7 +46,7 @@ impl<'a> Call<'a> {
         context: &'a Context,
         batch: &'a Batch,
         alerts: Vec<Alert>,
-        parts: &'a Parts,
+        parts: &'a NotifierEnv,
     ) -> Self {
         let now = parts.clock.now();
         // With `group_by: [...]` there are many groups, and their labels need no copy.
@@ -231,7 +231,7 @@ impl<'a> Call<'a> {
     /// Renders a value whose texts are templates; see `tree.rs`.
     /// # Errors
     /// On a template error.
-    pub(crate) fn tree(&self, tree: &crate::block::tree::Tree) -> Result<Value, SendError> {
+    pub(crate) fn tree(&self, tree: &crate::config_reader::tree::Tree) -> Result<Value, SendError> {
         super::tree::expand(tree, &|template| self.exact(template))
     }
 
@@ -243,7 +243,7 @@ impl<'a> Call<'a> {
 
 /// The address of the page on which somebody takes the firing alerts; empty if there are none, or nobody knows the address of pages.
 fn acknowledge_url(
-    parts: &Parts,
+    parts: &NotifierEnv,
     context: &Context,
     receiver: &str,
     alerts: &[Alert],

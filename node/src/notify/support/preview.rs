@@ -6,7 +6,7 @@ use tocsin_service::secret::HIDDEN;
 use super::call::Call;
 use super::render::TextFormat;
 use super::warning::SendWarning;
-use crate::block::tree::Tree;
+use crate::config_reader::tree::Tree;
 use crate::message::cut::TextLimit;
 
 const TEXT_MAX: TextLimit = TextLimit::bytes(32 << 10);

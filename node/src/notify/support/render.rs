@@ -10,8 +10,8 @@ use tocsin_template::{TemplateError, html_escaped};
 
 use super::built_in;
 use super::call::Call;
-use crate::block::http::Source;
 use crate::client::scrub;
+use crate::config_reader::http::Source;
 use crate::message::{Alert, Data, Rendering, most_severe_first};
 use crate::notify::{SendError, WarningKind, secret};
 

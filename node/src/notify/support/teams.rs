@@ -6,8 +6,8 @@ use url::Url;
 
 use super::call::Call;
 use super::json;
-use crate::block::http::Source;
 use crate::client::{Answer, Client, Request};
+use crate::config_reader::http::Source;
 use crate::message::cut::{TextLimit, json_bytes};
 use crate::notify::{FailureReason, SendError, Sent, parse_url, secret};
 

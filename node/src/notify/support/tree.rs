@@ -3,7 +3,7 @@
 use serde_json::{Map, Number, Value};
 use tocsin_service::yaml;
 
-use crate::block::tree::Tree;
+use crate::config_reader::tree::Tree;
 use crate::notify::SendError;
 
 /// Renders a template.

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use super::testing::*;
 use crate::notify::receivers::SAMPLES;
-use crate::notify::{Notifier, Parts};
+use crate::notify::{Notifier, NotifierEnv};
 
 /// Longer than any attempt that ends.
 const LONG: Duration = Duration::from_secs(20);
@@ -39,7 +39,7 @@ impl Sample {
 
     pub(super) async fn service_with(
         &self,
-        parts: &Parts,
+        parts: &NotifierEnv,
         answers: Vec<Reply>,
         strange: bool,
     ) -> Service {

@@ -2,7 +2,7 @@
 
 use super::testing::*;
 use crate::message::{Data, Group};
-use crate::notify::{Batch, Parts, WarningKind};
+use crate::notify::{Batch, NotifierEnv, WarningKind};
 
 /// Counted in allocated bytes, which do not depend on the machine's load.
 #[test]
@@ -26,7 +26,7 @@ fn rendering_is_linear_in_the_alerts() {
 async fn a_text_beyond_the_memory_budget_is_truncated() {
     let server = Server::start([Reply::text(200, "ok")]);
     let config = "slack_configs:\n- api_url: URL\n  text: '{{ range .Alerts }}x{{ end }}'";
-    let parts = Parts { text_max_bytes: 550, ..parts() };
+    let parts = NotifierEnv { text_max_bytes: 550, ..parts() };
     let notifier = notifier_of(&parts, "", &at(config, &server.url("/")));
 
     let batch = Batch { alerts: vec![alert("a", false); 600], ..firing() };

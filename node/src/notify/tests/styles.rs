@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::testing::*;
 use super::texts::{Received, deliver_with};
 use crate::message::{Alert, Kv, Situation, Templates};
-use crate::notify::{Batch, KINDS, Parts};
+use crate::notify::{Batch, KINDS, NotifierEnv};
 use crate::options::Style;
 
 /// The sample of each integration, and the keys of its texts: the main one first.
@@ -35,8 +35,8 @@ const OWN: &str = "own text{{ range .Alerts }} {{ .Annotations.summary }}{{ end 
 const FAILURE: &str = "Receiver db-pager (slack) failed: credentials refused";
 const HOSTILE: &str = "marker <!channel> @here <script>x</script> [text](http://other.example)";
 
-fn styled(style: Style) -> Parts {
-    Parts { style, has_pages: true, ..parts() }
+fn styled(style: Style) -> NotifierEnv {
+    NotifierEnv { style, has_pages: true, ..parts() }
 }
 
 fn own(keys: &[&'static str]) -> Vec<(&'static str, Value)> {
@@ -44,7 +44,12 @@ fn own(keys: &[&'static str]) -> Vec<(&'static str, Value)> {
     keys.iter().map(|key| (*key, json!(text(key)))).collect()
 }
 
-async fn received(parts: &Parts, name: &str, keys: &[(&str, Value)], batch: &Batch) -> Received {
+async fn received(
+    parts: &NotifierEnv,
+    name: &str,
+    keys: &[(&str, Value)],
+    batch: &Batch,
+) -> Received {
     deliver_with(parts, name, keys, batch).await.unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
@@ -187,7 +192,7 @@ async fn the_style_leaves_set_keys_and_redefined_defaults_alone() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, r#"{{ define "slack.default.text" }}redefined{{ end }}"#).unwrap();
     let templates = Templates::load(&[file.path().display().to_string()]).unwrap().into();
-    let parts = Parts { templates, has_pages: false, ..styled(Style::Readable) };
+    let parts = NotifierEnv { templates, has_pages: false, ..styled(Style::Readable) };
 
     let keys = [("title", json!(r#"{{ template "slack.default.title" . }}"#))];
     let message = received(&parts, "slack", &keys, &firing()).await;

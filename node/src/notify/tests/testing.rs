@@ -8,7 +8,7 @@ pub(crate) use tocsin_testkit::{Authority, Reply, Seen, Server, Tunnel, authorit
 
 use crate::message::{Alert, AlertStatus, Kv, Templates};
 use crate::notify::{
-    Batch, Context, Deny, Integration, Notifier, Parts, SendError, Sent, Settings,
+    Batch, Context, Deny, Integration, Notifier, NotifierEnv, SendError, Sent, Settings,
 };
 use crate::options::Features;
 use crate::options::Style;
@@ -66,8 +66,8 @@ impl Clock for FixedClock {
 }
 
 /// The default templates and a standing clock.
-pub(crate) fn parts() -> Parts {
-    Parts {
+pub(crate) fn parts() -> NotifierEnv {
+    NotifierEnv {
         templates: Arc::new(Templates::load(&[]).unwrap()),
         clock: Arc::new(FixedClock),
         external_url: "http://am.example.org:9093".into(),
@@ -158,7 +158,7 @@ pub(crate) fn notifier_with(global: &str, config: &str) -> Notifier {
 }
 
 /// The same with parts of one's own.
-pub(crate) fn notifier_of(parts: &Parts, global: &str, config: &str) -> Notifier {
+pub(crate) fn notifier_of(parts: &NotifierEnv, global: &str, config: &str) -> Notifier {
     Notifier::build("all", &integration(global, config), parts).unwrap()
 }
 

@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 use tocsin_service::yaml;
 use tocsin_testkit::Smtp;
 
-use crate::block::tree::Tree;
+use crate::config_reader::tree::Tree;
 use crate::message::{Alert, FALLBACK_ANNOTATION};
 use crate::notify::receivers::SAMPLES;
 use crate::notify::support::tree::expand_readable;
 use crate::notify::testing::*;
-use crate::notify::{Batch, KINDS, Parts, SendError, Sent, WarningKind};
+use crate::notify::{Batch, KINDS, NotifierEnv, SendError, Sent, WarningKind};
 
 /// Templated keys of a receiver by their role, as paths between blanks.
 struct Keys {
@@ -201,7 +201,7 @@ async fn deliver(
 }
 
 pub(super) async fn deliver_with(
-    parts: &Parts,
+    parts: &NotifierEnv,
     name: &str,
     changes: &[(&str, Value)],
     batch: &Batch,

@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use super::testing::*;
 use crate::message::Templates;
 use crate::notify::receivers::SAMPLES;
-use crate::notify::{Batch, Parts, report};
+use crate::notify::{Batch, NotifierEnv, report};
 
 const CHATS: [&str; 8] =
     ["discord", "mattermost", "msteams", "rocketchat", "slack", "telegram", "webex", "wechat"];
@@ -68,7 +68,8 @@ async fn own_templates_and_shared_helpers_keep_markup() {
 - webhook_url: URL
   content: '{{ .CommonLabels.instance }}'
   message: '{{ template "__text_alert_list" .Alerts }}'"#;
-    let notifier = notifier_of(&Parts { templates, ..parts() }, "", &at(config, &server.url("/")));
+    let notifier =
+        notifier_of(&NotifierEnv { templates, ..parts() }, "", &at(config, &server.url("/")));
 
     let message = request_of(&notifier, &batch_with(MARKUP), &server).await.json();
     assert_eq!(message["content"], MARKUP);
@@ -118,7 +119,7 @@ async fn secrets_of_files_payloads_and_token_servers_are_scrubbed() {
 async fn values_of_variables_are_scrubbed() {
     let document = tocsin_service::yaml::parse_ours("a: ${A}", "file").unwrap();
     let document = document.expand(&|_| Ok("from-variable".to_owned())).unwrap();
-    let parts = Parts { variables: Arc::clone(document.expanded()), ..parts() };
+    let parts = NotifierEnv { variables: Arc::clone(document.expanded()), ..parts() };
     let server = Server::start([Reply::text(400, "bad from-variable")]);
     let notifier = notifier_of(&parts, "", &at("webhook_configs:\n- url: URL", &server.url("/")));
 

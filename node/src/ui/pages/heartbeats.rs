@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::Response;
 use hyper::body::Incoming;
 use jiff::Timestamp;
-use tocsin_core::heartbeat::{HeartbeatSource, Pulse};
+use tocsin_core::heartbeat::{HeartbeatSource, HeartbeatState};
 use tocsin_core::label::Fingerprint;
 use tocsin_service::web::Body;
 
@@ -36,7 +36,7 @@ pub(super) struct HeartbeatRow {
 pub(super) fn list(app: &App, now: Timestamp) -> Option<HeartbeatList> {
     let watched = Some(&app.engine.options().alerts_heartbeats).filter(|all| !all.is_empty())?;
     let mut sources = app.engine.heartbeats();
-    sources.retain(|source| source.pulse(now) != Pulse::Forgotten);
+    sources.retain(|source| source.pulse(now) != HeartbeatState::Forgotten);
     sources.sort_by(|a, b| b.pulse(now).cmp(&a.pulse(now)).then_with(|| a.labels.order(&b.labels)));
     let unheard =
         watched.iter().filter(|set| !sources.iter().any(|source| set.matches(&source.labels)));
@@ -52,10 +52,10 @@ fn row(source: &HeartbeatSource, now: Timestamp) -> HeartbeatRow {
         id: source.labels.fingerprint(),
         labels: source.labels.to_string(),
         state: match source.pulse(now) {
-            Pulse::Forgotten => "forgotten",
-            Pulse::Alive => "alive",
-            Pulse::Overdue => "overdue",
-            Pulse::Lost => "lost",
+            HeartbeatState::Forgotten => "forgotten",
+            HeartbeatState::Alive => "alive",
+            HeartbeatState::Overdue => "overdue",
+            HeartbeatState::Lost => "lost",
         },
         heard: source.heartbeat.map(|beat| When::distance(beat.updated_at, now)),
     }

@@ -10,7 +10,7 @@ use tocsin_service::web::Body;
 
 use super::alert::sentence;
 use crate::app::{App, HttpRequest};
-use crate::block::Warning;
+use crate::config_reader::Warning;
 use crate::engine::AlertQuery;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::labels::names;

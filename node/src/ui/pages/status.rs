@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use askama::Template;
 use http::Response;
-use tocsin_cluster::{Behind, ClusterStatus, Member, MemberState, PeerFacts, View};
+use tocsin_cluster::{ClusterStatus, Member, MemberState, PeerFacts, RankPenalty, View};
 use tocsin_service::health::{Code, Finding, headline};
 use tocsin_service::web::Body;
 
@@ -102,9 +102,9 @@ fn peer(member: &Member, view: &View, facts: Option<&PeerFacts>) -> Peer {
             None if member.rival.is_some() => "another node has the same address",
             None if !member.disk_ok => "disk failed",
             None => "",
-            Some(Behind::Config) => "notifies last: other configuration",
-            Some(Behind::Clock) => "notifies last: clock is off",
-            Some(Behind::Disk) => "notifies last: disk failed",
+            Some(RankPenalty::Config) => "notifies last: other configuration",
+            Some(RankPenalty::Clock) => "notifies last: clock is off",
+            Some(RankPenalty::Disk) => "notifies last: disk failed",
         },
     }
 }

@@ -10,7 +10,7 @@ use super::planted::{Fault, is_planted};
 use super::{Hub, Sim, each_seed, ip};
 use crate::base::lock::lock;
 use crate::base::record::kind;
-use crate::{Claim, ClaimRequest, Cluster, Draft, Need, Release, Stamp};
+use crate::{Claim, ClaimRequest, Cluster, Draft, Durability, Release, Stamp};
 
 /// No record is newer.
 const LAST: Stamp = Stamp { rank: u32::MAX, hlc: u64::MAX, node: u64::MAX };
@@ -35,7 +35,7 @@ async fn notify(node: usize, cluster: Arc<Cluster>, sent: Arc<Mutex<Vec<(usize, 
                 sleep(Duration::from_millis(300)).await;
                 let (rank, expires_at_ms, body) = (0, i64::MAX, Bytes::new());
                 let draft = Draft { kind: kind::LOG, key: key.clone(), rank, expires_at_ms, body };
-                cluster.write(Need::Log, |writer| writer.put(draft)).await;
+                cluster.write(Durability::Log, |writer| writer.put(draft)).await;
                 grant.release(Release::Ok);
                 return;
             }

@@ -17,7 +17,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{Disk, Hub, address, ip};
 use crate::base::lock::lock;
 use crate::base::record::kind;
-use crate::{Bag, Cluster, Draft, Need, Options, Table};
+use crate::{Cluster, Draft, Durability, OpaqueTable, Options, Table};
 use planted::{Fault, SimTable, is_planted};
 
 /// Start of every simulation, in wall time.
@@ -38,7 +38,7 @@ impl Clock for SimClock {
 
 struct SimNode {
     cluster: Arc<Cluster>,
-    tables: BTreeMap<crate::Kind, Arc<Bag>>,
+    tables: BTreeMap<crate::Kind, Arc<OpaqueTable>>,
     _stop: DropGuard,
 }
 
@@ -107,7 +107,7 @@ impl Sim {
             ..Options::default()
         };
         let tables: BTreeMap<_, _> =
-            [kind::ALERT, kind::LOG].map(|kind| (kind, Arc::new(Bag::new(kind)))).into();
+            [kind::ALERT, kind::LOG].map(|kind| (kind, Arc::new(OpaqueTable::new(kind)))).into();
         let given = tables
             .iter()
             .map(|(kind, bag)| (*kind, Arc::new(SimTable(Arc::clone(bag))) as Arc<dyn Table>));
@@ -180,7 +180,7 @@ impl Sim {
         };
         let cluster = Arc::clone(&self.node(node).cluster);
         let before = cluster.view();
-        let outcome = cluster.write(Need::Alerts, |writer| writer.put(draft)).await.1;
+        let outcome = cluster.write(Durability::Alerts, |writer| writer.put(draft)).await.1;
         self.log(format!("{key} on {node}: {outcome:?}"));
         let alone = before.live == 1 || cluster.view().live == 1;
         if outcome.degraded.is_none() && outcome.peers == 0 && !alone {

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::{claims, records, sim};
-use crate::{Bag, Malformed, Record, Stamp, Table};
+use crate::{Malformed, OpaqueTable, Record, Stamp, Table};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -27,7 +27,7 @@ pub(super) fn is_planted(fault: Fault) -> bool {
 }
 
 /// The table of a simulated node.
-pub(super) struct SimTable(pub(super) Arc<Bag>);
+pub(super) struct SimTable(pub(super) Arc<OpaqueTable>);
 
 impl Table for SimTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::{Hub, Sim, each_seed, ip};
 use crate::base::record::kind;
-use crate::{Draft, Need};
+use crate::{Draft, Durability};
 
 #[test]
 fn what_was_acknowledged_survives_faults_and_all_agree_in_the_end() {
@@ -86,11 +86,11 @@ pub(super) async fn stays_deleted(seed: u64) {
     };
     let cluster = Arc::clone(&sim.node(0).cluster);
     let old = draft(&sim, b"old", 3_600_000);
-    cluster.write(Need::Silences, |writer| writer.put(old)).await;
+    cluster.write(Durability::Silences, |writer| writer.put(old)).await;
     sim.isolate(2);
     sleep(Duration::from_millis(sim.random.below(20_000))).await;
     let new = draft(&sim, b"new", 30_000);
-    cluster.write(Need::Alerts, |writer| writer.put(new)).await;
+    cluster.write(Durability::Alerts, |writer| writer.put(new)).await;
     sleep(Duration::from_millis(40_000 + sim.random.below(60_000))).await;
     sim.recover().await;
     for node in 0..3 {
@@ -198,19 +198,19 @@ fn a_decision_before_a_stall_is_void() {
 
 /// As on a suspended host.
 #[test]
-fn a_suspension_of_all_nodes_is_an_outage() {
+fn a_suspension_of_all_nodes_is_an_ingest_gap() {
     each_seed(3, |seed| async move {
         let mut sim = Sim::new(seed, 3).await;
         sim.recover().await;
         sleep(Duration::from_secs(400)).await;
         let now_ms = || super::EPOCH_MS + i64::try_from(sim.begun.elapsed().as_millis()).unwrap();
         let cluster = Arc::clone(&sim.node(0).cluster);
-        assert_eq!(cluster.view().outage(now_ms()), None, "seed {seed}: the start is long ago");
+        assert_eq!(cluster.view().ingest_gap(now_ms()), None, "seed {seed}: the start is long ago");
         let slept_ms = now_ms();
         tokio::time::advance(Duration::from_secs(75)).await;
         cluster.wait_caught_up().await;
-        let outage = cluster.view().outage(now_ms()).expect("nobody heard the sources");
-        assert!(slept_ms + 70_000 < outage.over_ms, "seed {seed}: {outage:?}");
+        let ingest_gap = cluster.view().ingest_gap(now_ms()).expect("nobody heard the sources");
+        assert!(slept_ms + 70_000 < ingest_gap.over_ms, "seed {seed}: {ingest_gap:?}");
     });
 }
 

@@ -408,9 +408,9 @@ fn draft(fingerprint: Fingerprint, alert: &Alert, keep: Duration) -> Draft {
 mod tests {
     use super::*;
     use crate::engine::Tables;
-    use tocsin_core::ends::Evidence;
     use tocsin_core::label::Labels;
     use tocsin_core::matcher::{Mode, parse_matchers};
+    use tocsin_core::resolution::IngestCoverage;
     use tocsin_core::time::{Offset, Offsets};
     use tocsin_service::clock::SystemClock;
 
@@ -429,7 +429,7 @@ mod tests {
             ends_at: at(ends),
             updated_at: at(1),
             received_at: at(1),
-            continuity: tocsin_core::outage::Continuity::default(),
+            continuity: tocsin_core::firing_period::Continuity::default(),
             timeout: false,
             explicit_end: false,
             offsets: Offsets { start: Offset::of_minutes(120), end: Offset::of_minutes(-210) },
@@ -658,9 +658,10 @@ mod tests {
         let [stays, _, expires] = [0, 1, 2].map(|at| table.put(&source(hosts[at], 300)));
         let alerts = Arc::clone(&table.alerts);
         let (last_post, grace) = (at(100), Duration::ZERO);
-        let evidence = Evidence { split: false, alone: false, last_post, outage: None, grace };
+        let coverage =
+            IngestCoverage { split: false, alone: false, last_post, ingest_gap: None, grace };
         let sources = || {
-            let source = |alert: AlertRef<'_>| alert.inhibited_by(at(100), &evidence);
+            let source = |alert: AlertRef<'_>| alert.inhibited_by(at(100), &coverage);
             targets.map(|target| alerts.with(target, source).unwrap())
         };
         let down = parse_matchers("alertname=Down", Mode::Utf8).unwrap().value;

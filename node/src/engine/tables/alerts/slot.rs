@@ -4,10 +4,10 @@ use jiff::Timestamp;
 use tocsin_cluster::Stamp;
 use tocsin_core::alert::Times;
 use tocsin_core::consumer::AlertSize;
-use tocsin_core::ends::Evidence;
+use tocsin_core::firing_period::Continuity;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
-use tocsin_core::outage::Continuity;
+use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::time::{Offsets, PackedTime};
 
 use super::slots::AlertSlots;
@@ -227,18 +227,18 @@ impl<'a> AlertRef<'a> {
 
     /// The alert that inhibits it.
     #[must_use]
-    pub fn inhibited_by(&self, now: Timestamp, evidence: &Evidence) -> Option<Fingerprint> {
-        self.table.inhibitor.inhibited_by(self, now, evidence)
+    pub fn inhibited_by(&self, now: Timestamp, coverage: &IngestCoverage) -> Option<Fingerprint> {
+        self.table.inhibitor.inhibited_by(self, now, coverage)
     }
 
     /// The rule that inhibits it, and the alert by which it does.
     pub(in crate::engine) fn inhibition(
         &self,
         now: Timestamp,
-        evidence: &Evidence,
+        coverage: &IngestCoverage,
     ) -> Option<(&'a Rule, Fingerprint)> {
         let inhibitor = &self.table.inhibitor;
-        let (rule, source) = inhibitor.rule_and_source(self, now, evidence)?;
+        let (rule, source) = inhibitor.rule_and_source(self, now, coverage)?;
         Some((inhibitor.rules().get(rule)?, source))
     }
 

@@ -7,10 +7,10 @@ use tocsin_core::matcher::Mode;
 use tocsin_service::mistake::Mistakes;
 use tocsin_service::yaml;
 
-use crate::block::file::{File, file};
-use crate::block::global::host_port;
-use crate::block::http::{HostPort, OAuth2, oauth2};
-use crate::block::{Block, Rules, Warning};
+use crate::config_reader::file::{File, file};
+use crate::config_reader::global::host_port;
+use crate::config_reader::http::{HostPort, OAuth2, oauth2};
+use crate::config_reader::{Block, Rules, Warning};
 
 /// OAuth2 clients by smarthost and user.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! Warns of `Cc` and `Bcc` headers that reach nobody: only `to` names recipients.
 
 use super::mail;
-use crate::block::Block;
+use crate::config_reader::Block;
 
 pub(super) fn warn_of_unreached(block: &Block<'_>, to: &str) {
     for (name, field) in block.field("headers").map(|field| field.entries()).unwrap_or_default() {

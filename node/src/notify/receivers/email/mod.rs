@@ -19,18 +19,20 @@ pub use self::limits::SmtpLimits;
 pub use self::postponed::PostponedMail;
 pub(crate) use self::smtp::converse_with;
 use self::smtp::{Letter, Login, MailDelivery, MailServer, Security};
-use crate::block::Block;
-use crate::block::global::{self, Global, Smtp};
-use crate::block::http::{Source, TlsConfig, canonical_header, tls_keys};
 use crate::client::{Tokens, read_secret};
+use crate::config_reader::Block;
+use crate::config_reader::global::{self, Global, Smtp};
+use crate::config_reader::http::{Source, TlsConfig, canonical_header, tls_keys};
 use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, Deny, FailureReason, Notify, Parts, SendError, Sent, report};
+use crate::notify::{
+    BuildError, Deny, FailureReason, NotifierEnv, Notify, SendError, Sent, report,
+};
 
-pub use crate::block::http::HostPort;
+pub use crate::config_reader::http::HostPort;
 
 /// Settings of an e-mail integration. Of two forms of a secret the file wins.
 #[derive(Clone, Debug)]
@@ -270,7 +272,7 @@ pub(crate) struct Sender {
 }
 
 /// The template of the plain text part, if the mail has one.
-fn text_template<'a>(config: &'a Config, parts: &Parts) -> Option<&'a str> {
+fn text_template<'a>(config: &'a Config, parts: &NotifierEnv) -> Option<&'a str> {
     match (config.text.as_str(), config.html.as_str()) {
         // The default text would not say the same as a user's own HTML.
         ("", HTML) if parts.templates.is_built_in("email.default.html") => Some(DEFAULT_TEXT),
@@ -286,7 +288,7 @@ impl Notify for Sender {
         &[("subject", Part::Title), ("text", Part::TitleAndBody), ("html", Part::Page)];
 
     /// Only warns of TLS settings that cannot be used: their files are read again for each mail, and other receivers must work.
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let host = config.smarthost.host.as_str();
         let host = if host.is_empty() { "localhost" } else { host };
         if let Err(failure) = smtp::connector(&config.tls, host) {
@@ -436,7 +438,7 @@ pub(super) mod tests {
 
     use crate::message::Templates;
     use crate::notify::testing::*;
-    use crate::notify::{Notifier, Parts, SmtpAccounts};
+    use crate::notify::{Notifier, NotifierEnv, SmtpAccounts};
 
     /// None, for these are of HTTP services.
     pub(crate) const SAMPLES: &[Sample] = &[];
@@ -448,7 +450,7 @@ pub(super) mod tests {
     }
 
     /// A notifier with one e-mail integration that sends resolved alerts too.
-    fn notifier_with_parts(server: &Smtp, parts: &Parts, config: &str) -> Notifier {
+    fn notifier_with_parts(server: &Smtp, parts: &NotifierEnv, config: &str) -> Notifier {
         let base = "email_configs:\n- from: am@example.org\n  send_resolved: true";
         let config = format!("{base}\n  smarthost: 127.0.0.1:{}\n{config}", server.port);
         notifier_of(parts, "", &config)
@@ -550,7 +552,7 @@ pub(super) mod tests {
         )
         .unwrap();
         let templates = Templates::load(&[file.path().display().to_string()]).unwrap();
-        let parts = Parts { templates: Arc::new(templates), ..parts() };
+        let parts = NotifierEnv { templates: Arc::new(templates), ..parts() };
         send(&notifier_with_parts(&server, &parts, PLAIN), &firing()).await.unwrap();
         let mail = text(&server.mail());
         assert!(mail.contains("<p>Only firing</p>") && !mail.contains("text/plain"), "{mail}");
@@ -791,8 +793,10 @@ pub(super) mod tests {
             "smarthost: '127.0.0.1:{port}', auth_username: app, client_id: c, token_url: '{url}'"
         );
         std::fs::write(file.path(), format!("accounts: [{{{account}}}]")).unwrap();
-        let parts =
-            Parts { smtp_accounts: SmtpAccounts::load(file.path()).unwrap().into(), ..parts() };
+        let parts = NotifierEnv {
+            smtp_accounts: SmtpAccounts::load(file.path()).unwrap().into(),
+            ..parts()
+        };
         let [app, user] = ["app", "user"].map(|name| {
             let config = format!("{PLAIN}  auth_username: {name}\n  auth_password: pass word");
             notifier_with_parts(&server, &parts, &config)

@@ -15,9 +15,9 @@ use tracing::{debug, error, warn};
 use super::dialogue::{Dialogue, DialogueError, SmtpReply};
 use super::limits::SmtpLimits;
 use super::mail::{self, Address};
-use crate::block::http::TlsConfig;
 use crate::client::tls::{self, Material};
 use crate::client::{Tokens, Wire, scrub};
+use crate::config_reader::http::TlsConfig;
 use crate::md5;
 use crate::notify::{BuildError, Deny, FailureReason, SendError};
 

@@ -600,7 +600,7 @@ mod tests {
     use std::collections::HashMap;
 
     use super::*;
-    use crate::block::http::HttpConfig;
+    use crate::config_reader::http::HttpConfig;
     use crate::notify::testing::{NOW, Reply, Seen, Server, parts};
 
     #[test]

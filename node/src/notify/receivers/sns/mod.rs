@@ -8,17 +8,19 @@ use std::sync::Arc;
 use tocsin_service::secret::Secret;
 
 use self::aws::{Identity, Signer, pair};
-use crate::block::Block;
-use crate::block::global::Global;
-use crate::block::http::{Auth, HttpConfig, Source, of_receiver};
 use crate::client::Client;
+use crate::config_reader::Block;
+use crate::config_reader::global::Global;
+use crate::config_reader::http::{Auth, HttpConfig, Source, of_receiver};
 use crate::message::cut::{TextLimit, is_blank, one_line};
 use crate::notify::support::call::{Call, hash};
 use crate::notify::support::directory;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, Notify, Parts, SendError, Sent, data_of, kept_text, parse_url};
+use crate::notify::{
+    BuildError, NotifierEnv, Notify, SendError, Sent, data_of, kept_text, parse_url,
+};
 
 /// Settings of an SNS integration.
 #[derive(Clone, Debug)]
@@ -133,7 +135,7 @@ impl Notify for Sender {
     const STYLED: &[(&str, Part)] = &[("subject", Part::Title), ("message", Part::TitleAndBody)];
 
     /// Credentials are searched for each notification.
-    fn build(config: &Config, parts: &Parts) -> Result<Self, BuildError> {
+    fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let http = http_config(config, &aws::environment());
         let sigv4 = &config.sigv4;
         let identity = Identity {
@@ -290,7 +292,7 @@ pub(super) mod tests {
     use std::time::Duration;
 
     use crate::notify::testing::*;
-    use crate::notify::{Parts, Settings};
+    use crate::notify::{NotifierEnv, Settings};
 
     const CONFIG: &str = r#"sns_configs:
 - api_url: SHOWN_URL
@@ -373,7 +375,7 @@ pub(super) mod tests {
         }
         let server = Server::start([Reply::text(500, "")]);
         let parts =
-            Parts { clock: Arc::new(Ticking(jiff::Timestamp::UNIX_EPOCH.into())), ..parts() };
+            NotifierEnv { clock: Arc::new(Ticking(jiff::Timestamp::UNIX_EPOCH.into())), ..parts() };
         let notifier = notifier_of(&parts, "", &at(CONFIG, &server.url("/")));
         let (first, next) = (context(), context());
         for (context, batch) in [

@@ -1,13 +1,13 @@
-//! When an alert that resolves and fires again is still the same outage.
+//! When an alert that resolves and fires again is still in the same firing period.
 //!
-//! An acknowledgement ends with the outage, and the clock of an escalation starts with it.
+//! An acknowledgement ends with the period, and the clock of an escalation starts with it.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 use crate::alert::Times;
-use crate::ends::{self, Evidence};
+use crate::resolution::{self, IngestCoverage};
 use crate::time;
 
 /// An alert that has been resolved for this long fires as a new outage.
@@ -26,8 +26,8 @@ pub struct Continuity {
 impl Continuity {
     /// The continuity of `merged`, which replaces `stored`.
     #[must_use]
-    pub fn after_post(stored: &Times, merged: &Times, is_new_outage: bool, now: Timestamp) -> Self {
-        let since = if is_new_outage { now } else { began_at(stored) };
+    pub fn after_post(stored: &Times, merged: &Times, is_new_period: bool, now: Timestamp) -> Self {
+        let since = if is_new_period { now } else { began_at(stored) };
         let fired_at = if stored.is_past_end(now) || stored.explicit_end {
             quiet_since(stored)
         } else {
@@ -50,15 +50,15 @@ pub fn began_at(alert: &Times) -> Timestamp {
 /// Whether the alert has been resolved for [`GAP`]. An expiry does not count while this node may
 /// have missed posts.
 #[must_use]
-pub fn is_over(alert: &Times, evidence: &Evidence, now: Timestamp) -> bool {
-    (alert.explicit_end || evidence.is_complete()) && time::add(quiet_since(alert), GAP) <= now
+pub fn is_over(alert: &Times, coverage: &IngestCoverage, now: Timestamp) -> bool {
+    (alert.explicit_end || coverage.is_complete()) && time::add(quiet_since(alert), GAP) <= now
 }
 
 /// Whether a post begins a new outage of the stored alert.
 pub fn is_new(
     stored: &Times,
     post: &Times,
-    evidence: impl FnOnce() -> Evidence,
+    coverage: impl FnOnce() -> IngestCoverage,
     now: Timestamp,
 ) -> bool {
     if !stored.is_past_end(now) {
@@ -70,9 +70,9 @@ pub fn is_new(
     }
 
     // Where posts may have been missed, the sender's own start decides.
-    let evidence = evidence();
-    is_over(stored, &evidence, now)
-        || (over_at <= post.starts_at && ends::has_ended(stored, &evidence, now))
+    let coverage = coverage();
+    is_over(stored, &coverage, now)
+        || (over_at <= post.starts_at && resolution::has_ended(stored, &coverage, now))
 }
 
 /// When an alert is due on an escalation route. `unmuted_at` is the end of its last mute.

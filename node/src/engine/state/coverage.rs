@@ -1,13 +1,13 @@
-//! What this node knows of posts that it may have missed: the evidence by which [`tocsin_core::ends`] says whether an
+//! What this node knows of posts that it may have missed: the evidence by which [`tocsin_core::resolution`] says whether an
 //! alert has ended.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
 use tocsin_cluster::kind;
-use tocsin_core::ends::{self, Evidence, Outage};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ledger::Ledger;
+use tocsin_core::resolution::{self, IngestCoverage, IngestGap};
 
 use super::Shared;
 use crate::engine::tables::alerts::AlertRef;
@@ -45,23 +45,24 @@ impl Uptime {
 }
 
 impl Shared {
-    pub(in crate::engine) fn evidence(&self) -> Evidence {
+    pub(in crate::engine) fn coverage(&self) -> IngestCoverage {
         let view = self.cluster.view();
         let at = |ms| Timestamp::from_millisecond(ms).ok();
-        let outage = view.outage(self.clock.now().as_millisecond()).and_then(|outage| {
-            Some(Outage {
-                began_at: at(self.uptime.up_until_ms.load(Ordering::Relaxed))
-                    .unwrap_or(Timestamp::MIN),
-                over_at: at(outage.over_ms)?,
-                grace_until: at(outage.grace_until_ms)?,
-            })
-        });
-        Evidence {
+        let ingest_gap =
+            view.ingest_gap(self.clock.now().as_millisecond()).and_then(|ingest_gap| {
+                Some(IngestGap {
+                    began_at: at(self.uptime.up_until_ms.load(Ordering::Relaxed))
+                        .unwrap_or(Timestamp::MIN),
+                    over_at: at(ingest_gap.over_ms)?,
+                    grace_until: at(ingest_gap.grace_until_ms)?,
+                })
+            });
+        IngestCoverage {
             split: view.split,
             alone: view.live <= 1,
             last_post: at(self.uptime.last_post_ms.load(Ordering::Relaxed))
                 .unwrap_or(self.uptime.started_at),
-            outage,
+            ingest_gap,
             grace: self.options.cluster.expiry_hold,
         }
     }
@@ -69,21 +70,21 @@ impl Shared {
     /// Sets `up_until_ms` to the last record from before the start, or from before the first of several starts in a
     /// row.
     pub(in crate::engine) fn learn_when_up(&self) {
-        let outage = self.cluster.view().outage(self.clock.now().as_millisecond());
-        let first =
-            outage.and_then(|outage| Timestamp::from_millisecond(outage.first_start_ms).ok());
+        let ingest_gap = self.cluster.view().ingest_gap(self.clock.now().as_millisecond());
+        let first = ingest_gap
+            .and_then(|ingest_gap| Timestamp::from_millisecond(ingest_gap.first_start_ms).ok());
         let start = first.map_or(self.uptime.started_at, |first| first.min(self.uptime.started_at));
         if let Some(last) = self.last_record(start) {
             self.uptime.up_until_ms.store(last.as_millisecond(), Ordering::Relaxed);
         }
     }
 
-    /// Unless there was an outage, ends until the last sweep have been notified since. Not those until now: the machine
+    /// Unless there was an ingest gap, ends until the last sweep have been notified since. Not those until now: the machine
     /// may just have woken from sleep.
     pub(in crate::engine) fn note_that_up(&self) {
         let before =
             self.uptime.swept_ms.swap(self.clock.now().as_millisecond(), Ordering::Relaxed);
-        if before != i64::MIN && self.evidence().outage.is_none() {
+        if before != i64::MIN && self.coverage().ingest_gap.is_none() {
             self.uptime.up_until_ms.store(before, Ordering::Relaxed);
         }
     }
@@ -95,10 +96,10 @@ impl Shared {
         if !self.cluster.is_caught_up() {
             return;
         }
-        let evidence = self.evidence();
+        let coverage = self.coverage();
         let has_expired = |alert: &AlertRef<'_>| {
             let times = alert.times();
-            ends::may_be_held(&times) && ends::has_ended(&times, &evidence, now)
+            resolution::may_be_held(&times) && resolution::has_ended(&times, &coverage, now)
         };
 
         let mut expired = Vec::new();
@@ -125,13 +126,13 @@ impl Shared {
     }
 
     /// Settles held alerts that the ledgers have seen resolve after their last post. After an
-    /// outage of all nodes, such a record may come from a node that stopped before the others.
+    /// ingest gap of all nodes, such a record may come from a node that stopped before the others.
     pub(in crate::engine) fn settle_resolved(
         &self,
         members: &[Fingerprint],
         ledgers: impl FnOnce() -> Vec<Ledger>,
     ) {
-        if self.evidence().outage.is_none() {
+        if self.coverage().ingest_gap.is_none() {
             return;
         }
 
@@ -139,7 +140,7 @@ impl Shared {
         let ledgers = ledgers();
         let has_resolved = |alert: &AlertRef<'_>| {
             let times = alert.times();
-            ends::may_be_held(&times)
+            resolution::may_be_held(&times)
                 && times.is_past_end(now)
                 && ledgers.iter().any(|one| one.has_resolved(alert.hash_xx(), times.updated_at))
         };
@@ -153,7 +154,7 @@ impl Shared {
 
     /// The last time at which a node is known to have run, if this start has found none running.
     pub(in crate::engine) fn down_since(&self) -> Option<Timestamp> {
-        let is_cold = self.evidence().outage.is_some() || self.cluster.view().live <= 1;
+        let is_cold = self.coverage().ingest_gap.is_some() || self.cluster.view().live <= 1;
         let up_until = Timestamp::from_millisecond(self.uptime.up_until_ms.load(Ordering::Relaxed));
         up_until.ok().filter(|_| is_cold)
     }
@@ -161,7 +162,7 @@ impl Shared {
     /// Since when flushes may have been missed. A new cluster has no record from before its first
     /// start, but may have been down since.
     pub(in crate::engine) fn unflushed_since(&self) -> Option<Timestamp> {
-        self.down_since().or_else(|| self.last_record(self.evidence().outage?.over_at))
+        self.down_since().or_else(|| self.last_record(self.coverage().ingest_gap?.over_at))
     }
 
     fn last_record(&self, before: Timestamp) -> Option<Timestamp> {

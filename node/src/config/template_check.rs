@@ -9,7 +9,7 @@ use tocsin_service::mistake::Mistake;
 use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 
 use super::Config;
-use crate::block::{Text, Warning};
+use crate::config_reader::{Text, Warning};
 use crate::glob;
 use crate::message::{Alert, AlertStatus, Data, Group, Rendering, Templates};
 

@@ -1,14 +1,14 @@
-//! Outages: after a time in which nodes may have missed reports of alerts, sources get time to repeat them, and expired alerts count as firing
-//! until then. Stored, so that a second start soon after the first one knows the whole outage.
+//! Ingest gaps: after a time in which nodes may have missed reports of alerts, sources get time to repeat them, and expired alerts count as firing
+//! until then. Stored, so that a second start soon after the first one knows the whole ingest gap.
 
 use std::path::{Path, PathBuf};
 
 /// Largest expected difference between the clocks of nodes, in milliseconds.
 const CLOCKS_DIFFER_MS: i64 = 60_000;
 
-/// An outage, in wall milliseconds. The default is never recent.
+/// An ingest gap, in wall milliseconds. The default is never recent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Outage {
+pub struct IngestGap {
     /// Until then sources get time to repeat their alerts.
     pub grace_until_ms: i64,
     /// Its end: the start of the node, or its waking. Only alerts received before it may have been repeated in vain.
@@ -21,13 +21,13 @@ fn file(storage: &Path) -> PathBuf {
     storage.join("tocsin").join("hold")
 }
 
-impl Outage {
-    /// The outage before a single start.
+impl IngestGap {
+    /// The ingest gap before a single start.
     pub(crate) fn before(start_ms: i64, grace_until_ms: i64) -> Self {
         Self { grace_until_ms, over_ms: start_ms, first_start_ms: start_ms }
     }
 
-    /// Continues a former outage, if this one came before sources had their time.
+    /// Continues a former ingest gap, if this one came before sources had their time.
     pub(crate) fn after(self, former: Self) -> Self {
         if former.grace_until_ms <= self.over_ms {
             return self;
@@ -40,7 +40,7 @@ impl Outage {
         self.over_ms <= now_ms.saturating_add(CLOCKS_DIFFER_MS) && now_ms < self.grace_until_ms
     }
 
-    /// The same outage after the clock was set back.
+    /// The same ingest gap after the clock was set back.
     pub(crate) fn earlier(self, by_ms: i64) -> Self {
         Self {
             grace_until_ms: self.grace_until_ms.saturating_sub(by_ms),
@@ -49,14 +49,14 @@ impl Outage {
         }
     }
 
-    /// The outage that the previous run stored.
+    /// The ingest gap that the previous run stored.
     pub(crate) fn read(storage: &Path) -> Option<Self> {
         let text = std::fs::read_to_string(file(storage)).ok()?;
         let (grace_until, first_start) = text.trim_end().split_once(' ')?;
         Some(Self::before(first_start.parse().ok()?, grace_until.parse().ok()?))
     }
 
-    /// Stores it on another thread, since the disk may hang. Without the file the next start knows only its own outage.
+    /// Stores it on another thread, since the disk may hang. Without the file the next start knows only its own ingest gap.
     pub(crate) fn keep(self, storage: PathBuf) {
         let text = format!("{} {}\n", self.grace_until_ms, self.first_start_ms);
         tocsin_service::host::spawn_blocking(move || {
@@ -71,30 +71,33 @@ mod tests {
 
     #[test]
     fn a_second_start_counts_from_the_first_one() {
-        let second = Outage::before(100, 400);
-        assert_eq!(second.after(Outage::before(50, 350)), Outage { first_start_ms: 50, ..second });
-        assert_eq!(second.after(Outage::before(-200, 100)), second);
-        assert_eq!(second.after(Outage::default()), second);
+        let second = IngestGap::before(100, 400);
+        assert_eq!(
+            second.after(IngestGap::before(50, 350)),
+            IngestGap { first_start_ms: 50, ..second }
+        );
+        assert_eq!(second.after(IngestGap::before(-200, 100)), second);
+        assert_eq!(second.after(IngestGap::default()), second);
     }
 
     #[test]
-    fn an_outage_of_a_clock_that_was_ahead_does_not_count() {
-        let outage = Outage::before(3_600_000, 3_900_000);
+    fn an_ingest_gap_of_a_clock_that_was_ahead_does_not_count() {
+        let ingest_gap = IngestGap::before(3_600_000, 3_900_000);
         assert_eq!(
-            [0, 3_540_000, 3_899_999, 3_900_000].map(|now| outage.is_recent(now)),
+            [0, 3_540_000, 3_899_999, 3_900_000].map(|now| ingest_gap.is_recent(now)),
             [false, true, true, false]
         );
-        assert!(outage.earlier(3_600_000).is_recent(0));
-        assert!(!Outage::default().is_recent(0));
+        assert!(ingest_gap.earlier(3_600_000).is_recent(0));
+        assert!(!IngestGap::default().is_recent(0));
     }
 
     #[tokio::test]
-    async fn a_stored_outage_is_read_at_the_next_start() {
+    async fn a_stored_ingest_gap_is_read_at_the_next_start() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("tocsin")).unwrap();
-        let outage = Outage::before(-3, 5);
-        outage.keep(folder.path().into());
-        while Outage::read(folder.path()) != Some(outage) {
+        let ingest_gap = IngestGap::before(-3, 5);
+        ingest_gap.keep(folder.path().into());
+        while IngestGap::read(folder.path()) != Some(ingest_gap) {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     }

@@ -1,7 +1,7 @@
 //! Whether an alert has ended.
 //!
 //! An end that the source has sent counts at once. An expiry, an end that passed because nobody repeated the alert,
-//! counts only if this node would know of a repetition: while members are missing, and after an outage, sources get
+//! counts only if this node would know of a repetition: while members are missing, and after an ingest gap, sources get
 //! time to repeat their alerts.
 
 use std::time::Duration;
@@ -16,13 +16,13 @@ use crate::time;
 const POSTS_MISSING_AFTER: Duration = Duration::from_secs(2 * 60);
 /// The least time that sources then get to repeat their alerts.
 const GRACE_WITHOUT_POSTS: Duration = Duration::from_secs(3600);
-/// After an outage, an expired alert inhibits for this long, so that its targets are not notified
+/// After an ingest gap, an expired alert inhibits for this long, so that its targets are not notified
 /// just because they were resent first.
 const INHIBITION_GRACE: Duration = Duration::from_secs(2 * 60);
 
 /// What a node knows of posts that it may have missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Evidence {
+pub struct IngestCoverage {
     /// Some members are missing; they may take posts.
     pub split: bool,
     /// No other member is live.
@@ -30,14 +30,14 @@ pub struct Evidence {
     /// When this node took a post last, or started.
     pub last_post: Timestamp,
     /// The last time in which no node may have taken posts, until sources had time to repeat their alerts.
-    pub outage: Option<Outage>,
+    pub ingest_gap: Option<IngestGap>,
     /// How long sources get to repeat their alerts: `--cluster.expiry-hold`.
     pub grace: Duration,
 }
 
 /// A time in which no node may have taken posts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outage {
+pub struct IngestGap {
     /// The last moment before it at which a node is known to have been up.
     pub began_at: Timestamp,
     /// The start of the first node, or its waking.
@@ -46,20 +46,20 @@ pub struct Outage {
     pub grace_until: Timestamp,
 }
 
-impl Evidence {
+impl IngestCoverage {
     /// That of a node which has missed no post.
     pub const COMPLETE: Self = Self {
         split: false,
         alone: false,
         last_post: Timestamp::MAX,
-        outage: None,
+        ingest_gap: None,
         grace: Duration::ZERO,
     };
 
     /// Whether every alert ends at its own end.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        !self.split && self.outage.is_none()
+        !self.split && self.ingest_gap.is_none()
     }
 
     fn end_while_split(&self, end: Timestamp) -> Timestamp {
@@ -74,7 +74,7 @@ impl Evidence {
     }
 }
 
-impl Outage {
+impl IngestGap {
     /// Whether the source may have repeated the alert in vain.
     fn may_hide_posts_of(&self, alert: &Times) -> bool {
         alert.updated_at < self.over_at && self.began_at < alert.ends_at
@@ -83,20 +83,20 @@ impl Outage {
 
 /// Whether the alert has ended.
 #[must_use]
-pub fn has_ended(alert: &Times, evidence: &Evidence, now: Timestamp) -> bool {
-    end(alert, evidence) <= now
+pub fn has_ended(alert: &Times, coverage: &IngestCoverage, now: Timestamp) -> bool {
+    end(alert, coverage) <= now
 }
 
 /// When the alert ends if nobody repeats it; never before its own end.
 #[must_use]
-pub fn end(alert: &Times, evidence: &Evidence) -> Timestamp {
+pub fn end(alert: &Times, coverage: &IngestCoverage) -> Timestamp {
     let end = alert.ends_at;
     if !may_be_held(alert) {
         return end;
     }
-    let outage = evidence.outage.filter(|outage| outage.may_hide_posts_of(alert));
-    let after_outage = outage.map_or(end, |outage| outage.grace_until);
-    evidence.end_while_split(end).max(after_outage)
+    let ingest_gap = coverage.ingest_gap.filter(|ingest_gap| ingest_gap.may_hide_posts_of(alert));
+    let after_gap = ingest_gap.map_or(end, |ingest_gap| ingest_gap.grace_until);
+    coverage.end_while_split(end).max(after_gap)
 }
 
 /// Whether posts that were missed may put off the alert's end.
@@ -107,10 +107,10 @@ pub fn may_be_held(alert: &Times) -> bool {
 
 /// Whether the alert fires, has ended, or is held between the two.
 #[must_use]
-pub fn status(alert: &Times, evidence: &Evidence, now: Timestamp) -> Status {
+pub fn status(alert: &Times, coverage: &IngestCoverage, now: Timestamp) -> Status {
     if !alert.is_past_end(now) {
         Status::Firing
-    } else if has_ended(alert, evidence, now) {
+    } else if has_ended(alert, coverage, now) {
         Status::Resolved(alert.ends_at)
     } else {
         Status::Held(alert.ends_at)
@@ -119,11 +119,11 @@ pub fn status(alert: &Times, evidence: &Evidence, now: Timestamp) -> Status {
 
 /// Whether an alert still inhibits after its own end. A missing peer is no reason for that.
 #[must_use]
-pub fn inhibits_while_held(alert: &Times, evidence: &Evidence, now: Timestamp) -> bool {
-    let Some(outage) = evidence.outage else { return false };
-    let until = outage.grace_until.min(time::add(outage.over_at, INHIBITION_GRACE));
+pub fn inhibits_while_held(alert: &Times, coverage: &IngestCoverage, now: Timestamp) -> bool {
+    let Some(ingest_gap) = coverage.ingest_gap else { return false };
+    let until = ingest_gap.grace_until.min(time::add(ingest_gap.over_at, INHIBITION_GRACE));
 
-    may_be_held(alert) && outage.may_hide_posts_of(alert) && now < until
+    may_be_held(alert) && ingest_gap.may_hide_posts_of(alert) && now < until
 }
 
 #[cfg(test)]
@@ -147,7 +147,7 @@ mod tests {
             ends_at: at(ends_at),
             updated_at: at(updated_at),
             received_at: at(-10_000),
-            continuity: crate::outage::Continuity::default(),
+            continuity: crate::firing_period::Continuity::default(),
             timeout: false,
             explicit_end: false,
             settled: false,
@@ -163,29 +163,35 @@ mod tests {
         Times { settled: true, ..alert }
     }
 
-    fn split(alone: bool, last_post: i64) -> Evidence {
-        Evidence { split: true, alone, last_post: at(last_post), outage: None, grace: GRACE }
+    fn split(alone: bool, last_post: i64) -> IngestCoverage {
+        IngestCoverage {
+            split: true,
+            alone,
+            last_post: at(last_post),
+            ingest_gap: None,
+            grace: GRACE,
+        }
     }
 
-    fn after_outage(began_at: i64, over_at: i64, grace_until: i64) -> Evidence {
+    fn after_gap(began_at: i64, over_at: i64, grace_until: i64) -> IngestCoverage {
         let (began_at, over_at, grace_until) = (at(began_at), at(over_at), at(grace_until));
-        let outage = Some(Outage { began_at, over_at, grace_until });
-        Evidence { outage, ..Evidence::COMPLETE }
+        let ingest_gap = Some(IngestGap { began_at, over_at, grace_until });
+        IngestCoverage { ingest_gap, ..IngestCoverage::COMPLETE }
     }
 
     #[track_caller]
-    fn check(evidence: Evidence, alert: Times, expected: i64) {
-        let end = end(&alert, &evidence);
-        assert_eq!(end.duration_since(at(0)).as_secs(), expected, "{alert:?} {evidence:?}");
-        assert!(has_ended(&alert, &evidence, end));
-        assert!(!has_ended(&alert, &evidence, time::sub(end, Duration::from_millis(1))));
+    fn check(coverage: IngestCoverage, alert: Times, expected: i64) {
+        let end = end(&alert, &coverage);
+        assert_eq!(end.duration_since(at(0)).as_secs(), expected, "{alert:?} {coverage:?}");
+        assert!(has_ended(&alert, &coverage, end));
+        assert!(!has_ended(&alert, &coverage, time::sub(end, Duration::from_millis(1))));
     }
 
     #[test]
     fn with_complete_evidence_an_alert_ends_at_its_end() {
-        check(Evidence::COMPLETE, expiring(0, 100), 100);
+        check(IngestCoverage::COMPLETE, expiring(0, 100), 100);
         check(
-            Evidence { alone: true, last_post: at(-500), ..Evidence::COMPLETE },
+            IngestCoverage { alone: true, last_post: at(-500), ..IngestCoverage::COMPLETE },
             expiring(0, 0),
             0,
         );
@@ -205,48 +211,49 @@ mod tests {
         check(split(true, 280), expiring(0, 100), 3700);
         check(split(true, 0), expiring(0, 0), 3600);
         let grace = Duration::from_secs(7200);
-        check(Evidence { grace, ..split(true, 0) }, expiring(0, 0), 7200);
+        check(IngestCoverage { grace, ..split(true, 0) }, expiring(0, 0), 7200);
         // It had ended before posts could be missed, and stays so.
         check(split(true, 0), expiring(-200, -181), 119);
     }
 
     #[test]
-    fn after_an_outage_sources_get_time_to_repeat_their_alerts() {
-        let evidence = after_outage(99, 101, 250);
-        check(evidence, expiring(0, 100), 250);
-        check(evidence, resolved(expiring(0, 100)), 100);
-        check(evidence, expiring(0, 99), 99);
-        check(evidence, expiring(101, 110), 110);
-        check(evidence, expiring(0, 300), 300);
-        check(Evidence { split: true, grace: GRACE, ..evidence }, expiring(0, 100), 400);
+    fn after_an_ingest_gap_sources_get_time_to_repeat_their_alerts() {
+        let coverage = after_gap(99, 101, 250);
+        check(coverage, expiring(0, 100), 250);
+        check(coverage, resolved(expiring(0, 100)), 100);
+        check(coverage, expiring(0, 99), 99);
+        check(coverage, expiring(101, 110), 110);
+        check(coverage, expiring(0, 300), 300);
+        check(IngestCoverage { split: true, grace: GRACE, ..coverage }, expiring(0, 100), 400);
     }
 
     #[test]
-    fn an_alert_that_ended_before_the_outage_stays_ended() {
-        let evidence = after_outage(-90, 0, 300);
-        let has_ended = |end| has_ended(&expiring(-500, end), &evidence, at(10));
+    fn an_alert_that_ended_before_the_ingest_gap_stays_ended() {
+        let coverage = after_gap(-90, 0, 300);
+        let has_ended = |end| has_ended(&expiring(-500, end), &coverage, at(10));
         assert_eq!([-100, -90, -89, -1].map(has_ended), [true, true, false, false]);
     }
 
     #[test]
-    fn a_held_alert_inhibits_only_for_two_minutes_after_an_outage() {
-        let inhibits = |evidence, now| inhibits_while_held(&expiring(0, 100), &evidence, at(now));
+    fn a_held_alert_inhibits_only_for_two_minutes_after_an_ingest_gap() {
+        let inhibits = |coverage, now| inhibits_while_held(&expiring(0, 100), &coverage, at(now));
 
-        assert!(inhibits(after_outage(99, 200, 500), 319));
-        assert!(!inhibits(after_outage(99, 200, 500), 320));
-        assert!(!inhibits(after_outage(99, 200, 210), 210));
+        assert!(inhibits(after_gap(99, 200, 500), 319));
+        assert!(!inhibits(after_gap(99, 200, 500), 320));
+        assert!(!inhibits(after_gap(99, 200, 210), 210));
         assert!(!inhibits(split(true, 0), 101));
     }
 
     #[test]
     fn an_outage_ends_a_quarter_of_an_hour_after_its_alert() {
-        let ends =
-            |alert, evidence: Evidence, now| crate::outage::is_over(&alert, &evidence, at(now));
+        let ends = |alert, coverage: IngestCoverage, now| {
+            crate::firing_period::is_over(&alert, &coverage, at(now))
+        };
         let quarter = 900;
-        assert!(!ends(expiring(0, 100), Evidence::COMPLETE, 99));
-        assert!(!ends(expiring(0, 100), Evidence::COMPLETE, 100 + quarter - 1));
-        assert!(ends(expiring(0, 100), Evidence::COMPLETE, 100 + quarter));
-        assert!(!ends(expiring(-90, -1), Evidence::COMPLETE, 1));
+        assert!(!ends(expiring(0, 100), IngestCoverage::COMPLETE, 99));
+        assert!(!ends(expiring(0, 100), IngestCoverage::COMPLETE, 100 + quarter - 1));
+        assert!(ends(expiring(0, 100), IngestCoverage::COMPLETE, 100 + quarter));
+        assert!(!ends(expiring(-90, -1), IngestCoverage::COMPLETE, 1));
         assert!(!ends(expiring(0, 100), split(false, 0), 10_000));
         assert!(ends(resolved(expiring(0, 100)), split(false, 0), 100 + quarter));
     }
@@ -265,53 +272,53 @@ mod tests {
         })
     }
 
-    fn outage() -> impl Strategy<Value = Outage> {
+    fn ingest_gap() -> impl Strategy<Value = IngestGap> {
         [moment(), moment(), moment()].prop_map(|mut moments| {
             moments.sort();
             let [began_at, over_at, grace_until] = moments;
-            Outage { began_at, over_at, grace_until }
+            IngestGap { began_at, over_at, grace_until }
         })
     }
 
-    fn evidence() -> impl Strategy<Value = Evidence> {
-        let facts = (any::<bool>(), any::<bool>(), moment(), proptest::option::of(outage()));
-        (facts, 0..90_u64).prop_map(|((split, alone, last_post, outage), minutes)| {
+    fn coverage() -> impl Strategy<Value = IngestCoverage> {
+        let facts = (any::<bool>(), any::<bool>(), moment(), proptest::option::of(ingest_gap()));
+        (facts, 0..90_u64).prop_map(|((split, alone, last_post, ingest_gap), minutes)| {
             let grace = Duration::from_secs(minutes * 60);
-            Evidence { split, alone, last_post, outage, grace }
+            IngestCoverage { split, alone, last_post, ingest_gap, grace }
         })
     }
 
     /// The same evidence, better in one way each.
-    fn improved(evidence: Evidence, later: Duration) -> Vec<Evidence> {
-        let later_outage = |outage: Outage| Outage {
-            began_at: time::add(outage.began_at, later).min(outage.over_at),
-            ..outage
+    fn improved(coverage: IngestCoverage, later: Duration) -> Vec<IngestCoverage> {
+        let later_gap = |ingest_gap: IngestGap| IngestGap {
+            began_at: time::add(ingest_gap.began_at, later).min(ingest_gap.over_at),
+            ..ingest_gap
         };
         vec![
-            Evidence { split: false, ..evidence },
-            Evidence { alone: false, ..evidence },
-            Evidence { last_post: time::add(evidence.last_post, later), ..evidence },
-            Evidence { outage: None, ..evidence },
-            Evidence { outage: evidence.outage.map(later_outage), ..evidence },
-            Evidence { grace: evidence.grace.saturating_sub(later), ..evidence },
+            IngestCoverage { split: false, ..coverage },
+            IngestCoverage { alone: false, ..coverage },
+            IngestCoverage { last_post: time::add(coverage.last_post, later), ..coverage },
+            IngestCoverage { ingest_gap: None, ..coverage },
+            IngestCoverage { ingest_gap: coverage.ingest_gap.map(later_gap), ..coverage },
+            IngestCoverage { grace: coverage.grace.saturating_sub(later), ..coverage },
         ]
     }
 
     proptest! {
         #[test]
-        fn no_alert_ends_before_its_end(alert in alert(), evidence in evidence()) {
-            prop_assert!(alert.ends_at <= end(&alert, &evidence));
+        fn no_alert_ends_before_its_end(alert in alert(), coverage in coverage()) {
+            prop_assert!(alert.ends_at <= end(&alert, &coverage));
         }
 
         #[test]
-        fn an_end_that_was_sent_or_notified_counts_at_once(alert in alert(), evidence in evidence()) {
-            prop_assert_eq!(end(&resolved(alert), &evidence), alert.ends_at);
-            prop_assert_eq!(end(&settled(alert), &evidence), alert.ends_at);
+        fn an_end_that_was_sent_or_notified_counts_at_once(alert in alert(), coverage in coverage()) {
+            prop_assert_eq!(end(&resolved(alert), &coverage), alert.ends_at);
+            prop_assert_eq!(end(&settled(alert), &coverage), alert.ends_at);
         }
 
         #[test]
-        fn complete_evidence_prolongs_nothing(alert in alert(), evidence in evidence()) {
-            let complete = Evidence { split: false, outage: None, ..evidence };
+        fn complete_evidence_prolongs_nothing(alert in alert(), coverage in coverage()) {
+            let complete = IngestCoverage { split: false, ingest_gap: None, ..coverage };
             prop_assert!(complete.is_complete());
             prop_assert_eq!(end(&alert, &complete), alert.ends_at);
         }
@@ -319,42 +326,42 @@ mod tests {
         #[test]
         fn better_evidence_never_prolongs_an_alert(
             alert in alert(),
-            evidence in evidence(),
+            coverage in coverage(),
             minutes in 1..60_u64,
         ) {
-            for better in improved(evidence, Duration::from_secs(minutes * 60)) {
-                prop_assert!(end(&alert, &better) <= end(&alert, &evidence), "{better:?}");
+            for better in improved(coverage, Duration::from_secs(minutes * 60)) {
+                prop_assert!(end(&alert, &better) <= end(&alert, &coverage), "{better:?}");
             }
         }
 
         #[test]
         fn an_alert_that_ended_while_posts_came_stays_ended_without_them(
             alert in alert(),
-            evidence in evidence(),
+            coverage in coverage(),
         ) {
-            let cut_off = Evidence { split: true, alone: true, outage: None, ..evidence };
-            let known = Evidence { alone: false, ..cut_off };
-            if end(&alert, &known) < time::add(evidence.last_post, POSTS_MISSING_AFTER) {
+            let cut_off = IngestCoverage { split: true, alone: true, ingest_gap: None, ..coverage };
+            let known = IngestCoverage { alone: false, ..cut_off };
+            if end(&alert, &known) < time::add(coverage.last_post, POSTS_MISSING_AFTER) {
                 prop_assert_eq!(end(&alert, &cut_off), end(&alert, &known));
             }
         }
 
         #[test]
-        fn every_alert_ends(alert in alert(), evidence in evidence()) {
-            let after_outage = evidence.outage.map_or(alert.ends_at, |outage| outage.grace_until);
-            let longest = time::add(alert.ends_at, evidence.grace.max(GRACE_WITHOUT_POSTS));
-            prop_assert!(end(&alert, &evidence) <= longest.max(after_outage));
+        fn every_alert_ends(alert in alert(), coverage in coverage()) {
+            let after_gap = coverage.ingest_gap.map_or(alert.ends_at, |ingest_gap| ingest_gap.grace_until);
+            let longest = time::add(alert.ends_at, coverage.grace.max(GRACE_WITHOUT_POSTS));
+            prop_assert!(end(&alert, &coverage) <= longest.max(after_gap));
         }
 
         #[test]
-        fn an_outage_prolongs_no_alert_that_was_repeated_since(
+        fn an_ingest_gap_prolongs_no_alert_that_was_repeated_since(
             alert in alert(),
-            evidence in evidence(),
-            outage in outage(),
+            coverage in coverage(),
+            ingest_gap in ingest_gap(),
         ) {
-            let repeated = Times { updated_at: alert.updated_at.max(outage.over_at), ..alert };
-            let with = Evidence { outage: Some(outage), ..evidence };
-            let without = Evidence { outage: None, ..evidence };
+            let repeated = Times { updated_at: alert.updated_at.max(ingest_gap.over_at), ..alert };
+            let with = IngestCoverage { ingest_gap: Some(ingest_gap), ..coverage };
+            let without = IngestCoverage { ingest_gap: None, ..coverage };
             prop_assert_eq!(end(&repeated, &with), end(&repeated, &without));
         }
     }

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The result of a test notification.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Trial {
+pub struct TestResult {
     /// `receiver/kind[index]`.
     pub integration: String,
     /// See [`integration_name`].
@@ -31,7 +31,11 @@ pub struct Trial {
 }
 
 /// See [`crate::engine::Handle::test_receiver`].
-pub(super) async fn test(shared: &Shared, actor: &Actor, receiver: &str) -> Option<Vec<Trial>> {
+pub(super) async fn test(
+    shared: &Shared,
+    actor: &Actor,
+    receiver: &str,
+) -> Option<Vec<TestResult>> {
     let active = shared.active.load_full();
     let integrations = active.own_integrations(receiver);
     let is_fallback = is_fallback(&active.config.fallbacks, receiver);
@@ -44,7 +48,7 @@ pub(super) async fn test(shared: &Shared, actor: &Actor, receiver: &str) -> Opti
     Some(join_all(integrations.iter().map(|one| send(shared, one, alert.clone()))).await)
 }
 
-async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) -> Trial {
+async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) -> TestResult {
     let labels = Labels::from([("alertname", alert.labels.get("alertname"))]);
     let key = format!("test:{}", integration.name);
     let context = Context::new(key.into(), labels.into(), Kv::default());
@@ -65,7 +69,7 @@ async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) ->
     }
 
     let name = integration_name(integration.kind, integration.addressee.index);
-    Trial { integration: integration.name.clone(), name, error }
+    TestResult { integration: integration.name.clone(), name, error }
 }
 
 /// Tells all nodes that the integration's earlier failures are over.
