@@ -80,17 +80,17 @@ pub(super) struct Attempt {
 /// What happened to one alert in one of its groups, of `GET /history/alerts`, which is Tocsin's own.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Life {
+pub(super) struct Timeline {
     pub(super) labels: Pairs,
     pub(super) fingerprint: String,
     pub(super) receiver: String,
     pub(super) group_key: String,
-    pub(super) events: Vec<LifeEvent>,
+    pub(super) events: Vec<TimelineEvent>,
 }
 
 /// One event of it.
 #[derive(Debug, Deserialize)]
-pub(super) struct LifeEvent {
+pub(super) struct TimelineEvent {
     pub(super) at: Moment,
     #[serde(default)]
     pub(super) expired: bool,

@@ -55,7 +55,7 @@ impl Backup {
             (kind::SILENCE, "silences and acknowledgements, active or expired"),
             (kind::LOG, "notification log entries"),
             (kind::HISTORY, "notification histories"),
-            (kind::LIFE, "alert histories"),
+            (kind::TIMELINE, "alert histories"),
             (kind::HEARTBEAT, "heartbeat sources"),
         ];
 

@@ -8,10 +8,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::life::Life;
 use crate::time;
+use crate::timeline::Timeline;
 
-/// The sum of a group's key in the notification log and its receiver. Stored in the keys of lives.
+/// The sum of a group's key in the notification log and its receiver. Stored in the keys of timelines.
 #[must_use]
 pub fn group_sum(group_key: &str, receiver: &str) -> u64 {
     let mut hasher = Xxh3::new();
@@ -34,11 +34,11 @@ pub struct MessageId {
 }
 
 impl MessageId {
-    /// Whether the message listed an alert of its group that fires and was received at that time. `life` is what happened to it in the group.
+    /// Whether the message listed an alert of its group that fires and was received at that time. `timeline` is what happened to it in the group.
     #[must_use]
-    pub fn lists(&self, received_at: Timestamp, life: Option<&Life>) -> bool {
+    pub fn lists(&self, received_at: Timestamp, timeline: Option<&Timeline>) -> bool {
         // An alert that went out and came back between two flushes has been received later, but is the same to the receiver.
-        let notified_at = life.and_then(Life::notified_at);
+        let notified_at = timeline.and_then(Timeline::notified_at);
         received_at.as_millisecond() <= self.at.as_millisecond()
             || notified_at.is_some_and(|at| at <= time::add(self.at, TOLERANCE))
     }
@@ -70,7 +70,7 @@ impl FromStr for MessageId {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::life::{Event, What};
+    use crate::timeline::{Event, EventKind};
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()
@@ -97,10 +97,10 @@ mod tests {
     fn what_is_received_or_notified_later_is_another_messages() {
         let id = MessageId { group: 1, at: at(100) };
         let notified = |second| {
-            let told = What::Notified { integration: "slack".into(), resolved: false };
-            let events = [(50, What::Fired), (second, told)];
-            Life::new(
-                events.map(|(second, what)| Event { at: at(second), what }).into(),
+            let told = EventKind::Notified { integration: "slack".into(), resolved: false };
+            let events = [(50, EventKind::Fired), (second, told)];
+            Timeline::new(
+                events.map(|(second, kind)| Event { at: at(second), kind }).into(),
                 0,
                 Default::default(),
             )

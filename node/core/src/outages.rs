@@ -1,4 +1,4 @@
-//! The outages of groups, derived from the lives of their alerts. Knows no store.
+//! The outages of groups, derived from the timelines of their alerts. Knows no store.
 //!
 //! An outage of a group lasts for as long as at least one of its alerts fires.
 
@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::label::Fingerprint;
-use crate::life::{EndCause, Event, Life, MutedBy, What};
 use crate::time::{self, natural};
+use crate::timeline::{EndCause, Event, EventKind, MutedBy, Timeline};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A night begins and ends at these hours.
@@ -84,7 +84,7 @@ pub struct Member<'a> {
     /// The rank of its severity: 0 is the most severe.
     pub rank: u8,
     /// What happened to it.
-    pub life: &'a Life,
+    pub timeline: &'a Timeline,
 }
 
 /// One outage of a group.
@@ -202,39 +202,40 @@ fn episodes(member: &Member<'_>) -> Vec<Outage> {
     let mut all: Vec<Outage> = Vec::new();
     let mut mute = None;
 
-    for Event { at, what } in member.life.events() {
-        if *what == What::Fired {
+    for Event { at, kind } in member.timeline.events() {
+        if *kind == EventKind::Fired {
             // The end of the former episode is among the dropped events.
             if let Some(former) = all.last_mut().filter(|former| former.end.is_none()) {
                 former.end = Some((former.starts_at, EndCause::Unknown));
             }
 
             let mut outage = Outage::begin(member, *at);
-            outage.is_incomplete = all.is_empty() && member.life.dropped() > 0;
+            outage.is_incomplete = all.is_empty() && member.timeline.dropped() > 0;
             mute.into_iter().for_each(|mute| outage.add_mute(mute));
             all.push(outage);
         }
 
         let Some(outage) = all.last_mut() else { continue };
-        match what {
-            What::Ended(cause) => outage.end = Some((*at, *cause)),
-            What::Muted(by) => {
+        match kind {
+            EventKind::Ended(cause) => outage.end = Some((*at, *cause)),
+            EventKind::Muted(by) => {
                 mute = Some(by);
                 if outage.end.is_none() {
                     outage.add_mute(by);
                 }
             }
-            What::Unmuted { .. } => mute = None,
-            What::Notified { integration, resolved: false } => {
+            EventKind::Unmuted { .. } => mute = None,
+            EventKind::Notified { integration, resolved: false } => {
                 outage.notified.insert(integration.clone());
             }
-            What::Fired | What::Notified { .. } => {}
+            EventKind::Fired | EventKind::Notified { .. } => {}
         }
     }
 
     // After a gap, the first end may be that of a later episode.
     if let Some(first) = all.first_mut().filter(|first| first.is_incomplete && first.end.is_some())
-        && let Some(known) = member.life.events().get(1).filter(|known| known.at <= first.until())
+        && let Some(known) =
+            member.timeline.events().get(1).filter(|known| known.at <= first.until())
     {
         first.starts_at = known.at;
     }
@@ -250,34 +251,36 @@ mod tests {
         Timestamp::from_second(minute * 60).unwrap()
     }
 
-    fn outages(lives: &[&[(i64, What)]], dropped: u32) -> Vec<Outage> {
+    fn outages(timelines: &[&[(i64, EventKind)]], dropped: u32) -> Vec<Outage> {
         let mut all = Outages::default();
-        for (number, events) in (0..).zip(lives) {
+        for (number, events) in (0..).zip(timelines) {
             let events =
-                events.iter().map(|(minute, what)| Event { at: at(*minute), what: what.clone() });
-            let life = Life::new(events.collect(), dropped, Days::default());
+                events.iter().map(|(minute, kind)| Event { at: at(*minute), kind: kind.clone() });
+            let timeline = Timeline::new(events.collect(), dropped, Days::default());
             all.add(&Member {
                 group: 1,
                 alert: Fingerprint(number),
                 name: "A",
                 rank: 0,
-                life: &life,
+                timeline: &timeline,
             });
         }
         all.within(Period { from: at(0), to: at(1000) })
     }
 
-    const RESOLVED: What = What::Ended(EndCause::Resolved);
+    const RESOLVED: EventKind = EventKind::Ended(EndCause::Resolved);
 
     #[test]
     fn overlapping_alerts_are_one_outage_in_any_order() {
-        let notified = What::Notified { integration: "slack".into(), resolved: false };
-        let flapping = [(0, What::Fired), (5, RESOLVED), (9, What::Fired), (12, RESOLVED)];
-        let bridge = [(4, What::Fired), (10, What::Ended(EndCause::Expired)), (11, notified)];
-        let later = [(20, What::Fired)];
+        let notified = EventKind::Notified { integration: "slack".into(), resolved: false };
+        let flapping =
+            [(0, EventKind::Fired), (5, RESOLVED), (9, EventKind::Fired), (12, RESOLVED)];
+        let bridge =
+            [(4, EventKind::Fired), (10, EventKind::Ended(EndCause::Expired)), (11, notified)];
+        let later = [(20, EventKind::Fired)];
 
-        for lives in [[&flapping[..], &bridge, &later], [&later, &bridge, &flapping]] {
-            let found = outages(&lives, 0);
+        for timelines in [[&flapping[..], &bridge, &later], [&later, &bridge, &flapping]] {
+            let found = outages(&timelines, 0);
             let facts = Vec::from_iter(
                 found
                     .iter()
@@ -290,7 +293,8 @@ mod tests {
 
     #[test]
     fn dropped_events_make_no_long_outage() {
-        let events = [(0, What::Fired), (500, RESOLVED), (510, What::Fired), (512, RESOLVED)];
+        let events =
+            [(0, EventKind::Fired), (500, RESOLVED), (510, EventKind::Fired), (512, RESOLVED)];
         let found = outages(&[&events], 9);
 
         let facts = Vec::from_iter(found.iter().map(|one| (one.starts_at, one.is_incomplete)));

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::label::Labels;
-use crate::life::Life;
+use crate::timeline::Timeline;
 use samples::{MessageCount, ResponseTimes, median};
 
 /// Days of a report, today included; they begin at midnight in UTC.
@@ -134,13 +134,13 @@ impl ReportRow {
 
 /// What happened to an alert in one group.
 #[derive(Debug, Clone, Copy)]
-pub struct GroupLife<'a> {
+pub struct GroupTimeline<'a> {
     /// The group's receiver.
     pub receiver: &'a str,
     /// The group's key.
     pub group_key: &'a str,
     /// The events.
-    pub life: &'a Life,
+    pub timeline: &'a Timeline,
 }
 
 impl Report {
@@ -157,14 +157,14 @@ impl Report {
         Self { by: names.into_iter().map(str::to_owned).collect(), now, rows: BTreeMap::new() }
     }
 
-    /// Adds an alert with its life in each group. For `fires`, see [`Life::week`].
+    /// Adds an alert with its timeline in each group. For `fires`, see [`Timeline::week`].
     pub fn add<'a>(
         &mut self,
         alert: &Labels,
         fires: bool,
-        groups: impl Iterator<Item = GroupLife<'a>>,
+        groups: impl Iterator<Item = GroupTimeline<'a>>,
     ) {
-        let groups = groups.map(|group| (group, group.life.week(self.now, fires)));
+        let groups = groups.map(|group| (group, group.timeline.week(self.now, fires)));
         let groups: Vec<_> = groups.filter(|(_, tally)| *tally != Tally::default()).collect();
         let Some(tally) = groups.iter().map(|(_, tally)| *tally).reduce(Tally::with_group) else {
             return;
@@ -181,7 +181,7 @@ impl Report {
             row.receivers.insert(group.receiver.to_owned());
             row.messages.add(group, tally.notified, is_in_week);
         }
-        row.times.add(groups.iter().map(|(group, _)| group.life), is_in_week);
+        row.times.add(groups.iter().map(|(group, _)| group.timeline), is_in_week);
     }
 
     /// The names of the labels, sorted.
@@ -237,7 +237,7 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::life::{Event, Look, MutedBy, What};
+    use crate::timeline::{Event, EventKind, MutedBy, Observation};
 
     fn tally(fired: u32, seconds: u64, notified: u32) -> Tally {
         Tally { fired, firing: Duration::from_secs(seconds), notified, taken: 0 }
@@ -248,19 +248,19 @@ mod tests {
     }
 
     /// Outages as start, acknowledgement and end. Each is notified at its start.
-    fn life(outages: impl IntoIterator<Item = (i64, Option<i64>, i64)>) -> Life {
-        let mut life = Life::default();
+    fn timeline(outages: impl IntoIterator<Item = (i64, Option<i64>, i64)>) -> Timeline {
+        let mut timeline = Timeline::default();
         for (start, acknowledged, end) in outages {
-            let look = |second, ended_at, mute| Look {
+            let observation = |second, ended_at, mute| Observation {
                 at: at(second),
                 fired_at: at(start),
                 ended_at,
                 mute,
                 muted_at: at(second),
-                ..Look::default()
+                ..Observation::default()
             };
-            let what = What::Notified { integration: "slack".into(), resolved: false };
-            life.note(look(start, None, None), [Event { at: at(start), what }]);
+            let kind = EventKind::Notified { integration: "slack".into(), resolved: false };
+            timeline.note(observation(start, None, None), [Event { at: at(start), kind }]);
 
             for (second, by) in
                 acknowledged.iter().flat_map(|first| [(*first, "ann"), (end, "bob")])
@@ -272,25 +272,26 @@ mod tests {
                     comment: "".into(),
                     is_acknowledgement: true,
                 };
-                life.note(look(second, None, Some(mute)), []);
+                timeline.note(observation(second, None, Some(mute)), []);
             }
-            life.note(look(end, Some(at(end)), None), []);
+            timeline.note(observation(end, Some(at(end)), None), []);
         }
-        life
+        timeline
     }
 
-    fn add(report: &mut Report, name: &str, receivers: &[&str], life: &Life) {
-        let groups = receivers.iter().map(|receiver| GroupLife { receiver, group_key: name, life });
+    fn add(report: &mut Report, name: &str, receivers: &[&str], timeline: &Timeline) {
+        let groups =
+            receivers.iter().map(|receiver| GroupTimeline { receiver, group_key: name, timeline });
         report.add(&Labels::from([("alertname", name)]), false, groups);
     }
 
     #[test]
     fn outages_count_once_for_all_groups_and_messages_once_for_all_alerts() {
         let mut report = Report::new("", at(9000));
-        add(&mut report, "Down", &["db", "pager"], &life([(0, Some(10), 60)]));
-        add(&mut report, "Down", &["db"], &life([(0, Some(30), 100), (200, None, 1200)]));
-        add(&mut report, "=1+\"1\"", &["db"], &life([(0, None, 9)]));
-        add(&mut report, "LongOver", &["db"], &life([(-900_000, None, -800_000)]));
+        add(&mut report, "Down", &["db", "pager"], &timeline([(0, Some(10), 60)]));
+        add(&mut report, "Down", &["db"], &timeline([(0, Some(30), 100), (200, None, 1200)]));
+        add(&mut report, "=1+\"1\"", &["db"], &timeline([(0, None, 9)]));
+        add(&mut report, "LongOver", &["db"], &timeline([(-900_000, None, -800_000)]));
 
         let expected = "alertname,alerts,fired,firing_seconds,notifications,taken,receivers,\
             messages,median_acknowledge_seconds,median_resolve_seconds\r\n\
@@ -307,7 +308,12 @@ mod tests {
         let mut report = Report::new("", at(9000));
         for offset in [0, 0, 0, 50] {
             let starts = (0..40).map(|round| round * 100 + offset);
-            add(&mut report, "Flaps", &["db"], &life(starts.map(|start| (start, None, start + 7))));
+            add(
+                &mut report,
+                "Flaps",
+                &["db"],
+                &timeline(starts.map(|start| (start, None, start + 7))),
+            );
         }
 
         let row = report.rows()[0];

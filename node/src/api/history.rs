@@ -17,7 +17,7 @@ use tocsin_service::web::Body;
 use super::error::{ApiError, json_response};
 use super::{filter::matchers, list::array, times::push_millis};
 use crate::app::{App, Query};
-use crate::engine::{AlertLife, FoundOutages, LoggedMessage};
+use crate::engine::{AlertTimeline, FoundOutages, LoggedMessage};
 
 /// Outages in one response.
 const OUTAGES_DEFAULT: usize = 100;
@@ -41,11 +41,11 @@ pub(super) fn list(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiEr
 pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
     let passes = |labels: &Labels, _: &str| wanted.iter().all(|one| one.filters(labels));
-    let keys = app.engine.find_lives(limit(query)?, passes);
+    let keys = app.engine.find_timelines(limit(query)?, passes);
     let engine = app.engine.clone();
     Ok(array(keys.len(), move |out, at| {
-        if let Some(life) = engine.life(&keys[at]) {
-            push_life(out, &life);
+        if let Some(timeline) = engine.timeline(&keys[at]) {
+            push_timeline(out, &timeline);
         }
     }))
 }
@@ -160,9 +160,9 @@ fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
     push(out, &format!(",\"taken\":{taken}}}"));
 }
 
-fn push_life(out: &mut Vec<u8>, life: &AlertLife) {
+fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline) {
     push(out, "{\"events\":");
-    push_array(out, life.life.lines(&life.receiver), |out, line| {
+    push_array(out, timeline.timeline.lines(&timeline.receiver), |out, line| {
         push(out, "{\"at\":");
         push_millis(out, line.at);
         if line.is_expiry {
@@ -173,13 +173,13 @@ fn push_life(out: &mut Vec<u8>, life: &AlertLife) {
         out.push(b'}');
     });
     push(out, ",\"fingerprint\":");
-    push_string(out, &life.labels.fingerprint().to_string());
+    push_string(out, &timeline.labels.fingerprint().to_string());
     push(out, ",\"groupKey\":");
-    push_string(out, &life.group_key);
+    push_string(out, &timeline.group_key);
     push(out, ",\"labels\":");
-    push_labels(out, life.labels.iter());
+    push_labels(out, timeline.labels.iter());
     push(out, ",\"receiver\":");
-    push_string(out, &life.receiver);
+    push_string(out, &timeline.receiver);
     out.push(b'}');
 }
 

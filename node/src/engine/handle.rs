@@ -32,9 +32,9 @@ use super::state::limits::LimitStatus;
 use super::state::metrics::ApiVersion;
 use super::state::owner_actions::OwnerChange;
 use super::tables::history::{HistoryTable, Latest};
-use super::tables::life::{AlertLife, LifeKey, LifeTable};
 use super::tables::nflog::LogTable;
 use super::tables::pairs::Iter as PairIter;
+use super::tables::timeline::{AlertTimeline, TimelineKey, TimelineTable};
 use super::test_notification::{self, TestResult};
 use super::write::heartbeats;
 use super::write::ingest::{self, Posted};
@@ -375,24 +375,28 @@ impl Handle {
 
     /// What happened to each alert in each of its groups.
     #[must_use]
-    pub fn lives(&self) -> &LifeTable {
-        &self.shared.tables.lives
+    pub fn timelines(&self) -> &TimelineTable {
+        &self.shared.tables.timelines
     }
 
-    /// One life, with what has happened since the last flush.
+    /// One timeline, with what has happened since the last flush.
     #[must_use]
-    pub fn life(&self, key: &LifeKey) -> Option<AlertLife> {
-        self.lives().get(key).map(|life| self.shared.current_life(life))
+    pub fn timeline(&self, key: &TimelineKey) -> Option<AlertTimeline> {
+        self.timelines().get(key).map(|timeline| self.shared.current_timeline(timeline))
     }
 
-    /// The lives of one alert, each as in [`Handle::life`].
+    /// The timelines of one alert, each as in [`Handle::timeline`].
     #[must_use]
-    pub fn lives_of(&self, alert: Fingerprint) -> Vec<AlertLife> {
-        self.lives().of(alert).into_iter().map(|life| self.shared.current_life(life)).collect()
+    pub fn timelines_of(&self, alert: Fingerprint) -> Vec<AlertTimeline> {
+        self.timelines()
+            .of(alert)
+            .into_iter()
+            .map(|timeline| self.shared.current_timeline(timeline))
+            .collect()
     }
 
     /// The outages of a period, made of the alerts that pass the matchers and whose labels and
-    /// summary `holds` accepts. An empty `receiver` stands for all. It walks over all lives.
+    /// summary `holds` accepts. An empty `receiver` stands for all. It walks over all timelines.
     #[must_use]
     pub fn outages(
         &self,
@@ -408,7 +412,7 @@ impl Handle {
         })
     }
 
-    /// `None` if the life of its most severe alert has expired meanwhile.
+    /// `None` if the timeline of its most severe alert has expired meanwhile.
     #[must_use]
     pub fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
         self.shared.describe_outage(outage)
@@ -421,10 +425,14 @@ impl Handle {
         self.options().alerts_heartbeats.iter().cloned().chain([watchdog]).collect()
     }
 
-    /// Up to `max` lives whose labels and receiver `wanted` accepts, the last changed first.
+    /// Up to `max` timelines whose labels and receiver `wanted` accepts, the last changed first.
     #[must_use]
-    pub fn find_lives(&self, max: usize, wanted: impl Fn(&Labels, &str) -> bool) -> Vec<LifeKey> {
-        self.shared.find_lives(max, wanted)
+    pub fn find_timelines(
+        &self,
+        max: usize,
+        wanted: impl Fn(&Labels, &str) -> bool,
+    ) -> Vec<TimelineKey> {
+        self.shared.find_timelines(max, wanted)
     }
 
     /// The last week of the alerts that `wanted` accepts, summed by the labels that `by` names.

@@ -189,7 +189,7 @@ fn kind_label(kind: Kind) -> Cow<'static, str> {
         kind::SILENCE => "silence".into(),
         kind::LOG => "log".into(),
         kind::HISTORY => "history".into(),
-        kind::LIFE => "life".into(),
+        kind::TIMELINE => "life".into(),
         kind::NOTIFIED => "notified".into(),
         kind::SILENCE_LIST => "silence_list".into(),
         kind::LEDGER => "ledger".into(),

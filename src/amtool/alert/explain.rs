@@ -13,9 +13,9 @@ use tocsin_service::duration::format_duration;
 
 use super::acknowledged::is_acknowledgement;
 use super::history::Histories;
-use super::life::Lives;
 use super::near_miss::near_misses;
 use super::query::States;
+use super::timeline::Timelines;
 use crate::amtool::cli::AlertExplainFlags;
 use crate::amtool::client::Client;
 use crate::amtool::config::routes;
@@ -37,9 +37,9 @@ pub(in crate::amtool) async fn run(
     let config = routes::load(None, context).await?;
     let mut alerts: Vec<Alert> = client.read("/alerts", &States::ALL.query(&matchers)).await?;
     alerts.sort_by_key(|alert| alert.starts_at.at());
-    let lives = Lives::find(&client, &matchers).await?;
+    let timelines = Timelines::find(&client, &matchers).await?;
     if alerts.is_empty() {
-        let mut text = match lives.of_others(&alerts, &config, context) {
+        let mut text = match timelines.of_others(&alerts, &config, context) {
             none if none.is_empty() => {
                 "no such alert: it was never sent, or it is resolved\n".to_owned()
             }
@@ -74,7 +74,7 @@ pub(in crate::amtool) async fn run(
             text.push('\n');
         }
         text.push_str(&head(alert, context));
-        text.push_str(&paths(alert, &config, (&histories, &lives), context));
+        text.push_str(&paths(alert, &config, (&histories, &timelines), context));
         text.push_str(&held(alert, &groups));
         text.push_str(&hindrances(alert, &others, &client, context).await);
         if alert.status.inhibited_by.is_empty() && place < NEAR_MISSES_MAX {
@@ -89,7 +89,7 @@ pub(in crate::amtool) async fn run(
                 writeln!(text, "  notifies {receiver} in {wait} unless somebody acknowledges it");
         }
     }
-    let ended = lives.count_others(&alerts);
+    let ended = timelines.count_others(&alerts);
     if ended != 0 {
         // A String takes everything.
         let _ = writeln!(
@@ -137,7 +137,7 @@ fn head(alert: &Alert, context: &Context<'_>) -> String {
 fn paths(
     alert: &Alert,
     config: &Config,
-    (histories, lives): (&Histories, &Lives),
+    (histories, timelines): (&Histories, &Timelines),
     context: &Context<'_>,
 ) -> String {
     let labels: Labels = alert.labels.iter().collect();
@@ -166,7 +166,7 @@ fn paths(
         }
         let group_key = route.group_key(&route.group_labels(&labels));
         text.push_str(&histories.lines(&group_key, &route.receiver, context));
-        let happened = lives.lines(alert, (&group_key, &route.receiver), context);
+        let happened = timelines.lines(alert, (&group_key, &route.receiver), context);
         if !happened.is_empty() {
             text.push_str("  what happened to this alert:\n");
             text.push_str(&happened);

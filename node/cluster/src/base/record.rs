@@ -19,8 +19,8 @@ pub mod kind {
     pub const LOG: Kind = 3;
     /// The last attempts of a notification; key as the log's.
     pub const HISTORY: Kind = 4;
-    /// The lives of alerts; key: the fingerprint, then a hash of group key and receiver, 8 bytes each, big-endian.
-    pub const LIFE: Kind = 5;
+    /// The timelines of alerts; key: the fingerprint, then a hash of group key and receiver, 8 bytes each, big-endian.
+    pub const TIMELINE: Kind = 5;
     /// What an integration was notified of, where the log's entry does not say it; key as the log's.
     pub const NOTIFIED: Kind = 6;
     /// What the files of silences list on a node; key: the node's id.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::GroupLife;
-use crate::life::{Event, Life, What};
+use super::GroupTimeline;
 use crate::message_id::group_sum;
 use crate::time;
+use crate::timeline::{Event, EventKind, Timeline};
 
 /// The hash of a message's group and integration, and its time in milliseconds.
 type MessageKey = (u64, i64);
@@ -17,28 +17,28 @@ type MessageKey = (u64, i64);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct MessageCount {
     /// For each kept message: the alerts that it lists, and the notifications that these stand
-    /// for, in millionths. Notifications that a life has dropped are spread over its kept ones.
+    /// for, in millionths. Notifications that a timeline has dropped are spread over its kept ones.
     kept: BTreeMap<MessageKey, (u64, u64)>,
-    /// The most notifications of a single life, which is a lower bound.
+    /// The most notifications of a single timeline, which is a lower bound.
     least: u32,
 }
 
 const MILLION: u64 = 1_000_000;
 
 impl MessageCount {
-    /// Adds a life that had `notified` notifications in the week.
+    /// Adds a timeline that had `notified` notifications in the week.
     pub(super) fn add(
         &mut self,
-        group: &GroupLife<'_>,
+        group: &GroupTimeline<'_>,
         notified: u32,
         is_in_week: impl Fn(Timestamp) -> bool,
     ) {
-        let key = |Event { at, what }: &Event| {
-            let What::Notified { integration, .. } = what else { return None };
+        let key = |Event { at, kind }: &Event| {
+            let EventKind::Notified { integration, .. } = kind else { return None };
             let target = format!("{}/{integration}", group.receiver);
             is_in_week(*at).then(|| (group_sum(group.group_key, &target), at.as_millisecond()))
         };
-        let keys = Vec::from_iter(group.life.events().iter().filter_map(key));
+        let keys = Vec::from_iter(group.timeline.events().iter().filter_map(key));
 
         for key in &keys {
             let (alerts, weight) = self.kept.entry(*key).or_default();
@@ -48,7 +48,7 @@ impl MessageCount {
         self.least = self.least.max(notified);
     }
 
-    /// Exact unless lives have dropped events.
+    /// Exact unless timelines have dropped events.
     pub(super) fn total(&self) -> u64 {
         let weights = self.kept.values().map(|(alerts, weight)| weight / alerts);
         let rounded = weights.fold(MILLION / 2, u64::saturating_add) / MILLION;
@@ -64,45 +64,46 @@ pub(super) struct ResponseTimes {
 }
 
 impl ResponseTimes {
-    /// Adds the outages of one alert, from the life that knows most about them.
+    /// Adds the outages of one alert, from the timeline that knows most about them.
     pub(super) fn add<'a>(
         &mut self,
-        lives: impl Iterator<Item = &'a Life>,
+        timelines: impl Iterator<Item = &'a Timeline>,
         is_in_week: impl Fn(Timestamp) -> bool,
     ) {
-        let all = lives.map(|life| Self::of(life, &is_in_week));
+        let all = timelines.map(|timeline| Self::of(timeline, &is_in_week));
         if let Some(best) = all.max_by_key(|one| one.to_acknowledge.len() + one.to_resolve.len()) {
             self.to_acknowledge.extend(best.to_acknowledge);
             self.to_resolve.extend(best.to_resolve);
         }
     }
 
-    fn of(life: &Life, is_in_week: impl Fn(Timestamp) -> bool) -> Self {
+    fn of(timeline: &Timeline, is_in_week: impl Fn(Timestamp) -> bool) -> Self {
         let mut times = Self::default();
         let mut firing_since = None;
         let mut unacknowledged_since = None;
         let mut has_owner = false;
 
         // Events are dropped after the first one, so the end of its outage may be missing.
-        for Event { at, what } in life.events().iter().skip(usize::from(life.dropped() > 0)) {
+        for Event { at, kind } in timeline.events().iter().skip(usize::from(timeline.dropped() > 0))
+        {
             let elapsed = |since: Option<Timestamp>| {
                 since.filter(|_| is_in_week(*at)).map(|since| time::since(*at, since))
             };
-            match what {
-                What::Fired => {
+            match kind {
+                EventKind::Fired => {
                     firing_since = Some(*at);
                     unacknowledged_since = firing_since.filter(|_| !has_owner);
                 }
-                What::Ended(_) => {
+                EventKind::Ended(_) => {
                     times.to_resolve.extend(elapsed(firing_since.take()));
                     unacknowledged_since = None;
                 }
-                What::Muted(mute) if mute.is_acknowledgement() => {
+                EventKind::Muted(mute) if mute.is_acknowledgement() => {
                     times.to_acknowledge.extend(elapsed(unacknowledged_since.take()));
                     has_owner = true;
                 }
-                What::Muted(_) | What::Unmuted { .. } => has_owner = false,
-                What::Notified { .. } => {}
+                EventKind::Muted(_) | EventKind::Unmuted { .. } => has_owner = false,
+                EventKind::Notified { .. } => {}
             }
         }
         times

@@ -64,7 +64,7 @@ pub(super) struct Progress {
     _pending: TaskTrackerToken,
     /// Since when a message has been due; `None` while a fallback stands by.
     began: Option<Instant>,
-    /// Messages from this time on belong into the lives of the alerts.
+    /// Messages from this time on belong into the timelines of the alerts.
     noted_from: Timestamp,
     retries: Retries,
     /// When `retries` began to count.
@@ -148,7 +148,7 @@ impl Progress {
 
         let Some(until) = watch.until else { return Next::End };
         if self.began.take().is_some() {
-            self.note_lives();
+            self.note_timelines();
         }
         Next::Wait(Instant::now() + time::since(until, state.now))
     }
@@ -298,12 +298,12 @@ impl Progress {
         if !has_more && !has_new_flush {
             return Next::End;
         }
-        self.note_lives();
+        self.note_timelines();
         Next::Review
     }
 
     pub(super) fn end(&self) {
-        self.note_lives();
+        self.note_timelines();
         self.flush.in_turn(Flush::after_delivery);
     }
 
@@ -316,10 +316,10 @@ impl Progress {
         &self.flush.integrations()[self.index]
     }
 
-    fn note_lives(&self) {
+    fn note_timelines(&self) {
         let Self { index, noted_from, .. } = *self;
         self.flush.in_turn(move |flush| {
-            flush.note_lives(&flush.integrations()[index..=index], noted_from);
+            flush.note_timelines(&flush.integrations()[index..=index], noted_from);
         });
     }
 

@@ -11,8 +11,8 @@ use tocsin_core::notification::{Content, MemberState, MuteCause};
 use tocsin_core::time;
 
 use super::Flush;
-use super::life::LookedAt;
 use super::mutes::{MutedMember, Mutes};
+use super::timeline::ObservedMember;
 use crate::engine::state::event_data;
 use crate::events::{EventData, NotifiedAlert};
 use crate::message::{self, Situation};
@@ -86,8 +86,8 @@ pub(super) struct FlushResult {
     pub(super) unacknowledged: Vec<(u64, Timestamp)>,
     /// Silences that end with their alerts.
     pub(super) acknowledgements_over: Vec<Box<str>>,
-    /// For the lives of the alerts.
-    pub(super) looked_at: Vec<LookedAt>,
+    /// For the timelines of the alerts.
+    pub(super) observed: Vec<ObservedMember>,
     /// The time intervals that mute the group.
     pub(super) closed: Option<OutOfHours>,
 }
@@ -138,7 +138,7 @@ impl Flush {
         let Self { shared, active, route, batch, .. } = self;
         let mut evaluation = Evaluation::default();
         evaluation.content.silences_version = shared.tables.silences.version();
-        evaluation.found.looked_at.reserve_exact(members.len());
+        evaluation.found.observed.reserve_exact(members.len());
         let mut mutes = Mutes::new(self);
         let waited_from = time::sub(shared.clock.now(), route.timer_wait());
         shared.tables.alerts.each_ordered(members, |alert| {
@@ -170,7 +170,7 @@ impl Flush {
 
                 let has_ended = state.is_resolved();
                 let alert = member.alert;
-                evaluation.found.looked_at.push(LookedAt { alert, hash, has_ended, muted_by });
+                evaluation.found.observed.push(ObservedMember { alert, hash, has_ended, muted_by });
             }
             if with_texts && (state.has_ended() || state.mute.is_none()) {
                 let text = alert.message(state.has_ended());

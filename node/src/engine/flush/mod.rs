@@ -6,11 +6,11 @@
 mod drops;
 mod evaluation;
 mod large;
-mod life;
 mod moved;
 mod mutes;
 mod owners;
 mod record;
+mod timeline;
 
 use std::sync::Arc;
 
@@ -101,7 +101,7 @@ impl Flush {
     fn follow_up(&self, members: &[MemberState], ledgers: &[Ledger]) {
         // A peer may have sent its message for this flush already.
         let since = time::sub(self.batch.tick, self.route.group_interval / 2);
-        self.note_lives(self.integrations(), since);
+        self.note_timelines(self.integrations(), since);
         self.end_acknowledgements();
         self.keep_needed(ledgers);
         self.remove_finished(ledgers);
@@ -122,7 +122,7 @@ impl Flush {
 
         // Moved alerts that still fire are not among those looked at.
         let ended = self.found.ended.iter().filter(|member| member.ends_at.is_some());
-        if self.found.looked_at.len() == ended.count() {
+        if self.found.observed.len() == ended.count() {
             Activity::Ended
         } else if self.yields_to_twin {
             // Twins keep the same pace, so that no change falls between them.

@@ -11,7 +11,7 @@ use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::silence::Silence;
 
 use super::Flush;
-use super::life::MuteSource;
+use super::timeline::MuteSource;
 use crate::engine::state::Shared;
 use crate::engine::state::escalation::Escalation;
 use crate::engine::state::event_data;

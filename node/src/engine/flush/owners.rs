@@ -1,4 +1,4 @@
-//! Writes changes of acknowledgements into the lives of their alerts, without waiting for a flush.
+//! Writes changes of acknowledgements into the timelines of their alerts, without waiting for a flush.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use tocsin_core::group::GroupLabels;
 use tocsin_core::resolution;
 use tocsin_core::silence::Silence;
 
-use super::life::{LookedAt, LookedGroup, MuteSource, NOTED_TOGETHER};
+use super::timeline::{MuteSource, NOTED_TOGETHER, ObservedGroup, ObservedMember};
 use crate::engine::state::Shared;
 use crate::engine::state::owner_actions::OwnerChange;
 
@@ -40,7 +40,7 @@ impl Shared {
                     let group = groups.entry((index, route.group_key(&labels)));
 
                     let is_muted = *change != OwnerChange::Withdrawn;
-                    group.or_insert((route, labels, Vec::new())).2.push(LookedAt {
+                    group.or_insert((route, labels, Vec::new())).2.push(ObservedMember {
                         alert: fingerprint,
                         hash: alert.hash_xx(),
                         has_ended: resolution::has_ended(&alert.times(), &coverage, now),
@@ -52,9 +52,15 @@ impl Shared {
 
         for ((_, key), (route, labels, members)) in groups {
             let labels = &GroupLabels::Copied(Arc::new(labels));
-            let group =
-                LookedGroup { key: &key, labels, route, at: now, closed: None, actor: Some(actor) };
-            self.note_lives(&group, &members, &[]);
+            let group = ObservedGroup {
+                key: &key,
+                labels,
+                route,
+                at: now,
+                closed: None,
+                actor: Some(actor),
+            };
+            self.note_timelines(&group, &members, &[]);
         }
     }
 }

@@ -73,7 +73,7 @@ impl Flush {
     }
 
     fn labels_of(&self, hash: u64) -> Option<Labels> {
-        let member = self.found.looked_at.iter().find(|member| member.hash == hash)?;
+        let member = self.found.observed.iter().find(|member| member.hash == hash)?;
         self.shared.tables.alerts.with(member.alert, |alert| alert.labels().collect())
     }
 

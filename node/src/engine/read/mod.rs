@@ -2,9 +2,9 @@
 
 pub(super) mod acknowledged;
 pub(super) mod backlog;
-mod lives;
 pub(super) mod outages;
 mod preview;
 pub(super) mod query;
+mod timelines;
 pub(super) mod totals;
 pub(super) mod upcoming;

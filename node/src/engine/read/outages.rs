@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tocsin_core::label::Fingerprint;
-use tocsin_core::life::{self, EndCause, LIVES_MAX, Look};
 use tocsin_core::outages::{Member, Outage, Outages, Period};
 use tocsin_core::time;
+use tocsin_core::timeline::{self, EndCause, Observation, TIMELINES_MAX};
 
 use crate::engine::state::Shared;
-use crate::engine::tables::life::{AlertLife, LifeSketch, life_key};
 use crate::engine::tables::pairs::Iter as PairIter;
+use crate::engine::tables::timeline::{AlertTimeline, TimelineSketch, timeline_key};
 
 /// The outages of a period.
 pub struct FoundOutages {
@@ -82,7 +82,7 @@ impl OutageView {
     pub fn end_text(&self) -> &str {
         match self.state.as_str() {
             "resolved" => "resolved by its source",
-            "expired" => life::EXPIRED,
+            "expired" => timeline::EXPIRED,
             "firing" => "still firing",
             _ => "resolved or expired",
         }
@@ -112,9 +112,9 @@ impl Shared {
 
         let mut escalating = BTreeMap::new();
         let mut outages = Outages::default();
-        self.tables.lives.each_sketch(wanted, |mut sketch| {
+        self.tables.timelines.each_sketch(wanted, |mut sketch| {
             // An escalation that never came is no outage of its own.
-            if !sketch.life.was_notified() {
+            if !sketch.timeline.was_notified() {
                 let known = escalating.entry(sketch.receiver.clone());
                 if *known.or_insert_with(|| only_escalates(&sketch.receiver)) {
                     return;
@@ -122,8 +122,8 @@ impl Shared {
             }
 
             self.add_end(&mut sketch);
-            let LifeSketch { group, alert, name, rank, life, .. } = sketch;
-            outages.add(&Member { group, alert, name: &name, rank, life: &life });
+            let TimelineSketch { group, alert, name, rank, timeline, .. } = sketch;
+            outages.add(&Member { group, alert, name: &name, rank, timeline: &timeline });
         });
 
         let outages = outages.within(period);
@@ -131,19 +131,24 @@ impl Shared {
     }
 
     /// Adds an end that no flush has written yet, or that none will write after a reload.
-    fn add_end(&self, LifeSketch { alert, life, .. }: &mut LifeSketch) {
-        if life.has_ended() {
+    fn add_end(&self, TimelineSketch { alert, timeline, .. }: &mut TimelineSketch) {
+        if timeline.has_ended() {
             return;
         }
 
         let now = self.clock.now();
         match self.tables.alerts.with(*alert, |alert| alert.times()) {
-            Some(times) if times.is_past_end(now) => self.note_end(life, &times, now),
+            Some(times) if times.is_past_end(now) => self.note_end(timeline, &times, now),
             Some(_) => {}
             None => {
-                let ended_at = life.events().last().map(|event| event.at);
-                life.note(
-                    Look { at: now, ended_at, mute: life.muted_by().cloned(), ..Look::default() },
+                let ended_at = timeline.events().last().map(|event| event.at);
+                timeline.note(
+                    Observation {
+                        at: now,
+                        ended_at,
+                        mute: timeline.muted_by().cloned(),
+                        ..Observation::default()
+                    },
                     [],
                 );
             }
@@ -151,12 +156,14 @@ impl Shared {
     }
 
     fn gaps(&self, period: Period, outages: &[Outage]) -> Vec<String> {
-        let lives = self.tables.lives.len();
-        let kept_for = life::kept_for(lives);
+        let timelines = self.tables.timelines.len();
+        let kept_for = timeline::kept_for(timelines);
         let mut gaps = Vec::new();
 
-        if lives >= LIVES_MAX {
-            gaps.push(format!("The history is full, so alerts beyond {LIVES_MAX} are missing."));
+        if timelines >= TIMELINES_MAX {
+            gaps.push(format!(
+                "The history is full, so alerts beyond {TIMELINES_MAX} are missing."
+            ));
         }
         if time::since(self.clock.now(), period.from) > kept_for + kept_for / 100 {
             gaps.push(format!(
@@ -167,7 +174,7 @@ impl Shared {
         if outages.iter().any(|outage| outage.is_incomplete) {
             gaps.push(format!(
                 "Earlier outages of alerts that change often are missing, because each alert keeps {} events.",
-                life::KEPT
+                timeline::KEPT
             ));
         }
         gaps
@@ -176,11 +183,11 @@ impl Shared {
     /// See [`crate::engine::Handle::describe_outage`].
     pub(in crate::engine) fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
         let alert: Fingerprint = outage.lead.1;
-        let stored = self.tables.lives.get(&life_key(alert, outage.group))?;
-        let AlertLife { labels, group_labels, receiver, life, .. } = stored;
+        let stored = self.tables.timelines.get(&timeline_key(alert, outage.group))?;
+        let AlertTimeline { labels, group_labels, receiver, timeline, .. } = stored;
 
         let integrations = outage.notified.iter().map(|name| &**name);
-        let own = integrations.clone().filter(|name| life::of_fallback(name).is_none());
+        let own = integrations.clone().filter(|name| timeline::of_fallback(name).is_none());
         let name =
             if outage.lead.2.is_empty() { alert.to_string() } else { outage.lead.2.to_string() };
 
@@ -189,7 +196,7 @@ impl Shared {
             labels: group_labels.iter().map(|(name, value)| (name.into(), value.into())).collect(),
             name: if outage.has_other_names { name + " and others" } else { name },
             severity: labels.get("severity").to_owned(),
-            summary: life.summary().to_owned(),
+            summary: timeline.summary().to_owned(),
             fingerprint: alert.to_string(),
             alerts: outage.alerts.len(),
             starts_at: outage.starts_at,
@@ -203,7 +210,7 @@ impl Shared {
             .to_owned(),
             notified: own.map(str::to_owned).collect(),
             fallback_notified: integrations
-                .filter_map(life::of_fallback)
+                .filter_map(timeline::of_fallback)
                 .map(str::to_owned)
                 .collect(),
             acknowledged_by: outage.owners.iter().map(ToString::to_string).collect(),

@@ -147,7 +147,7 @@ impl Shared {
     /// each time that its resolved alerts expire.
     pub(super) fn charge_history(&self) {
         let tables = &self.tables;
-        let bytes = tables.lives.bytes() + tables.ledgers.bytes() + tables.group_keys.bytes();
+        let bytes = tables.timelines.bytes() + tables.ledgers.bytes() + tables.group_keys.bytes();
         let excess = bytes.saturating_sub(self.options.memory.history());
         self.tables.alerts.with_quotas(|quotas| quotas.bytes.withhold(excess));
     }

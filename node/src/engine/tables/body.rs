@@ -32,7 +32,7 @@ impl From<Timestamp> for Time {
     }
 }
 
-/// The field of an alert, a life and a heartbeat that holds its labels: name, value, name, value, … sorted by name.
+/// The field of an alert, a timeline and a heartbeat that holds its labels: name, value, name, value, … sorted by name.
 pub(in crate::engine) const LABELS: u8 = 1;
 /// The field of an alert that holds its annotations, as the labels.
 const ANNOTATIONS: u8 = 2;
@@ -444,21 +444,21 @@ pub(in crate::engine) struct NotifiedBody {
     pub(in crate::engine) unresolved: Vec<u64>,
 }
 
-/// The life of an alert in one group, without its [`LABELS`].
+/// The timeline of an alert in one group, without its [`LABELS`].
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::engine) struct LifeBody {
+pub(in crate::engine) struct TimelineBody {
     #[prost(string, tag = "2")]
     pub(in crate::engine) receiver: String,
     /// The key of the group's route.
     #[prost(string, tag = "3")]
     pub(in crate::engine) route: String,
-    /// [`LifeStory`], which the table keeps as it is.
+    /// [`TimelineStory`], which the table keeps as it is.
     #[prost(bytes = "vec", tag = "4")]
     pub(in crate::engine) story: Vec<u8>,
 }
 
-impl LifeBody {
-    /// The [`short_lived`] bytes of a [`LifeBody`] with its labels.
+impl TimelineBody {
+    /// The [`short_lived`] bytes of a [`TimelineBody`] with its labels.
     pub(in crate::engine) fn encode_parts<'a>(
         labels: impl Iterator<Item = PairRef<'a>>,
         receiver: &str,
@@ -476,13 +476,13 @@ impl LifeBody {
 
 /// What happened to an alert.
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::engine) struct LifeStory {
+pub(in crate::engine) struct TimelineStory {
     /// Which of the labels are those of the group, counted from 0.
     #[prost(uint32, repeated, tag = "1")]
     pub(in crate::engine) group: Vec<u32>,
     /// Oldest first.
     #[prost(message, repeated, tag = "2")]
-    pub(in crate::engine) events: Vec<LifeEventBody>,
+    pub(in crate::engine) events: Vec<TimelineEventBody>,
     /// Events after the first one that are no longer here.
     #[prost(uint32, tag = "3")]
     pub(in crate::engine) dropped: u32,
@@ -512,14 +512,14 @@ pub(in crate::engine) struct DayBody {
 
 /// One event.
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::engine) struct LifeEventBody {
+pub(in crate::engine) struct TimelineEventBody {
     /// Milliseconds since the event before; of the first one, since 1970.
     #[prost(int64, tag = "1")]
     pub(in crate::engine) after_ms: i64,
     /// 0 fired, 1 ended, 2 silenced, 3 muted during intervals, 4 muted outside intervals, 5 inhibited, 6 no longer muted,
     /// 7 notified as firing, 8 notified as resolved.
     #[prost(uint32, tag = "2")]
-    pub(in crate::engine) what: u32,
+    pub(in crate::engine) kind: u32,
     /// The author of the silence or of its withdrawal, the names of the intervals, the inhibiting
     /// alert or the integration.
     #[prost(string, tag = "3")]

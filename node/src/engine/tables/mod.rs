@@ -7,7 +7,6 @@ mod joined;
 pub(super) mod keyed;
 pub(super) mod ledger;
 mod ledger_body;
-pub(super) mod life;
 pub(super) mod nflog;
 pub(super) mod notified;
 pub(super) mod order;
@@ -15,6 +14,7 @@ pub(super) mod pairs;
 pub(super) mod reloads;
 pub(super) mod silences;
 pub(super) mod snapshot;
+pub(super) mod timeline;
 
 use std::sync::Arc;
 
@@ -25,11 +25,11 @@ use tocsin_service::clock::Clock;
 use alerts::AlertTable;
 use history::HistoryTable;
 use ledger::LedgerTable;
-use life::LifeTable;
 use nflog::LogTable;
 use notified::NotifiedTable;
 use reloads::ReloadTable;
 use silences::SilenceTable;
+use timeline::TimelineTable;
 
 /// The tables. They exist before the cluster, which fills them from the disk.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ pub struct Tables {
     pub(super) ledgers: Arc<LedgerTable>,
     pub(super) history: Arc<HistoryTable>,
     pub(super) notified: Arc<NotifiedTable>,
-    pub(super) lives: Arc<LifeTable>,
+    pub(super) timelines: Arc<TimelineTable>,
     pub(super) heartbeats: Arc<OpaqueTable>,
     pub(super) reloads: Arc<ReloadTable>,
     pub(super) group_keys: Arc<GroupKeys>,
@@ -68,7 +68,7 @@ impl Tables {
             ledgers,
             history,
             notified,
-            lives: Arc::default(),
+            timelines: Arc::default(),
             heartbeats: Arc::new(OpaqueTable::new(kind::HEARTBEAT)),
             reloads: Arc::default(),
             group_keys,
@@ -85,7 +85,7 @@ impl Tables {
             (kind::LEDGER, Arc::clone(&self.ledgers) as _),
             (kind::HISTORY, Arc::clone(&self.history) as _),
             (kind::NOTIFIED, Arc::clone(&self.notified) as _),
-            (kind::LIFE, Arc::clone(&self.lives) as _),
+            (kind::TIMELINE, Arc::clone(&self.timelines) as _),
             (kind::HEARTBEAT, Arc::clone(&self.heartbeats) as _),
             (kind::RELOAD, Arc::clone(&self.reloads) as _),
         ]

@@ -60,7 +60,7 @@ pub(super) fn kinds(events: &[Value]) -> Vec<&str> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_file_holds_the_life_of_an_alert() {
+async fn a_file_holds_the_timeline_of_an_alert() {
     let world = World::new().await;
     let node = node(&world, "  file_outputs: [{path: events.jsonl}]").await;
     let path = world.dir.path().join("events.jsonl");

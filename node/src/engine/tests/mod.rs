@@ -13,7 +13,6 @@ mod heartbeats;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod large;
-mod life;
 mod limits;
 mod listed;
 mod model;
@@ -22,6 +21,7 @@ mod pipeline;
 mod receiver;
 mod services;
 mod storage;
+mod timeline;
 mod traps;
 mod waits;
 mod world;

@@ -33,14 +33,14 @@ fn counts(node: &TestNode, reason: &str) -> (u64, u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn groups_that_wait_are_no_tasks_and_write_their_lives() {
+async fn groups_that_wait_are_no_tasks_and_write_their_timelines() {
     let world = World::new().await;
     let node = refused(&world, 100).await;
     world.run(&[&node], hms(0, 0, 29)).await;
     let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
     let before = tasks();
     world.run(&[&node], hms(0, 0, 7)).await;
-    assert_eq!((node.shared.tasks.len(), node.handle.lives().len()), (100, 100));
+    assert_eq!((node.shared.tasks.len(), node.handle.timelines().len()), (100, 100));
     world.until(&[&node], |_| tasks() <= before).await;
 }
 

@@ -19,7 +19,7 @@ use crate::ui::parts::labels::{Chip, ShownAck, chips, shown_ack};
 use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::when::When;
-use crate::ui::parts::{life, link};
+use crate::ui::parts::{link, timeline};
 
 const PATH: &str = "acknowledgements";
 
@@ -104,7 +104,7 @@ fn row(one: &AcknowledgedAlert, request: &HttpRequest<'_>) -> AckRow {
     AckRow {
         is_permitted: request.actor.responds_to(&one.labels),
         fingerprint: one.alert,
-        name: life::name(&one.labels, one.alert),
+        name: timeline::name(&one.labels, one.alert),
         chips: chips(one.labels.iter().filter(|(name, _)| *name != "alertname")),
         ack: shown_ack(&one.silence, now),
         resolved: one.resolved_at.map(|at| When::distance(at, now)),

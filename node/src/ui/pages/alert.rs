@@ -6,21 +6,21 @@ use askama::Template;
 use http::Response;
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
-use tocsin_core::life::of_fallback;
 use tocsin_core::matcher::Matcher;
+use tocsin_core::timeline::of_fallback;
 use tocsin_service::web::Body;
 
 use crate::app::{App, HttpRequest};
 use crate::config::preview::NotificationPreview;
-use crate::engine::{AlertLife, AlertQuery, GroupQuery, GroupView, UpcomingNotification};
+use crate::engine::{AlertQuery, AlertTimeline, GroupQuery, GroupView, UpcomingNotification};
 use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::explanation::AlertFacts;
 use crate::ui::parts::frame::{Frame, not_found, page as answer, sandboxed};
 use crate::ui::parts::group_state::{DueReceiver, GroupState, group_state, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip};
-use crate::ui::parts::life::{self, ShownLife};
 use crate::ui::parts::link;
 use crate::ui::parts::owners::{LengthChoice, lengths};
+use crate::ui::parts::timeline::{self, ShownTimeline};
 use crate::ui::parts::when::When;
 
 #[derive(Template)]
@@ -36,7 +36,7 @@ struct AlertPage {
     upcoming: Vec<DueReceiver>,
     lengths: Vec<LengthChoice>,
     groups: Vec<GroupState>,
-    lives: Vec<ShownLife>,
+    timelines: Vec<ShownTimeline>,
     /// Link to the delivery attempts of its groups.
     attempts: String,
     rules: Vec<String>,
@@ -72,7 +72,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
         found = Some((row, set, view.alert.times(), view.silenced_by.to_vec(), view.inhibited_by));
     });
     let Some((mut row, set, times, silenced_by, inhibitor)) = found else {
-        if let Some(page) = life::ended(app, request, fingerprint) {
+        if let Some(page) = timeline::ended(app, request, fingerprint) {
             return page;
         }
         let text = "The alert never fired, or it resolved more than a week ago.";
@@ -92,9 +92,9 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let groups = engine.groups_now(&GroupQuery { alerts, muted: true }).groups;
     let groups: Vec<_> =
         groups.iter().filter(|group| group.alerts.contains(&fingerprint)).collect();
-    let (lives, coming) = (engine.lives_of(fingerprint), engine.upcoming(&[fingerprint]));
+    let (timelines, coming) = (engine.timelines_of(fingerprint), engine.upcoming(&[fingerprint]));
     let state = (&set, &silenced_by[..], inhibitor.is_some());
-    let groups = explained(app, &groups, state, (&lives, &coming), request.now);
+    let groups = explained(app, &groups, state, (&timelines, &coming), request.now);
     let mutes: Option<Vec<&str>> =
         groups.iter().map(|group| Some(&*group.facts.muted.as_ref()?.0)).collect();
     row.held.extend(mutes.and_then(|all| all.first().copied()).map(labels::Held::muted));
@@ -113,7 +113,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             upcoming: upcoming(app, coming, request.now),
             lengths: lengths(app),
             groups,
-            lives: life::shown(lives),
+            timelines: timeline::shown(timelines),
             attempts,
             preview: has_preview.then(|| engine.preview(&[fingerprint], None)),
             rules: inhibitor.map(|source| rules(app, source, &set)).unwrap_or_default(),
@@ -135,7 +135,7 @@ fn explained(
     app: &App,
     groups: &[&GroupView],
     (labels, silenced_by, is_inhibited): (&Labels, &[Box<str>], bool),
-    (lives, upcoming): (&[AlertLife], &[UpcomingNotification]),
+    (timelines, upcoming): (&[AlertTimeline], &[UpcomingNotification]),
     now: Timestamp,
 ) -> Vec<GroupState> {
     let engine = &app.engine;
@@ -146,13 +146,14 @@ fn explained(
         let mut state = group_state(app, group, now);
         let is_here =
             |key: &str, receiver: &str| *group.key == *key && *group.route.receiver == *receiver;
-        let life = lives.iter().find(|life| is_here(&life.group_key, &life.receiver));
+        let timeline =
+            timelines.iter().find(|timeline| is_here(&timeline.group_key, &timeline.receiver));
         let noted = |is_fallback: bool| {
-            let life = &life.filter(|life| !life.life.has_ended())?.life;
-            let at = life.notified_by(|name| of_fallback(name).is_some() == is_fallback)?;
+            let timeline = &timeline.filter(|timeline| !timeline.timeline.has_ended())?.timeline;
+            let at = timeline.notified_by(|name| of_fallback(name).is_some() == is_fallback)?;
             Some(When::distance(at, now))
         };
-        // A life is written after the notification, and not every alert has one.
+        // A timeline is written after the notification, and not every alert has one.
         let listed = || {
             state.integrations.iter().find(|one| one.hashes.contains(&labels.hash_xx()))?.notified
         };

@@ -21,11 +21,11 @@ use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state};
 use crate::ui::parts::labels::{self, AlertRow, Chip, severity_class};
-use crate::ui::parts::life::{LastEvent, last_events};
 use crate::ui::parts::link;
 use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::{Age, AlertsParams, Sort};
 use crate::ui::parts::survey::{self, GroupRoute, LabelCounts, Severity, Survey, SurveyGroup};
+use crate::ui::parts::timeline::{LastEvent, last_events};
 use crate::ui::parts::when::When;
 
 /// Bounds of one page.

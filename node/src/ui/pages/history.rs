@@ -13,12 +13,12 @@ use tocsin_service::web::Body;
 use crate::api::period_of;
 use crate::app::{App, HttpRequest};
 use crate::ui::parts::attempts::{ShownAttempt, attempts, lanes};
+use crate::ui::parts::chart::Chart;
 use crate::ui::parts::frame::{Frame, error, page as answer};
-use crate::ui::parts::life::{LastEvent, last_events};
 use crate::ui::parts::link;
 use crate::ui::parts::outages::{ListOptions, OutageList};
 use crate::ui::parts::params::AlertsParams;
-use crate::ui::parts::timeline::Timeline;
+use crate::ui::parts::timeline::{LastEvent, last_events};
 
 const ATTEMPTS_MAX: usize = 200;
 const ALERTS_MAX: usize = 50;
@@ -67,7 +67,7 @@ struct HistoryPage<'a> {
     next: String,
     list: OutageList,
     last_events: Vec<LastEvent>,
-    timeline: Timeline,
+    chart: Chart,
     attempts: Vec<ShownAttempt>,
 }
 
@@ -141,7 +141,7 @@ impl<'a> HistoryPage<'a> {
             next: String::new(),
             list: OutageList::default(),
             last_events: Vec::new(),
-            timeline: Timeline::default(),
+            chart: Chart::default(),
             attempts: Vec::new(),
         }
     }
@@ -201,9 +201,10 @@ impl<'a> HistoryPage<'a> {
         // A host is seldom among the labels of a group.
         let mut of_alerts = HashSet::new();
         if !params.matchers.is_empty() || !params.words.is_empty() {
-            let lives = app.engine.find_lives(ATTEMPTS_MAX, |labels, _| params.passes(labels));
-            let lives = lives.iter().filter_map(|key| app.engine.lives().get(key));
-            of_alerts.extend(lives.map(|life| life.group_key));
+            let timelines =
+                app.engine.find_timelines(ATTEMPTS_MAX, |labels, _| params.passes(labels));
+            let timelines = timelines.iter().filter_map(|key| app.engine.timelines().get(key));
+            of_alerts.extend(timelines.map(|timeline| timeline.group_key));
         }
 
         let mut all = attempts(app, now, |parts| {
@@ -215,7 +216,7 @@ impl<'a> HistoryPage<'a> {
         let first = self.page * ATTEMPTS_MAX;
         let has_next = all.len() > first + ATTEMPTS_MAX;
         self.attempts = all.into_iter().skip(first).take(ATTEMPTS_MAX).collect();
-        self.timeline = Timeline::draw("Notifications", lanes(&self.attempts), now);
+        self.chart = Chart::draw("Notifications", lanes(&self.attempts), now);
         has_next
     }
 }

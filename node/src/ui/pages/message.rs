@@ -67,23 +67,24 @@ fn address(message: &MessageId) -> String {
 fn alerts(app: &App, message: &MessageId) -> MessageAlerts {
     let engine = &app.engine;
     // A reload may have put them into other groups since.
-    let lives = engine.lives().of_group(message.group);
+    let timelines = engine.timelines().of_group(message.group);
     let groups = engine.groups_unread(&GroupQuery::default());
     let group = groups.iter().filter(|group| group.sum() == message.group);
     let members: HashSet<_> = group.flat_map(|group| &group.alerts).collect();
-    let former = lives.keys().filter(|alert| !members.contains(alert));
+    let former = timelines.keys().filter(|alert| !members.contains(alert));
     let known = Vec::from_iter(members.iter().copied().chain(former).copied());
     let acknowledgements = engine.acknowledgements();
 
     let mut found = MessageAlerts::default();
     engine.each_alert(&known, |view| {
         let alert = view.alert.fingerprint();
-        let life = lives.get(&alert);
+        let timeline = timelines.get(&alert);
         let is_muted = view.inhibited_by.is_some()
             || !view.silenced_by.iter().all(|id| acknowledgements.contains_key(id));
         // What was muted then, and is still, was in no message.
-        let is_known = !is_muted || life.is_some_and(|life| life.notified_at().is_some());
-        if is_known && message.lists(view.alert.times().received_at, life) {
+        let is_known =
+            !is_muted || timeline.is_some_and(|timeline| timeline.notified_at().is_some());
+        if is_known && message.lists(view.alert.times().received_at, timeline) {
             found.listed.push(alert);
         } else if !view.is_suppressed() && members.contains(&alert) {
             found.joined.push(alert);

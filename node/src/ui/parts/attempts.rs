@@ -1,4 +1,4 @@
-//! Delivery attempts as rows, and as lanes of a timeline.
+//! Delivery attempts as rows, and as lanes of a chart.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -8,9 +8,9 @@ use tocsin_core::history::{Attempt, FIRST_KEPT, History, Outcome};
 use tocsin_core::log_key::LogKey;
 use tocsin_core::nflog::integration_name;
 
+use super::chart::Draft;
 use super::group_state::view_of;
 use super::labels::{Chip, chips};
-use super::timeline::Draft;
 use super::when::{When, exact};
 use crate::app::App;
 use crate::health::{called, cause};
@@ -117,7 +117,7 @@ pub(crate) fn attempts(
     attempts
 }
 
-/// A lane of the timeline for each integration, failing ones first.
+/// A lane of the chart for each integration, failing ones first.
 pub(crate) fn lanes(attempts: &[ShownAttempt]) -> Vec<Draft> {
     let mut lanes: BTreeMap<(bool, String), Draft> = BTreeMap::new();
     let name = |one: &ShownAttempt| format!("{} {}", one.receiver, one.integration);

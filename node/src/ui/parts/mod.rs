@@ -3,13 +3,13 @@
 pub(super) mod assets;
 pub(super) mod attempts;
 pub(super) mod banners;
+pub(super) mod chart;
 pub(super) mod command;
 pub(super) mod cover;
 pub(super) mod explanation;
 pub(super) mod frame;
 pub(super) mod group_state;
 pub(super) mod labels;
-pub(super) mod life;
 pub(super) mod link;
 pub(super) mod outages;
 pub(super) mod owners;

@@ -1,4 +1,4 @@
-//! The list of outages on `/history`, with its timeline.
+//! The list of outages on `/history`, with its chart.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -8,9 +8,9 @@ use tocsin_core::matcher::Matcher;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::time;
 
+use super::chart::{Chart, Draft, LANES_MAX};
 use super::labels::{Chip, chips, severity_class};
 use super::link;
-use super::timeline::{Draft, LANES_MAX, Timeline};
 use super::when::{When, exact};
 use crate::engine::{FoundOutages, Handle, OutageView};
 
@@ -27,7 +27,7 @@ pub(crate) struct OutageList {
     pub(crate) total: usize,
     pub(crate) rows: Vec<OutageRow>,
     pub(crate) has_next: bool,
-    pub(crate) timeline: Timeline,
+    pub(crate) chart: Chart,
     pub(crate) gaps: Vec<String>,
 }
 
@@ -67,7 +67,7 @@ impl OutageList {
             total: outages.len(),
             rows: shown.filter_map(|run| row(engine, run, options, now)).collect(),
             has_next: runs.len().saturating_sub(first) > ROWS_MAX,
-            timeline: timeline(&outages, options.period, now),
+            chart: chart(&outages, options.period, now),
             gaps: found.gaps,
         }
     }
@@ -181,7 +181,7 @@ fn summarize(engine: &Handle, view: &mut OutageView, run: &[&Outage]) {
 }
 
 /// A lane for each alert name, the most severe first.
-fn timeline(outages: &[Outage], period: Period, now: Timestamp) -> Timeline {
+fn chart(outages: &[Outage], period: Period, now: Timestamp) -> Chart {
     let mut by_name = HashMap::<&str, Vec<&Outage>>::new();
     for outage in outages.iter().rev() {
         by_name.entry(&outage.lead.2).or_default().push(outage);
@@ -215,5 +215,5 @@ fn timeline(outages: &[Outage], period: Period, now: Timestamp) -> Timeline {
         }
         draft
     };
-    Timeline::between("Outages", lanes.into_iter().map(lane).collect(), (from, to), now)
+    Chart::between("Outages", lanes.into_iter().map(lane).collect(), (from, to), now)
 }

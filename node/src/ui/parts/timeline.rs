@@ -1,207 +1,139 @@
-//! A timeline drawn on the server as SVG: a lane for each subject, with marks for events and bars for periods. Positions are
-//! percentages, so that neither script nor style attributes are needed. A table beside it has the same as text.
+//! What happened to alerts: on the page of one alert, and as rows of the history.
 
+use std::ops::Range;
+
+use askama::Template;
+use http::Response;
 use jiff::Timestamp;
+use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::time;
+use tocsin_core::timeline::TimelineLine;
+use tocsin_service::web::Body;
 
-use super::when::exact;
+use super::frame::{Frame, page as answer};
+use super::labels::{Chip, chips};
+use super::when::When;
+use crate::app::{App, HttpRequest};
+use crate::engine::AlertTimeline;
 
-/// Longest and shortest time that is drawn.
-const SPAN_SECONDS: (i64, i64) = (15 * 60, 24 * 3600);
-/// From one tick to the next, in seconds.
-const STEPS: [i64; 12] =
-    [120, 300, 600, 900, 1800, 3600, 7200, 14_400, 21_600, 43_200, DAY, 2 * DAY];
-const DAY: i64 = 24 * 3600;
-const TICKS_MAX: i64 = 6;
-/// Largest number of lanes.
-pub(crate) const LANES_MAX: usize = 12;
-
-/// The drawing.
-#[derive(Default)]
-pub(crate) struct Timeline {
-    pub(crate) lanes: Vec<Lane>,
-    pub(crate) ticks: Vec<Tick>,
-    /// Text for screen readers.
-    pub(crate) label: String,
-    pub(crate) ends_now: bool,
+/// What happened to an alert in one of its groups.
+pub(crate) struct ShownTimeline {
+    pub(crate) receiver: String,
+    pub(crate) lines: Vec<ShownLine>,
 }
 
-/// One row.
-pub(crate) struct Lane {
-    pub(crate) name: String,
-    pub(crate) spans: Vec<Bar>,
-    pub(crate) points: Vec<Mark>,
-}
-
-/// A period.
-pub(crate) struct Bar {
-    pub(crate) class: &'static str,
-    pub(crate) x: String,
-    pub(crate) width: String,
-    pub(crate) title: String,
-}
-
-/// An event.
-pub(crate) struct Mark {
-    pub(crate) class: &'static str,
-    pub(crate) x: String,
-    pub(crate) title: String,
-}
-
-/// A time of day.
-pub(crate) struct Tick {
-    pub(crate) x: String,
-    /// Empty for a date.
-    pub(crate) at: String,
+/// A [`TimelineLine`] whose times the script can show in the reader's zone.
+pub(crate) struct ShownLine {
+    pub(crate) at: When,
     pub(crate) text: String,
+    pub(crate) until: Option<When>,
+    pub(crate) suffix: String,
 }
 
-/// A lane with times instead of positions.
-pub(crate) struct Draft {
+impl From<TimelineLine> for ShownLine {
+    fn from(TimelineLine { at, text, until, suffix, is_expiry }: TimelineLine) -> Self {
+        let text = tocsin_core::timeline::display_text(&text, is_expiry);
+        Self { at: When::moment(at), text, until: until.map(When::moment), suffix }
+    }
+}
+
+impl From<AlertTimeline> for ShownTimeline {
+    fn from(timeline: AlertTimeline) -> Self {
+        let mut lines: Vec<TimelineLine> = Vec::new();
+        for line in timeline.timeline.lines(&timeline.receiver) {
+            match lines.last_mut().and_then(|last| Some((joined(last, &line)?, last))) {
+                Some((text, last)) => last.text = text,
+                None => lines.push(line),
+            }
+        }
+
+        let lines = lines.into_iter().map(ShownLine::from).collect();
+        Self { lines, receiver: timeline.receiver.into() }
+    }
+}
+
+/// One line for two integrations that got the same message within a minute.
+fn joined(first: &TimelineLine, next: &TimelineLine) -> Option<String> {
+    fn parts(line: &TimelineLine) -> Option<(&str, &str, &str)> {
+        let text = line.text.strip_suffix(": resolved").unwrap_or(&line.text);
+        let (whom, by) = text.rsplit_once(" by ").filter(|_| text.starts_with("notified "))?;
+        Some((whom, by, &line.text[text.len()..]))
+    }
+
+    let (whom, by, end) = parts(first)?;
+    let (_, also, _) = parts(next).filter(|next| (next.0, next.2) == (whom, end))?;
+    (time::since(next.at, first.at).as_secs() < 60).then(|| format!("{whom} by {by}, {also}{end}"))
+}
+
+/// What happened to an alert, by receiver.
+pub(crate) fn shown(mut timelines: Vec<AlertTimeline>) -> Vec<ShownTimeline> {
+    timelines.sort_by(|a, b| (&a.receiver, &a.group_key).cmp(&(&b.receiver, &b.group_key)));
+    timelines.into_iter().map(ShownTimeline::from).collect()
+}
+
+#[derive(Template)]
+#[template(path = "ended.html", whitespace = "minimize")]
+struct EndedPage {
+    f: Frame,
+    name: String,
+    summary: String,
+    labels: Vec<Chip>,
+    timelines: Vec<ShownTimeline>,
+}
+
+/// The page of an alert that does not fire; `None` if nothing is known of it.
+pub(crate) fn ended(
+    app: &App,
+    request: &HttpRequest<'_>,
+    alert: Fingerprint,
+) -> Option<Response<Body>> {
+    let f = Frame::new(app, request, "history", "alerts silences log");
+    let timelines = app.engine.timelines_of(alert);
+    let labels = &timelines.last()?.labels;
+    let name = name(labels, alert);
+    let summary = timelines.last()?.timeline.summary().to_owned();
+    let page =
+        EndedPage { f, name, summary, labels: chips(labels.iter()), timelines: shown(timelines) };
+    Some(answer(request, &page))
+}
+
+/// An alert of the history with the last that happened to it.
+pub(crate) struct LastEvent {
+    pub(crate) when: When,
     pub(crate) name: String,
-    /// Class, begin, end, words.
-    pub(crate) spans: Vec<(&'static str, Timestamp, Timestamp, String)>,
-    /// Class, moment, words.
-    pub(crate) points: Vec<(&'static str, Timestamp, String)>,
+    pub(crate) chips: Vec<Chip>,
+    pub(crate) to: String,
+    pub(crate) receiver: String,
+    pub(crate) line: ShownLine,
 }
 
-impl Draft {
-    pub(crate) fn new(name: String) -> Self {
-        Self { name, spans: Vec::new(), points: Vec::new() }
-    }
+/// The alerts to which something happened last, among those whose labels and receiver `wanted` accepts.
+pub(crate) fn last_events(
+    app: &App,
+    now: Timestamp,
+    places: Range<usize>,
+    wanted: impl Fn(&Labels, &str) -> bool,
+) -> Vec<LastEvent> {
+    let found = app.engine.find_timelines(places.end, wanted);
+    let found = found.iter().skip(places.start).filter_map(|key| app.engine.timeline(key));
+    let event = |AlertTimeline { labels, receiver, timeline, .. }: AlertTimeline| {
+        let line = timeline.lines(&receiver).last()?;
+        let alert = labels.fingerprint();
+        Some(LastEvent {
+            when: When::distance(line.at, now),
+            name: name(&labels, alert),
+            chips: chips(labels.iter().filter(|(name, _)| *name != "alertname")),
+            to: format!("alerts/{alert}"),
+            receiver: receiver.into(),
+            line: line.into(),
+        })
+    };
+    found.filter_map(event).collect()
 }
 
-impl Timeline {
-    /// Draws the first lanes, from the oldest time, but at most a day ago, until now.
-    pub(crate) fn draw(what: &str, mut drafts: Vec<Draft>, now: Timestamp) -> Self {
-        drafts.truncate(LANES_MAX);
-        let moments = drafts.iter().flat_map(|draft| {
-            let begins = draft.spans.iter().map(|(_, begin, ..)| *begin);
-            begins.chain(draft.points.iter().map(|(_, at, _)| *at))
-        });
-        let oldest = moments.min().unwrap_or(now);
-        let span = (now.as_second() - oldest.as_second()) * 21 / 20;
-        let span = span.clamp(SPAN_SECONDS.0, SPAN_SECONDS.1);
-        let scale = Scale { from: now.as_second() - span, span };
-        let mut counts = [0; 3];
-        for (class, ..) in drafts.iter().flat_map(|draft| &draft.points) {
-            counts[["sent", "retried"].iter().position(|one| one == class).unwrap_or(2)] += 1;
-        }
-        Self {
-            ticks: scale.ticks(),
-            label: format!(
-                "{what}: {} sent, {} retried, {} failed within {}",
-                counts[0],
-                counts[1],
-                counts[2],
-                super::when::span(std::time::Duration::from_secs(span.unsigned_abs()))
-            ),
-            lanes: drafts.into_iter().map(|draft| scale.lane(draft)).collect(),
-            ends_now: true,
-        }
-    }
-
-    /// Draws lanes of periods between two times.
-    pub(crate) fn between(
-        what: &str,
-        drafts: Vec<Draft>,
-        (from, to): (Timestamp, Timestamp),
-        now: Timestamp,
-    ) -> Self {
-        let span = ((to.as_second() - from.as_second()) * 21 / 20).max(SPAN_SECONDS.0);
-        let scale = Scale { from: to.as_second() - span, span };
-        Self {
-            ticks: scale.ticks(),
-            label: format!("{what} from {} to {}", exact(from), exact(to)),
-            lanes: drafts.into_iter().map(|draft| scale.lane(draft)).collect(),
-            ends_now: to >= now,
-        }
-    }
-}
-
-/// Seconds to percent.
-struct Scale {
-    from: i64,
-    span: i64,
-}
-
-impl Scale {
-    /// Position on the line, in hundredths of a percent.
-    fn place(&self, second: i64) -> i64 {
-        ((second - self.from) * 10_000 / self.span).clamp(0, 10_000)
-    }
-
-    fn lane(&self, draft: Draft) -> Lane {
-        let spans = draft.spans.into_iter().map(|(class, begin, end, words)| {
-            let (x, to) = (self.place(begin.as_second()), self.place(end.as_second()));
-            let (x, width) = (percent(x), percent((to - x).max(30)));
-            Bar { class, x, width, title: words }
-        });
-        let is_seen = |at: &Timestamp| at.as_second() >= self.from;
-        let points = draft.points.into_iter().filter(|(_, at, _)| is_seen(at));
-        let points = points.map(|(class, at, words)| Mark {
-            class,
-            x: percent(self.place(at.as_second())),
-            title: format!("{} {words}", exact(at)),
-        });
-        Lane { name: draft.name, spans: spans.collect(), points: points.collect() }
-    }
-
-    fn ticks(&self) -> Vec<Tick> {
-        let step = STEPS
-            .into_iter()
-            .find(|step| self.span / step <= TICKS_MAX)
-            .unwrap_or(self.span / TICKS_MAX);
-        let first = (self.from / step + 1) * step;
-        let seconds = (0..=TICKS_MAX).map(|n| first + n * step);
-        let inside = seconds.map(|second| (second, self.place(second)));
-        let inside = inside.filter(|(_, place)| (300..9_300).contains(place));
-        inside
-            .filter_map(|(second, place)| {
-                let at = time::rfc3339_seconds(Timestamp::from_second(second).ok()?);
-                let is_date = step >= DAY;
-                let text = at.get(if is_date { 5..10 } else { 11..16 })?.to_owned();
-                let at = if is_date { String::new() } else { at };
-                Some(Tick { x: percent(place), at, text })
-            })
-            .collect()
-    }
-}
-
-fn percent(hundredths: i64) -> String {
-    format!("{}.{:02}", hundredths / 100, hundredths % 100)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn moments_have_their_place_on_the_line() {
-        let now: Timestamp = "2026-11-24T14:00:00Z".parse().unwrap();
-        let at = |text: &str| text.parse::<Timestamp>().unwrap();
-        let draft = Draft {
-            name: "pager".to_owned(),
-            spans: vec![("fires", at("2026-11-20T00:00:00Z"), now, String::new())],
-            points: vec![
-                ("sent", at("2026-11-24T02:00:00Z"), "3 firing".to_owned()),
-                ("failed", at("2026-11-22T02:00:00Z"), "too old".to_owned()),
-            ],
-        };
-        let line = Timeline::draw("Notifications", vec![draft], now);
-        assert_eq!(line.label, "Notifications: 1 sent, 0 retried, 1 failed within 1 d");
-        let [lane] = &*line.lanes else { panic!("one lane") };
-        assert_eq!((lane.spans[0].x.as_str(), lane.spans[0].width.as_str()), ("0.00", "100.00"));
-        let marks: Vec<_> = lane.points.iter().map(|one| (one.x.as_str(), &*one.title)).collect();
-        assert_eq!(marks, [("50.00", "2026-11-24 02:00:00 UTC 3 firing")]);
-        let ticks: Vec<_> = line.ticks.iter().map(|tick| tick.text.as_str()).collect();
-        assert_eq!(ticks, ["16:00", "20:00", "00:00", "04:00", "08:00", "12:00"]);
-    }
-
-    #[test]
-    fn a_line_without_anything_is_short() {
-        let line = Timeline::draw("x", Vec::new(), Timestamp::UNIX_EPOCH);
-        assert!(line.lanes.is_empty());
-        assert!(line.ticks.len() <= 7);
+pub(crate) fn name(labels: &Labels, alert: Fingerprint) -> String {
+    match labels.get("alertname") {
+        "" => alert.to_string(),
+        name => name.to_owned(),
     }
 }

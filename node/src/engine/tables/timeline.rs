@@ -1,4 +1,4 @@
-//! The table of alerts' lives: what happened to each alert in each of its groups. The group's owner writes them.
+//! The table of alerts' timelines: what happened to each alert in each of its groups. The group's owner writes them.
 
 use std::cmp::Reverse;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,62 +8,62 @@ use hashbrown::HashMap;
 use jiff::Timestamp;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, hlc_ms, kind};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
-use tocsin_core::life::{EndCause, Event, LIVES_MAX, Life, MutedBy, What};
 use tocsin_core::report::{Days, Tally};
+use tocsin_core::timeline::{EndCause, Event, EventKind, MutedBy, TIMELINES_MAX, Timeline};
 
-use super::body::{self, DayBody, LifeBody, LifeEventBody, LifeStory};
+use super::body::{self, DayBody, TimelineBody, TimelineEventBody, TimelineStory};
 use super::joined::Joined;
 use super::pairs::{Iter, PairInterner};
 use crate::message::severity_rank;
 
-/// The key of a life's record: see [`kind::LIFE`].
-pub type LifeKey = [u8; 16];
+/// The key of a timeline's record: see [`kind::TIMELINE`].
+pub type TimelineKey = [u8; 16];
 
 /// `group` is the result of [`tocsin_core::message_id::group_sum`].
-pub(in crate::engine) fn life_key(alert: Fingerprint, group: u64) -> LifeKey {
+pub(in crate::engine) fn timeline_key(alert: Fingerprint, group: u64) -> TimelineKey {
     (u128::from(alert.0) << 64 | u128::from(group)).to_be_bytes()
 }
 
-/// Lives that are read under one lock.
+/// Timelines that are read under one lock.
 const CHUNK: usize = 1024;
 
-/// The lives by key. There may be [`LIVES_MAX`]: texts are interned, events stay encoded.
+/// The timelines by key. There may be [`TIMELINES_MAX`]: texts are interned, events stay encoded.
 #[derive(Default)]
-pub struct LifeTable {
-    inner: Mutex<LifeRows>,
+pub struct TimelineTable {
+    inner: Mutex<TimelineRows>,
 }
 
-/// A member, compared with its life so far.
+/// A member, compared with its timeline so far.
 pub(in crate::engine) struct Seen<T> {
     pub(in crate::engine) member: T,
-    pub(in crate::engine) key: LifeKey,
-    /// See [`Life::sum`].
+    pub(in crate::engine) key: TimelineKey,
+    /// See [`Timeline::sum`].
     pub(in crate::engine) sum: u32,
     pub(in crate::engine) is_notified: bool,
 }
 
-struct LifeRows {
-    rows: HashMap<LifeKey, LifeRow>,
+struct TimelineRows {
+    rows: HashMap<TimelineKey, TimelineRow>,
     pairs: PairInterner,
 }
 
-impl Default for LifeRows {
+impl Default for TimelineRows {
     fn default() -> Self {
         Self { rows: HashMap::new(), pairs: PairInterner::new() }
     }
 }
 
-struct LifeRow {
+struct TimelineRow {
     stamp: Stamp,
-    /// See [`Life::sum`].
+    /// See [`Timeline::sum`].
     sum: u32,
     expires_at_ms: i64,
-    /// The packed texts, and the encoded [`LifeStory`]. The texts are the receiver with the key of the route, then the labels.
+    /// The packed texts, and the encoded [`TimelineStory`]. The texts are the receiver with the key of the route, then the labels.
     data: Joined,
 }
 
-impl LifeRow {
-    fn life(&self) -> Life {
+impl TimelineRow {
+    fn timeline(&self) -> Timeline {
         // Never an error: it was read when it was stored.
         body::decode(self.data.parts().1).and_then(read).unwrap_or_default()
     }
@@ -77,7 +77,7 @@ impl LifeRow {
 
 /// What happened to an alert in one of its groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AlertLife {
+pub struct AlertTimeline {
     /// The alert.
     pub labels: Labels,
     /// The receiver of the group.
@@ -87,20 +87,20 @@ pub struct AlertLife {
     /// The labels of the group.
     pub group_labels: Labels,
     /// What happened.
-    pub life: Life,
+    pub timeline: Timeline,
 }
 
-/// The part of an [`AlertLife`] that is cheap to read.
-pub(in crate::engine) struct LifeSketch {
+/// The part of an [`AlertTimeline`] that is cheap to read.
+pub(in crate::engine) struct TimelineSketch {
     pub(in crate::engine) alert: Fingerprint,
     pub(in crate::engine) group: u64,
     pub(in crate::engine) receiver: Box<str>,
     pub(in crate::engine) name: Box<str>,
     pub(in crate::engine) rank: u8,
-    pub(in crate::engine) life: Life,
+    pub(in crate::engine) timeline: Timeline,
 }
 
-impl LifeTable {
+impl TimelineTable {
     /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -113,7 +113,7 @@ impl LifeTable {
         self.len() == 0
     }
 
-    /// Estimated memory of all lives.
+    /// Estimated memory of all timelines.
     pub(in crate::engine) fn bytes(&self) -> usize {
         const ROW_BYTES: usize = 128;
 
@@ -125,7 +125,7 @@ impl LifeTable {
 
     /// One of them.
     #[must_use]
-    pub fn get(&self, key: &LifeKey) -> Option<AlertLife> {
+    pub fn get(&self, key: &TimelineKey) -> Option<AlertTimeline> {
         self.lock().get(key)
     }
 
@@ -136,8 +136,8 @@ impl LifeTable {
         max: usize,
         changes: &HashMap<Fingerprint, Timestamp>,
         wanted: impl Fn(&Labels, &str) -> bool,
-    ) -> Vec<LifeKey> {
-        let order = |(key, row): (&LifeKey, &LifeRow)| {
+    ) -> Vec<TimelineKey> {
+        let order = |(key, row): (&TimelineKey, &TimelineRow)| {
             let changed = alert_of(key).and_then(|alert| changes.get(&alert));
             let changed_ms = changed.map_or(0, |at| at.as_millisecond());
             (Reverse((changed_ms.max(hlc_ms(row.stamp.hlc)), row.stamp.hlc)), *key)
@@ -147,7 +147,7 @@ impl LifeTable {
         let mut found = Vec::new();
         for chunk in keys.chunks(CHUNK) {
             let rows = self.lock();
-            let fits = |(_, key): &&(_, LifeKey)| {
+            let fits = |(_, key): &&(_, TimelineKey)| {
                 rows.rows.get(key).is_some_and(|row| {
                     let mut texts = rows.pairs.iter(row.data.parts().0);
                     let receiver = texts.next().map_or("", |(receiver, _)| receiver);
@@ -167,22 +167,22 @@ impl LifeTable {
     pub(in crate::engine) fn each_sketch(
         &self,
         wanted: impl Fn(Iter<'_>, &str, &str) -> bool,
-        mut visit: impl FnMut(LifeSketch),
+        mut visit: impl FnMut(TimelineSketch),
     ) {
-        let sketch = |rows: &LifeRows, key: &LifeKey| {
+        let sketch = |rows: &TimelineRows, key: &TimelineKey| {
             let row = rows.rows.get(key)?;
             let mut labels = rows.pairs.iter(row.data.parts().0);
             let (receiver, _) = labels.next()?;
-            let life =
-                Some(row.life()).filter(|life| wanted(labels.clone(), receiver, life.summary()))?;
+            let timeline = Some(row.timeline())
+                .filter(|timeline| wanted(labels.clone(), receiver, timeline.summary()))?;
 
-            Some(LifeSketch {
+            Some(TimelineSketch {
                 alert: alert_of(key)?,
                 group: u64::from_be_bytes(*key.last_chunk()?),
                 receiver: receiver.into(),
                 name: labels.get("alertname").into(),
                 rank: severity_rank(labels.get("severity")),
-                life,
+                timeline,
             })
         };
 
@@ -195,9 +195,9 @@ impl LifeTable {
         }
     }
 
-    /// Visits the lives of each alert.
-    pub(in crate::engine) fn each_alert(&self, mut visit: impl FnMut(Vec<AlertLife>)) {
-        let mut keys: Vec<LifeKey> = self.lock().rows.keys().copied().collect();
+    /// Visits the timelines of each alert.
+    pub(in crate::engine) fn each_alert(&self, mut visit: impl FnMut(Vec<AlertTimeline>)) {
+        let mut keys: Vec<TimelineKey> = self.lock().rows.keys().copied().collect();
         keys.sort_unstable();
         for same in keys.chunk_by(|one, next| one[..8] == next[..8]) {
             visit(Vec::from_iter(same.iter().filter_map(|key| self.get(key))));
@@ -206,7 +206,7 @@ impl LifeTable {
 
     /// Those of one alert.
     #[must_use]
-    pub fn of(&self, alert: Fingerprint) -> Vec<AlertLife> {
+    pub fn of(&self, alert: Fingerprint) -> Vec<AlertTimeline> {
         let rows = self.lock();
         let keys = rows.rows.keys().filter(|key| key.starts_with(&alert.0.to_be_bytes()));
         keys.filter_map(|key| rows.get(key)).collect()
@@ -214,69 +214,69 @@ impl LifeTable {
 
     /// Those of one group, whose sum [`tocsin_core::message_id::group_sum`] gives.
     #[must_use]
-    pub fn of_group(&self, sum: u64) -> HashMap<Fingerprint, Life> {
+    pub fn of_group(&self, sum: u64) -> HashMap<Fingerprint, Timeline> {
         let rows = self.lock();
         let rows = rows.rows.iter().filter(|(key, _)| key.ends_with(&sum.to_be_bytes()));
-        rows.filter_map(|(key, row)| Some((alert_of(key)?, row.life()))).collect()
+        rows.filter_map(|(key, row)| Some((alert_of(key)?, row.timeline()))).collect()
     }
 
-    /// The lives to which a look may add something, or whose records must be renewed.
+    /// The timelines to which a look may add something, or whose records must be renewed.
     pub(in crate::engine) fn outdated<T>(
         &self,
         seen: impl Iterator<Item = Seen<T>>,
         now: Timestamp,
-    ) -> Vec<(Seen<T>, Life, bool)> {
+    ) -> Vec<(Seen<T>, Timeline, bool)> {
         let rows = self.lock();
-        let mut room = LIVES_MAX.saturating_sub(rows.rows.len());
+        let mut room = TIMELINES_MAX.saturating_sub(rows.rows.len());
         let outdated = |seen: Seen<T>| match rows.rows.get(&seen.key) {
             Some(row) => {
                 let is_old = row.is_old(now);
                 let may_change = seen.sum != row.sum || seen.is_notified || is_old;
-                may_change.then(|| (seen, row.life(), is_old))
+                may_change.then(|| (seen, row.timeline(), is_old))
             }
             None => {
                 room = room.checked_sub(1)?;
-                Some((seen, Life::default(), false))
+                Some((seen, Timeline::default(), false))
             }
         };
         seen.filter_map(outdated).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, LifeRows> {
+    fn lock(&self) -> MutexGuard<'_, TimelineRows> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn alert_of(key: &LifeKey) -> Option<Fingerprint> {
+fn alert_of(key: &TimelineKey) -> Option<Fingerprint> {
     Some(Fingerprint(u64::from_be_bytes(*key.first_chunk()?)))
 }
 
-impl LifeRows {
-    fn get(&self, key: &LifeKey) -> Option<AlertLife> {
+impl TimelineRows {
+    fn get(&self, key: &TimelineKey) -> Option<AlertTimeline> {
         let (texts, story) = self.rows.get(key)?.data.parts();
         let mut texts = self.pairs.iter(texts);
         let (receiver, route) = texts.next()?;
         let labels: Labels = texts.clone().collect();
-        let story: LifeStory = body::decode(story).ok()?;
+        let story: TimelineStory = body::decode(story).ok()?;
         let in_group = |(place, pair)| story.group.contains(&place).then_some(pair);
         let group_labels: Labels = (0..).zip(texts).filter_map(in_group).collect();
-        Some(AlertLife {
+        Some(AlertTimeline {
             labels,
             receiver: receiver.into(),
             group_key: format!("{route}:{group_labels}"),
             group_labels,
-            life: read(story).ok()?,
+            timeline: read(story).ok()?,
         })
     }
 
-    fn release(&mut self, row: Option<LifeRow>) {
+    fn release(&mut self, row: Option<TimelineRow>) {
         if let Some(row) = row {
             self.pairs.release(row.data.parts().0);
         }
     }
 }
 
-impl Table for LifeTable {
+impl Table for TimelineTable {
     fn stamp(&self, key: &[u8]) -> Option<(Stamp, i64)> {
         let rows = self.lock();
         let row = rows.rows.get(key)?;
@@ -284,17 +284,17 @@ impl Table for LifeTable {
     }
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
-        let key = LifeKey::try_from(&record.key[..])
+        let key = TimelineKey::try_from(&record.key[..])
             .map_err(|_| Malformed("key has not 16 bytes".to_owned()))?;
         let mut rest = &record.body[..];
         let labels = body::take_pairs(&mut rest, body::LABELS)?;
-        let body: LifeBody = body::decode(rest)?;
+        let body: TimelineBody = body::decode(rest)?;
         let sum = read(body::decode(&body.story[..])?)?.sum();
         let Record { stamp, expires_at_ms, .. } = *record;
         let mut rows = self.lock();
         let target = std::iter::once((&*body.receiver, &*body.route));
         let data = Joined::new(&rows.pairs.pack(target.chain(labels)), &body.story);
-        let old = rows.rows.insert(key, LifeRow { stamp, sum, expires_at_ms, data });
+        let old = rows.rows.insert(key, TimelineRow { stamp, sum, expires_at_ms, data });
         rows.release(old);
         Ok(())
     }
@@ -306,11 +306,11 @@ impl Table for LifeTable {
         let mut texts = rows.pairs.iter(texts);
         let (receiver, route) = texts.next()?;
         Some(Record {
-            kind: kind::LIFE,
+            kind: kind::TIMELINE,
             key: body::copy(key),
             stamp: row.stamp,
             expires_at_ms: row.expires_at_ms,
-            body: LifeBody::encode_parts(texts, receiver, route, story),
+            body: TimelineBody::encode_parts(texts, receiver, route, story),
         })
     }
 
@@ -327,29 +327,29 @@ impl Table for LifeTable {
     }
 }
 
-pub(in crate::engine) fn events(life: &Life) -> Vec<LifeEventBody> {
+pub(in crate::engine) fn events(timeline: &Timeline) -> Vec<TimelineEventBody> {
     let mut before_ms = 0;
     let event = |event: &Event| {
         let at_ms = event.at.as_millisecond();
         let after_ms = at_ms - std::mem::replace(&mut before_ms, at_ms);
-        let body = |what, by: &str| LifeEventBody {
+        let body = |kind, by: &str| TimelineEventBody {
             after_ms,
-            what,
+            kind,
             by: by.to_owned(),
-            ..LifeEventBody::default()
+            ..TimelineEventBody::default()
         };
-        match &event.what {
-            What::Fired => body(0, ""),
-            What::Ended(cause) => {
+        match &event.kind {
+            EventKind::Fired => body(0, ""),
+            EventKind::Ended(cause) => {
                 let cause = match cause {
                     EndCause::Unknown => 0,
                     EndCause::Resolved => 1,
                     EndCause::Expired => 2,
                 };
-                LifeEventBody { cause, ..body(1, "") }
+                TimelineEventBody { cause, ..body(1, "") }
             }
-            What::Muted(MutedBy::Silence { id, by, until, comment, is_acknowledgement }) => {
-                LifeEventBody {
+            EventKind::Muted(MutedBy::Silence { id, by, until, comment, is_acknowledgement }) => {
+                TimelineEventBody {
                     until_ms: until.as_millisecond(),
                     comment: comment.as_ref().to_owned(),
                     silence: id.as_ref().to_owned(),
@@ -357,18 +357,18 @@ pub(in crate::engine) fn events(life: &Life) -> Vec<LifeEventBody> {
                     ..body(2, by)
                 }
             }
-            What::Muted(MutedBy::During(names)) => body(3, names),
-            What::Muted(MutedBy::Outside(names)) => body(4, names),
-            What::Muted(MutedBy::Inhibition(alert)) => body(5, alert),
-            What::Unmuted { by } => body(6, by),
-            What::Notified { integration, resolved: false } => body(7, integration),
-            What::Notified { integration, resolved: true } => body(8, integration),
+            EventKind::Muted(MutedBy::During(names)) => body(3, names),
+            EventKind::Muted(MutedBy::Outside(names)) => body(4, names),
+            EventKind::Muted(MutedBy::Inhibition(alert)) => body(5, alert),
+            EventKind::Unmuted { by } => body(6, by),
+            EventKind::Notified { integration, resolved: false } => body(7, integration),
+            EventKind::Notified { integration, resolved: true } => body(8, integration),
         }
     };
-    life.events().iter().map(event).collect()
+    timeline.events().iter().map(event).collect()
 }
 
-pub(in crate::engine) fn days(life: &Life) -> Vec<DayBody> {
+pub(in crate::engine) fn days(timeline: &Timeline) -> Vec<DayBody> {
     let body = |(day, Tally { fired, firing, notified, taken }): &(i64, Tally)| DayBody {
         day: i32::try_from(*day).unwrap_or_default(),
         fired: *fired,
@@ -376,50 +376,50 @@ pub(in crate::engine) fn days(life: &Life) -> Vec<DayBody> {
         notified: *notified,
         taken: *taken,
     };
-    life.days().0.iter().map(body).collect()
+    timeline.days().0.iter().map(body).collect()
 }
 
-/// Reads a life. Events that only newer versions know are left out.
+/// Reads a timeline. Events that only newer versions know are left out.
 /// # Errors
 /// [`Malformed`] when a time is out of range.
-fn read(story: LifeStory) -> Result<Life, Malformed> {
+fn read(story: TimelineStory) -> Result<Timeline, Malformed> {
     let moment =
         |ms| Timestamp::from_millisecond(ms).map_err(|error| Malformed(format!("event: {error}")));
     let (mut at_ms, mut events) = (0_i64, Vec::with_capacity(story.events.len()));
     for body in story.events {
         at_ms = at_ms.saturating_add(body.after_ms);
         let by = body.by.into();
-        let what = match body.what {
-            0 => What::Fired,
-            1 => What::Ended(match body.cause {
+        let kind = match body.kind {
+            0 => EventKind::Fired,
+            1 => EventKind::Ended(match body.cause {
                 1 => EndCause::Resolved,
                 2 => EndCause::Expired,
                 _ => EndCause::Unknown,
             }),
-            2 => What::Muted(MutedBy::Silence {
+            2 => EventKind::Muted(MutedBy::Silence {
                 id: body.silence.into(),
                 by,
                 until: moment(body.until_ms)?,
                 comment: body.comment.into(),
                 is_acknowledgement: body.is_acknowledgement,
             }),
-            3 => What::Muted(MutedBy::During(by)),
-            4 => What::Muted(MutedBy::Outside(by)),
-            5 => What::Muted(MutedBy::Inhibition(by)),
-            6 => What::Unmuted { by },
-            7 | 8 => What::Notified { integration: by, resolved: body.what == 8 },
+            3 => EventKind::Muted(MutedBy::During(by)),
+            4 => EventKind::Muted(MutedBy::Outside(by)),
+            5 => EventKind::Muted(MutedBy::Inhibition(by)),
+            6 => EventKind::Unmuted { by },
+            7 | 8 => EventKind::Notified { integration: by, resolved: body.kind == 8 },
             _ => continue,
         };
-        events.push(Event { at: moment(at_ms)?, what });
+        events.push(Event { at: moment(at_ms)?, kind });
     }
     let day = |DayBody { day, fired, firing_ms, notified, taken }| {
         (day.into(), Tally { fired, firing: Duration::from_millis(firing_ms), notified, taken })
     };
 
-    let mut life =
-        Life::new(events, story.dropped, Days(story.days.into_iter().map(day).collect()));
-    life.set_summary(&story.summary);
-    Ok(life)
+    let mut timeline =
+        Timeline::new(events, story.dropped, Days(story.days.into_iter().map(day).collect()));
+    timeline.set_summary(&story.summary);
+    Ok(timeline)
 }
 
 #[cfg(test)]
@@ -429,41 +429,47 @@ mod tests {
 
     use super::*;
 
-    fn record(alert: u64, labels: &[&str], events: Vec<LifeEventBody>) -> Record {
-        let story = LifeStory { group: vec![0], events, dropped: 3, ..LifeStory::default() }
-            .encode_to_vec();
+    fn record(alert: u64, labels: &[&str], events: Vec<TimelineEventBody>) -> Record {
+        let story =
+            TimelineStory { group: vec![0], events, dropped: 3, ..TimelineStory::default() }
+                .encode_to_vec();
         let mut body = body::tests::texts(labels, &[]);
         let (receiver, route) = ("hook".to_owned(), "{}".to_owned());
-        body.extend(LifeBody { receiver, route, story }.encode_to_vec());
+        body.extend(TimelineBody { receiver, route, story }.encode_to_vec());
         let body = body.into();
         let key = [alert.to_be_bytes(), [7; 8]].concat().into();
         let stamp = Stamp { rank: 1, hlc: 2, node: 3 };
-        Record { kind: kind::LIFE, key, stamp, expires_at_ms: 4, body }
+        Record { kind: kind::TIMELINE, key, stamp, expires_at_ms: 4, body }
     }
 
-    fn event(what: u32) -> LifeEventBody {
-        LifeEventBody { after_ms: 1000, what, by: "slack".to_owned(), ..LifeEventBody::default() }
+    fn event(kind: u32) -> TimelineEventBody {
+        TimelineEventBody {
+            after_ms: 1000,
+            kind,
+            by: "slack".to_owned(),
+            ..TimelineEventBody::default()
+        }
     }
 
     #[test]
     fn a_record_comes_back_as_it_was_with_events_of_newer_versions() {
-        let table = LifeTable::default();
+        let table = TimelineTable::default();
         let record = record(1, &["alertname", "Down", "team", "db"], vec![event(0), event(99)]);
         table.put(&record, false).unwrap();
         assert_eq!(table.read(&record.key), Some(record.clone()));
-        let life = table.of(Fingerprint(1)).pop().unwrap();
-        assert_eq!(life.group_key, r#"{}:{alertname="Down"}"#);
-        assert_eq!(life.labels, Labels::from([("alertname", "Down"), ("team", "db")]));
-        assert_eq!((&*life.receiver, life.life.events().len()), ("hook", 1));
+        let timeline = table.of(Fingerprint(1)).pop().unwrap();
+        assert_eq!(timeline.group_key, r#"{}:{alertname="Down"}"#);
+        assert_eq!(timeline.labels, Labels::from([("alertname", "Down"), ("team", "db")]));
+        assert_eq!((&*timeline.receiver, timeline.timeline.events().len()), ("hook", 1));
         table.remove(&record.key);
         assert_eq!((table.len(), table.read(&record.key)), (0, None));
     }
 
     #[test]
     fn malformed_records_are_refused() {
-        let table = LifeTable::default();
+        let table = TimelineTable::default();
         let good = || record(1, &["alertname", "Down"], vec![event(0)]);
-        let late = LifeEventBody { after_ms: i64::MAX, ..event(0) };
+        let late = TimelineEventBody { after_ms: i64::MAX, ..event(0) };
         for bad in [
             Record { key: Bytes::from_static(b"short"), ..good() },
             Record { body: Bytes::from_static(b"\xff"), ..good() },

@@ -1,11 +1,11 @@
-//! The lives of alerts, as looks write them.
+//! The timelines of alerts, as looks write them.
 
 use tocsin_cluster::{Table as _, kind};
 use tocsin_core::label::Labels;
 
 use super::receiver::SLOW;
 use super::world::{TestNode, World, hms};
-use crate::engine::AlertLife;
+use crate::engine::AlertTimeline;
 
 const CONFIG: &str = r#"
 route:
@@ -27,23 +27,24 @@ inhibit_rules:
 "#;
 
 /// What happened to the alerts of that name, by their labels and receivers.
-fn lives(node: &TestNode, name: &str) -> Vec<String> {
+fn timelines(node: &TestNode, name: &str) -> Vec<String> {
     let wanted = |labels: &Labels, _: &str| labels.get("alertname") == name;
-    let keys = node.handle.find_lives(usize::MAX, wanted);
-    let lives = keys.iter().filter_map(|key| node.handle.lives().get(key));
-    let text = |life: AlertLife| {
-        let lines = life
-            .life
-            .lines(&life.receiver)
+    let keys = node.handle.find_timelines(usize::MAX, wanted);
+    let timelines = keys.iter().filter_map(|key| node.handle.timelines().get(key));
+    let text = |timeline: AlertTimeline| {
+        let lines = timeline
+            .timeline
+            .lines(&timeline.receiver)
             .map(|line| format!("{} {line}", line.at.strftime("%T")));
-        let head = format!("{} of {} in {}", life.labels, life.receiver, life.group_key);
+        let head =
+            format!("{} of {} in {}", timeline.labels, timeline.receiver, timeline.group_key);
         std::iter::once(head).chain(lines).collect::<Vec<_>>()
     };
-    lives.flat_map(text).collect()
+    timelines.flat_map(text).collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_life_tells_of_notifications_mutes_and_ends() {
+async fn a_timeline_tells_of_notifications_mutes_and_ends() {
     let world = World::new().await;
     world.configure(CONFIG);
     let node = world.node().await;
@@ -61,7 +62,7 @@ async fn a_life_tells_of_notifications_mutes_and_ends() {
     node.fire(&["Down/a warning"]).await;
     world.run(&[&node], hms(0, 5, 0)).await;
     assert_eq!(
-        lives(&node, "Down"),
+        timelines(&node, "Down"),
         [
             r#"{alertname="Down", instance="a", severity="warning"} of hook in {}:{alertname="Down"}"#,
             "10:00:00 fired",
@@ -81,14 +82,14 @@ async fn a_life_tells_of_notifications_mutes_and_ends() {
 
 /// A look that finds nothing new writes nothing; half of the time that a record is kept, it is written anew.
 #[tokio::test(start_paused = true)]
-async fn a_life_is_written_when_something_happens_and_kept_while_nothing_does() {
+async fn a_timeline_is_written_when_something_happens_and_kept_while_nothing_does() {
     let world = World::new().await;
     world.configure(&CONFIG.replace("group_interval: 5m", "group_interval: 6h"));
     let node = world.node().await;
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(1, 0, 0)).await;
-    let key = node.handle.find_lives(1, |_, _| true)[0];
-    let record = || node.shared.tables.lives.read(&key).unwrap();
+    let key = node.handle.find_timelines(1, |_, _| true)[0];
+    let record = || node.shared.tables.timelines.read(&key).unwrap();
     let first = record();
     world.run(&[&node], hms(3 * 24, 0, 0)).await;
     assert_eq!(record(), first);
@@ -96,11 +97,11 @@ async fn a_life_is_written_when_something_happens_and_kept_while_nothing_does() 
     let renewed = record();
     assert_eq!(renewed.body, first.body);
     assert!(first.stamp < renewed.stamp && first.expires_at_ms < renewed.expires_at_ms);
-    assert_eq!((renewed.kind, node.handle.lives().len()), (kind::LIFE, 1));
+    assert_eq!((renewed.kind, node.handle.timelines().len()), (kind::TIMELINE, 1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_node_knows_the_lives() {
+async fn every_node_knows_the_timelines() {
     let world = World::new().await;
     world.configure(CONFIG);
     let first = world.member("first", &[]).await;
@@ -110,9 +111,9 @@ async fn every_node_knows_the_lives() {
     world.run(&nodes, hms(0, 1, 0)).await;
     first.resolve(&["Down/a"]).await;
     world.run(&nodes, hms(0, 6, 0)).await;
-    world.until(&nodes, |node| node.handle.lives().len() == 4).await;
+    world.until(&nodes, |node| node.handle.timelines().len() == 4).await;
     for name in ["Down", "Slow"] {
-        let (mut one, mut other) = (lives(&first, name), lives(&second, name));
+        let (mut one, mut other) = (timelines(&first, name), timelines(&second, name));
         one.sort_unstable();
         other.sort_unstable();
         assert!(one.len() > 4, "{one:?}");
@@ -135,6 +136,6 @@ receivers: [{{name: r, webhook_configs: [url: 'http://{SLOW}/']}}]"
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(0, 1, 0)).await;
 
-    let lines = lives(&node, "Down");
+    let lines = timelines(&node, "Down");
     assert!(lines.iter().any(|line| line.ends_with("by webhook: resolved")), "{lines:#?}");
 }

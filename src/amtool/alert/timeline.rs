@@ -11,7 +11,7 @@ use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
 use crate::amtool::fields::shown;
-use crate::amtool::wire::{Alert, Life};
+use crate::amtool::wire::{Alert, Timeline};
 
 /// Alerts that are asked for, the last changed first.
 const ASKED_MAX: &str = "10000";
@@ -19,9 +19,9 @@ const ASKED_MAX: &str = "10000";
 const SHOWN_MAX: usize = 20;
 
 /// What the server remembers, the last changed first.
-pub(super) struct Lives(Vec<Life>);
+pub(super) struct Timelines(Vec<Timeline>);
 
-impl Lives {
+impl Timelines {
     /// Asks for the alerts that these matchers fit.
     /// # Errors
     /// When there is no answer.
@@ -38,12 +38,12 @@ impl Lives {
         (group_key, receiver): (&str, &str),
         context: &Context<'_>,
     ) -> String {
-        let is_there = |life: &&Life| {
-            life.fingerprint == alert.fingerprint
-                && life.group_key == group_key
-                && life.receiver == receiver
+        let is_there = |timeline: &&Timeline| {
+            timeline.fingerprint == alert.fingerprint
+                && timeline.group_key == group_key
+                && timeline.receiver == receiver
         };
-        self.0.iter().find(is_there).map_or_else(String::new, |life| lines(life, context))
+        self.0.iter().find(is_there).map_or_else(String::new, |timeline| lines(timeline, context))
     }
 
     /// What happened to the alerts that are not among these.
@@ -56,15 +56,16 @@ impl Lives {
         let mut text = String::new();
         let mut before = "";
         let others = self.others(firing);
-        for life in others.iter().take(SHOWN_MAX) {
+        for timeline in others.iter().take(SHOWN_MAX) {
             // A String takes everything.
-            if life.fingerprint != before {
-                let _ = writeln!(text, "{}", shown(&life.labels));
+            if timeline.fingerprint != before {
+                let _ = writeln!(text, "{}", shown(&timeline.labels));
             }
-            let _ = writeln!(text, "  receiver {}, group {}", life.receiver, life.group_key);
-            text.push_str(&lines(life, context));
-            text.extend(pending_resolution(life, config, context));
-            before = &life.fingerprint;
+            let _ =
+                writeln!(text, "  receiver {}, group {}", timeline.receiver, timeline.group_key);
+            text.push_str(&lines(timeline, context));
+            text.extend(pending_resolution(timeline, config, context));
+            before = &timeline.fingerprint;
         }
         if SHOWN_MAX < others.len() {
             let _ = writeln!(text, "and others: add matchers");
@@ -75,24 +76,28 @@ impl Lives {
     /// How many alerts are not among these.
     pub(super) fn count_others(&self, firing: &[Alert]) -> usize {
         let others = self.others(firing);
-        others.iter().map(|life| &life.fingerprint).collect::<HashSet<_>>().len()
+        others.iter().map(|timeline| &timeline.fingerprint).collect::<HashSet<_>>().len()
     }
 
-    fn others(&self, firing: &[Alert]) -> Vec<&Life> {
+    fn others(&self, firing: &[Alert]) -> Vec<&Timeline> {
         let firing: HashSet<_> = firing.iter().map(|alert| &alert.fingerprint).collect();
-        self.0.iter().filter(|life| !firing.contains(&life.fingerprint)).collect()
+        self.0.iter().filter(|timeline| !firing.contains(&timeline.fingerprint)).collect()
     }
 }
 
 /// A line if the receiver has yet to be notified of an end that the next flush will find.
-fn pending_resolution(life: &Life, config: &Config, context: &Context<'_>) -> Option<String> {
-    let end = life.events.last().filter(|event| event.text == "ended")?;
-    let was_notified = life.events.iter().any(|event| event.text.starts_with("notified "));
-    let receiver = config.receivers.iter().find(|one| *one.name == life.receiver)?;
+fn pending_resolution(
+    timeline: &Timeline,
+    config: &Config,
+    context: &Context<'_>,
+) -> Option<String> {
+    let end = timeline.events.last().filter(|event| event.text == "ended")?;
+    let was_notified = timeline.events.iter().any(|event| event.text.starts_with("notified "));
+    let receiver = config.receivers.iter().find(|one| *one.name == timeline.receiver)?;
 
     let mut routes = config.routes.iter().map(|(_, route)| route);
     let route =
-        routes.find(|one| one.receiver == receiver.name && one.has_group(&life.group_key))?;
+        routes.find(|one| one.receiver == receiver.name && one.has_group(&timeline.group_key))?;
     let left = time::since(time::add(end.at.at(), route.group_interval), context.now());
 
     let is_wanted = receiver.integrations.iter().any(|one| one.send_resolved);
@@ -104,13 +109,13 @@ fn pending_resolution(life: &Life, config: &Config, context: &Context<'_>) -> Op
     })
 }
 
-fn lines(life: &Life, context: &Context<'_>) -> String {
-    let line = |event: &crate::amtool::wire::LifeEvent| {
+fn lines(timeline: &Timeline, context: &Context<'_>) -> String {
+    let line = |event: &crate::amtool::wire::TimelineEvent| {
         format!(
             "    {}  {}\n",
             context.date(&event.at),
-            tocsin_core::life::display_text(&event.text, event.expired)
+            tocsin_core::timeline::display_text(&event.text, event.expired)
         )
     };
-    life.events.iter().map(line).collect()
+    timeline.events.iter().map(line).collect()
 }

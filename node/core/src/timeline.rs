@@ -1,4 +1,4 @@
-//! The life of an alert in one group: when it fired and ended, what muted it, who was notified. For people who ask why
+//! The timeline of an alert in one group: when it fired and ended, what muted it, who was notified. For people who ask why
 //! they were notified, or why not. Knows no store.
 
 use std::fmt;
@@ -16,10 +16,10 @@ use crate::time;
 /// Events that are kept: the first one, and the last ones.
 pub const KEPT: usize = 16;
 
-/// Lives that a node keeps; alerts beyond have none.
-pub const LIVES_MAX: usize = 200_000;
+/// Timelines that a node keeps; alerts beyond have none.
+pub const TIMELINES_MAX: usize = 200_000;
 
-/// How long a life is kept after it was written, while there are less than half of [`LIVES_MAX`].
+/// How long a timeline is kept after it was written, while there are less than half of [`TIMELINES_MAX`].
 const EXPIRY: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How long it is kept at least.
@@ -37,18 +37,18 @@ pub fn of_fallback(integration: &str) -> Option<&str> {
     integration.strip_prefix("fallback ")
 }
 
-/// How long a life is kept that is written while there are so many: a week, and from half of [`LIVES_MAX`] on the
+/// How long a timeline is kept that is written while there are so many: a week, and from half of [`TIMELINES_MAX`] on the
 /// shorter the more there are.
 #[must_use]
-pub fn kept_for(lives: usize) -> Duration {
-    let free = u32::try_from(LIVES_MAX.saturating_sub(lives)).unwrap_or_default();
-    let half = u32::try_from(LIVES_MAX / 2).unwrap_or(u32::MAX);
+pub fn kept_for(timelines: usize) -> Duration {
+    let free = u32::try_from(TIMELINES_MAX.saturating_sub(timelines)).unwrap_or_default();
+    let half = u32::try_from(TIMELINES_MAX / 2).unwrap_or(u32::MAX);
     (EXPIRY / half * free).clamp(EXPIRY_MIN, EXPIRY)
 }
 
 /// What happened to an alert, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Life {
+pub struct Timeline {
     events: Vec<Event>,
     /// How many events after the first one are no longer kept.
     dropped: u32,
@@ -64,12 +64,12 @@ pub struct Event {
     /// When it happened, or when the node found it.
     pub at: Timestamp,
     /// What happened.
-    pub what: What,
+    pub kind: EventKind,
 }
 
 /// What can happen to an alert.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum EventKind {
     /// It fires since then.
     Fired,
     /// It is over since then.
@@ -147,7 +147,7 @@ pub enum MuteSign<'a> {
 
 /// An alert as a look at its group found it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Look {
+pub struct Observation {
     /// When the group was looked at.
     pub at: Timestamp,
     /// Since when the alert fires, or fired.
@@ -164,8 +164,8 @@ pub struct Look {
     pub muted_at: Timestamp,
 }
 
-impl Life {
-    /// The life with these events.
+impl Timeline {
+    /// The timeline with these events.
     #[must_use]
     pub fn new(events: Vec<Event>, dropped: u32, days: Days) -> Self {
         Self { events, dropped, days, summary: Box::default() }
@@ -185,7 +185,7 @@ impl Life {
     /// Whether any message has listed the alert.
     #[must_use]
     pub fn was_notified(&self) -> bool {
-        self.last(|what| matches!(what, What::Notified { .. })).is_some()
+        self.last(|kind| matches!(kind, EventKind::Notified { .. })).is_some()
     }
 
     /// The tallies that must be stored, since events are dropped.
@@ -214,10 +214,10 @@ impl Life {
 
     /// What the event at this place adds to a report.
     fn tally(&self, place: usize) -> Tally {
-        let (Event { at, what }, none) = (&self.events[place], Tally::default());
-        match what {
-            What::Fired => Tally { fired: 1, ..none },
-            What::Ended(_) => {
+        let (Event { at, kind }, none) = (&self.events[place], Tally::default());
+        match kind {
+            EventKind::Fired => Tally { fired: 1, ..none },
+            EventKind::Ended(_) => {
                 // An older version has dropped events and kept no tallies: this may not be the end of the first outage.
                 let is_after_gap = self.days.is_empty() && self.dropped != 0;
                 let since = self
@@ -225,18 +225,18 @@ impl Life {
                     .filter(|since| !is_after_gap || *since != self.events[0].at);
                 Tally { firing: time::since(*at, since.unwrap_or(*at)), ..none }
             }
-            What::Notified { .. } => Tally { notified: 1, ..none },
-            What::Muted(MutedBy::Silence { is_acknowledgement: true, .. }) => {
+            EventKind::Notified { .. } => Tally { notified: 1, ..none },
+            EventKind::Muted(MutedBy::Silence { is_acknowledgement: true, .. }) => {
                 Tally { taken: 1, ..none }
             }
-            What::Muted(_) | What::Unmuted { .. } => none,
+            EventKind::Muted(_) | EventKind::Unmuted { .. } => none,
         }
     }
 
     /// Since when the alert fired before the event at this place, if it did.
     fn fired_at(&self, place: usize) -> Option<Timestamp> {
-        let state = self.events[..place].iter().rfind(|event| event.what.is_state())?;
-        (state.what == What::Fired).then_some(state.at)
+        let state = self.events[..place].iter().rfind(|event| event.kind.is_state())?;
+        (state.kind == EventKind::Fired).then_some(state.at)
     }
 
     /// Its events, oldest first.
@@ -251,91 +251,105 @@ impl Life {
         self.dropped
     }
 
-    /// Adds what a look has found, and the messages since that list the alert, each as a [`What::Notified`]. Answers
+    /// Adds what a look has found, and the messages since that list the alert, each as a [`EventKind::Notified`]. Answers
     /// whether anything was new. What goes on, or is repeated, is no new event.
-    pub fn note(&mut self, look: Look, notified: impl IntoIterator<Item = Event>) -> bool {
+    pub fn note(
+        &mut self,
+        observation: Observation,
+        notified: impl IntoIterator<Item = Event>,
+    ) -> bool {
         let before = self.clone();
         if self.events.is_empty() {
-            self.push(look.fired_at.min(look.at), What::Fired);
+            self.push(observation.fired_at.min(observation.at), EventKind::Fired);
         }
 
         // A delivery that has waited brings a look that an acknowledgement has overtaken.
-        let latest = self.last(|what| what.is_state() || what.is_of_mute());
-        if before.events.is_empty() || latest.is_none_or(|place| self.events[place].at <= look.at) {
-            self.note_changes(&look);
+        let latest = self.last(|kind| kind.is_state() || kind.is_of_mute());
+        if before.events.is_empty()
+            || latest.is_none_or(|place| self.events[place].at <= observation.at)
+        {
+            self.note_changes(&observation);
         }
 
-        for Event { at, what } in notified {
-            if self.is_news(&what) {
-                self.push(at, what);
+        for Event { at, kind } in notified {
+            if self.is_news(&kind) {
+                self.push(at, kind);
             }
         }
         *self != before
     }
 
-    fn note_changes(&mut self, look: &Look) {
-        let state = match look.ended_at {
-            Some(at) if !self.has_ended() => Some((at.min(look.at), What::Ended(look.end_cause))),
-            None if self.has_ended() => Some((look.fired_at.min(look.at), What::Fired)),
+    fn note_changes(&mut self, observation: &Observation) {
+        let state = match observation.ended_at {
+            Some(at) if !self.has_ended() => {
+                Some((at.min(observation.at), EventKind::Ended(observation.end_cause)))
+            }
+            None if self.has_ended() => {
+                Some((observation.fired_at.min(observation.at), EventKind::Fired))
+            }
             _ => None,
         };
 
-        let mut found: Vec<_> = self.mute_event(look).into_iter().chain(state).collect();
+        let mut found: Vec<_> = self.mute_event(observation).into_iter().chain(state).collect();
         found.sort_by_key(|(at, _)| *at);
-        for (at, what) in found {
-            self.push(at, what);
+        for (at, kind) in found {
+            self.push(at, kind);
         }
     }
 
     /// Whether a message says something that the integration has not said since the last other event. Of an end hears who
     /// has heard of the alert.
-    fn is_news(&self, message: &What) -> bool {
-        let What::Notified { integration, resolved } = message else { return false };
-        let says = |event: &Event| match &event.what {
-            What::Notified { integration: by, resolved } if by == integration => Some(*resolved),
+    fn is_news(&self, message: &EventKind) -> bool {
+        let EventKind::Notified { integration, resolved } = message else { return false };
+        let says = |event: &Event| match &event.kind {
+            EventKind::Notified { integration: by, resolved } if by == integration => {
+                Some(*resolved)
+            }
             _ => None,
         };
         let mut events = self.events.iter().rev();
         if *resolved {
             return events.find_map(says) == Some(false);
         }
-        let is_message = |event: &&Event| matches!(event.what, What::Notified { .. });
+        let is_message = |event: &&Event| matches!(event.kind, EventKind::Notified { .. });
         !events.take_while(is_message).any(|event| says(event) == Some(false))
     }
 
     /// What has become of its mute. One that goes on with another end is changed in place.
-    fn mute_event(&mut self, look: &Look) -> Option<(Timestamp, What)> {
-        match (self.muted_by_mut(), &look.mute) {
+    fn mute_event(&mut self, observation: &Observation) -> Option<(Timestamp, EventKind)> {
+        match (self.muted_by_mut(), &observation.mute) {
             (None, None) => None,
-            (Some(MutedBy::Silence { until, .. }), None) => {
-                Some(((*until).min(look.at), What::Unmuted { by: look.withdrawn_by.clone() }))
-            }
-            (Some(_), None) => Some((look.at, What::Unmuted { by: Box::default() })),
+            (Some(MutedBy::Silence { until, .. }), None) => Some((
+                (*until).min(observation.at),
+                EventKind::Unmuted { by: observation.withdrawn_by.clone() },
+            )),
+            (Some(_), None) => Some((observation.at, EventKind::Unmuted { by: Box::default() })),
             (Some(known), Some(mute)) if known.goes_on_as(mute) => {
                 if known.sign() != mute.sign() {
                     *known = mute.clone().shortened();
                 }
                 None
             }
-            (_, Some(mute)) => {
-                Some((look.muted_at.min(look.at), What::Muted(mute.clone().shortened())))
-            }
+            (_, Some(mute)) => Some((
+                observation.muted_at.min(observation.at),
+                EventKind::Muted(mute.clone().shortened()),
+            )),
         }
     }
 
     /// Whether the alert is over.
     #[must_use]
     pub fn has_ended(&self) -> bool {
-        self.events[self.last(What::is_state).unwrap_or_default()..]
+        self.events[self.last(EventKind::is_state).unwrap_or_default()..]
             .first()
-            .is_some_and(|event| matches!(event.what, What::Ended(_)))
+            .is_some_and(|event| matches!(event.kind, EventKind::Ended(_)))
     }
 
     /// What mutes the alert.
     #[must_use]
     pub fn muted_by(&self) -> Option<&MutedBy> {
-        match &self.events[self.last(What::is_of_mute)?].what {
-            What::Muted(mute) => Some(mute),
+        match &self.events[self.last(EventKind::is_of_mute)?].kind {
+            EventKind::Muted(mute) => Some(mute),
             _ => None,
         }
     }
@@ -358,8 +372,8 @@ impl Life {
     /// The same for the integrations whose names `counts` accepts.
     #[must_use]
     pub fn notified_by(&self, counts: impl Fn(&str) -> bool) -> Option<Timestamp> {
-        let messages = self.events.iter().rev().filter_map(|event| match &event.what {
-            What::Notified { integration, resolved } if counts(integration) => {
+        let messages = self.events.iter().rev().filter_map(|event| match &event.kind {
+            EventKind::Notified { integration, resolved } if counts(integration) => {
                 Some((event.at, *resolved))
             }
             _ => None,
@@ -368,20 +382,20 @@ impl Life {
     }
 
     fn muted_by_mut(&mut self) -> Option<&mut MutedBy> {
-        let last = self.last(What::is_of_mute)?;
-        match &mut self.events[last].what {
-            What::Muted(mute) => Some(mute),
+        let last = self.last(EventKind::is_of_mute)?;
+        match &mut self.events[last].kind {
+            EventKind::Muted(mute) => Some(mute),
             _ => None,
         }
     }
 
-    fn last(&self, is: impl Fn(&What) -> bool) -> Option<usize> {
-        self.events.iter().rposition(|event| is(&event.what))
+    fn last(&self, is: impl Fn(&EventKind) -> bool) -> Option<usize> {
+        self.events.iter().rposition(|event| is(&event.kind))
     }
 
-    fn push(&mut self, at: Timestamp, what: What) {
+    fn push(&mut self, at: Timestamp, kind: EventKind) {
         let at = self.events.last().map_or(at, |last| at.max(last.at));
-        self.events.push(Event { at, what });
+        self.events.push(Event { at, kind });
         if !self.days.is_empty() {
             self.days.add(at, self.tally(self.events.len() - 1));
         } else if KEPT < self.events.len() {
@@ -389,7 +403,7 @@ impl Life {
         }
         if KEPT < self.events.len() {
             // What the alert is now must stay, or the next look would add it again.
-            let now = [self.last(What::is_state), self.last(What::is_of_mute)];
+            let now = [self.last(EventKind::is_state), self.last(EventKind::is_of_mute)];
             let oldest = (1..KEPT).find(|place| !now.contains(&Some(*place)));
             self.events.remove(oldest.unwrap_or(1));
             self.dropped = self.dropped.saturating_add(1);
@@ -403,33 +417,37 @@ impl Life {
     }
 
     /// Each event in words. `receiver` is that of the alert's group.
-    pub fn lines(&self, receiver: &str) -> impl Iterator<Item = LifeLine> {
+    pub fn lines(&self, receiver: &str) -> impl Iterator<Item = TimelineLine> {
         let mut mute: Option<&MutedBy> = None;
         let mut fires = true;
 
-        self.events.iter().enumerate().map(move |(place, Event { at, what })| {
-            let plain = |text: &str| LifeLine::new(*at, text.to_owned());
+        self.events.iter().enumerate().map(move |(place, Event { at, kind })| {
+            let plain = |text: &str| TimelineLine::new(*at, text.to_owned());
             let meanwhile = |text: &str| match mute {
                 Some(mute) => mute.line(*at, &format!("{text} while ")),
                 None => plain(text),
             };
-            let mut line = match what {
-                What::Fired if place == 0 => plain("fired"),
-                What::Fired => meanwhile("fired again"),
-                What::Ended(cause) => {
-                    LifeLine { is_expiry: *cause == EndCause::Expired, ..meanwhile("ended") }
+            let mut line = match kind {
+                EventKind::Fired if place == 0 => plain("fired"),
+                EventKind::Fired => meanwhile("fired again"),
+                EventKind::Ended(cause) => {
+                    TimelineLine { is_expiry: *cause == EndCause::Expired, ..meanwhile("ended") }
                 }
-                What::Muted(mute) => LifeLine { suffix: mute.comment(), ..mute.line(*at, "") },
-                What::Unmuted { by } if !by.is_empty() => {
+                EventKind::Muted(mute) => {
+                    TimelineLine { suffix: mute.comment(), ..mute.line(*at, "") }
+                }
+                EventKind::Unmuted { by } if !by.is_empty() => {
                     plain(&format!("acknowledgement withdrawn by {by}"))
                 }
-                What::Unmuted { .. } if fires && mute.is_some_and(|by| by.is_withdrawn(*at)) => {
+                EventKind::Unmuted { .. }
+                    if fires && mute.is_some_and(|by| by.is_withdrawn(*at)) =>
+                {
                     plain("acknowledgement withdrawn")
                 }
-                What::Unmuted { .. } => {
+                EventKind::Unmuted { .. } => {
                     plain(&format!("no longer {}", mute.map_or("muted", MutedBy::participle)))
                 }
-                What::Notified { integration, resolved } => {
+                EventKind::Notified { integration, resolved } => {
                     let end = if *resolved { ": resolved" } else { "" };
                     plain(&match of_fallback(integration) {
                         Some(name) => format!("notified the fallback of {receiver} by {name}{end}"),
@@ -438,11 +456,11 @@ impl Life {
                 }
             };
 
-            match what {
-                What::Muted(by) => mute = Some(by),
-                What::Unmuted { .. } => mute = None,
-                What::Fired | What::Ended(_) => fires = *what == What::Fired,
-                What::Notified { .. } => {}
+            match kind {
+                EventKind::Muted(by) => mute = Some(by),
+                EventKind::Unmuted { .. } => mute = None,
+                EventKind::Fired | EventKind::Ended(_) => fires = *kind == EventKind::Fired,
+                EventKind::Notified { .. } => {}
             }
             if place == 0 && self.dropped != 0 {
                 line.suffix += &format!("; {} later events are no longer known", self.dropped);
@@ -461,7 +479,7 @@ pub fn display_text(text: &str, is_expiry: bool) -> String {
 
 /// An event in words. `until` is apart, so that a page can show both times in one zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LifeLine {
+pub struct TimelineLine {
     /// When the event happened.
     pub at: Timestamp,
     /// Such as `silenced by ann`.
@@ -474,13 +492,13 @@ pub struct LifeLine {
     pub is_expiry: bool,
 }
 
-impl LifeLine {
+impl TimelineLine {
     fn new(at: Timestamp, text: String) -> Self {
         Self { at, text, until: None, suffix: String::new(), is_expiry: false }
     }
 }
 
-impl fmt::Display for LifeLine {
+impl fmt::Display for TimelineLine {
     /// The line without `at`. An end has its day unless that is the day of `at`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)?;
@@ -493,7 +511,7 @@ impl fmt::Display for LifeLine {
     }
 }
 
-/// See [`Life::sum`]. Not for storage: another build may have other sums.
+/// See [`Timeline::sum`]. Not for storage: another build may have other sums.
 #[must_use]
 #[expect(clippy::cast_possible_truncation, reason = "half of a hash is enough")]
 pub fn sum(has_ended: bool, mute: Option<MuteSign<'_>>) -> u32 {
@@ -502,7 +520,7 @@ pub fn sum(has_ended: bool, mute: Option<MuteSign<'_>>) -> u32 {
     hasher.finish() as u32
 }
 
-impl What {
+impl EventKind {
     fn is_state(&self) -> bool {
         matches!(self, Self::Fired | Self::Ended(_))
     }
@@ -565,7 +583,7 @@ impl MutedBy {
         }
     }
 
-    fn line(&self, at: Timestamp, prefix: &str) -> LifeLine {
+    fn line(&self, at: Timestamp, prefix: &str) -> TimelineLine {
         let (cause, until) = match self {
             Self::Silence { by, until, .. } if by.is_empty() => (String::new(), Some(*until)),
             Self::Silence { by, until, .. } => (format!(" by {by}"), Some(*until)),
@@ -573,7 +591,10 @@ impl MutedBy {
             Self::Outside(names) => (format!(" outside {names}"), None),
             Self::Inhibition(by) => (format!(" by {by}"), None),
         };
-        LifeLine { until, ..LifeLine::new(at, format!("{prefix}{}{cause}", self.participle())) }
+        TimelineLine {
+            until,
+            ..TimelineLine::new(at, format!("{prefix}{}{cause}", self.participle()))
+        }
     }
 
     fn comment(&self) -> String {
@@ -630,51 +651,54 @@ mod tests {
     }
 
     /// A look at an alert that fires since that minute.
-    const ENDED: What = What::Ended(EndCause::Unknown);
+    const ENDED: EventKind = EventKind::Ended(EndCause::Unknown);
 
     #[test]
     fn a_look_that_an_acknowledgement_has_overtaken_adds_only_its_messages() {
         let (id, by, comment) = ("1".into(), "ann".into(), "".into());
         let owner = MutedBy::Silence { id, by, until: at(60), comment, is_acknowledgement: true };
-        let mut life = Life::default();
-        life.note(fires(1, 0, None), []);
-        life.note(fires(3, 0, Some(owner.clone())), []);
+        let mut timeline = Timeline::default();
+        timeline.note(fires(1, 0, None), []);
+        timeline.note(fires(3, 0, Some(owner.clone())), []);
 
-        let what = What::Notified { integration: "slack".into(), resolved: false };
-        life.note(fires(2, 0, None), [Event { at: at(4), what }]);
-        assert_eq!((life.muted_by(), life.notified_at()), (Some(&owner), Some(at(4))));
+        let kind = EventKind::Notified { integration: "slack".into(), resolved: false };
+        timeline.note(fires(2, 0, None), [Event { at: at(4), kind }]);
+        assert_eq!((timeline.muted_by(), timeline.notified_at()), (Some(&owner), Some(at(4))));
     }
 
-    fn fires(minute: i64, since: i64, mute: Option<MutedBy>) -> Look {
-        Look {
+    fn fires(minute: i64, since: i64, mute: Option<MutedBy>) -> Observation {
+        Observation {
             at: at(minute),
             fired_at: at(since),
             ended_at: None,
             mute,
             muted_at: at(minute),
-            ..Look::default()
+            ..Observation::default()
         }
     }
 
-    fn over(minute: i64, since: i64, mute: Option<MutedBy>) -> Look {
-        Look { ended_at: Some(at(since)), ..fires(minute, 0, mute) }
+    fn over(minute: i64, since: i64, mute: Option<MutedBy>) -> Observation {
+        Observation { ended_at: Some(at(since)), ..fires(minute, 0, mute) }
     }
 
     fn notified(minute: i64, integration: &str, resolved: bool) -> Event {
-        let what = What::Notified { integration: integration.into(), resolved };
-        Event { at: at(minute), what }
+        let kind = EventKind::Notified { integration: integration.into(), resolved };
+        Event { at: at(minute), kind }
     }
 
-    /// The life after these looks, in words; each look is made twice.
+    /// The timeline after these looks, in words; each look is made twice.
     #[track_caller]
-    fn check(looks: Vec<(Look, Vec<Event>)>, expected: &[&str]) {
-        let mut life = Life::default();
-        for (look, notified) in looks {
-            life.note(look.clone(), notified.clone());
-            assert!(!life.note(look, notified), "nothing is written twice: {life:?}");
+    fn check(looks: Vec<(Observation, Vec<Event>)>, expected: &[&str]) {
+        let mut timeline = Timeline::default();
+        for (observation, notified) in looks {
+            timeline.note(observation.clone(), notified.clone());
+            assert!(
+                !timeline.note(observation, notified),
+                "nothing is written twice: {timeline:?}"
+            );
         }
-        let line = |line: LifeLine| format!("{} {line}", line.at.strftime("%H:%M"));
-        assert_eq!(life.lines("ops").map(line).collect::<Vec<_>>(), expected);
+        let line = |line: TimelineLine| format!("{} {line}", line.at.strftime("%H:%M"));
+        assert_eq!(timeline.lines("ops").map(line).collect::<Vec<_>>(), expected);
     }
 
     #[test]
@@ -783,56 +807,61 @@ mod tests {
 
     #[test]
     fn the_first_event_and_the_last_ones_are_kept() {
-        let mut life = Life::default();
+        let mut timeline = Timeline::default();
         for minute in (0..20).step_by(2) {
-            life.note(fires(minute, minute, None), []);
-            life.note(over(minute + 1, minute + 1, None), []);
+            timeline.note(fires(minute, minute, None), []);
+            timeline.note(over(minute + 1, minute + 1, None), []);
         }
-        let lines: Vec<_> = life.lines("ops").map(|line| line.to_string()).collect();
+        let lines: Vec<_> = timeline.lines("ops").map(|line| line.to_string()).collect();
         assert_eq!(lines.len(), KEPT);
         assert_eq!(lines[0], "fired; 4 later events are no longer known");
-        assert_eq!(life.events()[1].at, at(5));
+        assert_eq!(timeline.events()[1].at, at(5));
     }
 
     #[test]
     fn a_week_counts_the_events_that_are_dropped_too() {
-        let mut life = Life::default();
+        let mut timeline = Timeline::default();
         for minute in (0..100).step_by(5) {
-            life.note(fires(minute, minute, None), [notified(minute, "slack", false)]);
-            life.note(over(minute + 2, minute + 2, None), []);
+            timeline.note(fires(minute, minute, None), [notified(minute, "slack", false)]);
+            timeline.note(over(minute + 2, minute + 2, None), []);
         }
-        life.note(fires(100, 100, taken("1", 480)), []);
+        timeline.note(fires(100, 100, taken("1", 480)), []);
         let minutes = |count: u64| Duration::from_secs(count * 60);
         let all = Tally { fired: 21, firing: minutes(20 * 2 + 10), notified: 20, taken: 1 };
-        assert_eq!(life.week(at(110), true), all);
-        assert_eq!(life.week(at(110), false), Tally { firing: minutes(40), ..all });
-        assert_eq!(life.week(at(7 * 24 * 60), false), Tally::default());
+        assert_eq!(timeline.week(at(110), true), all);
+        assert_eq!(timeline.week(at(110), false), Tally { firing: minutes(40), ..all });
+        assert_eq!(timeline.week(at(7 * 24 * 60), false), Tally::default());
     }
 
     #[test]
     fn no_outage_is_counted_across_what_an_older_version_has_dropped() {
-        let events = [(0, What::Fired), (500, ENDED), (510, What::Fired), (512, ENDED)];
-        let life = Life::new(
-            events.map(|(minute, what)| Event { at: at(minute), what }).into(),
+        let events = [(0, EventKind::Fired), (500, ENDED), (510, EventKind::Fired), (512, ENDED)];
+        let timeline = Timeline::new(
+            events.map(|(minute, kind)| Event { at: at(minute), kind }).into(),
             9,
             Days::default(),
         );
-        assert_eq!(life.week(at(600), false).firing, Duration::from_secs(120));
+        assert_eq!(timeline.week(at(600), false).firing, Duration::from_secs(120));
     }
 
     #[test]
     fn long_texts_are_cut() {
-        let mut life = Life::default();
-        life.note(fires(0, 0, Some(MutedBy::Inhibition("é".repeat(51).into()))), []);
-        assert_eq!(life.muted_by(), Some(&MutedBy::Inhibition(("é".repeat(48) + "…").into())));
+        let mut timeline = Timeline::default();
+        timeline.note(fires(0, 0, Some(MutedBy::Inhibition("é".repeat(51).into()))), []);
+        assert_eq!(timeline.muted_by(), Some(&MutedBy::Inhibition(("é".repeat(48) + "…").into())));
     }
 
     #[test]
-    fn lives_are_kept_a_week_unless_there_are_many() {
-        for (lives, hours) in
-            [(0, 168), (100_000, 168), (150_000, 84), (199_999, 6), (LIVES_MAX, 6), (usize::MAX, 6)]
-        {
-            assert_eq!(kept_for(lives).as_secs().div_ceil(3600), hours, "{lives}");
+    fn timelines_are_kept_a_week_unless_there_are_many() {
+        for (timelines, hours) in [
+            (0, 168),
+            (100_000, 168),
+            (150_000, 84),
+            (199_999, 6),
+            (TIMELINES_MAX, 6),
+            (usize::MAX, 6),
+        ] {
+            assert_eq!(kept_for(timelines).as_secs().div_ceil(3600), hours, "{timelines}");
         }
     }
 
@@ -849,20 +878,20 @@ mod tests {
     proptest! {
         /// A look is skipped by its sum, and no event is written for what is known.
         #[test]
-        fn a_life_says_what_the_last_look_found(
+        fn a_timeline_says_what_the_last_look_found(
             looks in prop::collection::vec((any::<bool>(), mute(), 0..20u8), 1..40)
         ) {
-            let mut life = Life::default();
+            let mut timeline = Timeline::default();
             for ((has_ended, mute, integrations), minute) in looks.into_iter().zip(0..) {
-                let look = if has_ended { over(minute, minute, mute) } else { fires(minute, minute, mute) };
-                let found = sum(has_ended, look.mute.as_ref().map(MutedBy::sign));
+                let observation = if has_ended { over(minute, minute, mute) } else { fires(minute, minute, mute) };
+                let found = sum(has_ended, observation.mute.as_ref().map(MutedBy::sign));
                 let messages = (0..integrations).map(|at| notified(minute, &at.to_string(), has_ended));
-                life.note(look.clone(), messages);
-                prop_assert_eq!(life.sum(), found);
-                prop_assert!(!life.note(look, []));
-                prop_assert!(life.events().len() <= KEPT);
-                prop_assert!(life.events().is_sorted_by_key(|event| event.at));
-                prop_assert_eq!(life.lines("ops").count(), life.events().len());
+                timeline.note(observation.clone(), messages);
+                prop_assert_eq!(timeline.sum(), found);
+                prop_assert!(!timeline.note(observation, []));
+                prop_assert!(timeline.events().len() <= KEPT);
+                prop_assert!(timeline.events().is_sorted_by_key(|event| event.at));
+                prop_assert_eq!(timeline.lines("ops").count(), timeline.events().len());
             }
         }
     }

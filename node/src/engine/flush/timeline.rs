@@ -1,4 +1,4 @@
-//! What looks at groups find, written into the lives of their alerts.
+//! What looks at groups find, written into the timelines of their alerts.
 
 use std::sync::Arc;
 
@@ -9,27 +9,29 @@ use tocsin_cluster::{Draft, kind};
 use tocsin_core::group::GroupLabels;
 use tocsin_core::history::{DRY_RUN, cut};
 use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
-use tocsin_core::life::{self, EndCause, Event, Life, Look, MuteSign, MutedBy, What};
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::nflog::integration_name;
 use tocsin_core::route::Route;
 use tocsin_core::silence::Silence;
 use tocsin_core::time;
+use tocsin_core::timeline::{
+    self, EndCause, Event, EventKind, MuteSign, MutedBy, Observation, Timeline,
+};
 
 use super::Flush;
 use crate::engine::state::Shared;
 use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::tables::alerts::AlertRef;
-use crate::engine::tables::body::{self, LifeBody, LifeStory};
-use crate::engine::tables::life::{Seen, days, events, life_key};
+use crate::engine::tables::body::{self, TimelineBody, TimelineStory};
+use crate::engine::tables::timeline::{Seen, days, events, timeline_key};
 use crate::message::SUMMARY_NAMES;
 
-/// Lives in one write, for which posts wait.
+/// Timelines in one write, for which posts wait.
 pub(super) const NOTED_TOGETHER: usize = 128;
 
 /// A group that its owner has looked at.
-pub(super) struct LookedGroup<'a> {
+pub(super) struct ObservedGroup<'a> {
     pub(super) key: &'a str,
     pub(super) labels: &'a GroupLabels,
     pub(super) route: &'a Route,
@@ -42,7 +44,7 @@ pub(super) struct LookedGroup<'a> {
 
 /// A member as the look has found it.
 #[derive(Debug)]
-pub(super) struct LookedAt {
+pub(super) struct ObservedMember {
     pub(super) alert: Fingerprint,
     /// By which messages list it.
     pub(super) hash: u64,
@@ -90,8 +92,8 @@ impl SentMessage {
 
     fn event(&self, hash: u64) -> Option<Event> {
         let resolved = self.resolved.binary_search(&hash).is_ok();
-        let what = What::Notified { integration: self.integration.as_str().into(), resolved };
-        self.lists(hash).then_some(Event { at: self.at, what })
+        let kind = EventKind::Notified { integration: self.integration.as_str().into(), resolved };
+        self.lists(hash).then_some(Event { at: self.at, kind })
     }
 
     fn lists(&self, hash: u64) -> bool {
@@ -102,7 +104,7 @@ impl SentMessage {
 impl Flush {
     /// Writes what the flush has found, and the last message of each of these integrations if that
     /// was sent after `since`. Only the owner writes.
-    pub(in crate::engine) fn note_lives(
+    pub(in crate::engine) fn note_timelines(
         &self,
         integrations: &[ActiveIntegration],
         since: Timestamp,
@@ -124,7 +126,7 @@ impl Flush {
         }));
 
         let closed = found.closed.as_ref();
-        let group = LookedGroup {
+        let group = ObservedGroup {
             key: &batch.key,
             labels: &batch.labels,
             route,
@@ -132,39 +134,40 @@ impl Flush {
             closed,
             actor: None,
         };
-        for members in found.looked_at.chunks(NOTED_TOGETHER) {
-            shared.note_lives(&group, members, &messages);
+        for members in found.observed.chunks(NOTED_TOGETHER) {
+            shared.note_timelines(&group, members, &messages);
         }
     }
 }
 
 impl Shared {
-    /// Writes what a look at a group has found, and the messages that have arrived since, into the lives of its alerts.
+    /// Writes what a look at a group has found, and the messages that have arrived since, into the timelines of its alerts.
     /// A look that finds nothing new costs no more than a comparison for each member.
-    pub(super) fn note_lives(
+    pub(super) fn note_timelines(
         &self,
-        group: &LookedGroup<'_>,
-        members: &[LookedAt],
+        group: &ObservedGroup<'_>,
+        members: &[ObservedMember],
         messages: &[SentMessage],
     ) {
         let target = group_sum(group.key, &group.route.receiver);
         let seen = members.iter().map(|member| {
-            let key = life_key(member.alert, target);
+            let key = timeline_key(member.alert, target);
             let sign = member.muted_by.as_ref().map(MuteSource::sign);
-            let sum = life::sum(member.has_ended, sign);
+            let sum = timeline::sum(member.has_ended, sign);
             let is_notified = messages.iter().any(|message| message.lists(member.hash));
             Seen { member, key, sum, is_notified }
         });
-        let outdated = self.tables.lives.outdated(seen, group.at);
+        let outdated = self.tables.timelines.outdated(seen, group.at);
         if outdated.is_empty() {
             return;
         }
-        let expires_at = time::add(self.clock.now(), life::kept_for(self.tables.lives.len()));
+        let expires_at =
+            time::add(self.clock.now(), timeline::kept_for(self.tables.timelines.len()));
         let labels = group.labels.read(group.key);
         let mut drafts = Vec::with_capacity(outdated.len());
-        for (Seen { member, key, .. }, mut life, is_old) in outdated {
+        for (Seen { member, key, .. }, mut timeline, is_old) in outdated {
             let is_withdrawal = group.actor.is_some() && member.muted_by.is_none();
-            if is_withdrawal && !life.muted_by().is_some_and(MutedBy::is_acknowledgement) {
+            if is_withdrawal && !timeline.muted_by().is_some_and(MutedBy::is_acknowledgement) {
                 continue;
             }
 
@@ -173,21 +176,21 @@ impl Shared {
             self.tables.alerts.with(member.alert, |alert| {
                 let times = alert.times();
                 let muted_by = member.muted_by.as_ref();
-                let look = Look {
+                let observation = Observation {
                     at: group.at,
                     fired_at: times.starts_at,
                     ended_at: member.has_ended.then_some(times.ends_at),
                     end_cause: EndCause::of(&times),
                     withdrawn_by: cut(group.actor.unwrap_or_default(), 100).into(),
                     mute: muted_by.and_then(|by| by.mute(group, inhibitor, &alert)),
-                    muted_at: muted_by.and_then(|by| by.since(&life)).unwrap_or(group.at),
+                    muted_at: muted_by.and_then(|by| by.since(&timeline)).unwrap_or(group.at),
                 };
                 let notified = messages.iter().filter_map(|message| message.event(member.hash));
-                if life.note(look, notified) || is_old {
-                    life.set_summary(summary(&alert));
-                    let body = group.encode(&labels, &alert, &life);
+                if timeline.note(observation, notified) || is_old {
+                    timeline.set_summary(summary(&alert));
+                    let body = group.encode(&labels, &alert, &timeline);
                     let (key, expires_at_ms) = (body::copy(&key), expires_at.as_millisecond());
-                    drafts.push(Draft { kind: kind::LIFE, key, rank: 0, expires_at_ms, body });
+                    drafts.push(Draft { kind: kind::TIMELINE, key, rank: 0, expires_at_ms, body });
                 }
             });
         }
@@ -215,16 +218,16 @@ impl MuteSource {
         }
     }
 
-    fn since(&self, life: &Life) -> Option<Timestamp> {
+    fn since(&self, timeline: &Timeline) -> Option<Timestamp> {
         match self {
-            Self::Silence(silence) => Some(life.muted_at(silence)),
+            Self::Silence(silence) => Some(timeline.muted_at(silence)),
             Self::Hours | Self::Alert(_) => None,
         }
     }
 
     fn mute(
         &self,
-        group: &LookedGroup<'_>,
+        group: &ObservedGroup<'_>,
         inhibitor: Option<Labels>,
         alert: &AlertRef<'_>,
     ) -> Option<MutedBy> {
@@ -260,17 +263,17 @@ fn named(source: &Labels, target: &AlertRef<'_>) -> Box<str> {
     text.trim_start().into()
 }
 
-impl LookedGroup<'_> {
-    fn encode(&self, labels: &Labels, alert: &AlertRef<'_>, life: &Life) -> Bytes {
+impl ObservedGroup<'_> {
+    fn encode(&self, labels: &Labels, alert: &AlertRef<'_>, timeline: &Timeline) -> Bytes {
         let of_group = (0..).zip(alert.labels()).filter(|(_, (name, _))| labels.has(name));
-        let story = LifeStory {
+        let story = TimelineStory {
             group: of_group.map(|(place, _)| place).collect(),
-            events: events(life),
-            dropped: life.dropped(),
-            days: days(life),
-            summary: life.summary().to_owned(),
+            events: events(timeline),
+            dropped: timeline.dropped(),
+            days: days(timeline),
+            summary: timeline.summary().to_owned(),
         };
         let Route { receiver, key, .. } = self.route;
-        LifeBody::encode_parts(alert.labels(), receiver, key, &story.encode_to_vec())
+        TimelineBody::encode_parts(alert.labels(), receiver, key, &story.encode_to_vec())
     }
 }
