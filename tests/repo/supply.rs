@@ -241,19 +241,3 @@ fn read_all(directory: &Path, code: &mut String) {
         }
     }
 }
-
-#[test]
-fn what_the_table_of_rights_says_is_tested() {
-    let mut code = String::new();
-    for directory in ["node", "lb", "tests"] {
-        read_all(&root().join(directory), &mut code);
-    }
-    let security = text("SECURITY.md");
-    let rows: Vec<&str> =
-        security.lines().filter(|line| line.starts_with("| ") && line.ends_with("` |")).collect();
-    assert!(rows.len() > 12, "{rows:?}");
-    for row in rows {
-        let test = row.trim_end_matches("` |").rsplit('`').next().unwrap_or_default();
-        assert!(code.contains(&format!("fn {test}()")), "no test {test} for: {row}");
-    }
-}

@@ -315,7 +315,6 @@ mod tests {
         }
     }
 
-    /// Trap 9.
     #[test]
     fn alert_without_times_starts_now_and_ends_after_the_timeout() {
         let alert = post(input(None, None, ""), None, 1000);
@@ -368,7 +367,6 @@ mod tests {
         assert!(!explicit(1003));
     }
 
-    /// Trap 11.
     #[test]
     fn empty_labels_are_dropped_and_empty_annotations_kept() {
         let alert = post(input(None, None, "s"), None, 0);
@@ -412,7 +410,6 @@ mod tests {
         refused(input("1234567890"), NameRule::Utf8, "alert larger than 1000 bytes");
     }
 
-    /// Trap 12.
     #[test]
     fn earlier_end_wins_over_a_timeout_but_not_over_another_end() {
         let timeout = post(input(Some(1000), None, ""), None, 1000);
@@ -423,7 +420,6 @@ mod tests {
         assert_eq!(ends(&told), at(1300));
     }
 
-    /// Trap 13.
     #[test]
     fn refresh_with_the_same_start_and_a_later_end_replaces() {
         let old = post(input(Some(1000), Some(1300), "old"), None, 1000);
@@ -432,7 +428,6 @@ mod tests {
         assert_eq!(new.annotations.get("summary"), "new");
     }
 
-    /// Trap 14.
     #[test]
     fn refresh_without_a_start_keeps_the_first_one() {
         let old = post(input(Some(1000), Some(1300), ""), None, 1000);

@@ -184,7 +184,6 @@ mod tests {
         assert_eq!(shown, expected, "{text}");
     }
 
-    /// spec/config.md 3.4
     #[test]
     fn host_and_port() {
         check_host("", Some(("", "", "")));
@@ -203,7 +202,6 @@ mod tests {
         assert_eq!(Link::parse(text).is_ok(), valid, "{text}");
     }
 
-    /// spec/config.md 3.3
     #[test]
     fn addresses() {
         check_link("http://example.com", true);

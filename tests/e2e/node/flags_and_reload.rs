@@ -117,7 +117,6 @@ fn check_unchanged(node: &Node, shown: &Value, hash: f64) {
     assert!(node.page_warns(), "the page says nothing of the failed reload");
 }
 
-/// Trap 40 of the server's description.
 #[test]
 fn bad_file_changes_nothing_and_a_good_one_all_by_request() {
     let mut node = Node::start(&[]);

@@ -1,11 +1,11 @@
 //! Cases from the specification of the configuration's format, by section.
 
 mod blanks;
+mod details;
 mod guide;
 mod large;
 mod rows;
 mod scopes;
-mod traps;
 mod upstream;
 mod warnings;
 

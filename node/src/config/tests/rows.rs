@@ -49,7 +49,7 @@ fn accepted(cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn section_1_and_4_top_level() {
+fn top_level_keys_are_checked() {
     refused(&[
         ("file", "", "no route provided in config"),
         ("file", "# nothing\n", "no route provided in config"),
@@ -70,7 +70,7 @@ fn section_1_and_4_top_level() {
 }
 
 #[test]
-fn section_2_yaml() {
+fn yaml_is_read_as_alertmanager_reads_it() {
     refused(&[
         ("global", "smtp_hello: [a]", "must be a text, not a list"),
         ("global", "smtp_require_tls: \"true\"", "leave the quotes out"),
@@ -100,7 +100,7 @@ fn section_2_yaml() {
 }
 
 #[test]
-fn section_3_scalars() {
+fn scalars_are_read_by_the_type_of_their_key() {
     refused(&[
         ("global", "resolve_timeout: ''", "empty duration string"),
         ("global", "resolve_timeout: 5", "not a valid duration string"),
@@ -136,7 +136,7 @@ fn section_3_scalars() {
 }
 
 #[test]
-fn section_5_and_13_4_global() {
+fn global_settings_are_checked() {
     let pair = "at most one of";
     refused(&[
         ("global", "{smtp_auth_password: a, smtp_auth_password_file: b}", pair),
@@ -161,7 +161,7 @@ fn section_5_and_13_4_global() {
 }
 
 #[test]
-fn section_6_matchers() {
+fn matchers_are_checked() {
     refused(&[
         ("route", "matchers: ['']\n    match: {a.b: c}", "invalid label name"),
         ("route", "matchers: [a=b c=d, 'e']", "bad matcher format: e"),
@@ -183,7 +183,7 @@ fn section_6_matchers() {
 }
 
 #[test]
-fn section_6_2_modes_of_matchers() {
+fn the_mode_decides_how_matchers_are_parsed() {
     let verdicts = |matcher: &str| {
         let text = at("route", &format!("matchers: ['{matcher}']"));
         let classic = Features { classic_mode: true, ..Features::default() };
@@ -198,7 +198,7 @@ fn section_6_2_modes_of_matchers() {
 }
 
 #[test]
-fn section_7_routes() {
+fn routes_are_checked() {
     refused(&[
         ("file", "route: {}\nreceivers: [{name: r}]", "must specify a default receiver"),
         ("root", "match: {a: b}", "must not have any matchers"),
@@ -230,7 +230,7 @@ fn section_7_routes() {
 }
 
 #[test]
-fn section_8_intervals() {
+fn time_intervals_are_checked() {
     refused(&[
         ("top", "time_intervals: [{time_intervals: []}]", "missing name"),
         ("top", "time_intervals: [{name: a}]\nmute_time_intervals: [{name: a}]", "is not unique"),
@@ -264,7 +264,7 @@ fn section_8_intervals() {
 }
 
 #[test]
-fn section_9_inhibition() {
+fn inhibition_rules_are_checked() {
     refused(&[
         ("inhibit", "source_match_re: {a: ~}", "invalid regexp value for \"a\""),
         ("inhibit", "target_match_re: {a: ~}", "invalid regexp value for \"a\""),
@@ -281,7 +281,7 @@ fn section_9_inhibition() {
 
 /// Sections 10 and 11: globs are relative to the file, and may match nothing.
 #[test]
-fn section_10_and_11_files() {
+fn templates_and_referenced_files_are_checked() {
     let text = at("top", "templates: [a/*.tmpl, /b/*.tmpl, '*/c.tmpl']");
     let config = crate::config::check(&text, "/etc/am/am.yml", Features::default()).expect("good");
     assert_eq!(config.templates, ["/etc/am/a/*.tmpl", "/b/*.tmpl", "/etc/am/*/c.tmpl"]);

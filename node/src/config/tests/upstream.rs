@@ -1,4 +1,4 @@
-//! Files of upstream's own tests, shortened, under their names (section 15).
+//! Files of upstream's own tests, shortened, under their names.
 
 use super::{good, read};
 

@@ -3,6 +3,7 @@
 mod cluster;
 mod day;
 mod debts;
+mod details;
 mod ends;
 mod escalation;
 mod events;
@@ -22,6 +23,5 @@ mod receiver;
 mod services;
 mod storage;
 mod timeline;
-mod traps;
 mod waits;
 mod world;

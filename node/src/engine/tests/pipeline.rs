@@ -56,7 +56,7 @@ async fn an_alert_that_joins_later_is_notified_at_the_next_interval() {
 
 /// The entry is later than its tick, and the comparison is strict.
 #[tokio::test(start_paused = true)]
-async fn trap_01_a_repeat_comes_one_interval_later_than_it_seems() {
+async fn a_repeat_comes_one_interval_later_than_it_seems() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -67,7 +67,7 @@ async fn trap_01_a_repeat_comes_one_interval_later_than_it_seems() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_21_a_resolved_alert_is_notified_once_and_leaves() {
+async fn a_resolved_alert_is_notified_once_and_leaves() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -91,7 +91,7 @@ async fn trap_21_a_resolved_alert_is_notified_once_and_leaves() {
 
 /// Only the alert that makes the group counts.
 #[tokio::test(start_paused = true)]
-async fn trap_15_an_old_alert_makes_its_group_due_at_once() {
+async fn an_old_alert_makes_its_group_due_at_once() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -104,7 +104,7 @@ async fn trap_15_an_old_alert_makes_its_group_due_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_16_the_end_of_a_silenced_alert_closes_its_incident() {
+async fn the_end_of_a_silenced_alert_closes_its_incident() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -136,7 +136,7 @@ async fn a_silence_mutes_until_it_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_17_a_refusal_is_tried_again_at_the_next_interval() {
+async fn a_refusal_is_tried_again_at_the_next_interval() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -259,7 +259,7 @@ async fn one_group_tries_for_all_while_nobody_takes_connections() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_18_a_healthy_integration_is_not_notified_again() {
+async fn a_healthy_integration_is_not_notified_again() {
     let world = World::new().await;
     world.configure(&format!("{PLAIN}  - url: URL/b\n"));
     let node = world.node().await;
@@ -273,7 +273,7 @@ async fn trap_18_a_healthy_integration_is_not_notified_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_19_an_alert_that_fires_and_ends_between_two_flushes_is_never_notified() {
+async fn an_alert_that_fires_and_ends_between_two_flushes_is_never_notified() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -286,7 +286,7 @@ async fn trap_19_an_alert_that_fires_and_ends_between_two_flushes_is_never_notif
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_20_without_send_resolved_a_second_firing_is_notified_at_once() {
+async fn without_send_resolved_a_second_firing_is_notified_at_once() {
     let world = World::new().await;
     world.configure(&format!("{PLAIN}    send_resolved: false\n"));
     let node = world.node().await;
@@ -300,7 +300,7 @@ async fn trap_20_without_send_resolved_a_second_firing_is_notified_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_09_an_alert_that_nobody_repeats_ends_by_itself() {
+async fn an_alert_that_nobody_repeats_ends_by_itself() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -312,7 +312,7 @@ async fn trap_09_an_alert_that_nobody_repeats_ends_by_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_23_two_routes_to_one_receiver_are_two_groups() {
+async fn two_routes_to_one_receiver_are_two_groups() {
     let world = World::new().await;
     world.configure(
         r#"
@@ -385,7 +385,7 @@ async fn an_inhibited_alert_is_notified_when_its_source_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_30_a_silenced_source_inhibits() {
+async fn a_silenced_source_inhibits() {
     let world = World::new().await;
     world.configure(INHIBITED);
     let node = world.node().await;
@@ -537,7 +537,7 @@ async fn a_group_that_begins_anew_waits_for_its_first_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_40_a_bad_file_changes_nothing() {
+async fn a_bad_file_changes_nothing() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -695,7 +695,7 @@ async fn what_alertmanager_left_is_taken_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_03_a_bad_alert_does_not_keep_the_good_ones_out() {
+async fn a_bad_alert_does_not_keep_the_good_ones_out() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;
@@ -728,7 +728,7 @@ async fn the_history_lists_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_22_an_alert_that_fires_again_while_its_end_is_notified_is_a_new_outage() {
+async fn an_alert_that_fires_again_while_its_end_is_notified_is_a_new_outage() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;

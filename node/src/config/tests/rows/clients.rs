@@ -1,9 +1,9 @@
-//! HTTP clients, tracing and the event recorder (section 12).
+//! HTTP clients, tracing and the event recorder.
 
 use super::{accepted, refused};
 
 #[test]
-fn section_12_clients() {
+fn http_clients_are_checked() {
     refused(&[
         ("http", "{basic_auth: {username: a}, bearer_token: b}", "at most one of"),
         ("http", "{authorization: {credentials: a}, bearer_token: b}", "at most one of"),
@@ -99,7 +99,7 @@ fn section_12_clients() {
 }
 
 #[test]
-fn section_12_0_reserved_headers() {
+fn reserved_headers_are_refused() {
     for name in [
         "Authorization",
         "Host",
@@ -128,7 +128,7 @@ fn section_12_0_reserved_headers() {
 }
 
 #[test]
-fn section_12_every_key() {
+fn every_key_of_an_http_client_is_read() {
     accepted(&[
         ("http", "{basic_auth: {username: a, password: b}}"),
         ("http", "{basic_auth: {username_file: a, password_file: b}}"),

@@ -1,9 +1,9 @@
-//! Receivers and their integrations (section 13).
+//! Receivers and their integrations.
 
 use super::{accepted, at, good, mistakes, refused};
 
 #[test]
-fn section_13_3_every_key() {
+fn every_key_of_an_integration_is_read() {
     accepted(&[
         (
             "discord_configs",
@@ -73,7 +73,7 @@ fn section_13_3_every_key() {
 }
 
 #[test]
-fn section_13_1_receivers() {
+fn receivers_are_checked() {
     refused(&[
         ("receivers", "- name: r\n- name: r", "\"r\" is not unique"),
         ("receivers", "- name: r\n- {}", "missing name in receiver"),
@@ -87,7 +87,7 @@ fn section_13_1_receivers() {
 }
 
 #[test]
-fn section_13_2_which_tell_of_the_end() {
+fn send_resolved_has_a_default_for_each_integration() {
     for (block, expected) in [
         ("webhook_configs: [{url: 'http://a'}]", true),
         ("webhook_configs: [{url: 'http://a', send_resolved: no}]", false),
@@ -116,7 +116,7 @@ fn section_13_2_which_tell_of_the_end() {
 }
 
 #[test]
-fn section_13_4_null_blocks() {
+fn null_blocks_of_integrations_are_checked() {
     for kind in crate::notify::KINDS {
         let found = mistakes(&at(&format!("{kind}_configs"), "null"));
         assert_eq!(found.len(), 1, "{found:?}");
@@ -125,7 +125,7 @@ fn section_13_4_null_blocks() {
 }
 
 #[test]
-fn section_13_3_integrations() {
+fn required_keys_of_integrations_are_checked() {
     let both = "at most one of";
     refused(&[
         ("discord_configs", "{content: a}", "one of webhook_url & webhook_url_file"),

@@ -1,5 +1,5 @@
-//! The behaviours that are got wrong most easily, by their numbers, as far as `pipeline.rs` does not show them: what is
-//! posted to a whole node, and what its API answers and its receiver hears.
+//! Details of Alertmanager's behaviour that are easily missed, seen through a whole node's API and
+//! its receiver.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -106,7 +106,7 @@ fn after(seconds: u64) -> Timestamp {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_02_a_form_is_no_json() {
+async fn a_form_is_no_json() {
     let site = Site::new(PLAIN).await;
     let (status, body) =
         site.ask("POST", "alerts", "application/x-www-form-urlencoded", "[]").await;
@@ -118,7 +118,7 @@ async fn trap_02_a_form_is_no_json() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_04_a_word_that_is_no_boolean_is_false() {
+async fn a_word_that_is_no_boolean_is_false() {
     let site = Site::new(PLAIN).await;
     site.node.fire(&["Down/a"]).await;
     assert_eq!(site.shown("active=true").await, 1);
@@ -126,14 +126,14 @@ async fn trap_04_a_word_that_is_no_boolean_is_false() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_05_a_filter_has_no_braces() {
+async fn a_filter_has_no_braces() {
     let site = Site::new(PLAIN).await;
     let (status, body) = site.get("alerts?filter={a=%22b%22}").await;
     assert_eq!((status, body), (400, json!("unexpected open or close brace: {a=\"b\"}")));
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_06_an_absent_label_is_not_unlike_empty() {
+async fn an_absent_label_is_not_unlike_empty() {
     let site = Site::new(PLAIN).await;
     site.fire(json!([{"labels": {"a": "1"}}, {"labels": {"a": "2", "foo": "x"}}])).await;
     assert_eq!(site.shown("filter=foo!=%22%22").await, 1);
@@ -141,7 +141,7 @@ async fn trap_06_an_absent_label_is_not_unlike_empty() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_07_silences_are_filtered_by_the_text_of_their_matchers() {
+async fn silences_are_filtered_by_the_text_of_their_matchers() {
     let site = Site::new(PLAIN).await;
     let mut body = silence("b", epoch(), after(3600));
     body["matchers"][0] = json!({"name": "a", "value": "b", "isRegex": true});
@@ -152,7 +152,7 @@ async fn trap_07_silences_are_filtered_by_the_text_of_their_matchers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_08_an_empty_start_is_the_beginning_of_time() {
+async fn an_empty_start_is_the_beginning_of_time() {
     let site = Site::new(PLAIN).await;
     site.fire(json!([{"labels": {"alertname": "Down"}, "startsAt": ""}])).await;
     assert_eq!(site.get("alerts").await.1[0]["startsAt"], "1970-01-01T00:00:00.000Z");
@@ -161,7 +161,7 @@ async fn trap_08_an_empty_start_is_the_beginning_of_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_10_moments_are_cut_to_milliseconds_for_clients_and_whole_for_webhooks() {
+async fn moments_are_cut_to_milliseconds_for_clients_and_whole_for_webhooks() {
     let site = Site::new(PLAIN).await;
     let at = "2026-11-24T12:00:00.123456789+02:00";
     site.fire(json!([{"labels": {"alertname": "Down"}, "startsAt": at}])).await;
@@ -173,7 +173,7 @@ async fn trap_10_moments_are_cut_to_milliseconds_for_clients_and_whole_for_webho
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_11_an_empty_label_is_none() {
+async fn an_empty_label_is_none() {
     let site = Site::new(PLAIN).await;
     site.fire(json!([{"labels": {"a": "b", "c": ""}}])).await;
     let (_, alerts) = site.get("alerts").await;
@@ -186,7 +186,7 @@ fn ends(text: &str, ends_at: Option<Timestamp>) -> AlertInput {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_12_an_earlier_end_wins_over_a_timeout_and_not_over_a_later_end() {
+async fn an_earlier_end_wins_over_a_timeout_and_not_over_a_later_end() {
     let site = Site::new(PLAIN).await;
     let post = |alert| site.node.handle.post_alerts(ApiVersion::V2, vec![alert]);
     post(ends("Down/a", None)).await;
@@ -202,7 +202,7 @@ async fn trap_12_an_earlier_end_wins_over_a_timeout_and_not_over_a_later_end() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_13_a_later_end_replaces_and_brings_its_annotations() {
+async fn a_later_end_replaces_and_brings_its_annotations() {
     let site = Site::new(PLAIN).await;
     let alert = |end, name: &str| {
         json!([{"labels": {"alertname": "Down"}, "startsAt": epoch().to_string(), "endsAt": after(end).to_string(),
@@ -217,7 +217,7 @@ async fn trap_13_a_later_end_replaces_and_brings_its_annotations() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_14_a_repeat_without_a_start_keeps_the_oldest() {
+async fn a_repeat_without_a_start_keeps_the_oldest() {
     let site = Site::new(PLAIN).await;
     site.fire(json!([{"labels": {"alertname": "Down"}}])).await;
     site.run(1, 0).await;
@@ -229,7 +229,7 @@ async fn trap_14_a_repeat_without_a_start_keeps_the_oldest() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_24_an_empty_group_by_is_one_group_and_an_absent_one_is_the_parents() {
+async fn an_empty_group_by_is_one_group_and_an_absent_one_is_the_parents() {
     let routes = "  group_wait: 30s\n  routes:\n  - matchers: [one=\"1\"]\n    group_by: []\n  - matchers: [two=\"2\"]\n";
     let site = Site::new(&PLAIN.replace("  group_wait: 30s\n", routes)).await;
     let alert =
@@ -255,7 +255,7 @@ async fn trap_24_an_empty_group_by_is_one_group_and_an_absent_one_is_the_parents
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_25_the_hours_of_a_parent_are_not_its_childrens() {
+async fn the_hours_of_a_parent_are_not_its_childrens() {
     let routes = "  group_wait: 30s\n  routes:\n  - matchers: [alertname=~\"Down|Up\"]\n    mute_time_intervals: [always]\n    routes:\n    - matchers: [alertname=\"Up\"]\n";
     let site = Site::new(
         &(PLAIN.replace("  group_wait: 30s\n", routes)
@@ -268,7 +268,7 @@ async fn trap_25_the_hours_of_a_parent_are_not_its_childrens() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_26_labels_of_a_key_have_spaces_and_matchers_have_none() {
+async fn labels_of_a_key_have_spaces_and_matchers_have_none() {
     let routes = "  group_wait: 30s\n  routes:\n  - matchers: [team=~\"a|b\", severity=\"critical\"]\n    group_by: [cluster, alertname]\n";
     let site = Site::new(&PLAIN.replace("  group_wait: 30s\n", routes)).await;
     let labels = json!({"alertname": "A", "cluster": "x", "severity": "critical", "team": "a"});
@@ -279,7 +279,7 @@ async fn trap_26_labels_of_a_key_have_spaces_and_matchers_have_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_27_a_label_that_is_absent_is_absent_from_the_group() {
+async fn a_label_that_is_absent_is_absent_from_the_group() {
     let site = Site::new(&PLAIN.replace("[alertname]", "[cluster]")).await;
     site.node.fire(&["Down/a"]).await;
     site.run(1, 0).await;
@@ -290,7 +290,7 @@ async fn trap_27_a_label_that_is_absent_is_absent_from_the_group() {
 const BY_LEVEL: &str = "inhibit_rules:\n- source_matchers: [severity=\"critical\"]\n  target_matchers: [severity=\"warning\"]\n  equal: [cluster]\n";
 
 #[tokio::test(start_paused = true)]
-async fn trap_28_absent_on_both_sides_is_equal() {
+async fn absent_on_both_sides_is_equal() {
     let site = Site::new(&format!("{PLAIN}{BY_LEVEL}")).await;
     site.node.fire(&["Down/a critical", "Slow/a warning"]).await;
     site.run(1, 0).await;
@@ -298,7 +298,7 @@ async fn trap_28_absent_on_both_sides_is_equal() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_29_what_is_source_and_target_does_not_inhibit_its_like() {
+async fn what_is_source_and_target_does_not_inhibit_its_like() {
     let both = BY_LEVEL.replace("\"critical\"", "~\".+\"").replace("\"warning\"", "~\".+\"");
     let site = Site::new(&format!("{PLAIN}{both}")).await;
     site.node.fire(&["Down/a critical", "Slow/a warning"]).await;
@@ -309,7 +309,7 @@ async fn trap_29_what_is_source_and_target_does_not_inhibit_its_like() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_31_an_edit_of_the_end_keeps_the_identity() {
+async fn an_edit_of_the_end_keeps_the_identity() {
     let site = Site::new(PLAIN).await;
     let (_, made) = site.post("silences", &silence("Down", epoch(), after(3600))).await;
     site.run(0, 10).await;
@@ -324,7 +324,7 @@ async fn trap_31_an_edit_of_the_end_keeps_the_identity() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_32_matchers_in_another_order_are_another_silence() {
+async fn matchers_in_another_order_are_another_silence() {
     let site = Site::new(PLAIN).await;
     let mut body = silence("Down", epoch(), after(3600));
     let other = json!({"name": "a", "value": "b", "isRegex": false});
@@ -340,7 +340,7 @@ async fn trap_32_matchers_in_another_order_are_another_silence() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_33_an_expired_silence_comes_back_under_another_identity() {
+async fn an_expired_silence_comes_back_under_another_identity() {
     let site = Site::new(PLAIN).await;
     let mut body = silence("Down", epoch(), after(60));
     let (_, made) = site.post("silences", &body).await;
@@ -355,7 +355,7 @@ async fn trap_33_an_expired_silence_comes_back_under_another_identity() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_34_what_has_expired_can_be_deleted_and_what_never_was_cannot() {
+async fn what_has_expired_can_be_deleted_and_what_never_was_cannot() {
     let site = Site::new(PLAIN).await;
     let (_, made) = site.post("silences", &silence("Down", epoch(), after(60))).await;
     site.run(2, 0).await;
@@ -367,7 +367,7 @@ async fn trap_34_what_has_expired_can_be_deleted_and_what_never_was_cannot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn trap_35_a_start_in_the_past_is_now_and_nothing_matches_everything() {
+async fn a_start_in_the_past_is_now_and_nothing_matches_everything() {
     let site = Site::new(PLAIN).await;
     site.run(1, 0).await;
     let (status, made) = site.post("silences", &silence("Down", epoch(), after(3600))).await;
@@ -383,7 +383,7 @@ async fn trap_35_a_start_in_the_past_is_now_and_nothing_matches_everything() {
 /// Of three, the first in rank goes at once; the others wait their rank's time before they act, and their flush has as
 /// much more time.
 #[tokio::test(start_paused = true)]
-async fn trap_36_a_node_of_a_later_rank_waits_and_finds_the_notification_sent() {
+async fn a_node_of_a_later_rank_waits_and_finds_the_notification_sent() {
     let world = World::new().await;
     world.configure(PLAIN);
     let one = world.member("one", &[]).await;
@@ -412,7 +412,7 @@ async fn trap_36_a_node_of_a_later_rank_waits_and_finds_the_notification_sent() 
 /// A node of a cluster notifies nothing before it is ready, and is not ready before it knows whom it is with or has
 /// waited for them; alone there is nothing to wait for.
 #[tokio::test(start_paused = true)]
-async fn trap_37_nothing_is_notified_before_the_cluster_has_settled() {
+async fn nothing_is_notified_before_the_cluster_has_settled() {
     let world = World::new().await;
     world.configure(PLAIN);
     let alone = world.node().await;
@@ -437,7 +437,7 @@ async fn trap_37_nothing_is_notified_before_the_cluster_has_settled() {
 
 /// The start is inside, the end is not; an empty list of times never holds, an absent one always.
 #[tokio::test(start_paused = true)]
-async fn trap_38_the_end_of_an_hour_is_outside() {
+async fn the_end_of_an_hour_is_outside() {
     let muted = |times: &str| {
         PLAIN.replace(
             "  group_wait: 30s\n",
@@ -466,7 +466,7 @@ async fn trap_38_the_end_of_an_hour_is_outside() {
 
 /// Days that a month does not have never hold.
 #[tokio::test(start_paused = true)]
-async fn trap_39_days_count_from_both_ends_of_their_own_month() {
+async fn days_count_from_both_ends_of_their_own_month() {
     // The tests begin on 24 November: a month of 30 days.
     for (days, muted) in [("'-7'", true), ("'24'", true), ("'31'", false), ("'-31'", false)] {
         let config = PLAIN.replace(

@@ -1,4 +1,4 @@
-//! Thirty details of the format that are easily missed, by their number in the specification.
+//! Details of the format that are easily missed.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ fn routes(routes: &str) -> Config {
 }
 
 #[test]
-fn trap_1_a_bare_timeout_is_nanoseconds() {
+fn a_bare_timeout_is_nanoseconds() {
     let config = receiver("webhook_configs: [{url: 'http://a', timeout: 5}]");
     let Settings::Webhook(webhook) = settings(&config) else { panic!("no webhook") };
     assert_eq!(webhook.timeout, Duration::from_nanos(5));
@@ -34,7 +34,7 @@ fn trap_1_a_bare_timeout_is_nanoseconds() {
 }
 
 #[test]
-fn trap_2_times_without_quotes_are_texts() {
+fn times_without_quotes_are_texts() {
     let config = good(
         "route: {receiver: r}\nreceivers: [{name: r}]\ntime_intervals:\n- name: n\n  time_intervals:\n  - times:\n    - start_time: 09:00\n      end_time: 17:00\n",
     );
@@ -43,7 +43,7 @@ fn trap_2_times_without_quotes_are_texts() {
 }
 
 #[test]
-fn trap_3_null_bypasses_defaults() {
+fn null_bypasses_defaults() {
     let config = receiver("slack_configs:\n  - api_url: http://a\n    title:\n    send_resolved:");
     let Settings::Slack(slack) = settings(&config) else { panic!("no slack") };
     assert_eq!(slack.title, "");
@@ -53,25 +53,25 @@ fn trap_3_null_bypasses_defaults() {
 }
 
 #[test]
-fn trap_4_unknown_keys_fail_at_every_depth() {
+fn unknown_keys_fail_at_every_depth() {
     let text = "x-a: 1\nroute: {receiver: r, x-b: 1}\nreceivers: [{name: r, x-c: 1, webhook_configs: [{url: 'http://a', x-d: 1, http_config: {x-e: 1, tls_config: {x-f: 1}}}]}]\n";
     assert_eq!(mistakes(text).len(), 6);
 }
 
 #[test]
-fn trap_5_only_the_first_document_counts() {
+fn only_the_first_document_counts() {
     good("route: {receiver: r}\nreceivers: [{name: r}]\n---\nnonsense: {\n");
 }
 
 #[test]
-fn trap_6_any_scalar_is_a_text_as_written() {
+fn any_scalar_is_a_text_as_written() {
     let config = routes("- match: {severity: yes, code: 012, at: 1e3}");
     let (_, route) = config.routes.iter().next().unwrap();
     assert_eq!(&*route.key, "{}/{at=\"1e3\",code=\"012\",severity=\"yes\"}");
 }
 
 #[test]
-fn trap_7_and_8_truth_values_and_numbers_of_yaml_1_1() {
+fn truth_values_and_numbers_of_yaml_1_1() {
     let config =
         receiver("webhook_configs: [{url: 'http://a', send_resolved: off, max_alerts: 1.7}]");
     assert!(!config.receivers[0].integrations[0].send_resolved);
@@ -80,7 +80,7 @@ fn trap_7_and_8_truth_values_and_numbers_of_yaml_1_1() {
 }
 
 #[test]
-fn trap_9_a_client_of_its_own_inherits_nothing_but_for_teams() {
+fn a_client_of_its_own_inherits_nothing_but_for_teams() {
     let text = "global: {http_config: {follow_redirects: false, proxy_url: 'http://p/'}}\nroute: {receiver: r}\nreceivers:\n- name: r\n  \
                 webhook_configs: [{url: 'http://a', http_config: {enable_http2: false}}]\n  \
                 msteamsv2_configs: [{webhook_url: 'http://a', http_config: {enable_http2: false}}, {webhook_url: 'http://a', http_config: {proxy_from_environment: true}}]\n";
@@ -95,7 +95,7 @@ fn trap_9_a_client_of_its_own_inherits_nothing_but_for_teams() {
 }
 
 #[test]
-fn trap_10_four_integrations_are_quiet_about_the_end() {
+fn four_integrations_are_quiet_about_the_end() {
     let text = "route: {receiver: r}\nreceivers:\n- name: r\n  email_configs: [{to: a, from: b, smarthost: 'c:1'}]\n  \
                 slack_configs: [{api_url: 'http://a'}]\n  wechat_configs: [{api_secret: a, corp_id: b}]\n  \
                 rocketchat_configs: [{token: a, token_id: b}]\n  webhook_configs: [{url: 'http://a'}]\n  \
@@ -111,7 +111,7 @@ fn trap_10_four_integrations_are_quiet_about_the_end() {
 }
 
 #[test]
-fn trap_11_and_12_keys_have_anchored_and_sorted_matchers() {
+fn keys_have_anchored_and_sorted_matchers() {
     let config =
         routes("- {match_re: {service: foo|bar}, match: {a: b}, matchers: ['c!=d', 'b=~\"x\"']}");
     let (_, route) = config.routes.iter().next().unwrap();
@@ -120,7 +120,7 @@ fn trap_11_and_12_keys_have_anchored_and_sorted_matchers() {
 }
 
 #[test]
-fn trap_13_colons_in_names() {
+fn colons_in_names() {
     routes("- matchers: ['a:b=c']");
     assert!(
         mistakes("route: {receiver: r, routes: [{match: {'a:b': c}}]}\nreceivers: [{name: r}]\n")
@@ -130,7 +130,7 @@ fn trap_13_colons_in_names() {
 }
 
 #[test]
-fn trap_14_and_15_the_classic_reader_wins_and_warns() {
+fn the_classic_reader_wins_and_warns() {
     let config = routes("- matchers: ['foo=']");
     assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
     let shown = config.warnings[0].to_string();
@@ -142,7 +142,7 @@ fn trap_14_and_15_the_classic_reader_wins_and_warns() {
 }
 
 #[test]
-fn trap_16_and_17_what_children_inherit() {
+fn what_children_inherit() {
     let config = routes(
         "- {mute_time_intervals: [h], routes: [{matchers: ['a=b']}, {group_by: [], matchers: ['a=c']}, {group_by: ['...']}]}",
     );
@@ -155,7 +155,7 @@ fn trap_16_and_17_what_children_inherit() {
 }
 
 #[test]
-fn trap_18_zero_is_a_wait_but_no_interval() {
+fn zero_is_a_wait_but_no_interval() {
     let config = routes("- group_wait: 0s");
     assert_eq!(config.routes.iter().next().unwrap().1.group_wait, Duration::ZERO);
     for key in ["group_interval", "repeat_interval"] {
@@ -165,7 +165,7 @@ fn trap_18_zero_is_a_wait_but_no_interval() {
 }
 
 #[test]
-fn trap_19_an_empty_list_never_holds_and_no_key_always() {
+fn an_empty_list_never_holds_and_no_key_always() {
     let config = routes("- mute_time_intervals: [h]");
     let intervals = &config.intervals.get("h").unwrap().intervals;
     let now = jiff::Timestamp::UNIX_EPOCH;
@@ -173,7 +173,7 @@ fn trap_19_an_empty_list_never_holds_and_no_key_always() {
 }
 
 #[test]
-fn trap_20_months_have_no_range_and_days_no_numbers() {
+fn months_have_no_range_and_days_no_numbers() {
     let interval = |keys: &str| {
         format!(
             "route: {{receiver: r}}\nreceivers: [{{name: r}}]\ntime_intervals: [{{name: n, time_intervals: [{{{keys}}}]}}]\n"
@@ -186,7 +186,7 @@ fn trap_20_months_have_no_range_and_days_no_numbers() {
 }
 
 #[test]
-fn trap_21_zones_are_named_exactly() {
+fn zones_are_named_exactly() {
     let interval = |zone: &str| {
         format!(
             "route: {{receiver: r}}\nreceivers: [{{name: r}}]\ntime_intervals: [{{name: n, time_intervals: [{{location: {zone}}}]}}]\n"
@@ -201,7 +201,7 @@ fn trap_21_zones_are_named_exactly() {
 }
 
 #[test]
-fn trap_22_files_of_secrets_are_relative_to_different_places() {
+fn files_of_secrets_are_relative_to_different_places() {
     let text = "global: {slack_app_token_file: t, opsgenie_api_key_file: k}\nroute: {receiver: r}\nreceivers:\n- name: r\n  \
                 opsgenie_configs: [{http_config: {tls_config: {ca_file: c.pem}, authorization: {credentials_file: f}}}]\n  \
                 slack_configs: [{}]\n  incidentio_configs: [{url_file: u, http_config: {authorization: {credentials_file: f}}}]\ntemplates: [a/*.tmpl]\n";
@@ -229,7 +229,7 @@ fn trap_22_files_of_secrets_are_relative_to_different_places() {
 }
 
 #[test]
-fn trap_23_a_bearer_token_becomes_an_authorization() {
+fn a_bearer_token_becomes_an_authorization() {
     let config = receiver("webhook_configs: [{url: 'http://a', http_config: {bearer_token: x}}]");
     let Settings::Webhook(webhook) = settings(&config) else { panic!("no webhook") };
     assert!(matches!(&webhook.http.auth, Auth::Header { scheme, .. } if scheme == "Bearer"));
@@ -242,7 +242,7 @@ fn trap_23_a_bearer_token_becomes_an_authorization() {
 }
 
 #[test]
-fn trap_24_webex_needs_an_authorization_of_its_own() {
+fn webex_needs_an_authorization_of_its_own() {
     let with = |block: &str| {
         format!(
             "global: {{http_config: {{authorization: {{credentials: a}}}}}}\nroute: {{receiver: r}}\nreceivers: [{{name: r, webex_configs: [{{room_id: b{block}}}]}}]\n"
@@ -260,14 +260,14 @@ fn mail(keys: &str) -> String {
 }
 
 #[test]
-fn trap_25_threads_need_to_know_how_dates_count() {
+fn threads_need_to_know_how_dates_count() {
     assert!(mistakes(&mail("threading: {enabled: true}"))[0].contains("must be none or daily"));
     good(&mail("threading: {enabled: true, thread_by_date: none}"));
     good(&mail("threading: {enabled: false}"));
 }
 
 #[test]
-fn trap_26_mail_headers_are_canonical_and_once() {
+fn mail_headers_are_canonical_and_once() {
     let config = good(&mail("headers: {x-pRIORITY: high}"));
     let Settings::Email(email) = settings(&config) else { panic!("no email") };
     assert!(email.headers.iter().any(|(name, value)| name == "X-Priority" && value == "high"));
@@ -276,7 +276,7 @@ fn trap_26_mail_headers_are_canonical_and_once() {
 }
 
 #[test]
-fn trap_27_a_proxy_may_be_any_text_and_an_address_not() {
+fn a_proxy_may_be_any_text_and_an_address_not() {
     let with = |key: &str| {
         format!("global: {{{key}}}\nroute: {{receiver: r}}\nreceivers: [{{name: r}}]\n")
     };
@@ -285,20 +285,20 @@ fn trap_27_a_proxy_may_be_any_text_and_an_address_not() {
 }
 
 #[test]
-fn trap_28_some_addresses_end_with_a_slash() {
+fn some_addresses_end_with_a_slash() {
     let config = receiver("opsgenie_configs: [{api_key: a, api_url: 'http://a/b'}]");
     let Settings::OpsGenie(opsgenie) = settings(&config) else { panic!("no opsgenie") };
     assert_eq!(opsgenie.api_url.as_str(), "http://a/b/");
 }
 
 #[test]
-fn trap_29_the_name_is_a_label_of_the_receiver() {
+fn the_name_is_a_label_of_the_receiver() {
     let config = receiver("labels: {team: a}");
     assert_eq!(config.receivers[0].labels.to_string(), "{name=\"r\", team=\"a\"}");
 }
 
 #[test]
-fn trap_30_the_hash_is_of_the_text_and_the_meaning_is_not() {
+fn the_hash_is_of_the_text_and_the_meaning_is_not() {
     let home = tempfile::tempdir().unwrap();
     let load = |text: &str| {
         let path = home.path().join("am.yml");
