@@ -104,12 +104,13 @@ const FLOORS: [(&str, Floors); 3] = [
         NODE,
         &[
             &["budget"],
-            &["clock", "glob", "md5", "options", "version"],
+            &["clock", "glob", "options", "version"],
             &["message", "trace"],
             &["config_reader"],
             &["client"],
             &["notify"],
             &["config"],
+            &["credentials"],
             &["events", "exporter"],
             &["access"],
             &["engine"],
@@ -170,6 +171,7 @@ fn folders_use_only_those_below() {
 /// The modules of `node/src/engine`, the lowest first.
 const ENGINE_FLOORS: Floors = &[
     &["tables"],
+    &["active", "metrics"],
     &["state"],
     &["write"],
     &["flush"],

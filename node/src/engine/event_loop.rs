@@ -17,11 +17,11 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 
+use super::active::ActiveConfig;
 use super::delivery::{Deliveries, Finished, group_key_of};
 use super::flush::{Flush, is_large, report_removed};
 use super::handle::Handle;
-use super::state::config::ActiveConfig;
-use super::state::dispatch::GroupingContext;
+use super::state::groups::dispatch::GroupingContext;
 use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::ListedSilences;

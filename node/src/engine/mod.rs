@@ -11,7 +11,8 @@
 //! | `delivery` | attempts to send what is owed, and the waits between them |
 //! | `flush` | evaluation of a due group, which records what is owed |
 //! | `write` | posted alerts, silences, heartbeats |
-//! | `state` | the active configuration, groups and their timers, metrics |
+//! | `state` | groups and their timers, views of ledgers, limits |
+//! | `active`, `metrics` | the configuration in effect with its integrations; counters |
 //! | `tables` | replicated records and their encodings |
 //!
 //! # Lock order
@@ -24,10 +25,12 @@
 //! 3. One other table at a time.
 //! 4. Leaves, which call nothing: group keys, metrics, the cluster's view.
 
+mod active;
 mod delivery;
 mod event_loop;
 mod flush;
 mod handle;
+mod metrics;
 mod read;
 mod reload;
 mod state;
@@ -39,6 +42,9 @@ mod write;
 
 pub use event_loop::Engine;
 pub use handle::Handle;
+pub use metrics::ApiVersion;
+#[cfg(test)]
+pub(crate) use metrics::EngineCounters;
 pub use read::acknowledged::AcknowledgedAlert;
 pub(crate) use read::backlog::Backlog;
 pub use read::outages::{FoundOutages, OutageView};
@@ -51,9 +57,6 @@ pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;
 pub use state::limits::{LimitKind, LimitStatus};
-pub use state::metrics::ApiVersion;
-#[cfg(test)]
-pub(crate) use state::metrics::EngineCounters;
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};
 pub use tables::history::{Failing, HistoryTable, Latest};

@@ -8,8 +8,8 @@ use tocsin_core::history::{Attempt, Outcome};
 use tocsin_core::label::Labels;
 use tocsin_core::nflog::{Reason, integration_name};
 
+use super::active::integration::ActiveIntegration;
 use super::state::Shared;
-use super::state::integration::ActiveIntegration;
 use super::tables::history::TEST_GROUP;
 use crate::access::Actor;
 use crate::client::report;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures_util::future::{OptionFuture, join};
 use tocsin_cluster::{Claim, ClaimRequest, Grant, Rank, Release, Table as _, kind};
 
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
-use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::tables::keyed;
 
 /// Time for recording an attempt and its outcome, beyond the write timeouts.

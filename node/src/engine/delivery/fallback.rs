@@ -14,8 +14,8 @@ use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
 use tocsin_core::time;
 
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
-use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::state::ledgers::LedgerView;
 use crate::engine::tables::ledger::Addressee;
 

@@ -20,8 +20,8 @@ use super::fallback::{Stall, Watch, has_fallback, record_stall};
 use super::order::Class;
 use super::retry::{GiveUp, Retries};
 use crate::client::{FailureReason, SendError};
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::{Flush, GroupContent};
-use crate::engine::state::integration::ActiveIntegration;
 use crate::notify::WAIT_MAX;
 
 /// As in Alertmanager, a notification counts as failed at the next flush, but not before this time.

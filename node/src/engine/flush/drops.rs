@@ -8,7 +8,7 @@ use tocsin_core::nflog::{EntryKey, Reason};
 use tocsin_core::time;
 use tracing::warn;
 
-use crate::engine::state::config::ActiveConfig;
+use crate::engine::active::ActiveConfig;
 use crate::engine::state::{Shared, ledgers};
 
 /// Reports the drops of one group and integration, once for each cause.

@@ -28,11 +28,11 @@ pub(super) use drops::report_removed;
 pub(super) use evaluation::GroupContent;
 pub(super) use large::is_large;
 
+use super::active::ActiveConfig;
+use super::active::integration::ActiveIntegration;
+use super::metrics::IntegrationMetrics;
 use super::state::Shared;
-use super::state::config::ActiveConfig;
-use super::state::integration::ActiveIntegration;
 use super::state::ledgers::{self, LedgerView};
-use super::state::metrics::IntegrationMetrics;
 use super::write::silence_edits;
 use crate::access::Actor;
 use crate::client::report;

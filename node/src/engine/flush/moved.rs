@@ -7,7 +7,7 @@ use tocsin_core::label::Fingerprint;
 use tocsin_core::ledger::Ledger;
 
 use super::Flush;
-use crate::engine::state::integration::ActiveIntegration;
+use crate::engine::active::integration::ActiveIntegration;
 
 impl Flush {
     /// The moved alerts whose resolution this group skips, because a later group has notified the

@@ -13,8 +13,8 @@ use tocsin_core::silence::Silence;
 use super::Flush;
 use super::timeline::MuteSource;
 use crate::engine::state::Shared;
-use crate::engine::state::escalation::Escalation;
 use crate::engine::state::event_data;
+use crate::engine::state::groups::escalation::Escalation;
 use crate::engine::tables::alerts::AlertRef;
 use crate::events::EventData;
 

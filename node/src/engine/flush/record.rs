@@ -8,7 +8,7 @@ use tocsin_core::notification::{GroupState, Urgency};
 use tocsin_core::time;
 
 use super::{Flush, drops};
-use crate::engine::state::integration::ActiveIntegration;
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::tables::alerts::tombstone;
 use crate::trace::Kind;
 

@@ -20,11 +20,12 @@ use tocsin_core::timeline::{
 };
 
 use super::Flush;
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
-use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::tables::alerts::AlertRef;
-use crate::engine::tables::body::{self, TimelineBody, TimelineStory};
+use crate::engine::tables::body;
 use crate::engine::tables::timeline::{Seen, days, events, timeline_key};
+use crate::engine::tables::timeline_body::{TimelineBody, TimelineStory};
 use crate::message::SUMMARY_NAMES;
 
 /// Timelines in one write, for which posts wait.

@@ -14,9 +14,9 @@ use tocsin_core::route::{Route, RouteRef};
 use tocsin_core::time;
 use tocsin_service::health::Flow;
 
+use crate::engine::active::ActiveConfig;
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveConfig;
-use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::state::ledgers::LedgerView;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::history::Failing;

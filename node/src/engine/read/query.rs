@@ -13,8 +13,8 @@ use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::route::{Route, RouteRef, Routes};
 use tocsin_go::regex::Regex;
 
+use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveConfig;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::order;
 use crate::message::Kv;
@@ -278,7 +278,7 @@ pub(in crate::engine) fn each_wanted(
     });
 }
 
-/// See [`crate::engine::Handle::groups_unread`].
+/// See [`crate::engine::Handle::group_members`].
 pub(in crate::engine) fn members(shared: &Shared, query: &GroupQuery) -> Vec<GroupView> {
     let active = shared.active.load_full();
     let mut groups = all_groups(shared, &QueryContext::new(shared, &active), query);

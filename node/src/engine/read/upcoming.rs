@@ -11,9 +11,9 @@ use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
 use tocsin_core::time;
 
+use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveConfig;
-use crate::engine::state::escalation::Escalation;
+use crate::engine::state::groups::escalation::Escalation;
 use crate::engine::state::ledgers;
 use crate::engine::tables::alerts::AlertRef;
 

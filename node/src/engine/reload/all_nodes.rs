@@ -17,10 +17,10 @@ use tocsin_core::time;
 use super::this_node::{self, Reloader};
 use crate::config::teams::TeamProblem;
 use crate::config_reader::Warning;
+use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveConfig;
-use crate::engine::tables::body::ReloadBody;
 use crate::engine::tables::reloads::NodeReload;
+use crate::engine::tables::reloads::ReloadBody;
 
 /// How long nodes have for a step.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);

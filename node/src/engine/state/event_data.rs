@@ -10,7 +10,7 @@ use tocsin_core::resolution;
 use tocsin_core::route::Route;
 use tocsin_core::silence::Silence;
 
-use super::dispatch::GroupingContext;
+use crate::engine::state::groups::dispatch::GroupingContext;
 use crate::engine::tables::alerts::AlertRef;
 use crate::events::{
     self, EventData, GroupInfo, GroupedAlert, InhibitRule, MutedAlert, NotifiedAlert, Recorder,

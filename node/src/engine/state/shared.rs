@@ -17,13 +17,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
 
-use super::config::ActiveConfig;
 use super::coverage::Uptime;
-use super::dispatch::Dispatch;
-use super::limits::Refusals;
-use super::message_budget::MessageBudget;
-use super::metrics::EngineCounters;
 use super::owner_actions::OwnerActions;
+use crate::engine::active::ActiveConfig;
+use crate::engine::metrics::EngineCounters;
+use crate::engine::state::groups::dispatch::Dispatch;
+use crate::engine::state::limits::Refusals;
+use crate::engine::state::limits::message_budget::MessageBudget;
 use crate::engine::tables::{Tables, snapshot};
 use crate::events::Recorder;
 use crate::options::Options;

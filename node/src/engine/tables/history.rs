@@ -12,10 +12,12 @@ use tocsin_core::group::GroupKeys;
 use tocsin_core::history::{Attempt, History, Outcome, SENDER_LOST};
 use tocsin_core::nflog::{Entry, EntryKey, Reason};
 
-use super::body::{self, AttemptBody, HistoryBody, LogBody, UnconfirmedBody};
+use super::body;
+use super::history_body::{AttemptBody, HistoryBody, UnconfirmedBody};
 use super::keyed::{self, KeyedRows};
 use super::ledger::Addressee;
 use super::nflog;
+use super::nflog_body::LogBody;
 use crate::notify::Integration;
 
 /// The group key under which successful test notifications are kept. No route has it.

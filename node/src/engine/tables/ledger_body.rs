@@ -9,8 +9,9 @@ use tocsin_cluster::Malformed;
 use tocsin_core::ledger::{Confirmed, Failure, Ledger, Row, Streak, Unconfirmed};
 use tocsin_core::nflog::Reason;
 
-use super::body::{self, DataBody, Time};
+use super::body::{self, Time};
 use super::nflog::{decode_data, encode_data};
+use super::nflog_body::DataBody;
 
 #[derive(Message)]
 struct LedgerBody {

@@ -1,20 +1,26 @@
 //! The replicated tables and their encodings. They know neither configuration nor groups.
 
+mod alert_body;
 pub(super) mod alerts;
 pub(super) mod body;
+pub(super) mod heartbeat_body;
 pub(super) mod history;
+mod history_body;
 mod joined;
 pub(super) mod keyed;
 pub(super) mod ledger;
 mod ledger_body;
 pub(super) mod nflog;
+mod nflog_body;
 pub(super) mod notified;
 pub(super) mod order;
 pub(super) mod pairs;
 pub(super) mod reloads;
+pub(super) mod silence_body;
 pub(super) mod silences;
 pub(super) mod snapshot;
 pub(super) mod timeline;
+pub(super) mod timeline_body;
 
 use std::sync::Arc;
 

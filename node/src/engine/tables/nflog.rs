@@ -12,8 +12,9 @@ use tocsin_core::nflog::{DataValue, Entry, EntryKey};
 use tocsin_core::time::PackedTime;
 use tocsin_service::clock::Clock;
 
-use super::body::{self, DataBody, DataValueBody, LogBody, ReceiverBody};
+use super::body;
 use super::keyed::{KeyedRow, KeyedRows};
+use super::nflog_body::{DataBody, DataValueBody, LogBody, ReceiverBody};
 
 /// The entries by key. The `flush_at` of an entry is never later than its arrival here.
 pub struct LogTable {

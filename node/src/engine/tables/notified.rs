@@ -9,10 +9,24 @@ use tocsin_core::group::GroupKeys;
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notified::Notified;
 
-use super::body::{self, NotifiedBody};
+use super::body::{self, Time};
 use super::history::HistoryTable;
 use super::keyed::KeyedRows;
 use super::nflog::LogTable;
+
+/// What an integration was notified of.
+#[derive(Clone, PartialEq, prost::Message)]
+struct NotifiedBody {
+    /// The last notification; absent if the log has none.
+    #[prost(message, optional, tag = "1")]
+    at: Option<Time>,
+    #[prost(message, optional, tag = "2")]
+    flushed_at: Option<Time>,
+    #[prost(fixed64, repeated, tag = "3")]
+    firing: Vec<u64>,
+    #[prost(fixed64, repeated, tag = "4")]
+    unresolved: Vec<u64>,
+}
 
 /// What flushes have found since the last notification, where the log's entry does not say it. Most groups have none.
 pub(in crate::engine) struct NotifiedTable {

@@ -3,7 +3,36 @@
 use tocsin_cluster::{Malformed, OpaqueTable, Record, Stamp, Table, kind};
 use tokio::sync::watch;
 
-use super::body::{self, ReloadBody};
+use super::body;
+
+/// A record about reloads; its key says which fields count. Nodes that do not know the kind pass it on.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::engine) struct ReloadBody {
+    /// Of a request: the names of the nodes that are asked.
+    #[prost(string, repeated, tag = "1")]
+    pub(in crate::engine) nodes: Vec<String>,
+    /// What is wrong with a node's files.
+    #[prost(string, repeated, tag = "2")]
+    pub(in crate::engine) mistakes: Vec<String>,
+    /// Of an answer without mistakes: the hash of the configuration in these files.
+    #[prost(fixed64, tag = "3")]
+    pub(in crate::engine) config_hash: u64,
+    /// Of an answer without mistakes: the warnings. Older nodes ignore the field.
+    #[prost(string, repeated, tag = "4")]
+    pub(in crate::engine) warnings: Vec<String>,
+    /// Of an answer without mistakes: the digest of the secrets. Older nodes send none.
+    #[prost(fixed64, optional, tag = "5")]
+    pub(in crate::engine) secrets_digest: Option<u64>,
+    /// Of an answer without mistakes: the digest of the names of files. Older nodes send none.
+    #[prost(fixed64, optional, tag = "6")]
+    pub(in crate::engine) file_names_digest: Option<u64>,
+    /// In a response: the teams whose files are broken. In a request: those to leave as they are.
+    #[prost(string, repeated, tag = "7")]
+    pub(in crate::engine) failed_teams: Vec<String>,
+    /// In a response: the teams that the node would run.
+    #[prost(string, repeated, tag = "8")]
+    pub(in crate::engine) teams: Vec<String>,
+}
 
 /// What a node has answered last.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,7 +13,8 @@ use tocsin_core::silence::{Logins, RawMatcher, Silence, Silencer, State};
 use tocsin_service::metrics::Counter;
 use tokio::sync::Notify;
 
-use super::body::{self, MatcherBody, MatcherSetBody, MeshSilence, SilenceBody};
+use super::body;
+use super::silence_body::{MatcherBody, MatcherSetBody, MeshSilence, SilenceBody};
 
 /// All silences, ended ones until their record expires.
 ///

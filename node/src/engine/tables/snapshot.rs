@@ -15,9 +15,11 @@ use tocsin_core::nflog::{Entry, EntryKey};
 use tocsin_core::time;
 use tracing::{info, warn};
 
-use super::body::{self, MeshEntry, MeshSilence};
+use super::body;
 use super::nflog;
 use super::nflog::LogTable;
+use super::nflog_body::MeshEntry;
+use super::silence_body::MeshSilence;
 use super::silences;
 use super::silences::{SilenceTable, Unusable};
 
@@ -290,8 +292,11 @@ mod tests {
     fn a_matcher_that_does_not_compile_is_no_damage() {
         let mut mesh = silences::encode(&example(), at(7200));
         let silence_body = mesh.silence.as_mut().unwrap();
-        silence_body.matcher_sets[0].matchers[0] =
-            body::MatcherBody { op: 1, name: "a".to_owned(), pattern: "(".to_owned() };
+        silence_body.matcher_sets[0].matchers[0] = super::super::silence_body::MatcherBody {
+            op: 1,
+            name: "a".to_owned(),
+            pattern: "(".to_owned(),
+        };
         assert!(matches!(silence(mesh), Err(Unusable::Matcher(_))));
     }
 }

@@ -11,9 +11,10 @@ use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
 use tocsin_core::report::{Days, Tally};
 use tocsin_core::timeline::{EndCause, Event, EventKind, MutedBy, TIMELINES_MAX, Timeline};
 
-use super::body::{self, DayBody, TimelineBody, TimelineEventBody, TimelineStory};
+use super::body;
 use super::joined::Joined;
 use super::pairs::{Iter, PairInterner};
+use super::timeline_body::{DayBody, TimelineBody, TimelineEventBody, TimelineStory};
 use crate::message::severity_rank;
 
 /// The key of a timeline's record: see [`kind::TIMELINE`].

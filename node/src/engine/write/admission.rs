@@ -11,10 +11,10 @@ use tocsin_core::quota::Consumer as _;
 use tracing::{error, warn};
 
 use super::heartbeats;
+use crate::engine::active::ActiveConfig;
+use crate::engine::metrics::ApiVersion;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveConfig;
 use crate::engine::state::limits::LimitKind;
-use crate::engine::state::metrics::ApiVersion;
 
 /// A repeat may always bring annotations of this size.
 const USUAL_ANNOTATIONS_MAX_BYTES: usize = 1 << 10;

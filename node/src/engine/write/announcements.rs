@@ -18,9 +18,9 @@ use tracing::warn;
 
 use crate::client::{FailureReason, SendError, report};
 use crate::config::preview::ALERTS_MAX;
+use crate::engine::active::ActiveConfig;
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::state::Shared;
-use crate::engine::state::config::ActiveConfig;
-use crate::engine::state::integration::ActiveIntegration;
 use crate::engine::state::ledgers::LedgerView;
 use crate::engine::state::owner_actions::{Action, OwnerChange};
 use crate::message::cut::{listed, short_line};

@@ -15,7 +15,8 @@ use tocsin_core::time;
 
 use super::silence_edits;
 use crate::engine::state::Shared;
-use crate::engine::tables::body::{self, SilenceListBody};
+use crate::engine::tables::body;
+use crate::engine::tables::silence_body::SilenceListBody;
 use crate::engine::tables::silences;
 
 /// How long the list of a node is kept without renewal. By it, a node that starts knows what was removed meanwhile.

@@ -22,7 +22,8 @@ use crate::access::Actor;
 use crate::engine::state::Shared;
 use crate::engine::state::limits::LimitKind;
 use crate::engine::tables::alerts::tombstone;
-use crate::engine::tables::body::{self, HeartbeatBody};
+use crate::engine::tables::body;
+use crate::engine::tables::heartbeat_body::HeartbeatBody;
 
 /// How long a source is kept that no node watches.
 const SOURCE_KEEP: Duration = Duration::from_secs(30 * 24 * 3600);

@@ -68,7 +68,7 @@ fn alerts(app: &App, message: &MessageId) -> MessageAlerts {
     let engine = &app.engine;
     // A reload may have put them into other groups since.
     let timelines = engine.timelines().of_group(message.group);
-    let groups = engine.groups_unread(&GroupQuery::default());
+    let groups = engine.group_members(&GroupQuery::default());
     let group = groups.iter().filter(|group| group.sum() == message.group);
     let members: HashSet<_> = group.flat_map(|group| &group.alerts).collect();
     let former = timelines.keys().filter(|alert| !members.contains(alert));

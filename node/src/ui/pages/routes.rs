@@ -196,7 +196,7 @@ fn read_labels(app: &App, text: &str) -> Result<Option<Labels>, String> {
 fn counts(app: &App, routes: &Arc<Routes>) -> HashMap<RouteIndex, (usize, usize)> {
     let query = GroupQuery { alerts: AlertQuery::default(), muted: true };
     let mut counts: HashMap<RouteIndex, (usize, usize)> = HashMap::new();
-    for group in app.engine.groups_unread(&query) {
+    for group in app.engine.group_members(&query) {
         let mut firing = 0;
         app.engine.each_wanted(&query.alerts, &group.alerts, |_| firing += 1);
         if firing > 0 && Arc::ptr_eq(&group.route.routes, routes) {

@@ -214,7 +214,7 @@ impl Survey {
     /// Lists each alert once: in the first of its groups that is neither muted nor an escalation.
     fn by_routes(&mut self, app: &App, params: &AlertsParams, alerts: AlertQuery) {
         let query = GroupQuery { alerts, muted: true };
-        let mut groups = app.engine.groups_unread(&query);
+        let mut groups = app.engine.group_members(&query);
         GroupView::sort(&mut groups);
         let may_share = GroupView::may_share_alerts(&groups);
 
@@ -416,7 +416,7 @@ fn why_muted(app: &App, group: &GroupView) -> String {
 /// Alerts of which nobody is notified now, because time intervals mute every group that has them.
 fn muted(app: &App, alerts: &AlertQuery) -> Muted {
     let query = GroupQuery { alerts: alerts.clone(), muted: true };
-    let groups = app.engine.groups_unread(&query).into_iter();
+    let groups = app.engine.group_members(&query).into_iter();
     let (mut silent, heard): (Vec<_>, Vec<_>) =
         groups.partition(|group| !group.muted_by.is_empty());
     GroupView::sort(&mut silent);

@@ -25,7 +25,8 @@ use tocsin_core::time;
 use tocsin_service::clock::Clock;
 use tokio::sync::Notify;
 
-use super::body::{self, AlertParts};
+use super::alert_body::{self, AlertParts};
+use super::body;
 use super::ledger::LedgerTable;
 use super::notified::NotifiedTable;
 use super::order::{self, SortKeys};
@@ -327,7 +328,7 @@ impl Table for AlertTable {
         let now = self.clock.now();
         // Whatever the clock of another node says.
         let received = |times: Times| Times { received_at: times.received_at.min(now), ..times };
-        let read_times = |bytes: &[u8]| body::decode_times(bytes).ok().map(received);
+        let read_times = |bytes: &[u8]| alert_body::decode_times(bytes).ok().map(received);
         let known = self.slots.lock().store_known(fingerprint, record, read_times);
         let only_prolonged = match known {
             Some(only_prolonged) => only_prolonged,
@@ -364,7 +365,7 @@ impl Table for AlertTable {
     }
 
     fn renewal(&self, body: &[u8]) -> Option<Renewal> {
-        body::alert_renewal(body)
+        alert_body::alert_renewal(body)
     }
 
     /// Expired alerts that a group still holds: not every receiver has been notified of their end.

@@ -11,7 +11,7 @@ use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::time::{Offsets, PackedTime};
 
 use super::slots::AlertSlots;
-use crate::engine::tables::body::AlertParts;
+use crate::engine::tables::alert_body::AlertParts;
 use crate::engine::tables::joined::Joined;
 use crate::engine::tables::order;
 use crate::engine::tables::pairs;

@@ -15,7 +15,8 @@ use tocsin_core::label::Fingerprint;
 
 use super::quotas::AlertQuotas;
 use super::slot::{AlertRef, CHANGED, GROUPED, LIVE, SETTLED, Slot};
-use crate::engine::tables::body::{self, AlertParts, PairRef};
+use crate::engine::tables::alert_body::AlertParts;
+use crate::engine::tables::body::{self, PairRef};
 use crate::engine::tables::joined::Joined;
 use crate::engine::tables::pairs::PairInterner;
 

@@ -1,6 +1,6 @@
 //! Warns of `Cc` and `Bcc` headers that reach nobody: only `to` names recipients.
 
-use super::mail;
+use super::address;
 use crate::config_reader::Block;
 
 pub(super) fn warn_of_unreached(block: &Block<'_>, to: &str) {
@@ -23,11 +23,11 @@ fn may_reach(to: &str, header: &str) -> bool {
     }
 
     let to = to.to_lowercase();
-    let recipients = mail::addresses(&to).unwrap_or_default();
-    let is_recipient = |address: &mail::Address| {
+    let recipients = address::addresses(&to).unwrap_or_default();
+    let is_recipient = |address: &address::Address| {
         recipients.contains(address) || (is_template && to.contains(&address.to_string()))
     };
 
-    let copies = mail::addresses(&header.to_lowercase());
+    let copies = address::addresses(&header.to_lowercase());
     copies.as_ref().is_ok_and(|copies| copies.iter().all(is_recipient))
 }

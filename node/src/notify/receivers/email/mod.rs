@@ -1,6 +1,7 @@
 //! E-mail over SMTP.
 
 mod accounts;
+mod address;
 mod copies;
 mod dialogue;
 mod limits;
@@ -88,7 +89,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     for (key, addresses) in [("to", &to), ("from", &from)] {
         if !addresses.is_empty()
             && !addresses.contains("{{")
-            && let Err(error) = mail::addresses(addresses)
+            && let Err(error) = address::addresses(addresses)
         {
             block.section().warn(format!("{key}: no mail will be sent: {error}"));
         }
@@ -377,13 +378,13 @@ impl Sender {
         let config = &self.config;
         let from_text = call.exact(&config.from)?;
         let to_text = call.exact(&config.to)?;
-        let mut from = mail::addresses(&from_text)?;
+        let mut from = address::addresses(&from_text)?;
         let (Some(from), true) = (from.pop(), from.is_empty()) else {
             return Err(SendError::invalid(format!(
                 "must be exactly one from address, got {from_text:?}"
             )));
         };
-        let to = mail::addresses(&to_text)?;
+        let to = address::addresses(&to_text)?;
         let mut headers: BTreeMap<String, String> = BTreeMap::new();
         for (name, value) in &config.headers {
             let value = match name.as_str() {

@@ -1,5 +1,7 @@
 //! The limits that all senders share, as responses, logs, metrics and pages report them.
 
+pub(super) mod message_budget;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +12,7 @@ use tocsin_core::quota::QuotaUsage;
 use tocsin_core::time;
 use tocsin_service::metrics::{Counter, Family, Registry};
 
-use super::Shared;
+use crate::engine::state::Shared;
 
 /// Memory counts as full this long after a refusal: the room that is left fits only smaller alerts.
 const FULL_AFTER_REFUSAL: Duration = Duration::from_secs(5 * 60);
@@ -96,7 +98,7 @@ pub(in crate::engine) struct Refusals {
 }
 
 impl Refusals {
-    pub(super) fn new(registry: &Registry) -> Self {
+    pub(in crate::engine::state) fn new(registry: &Registry) -> Self {
         let alerts = registry.counters(
             "tocsin_alerts_refused_total",
             "New alerts that a limit has kept out.",
@@ -145,7 +147,7 @@ impl Shared {
 
     /// History outlives alerts by days. Without this charge, a rule could add to the history
     /// each time that its resolved alerts expire.
-    pub(super) fn charge_history(&self) {
+    pub(in crate::engine::state) fn charge_history(&self) {
         let tables = &self.tables;
         let bytes = tables.timelines.bytes() + tables.ledgers.bytes() + tables.group_keys.bytes();
         let excess = bytes.saturating_sub(self.options.memory.history());

@@ -31,7 +31,7 @@ pub(in crate::engine) struct MessagePermit<'a> {
 struct LaneConsumer(u64);
 
 impl MessageBudget {
-    pub(super) fn new(bytes: usize, charge_max_bytes: usize) -> Self {
+    pub(in crate::engine::state) fn new(bytes: usize, charge_max_bytes: usize) -> Self {
         // Half of the budget is the reserve.
         let half = bytes / 2;
         Self {

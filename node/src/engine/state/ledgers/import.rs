@@ -4,8 +4,8 @@
 use tocsin_core::ledger::Ledger;
 use tocsin_core::log_key::LogKey;
 
-use super::Shared;
-use super::ledgers::LedgerView;
+use crate::engine::state::Shared;
+use crate::engine::state::ledgers::LedgerView;
 
 impl Shared {
     pub(in crate::engine) fn import_log(&self) {

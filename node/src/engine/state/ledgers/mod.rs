@@ -1,5 +1,8 @@
 //! Finds an integration's ledger, wherever earlier configurations have left its state.
 
+mod import;
+mod missed;
+
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -9,9 +12,9 @@ use tocsin_core::nflog::EntryKey;
 use tocsin_core::route::Route;
 use tocsin_core::time;
 
-use super::Shared;
-use super::config::ActiveConfig;
-use super::integration::ActiveIntegration;
+use crate::engine::active::ActiveConfig;
+use crate::engine::active::integration::ActiveIntegration;
+use crate::engine::state::Shared;
 use crate::engine::tables::Tables;
 use crate::engine::tables::ledger::{Addressee, StoredLedger};
 
@@ -189,7 +192,7 @@ pub(in crate::engine) fn of_group(
 }
 
 /// For each alert that a ledger needs, the keys of those ledgers' integrations, sorted.
-pub(super) fn needed_by_hash(
+pub(in crate::engine::state) fn needed_by_hash(
     tables: &Tables,
     active: &ActiveConfig,
 ) -> HashMap<u64, Vec<EntryKey>> {
@@ -209,7 +212,7 @@ pub(super) fn needed_by_hash(
 }
 
 /// The present names of the receivers for which a group has ledgers.
-pub(super) fn receivers<'a>(
+pub(in crate::engine::state) fn receivers<'a>(
     tables: &Tables,
     active: &'a ActiveConfig,
     group_key: &str,

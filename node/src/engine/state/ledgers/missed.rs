@@ -14,10 +14,10 @@ use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
 use tocsin_core::time;
 
-use super::Shared;
-use super::config::ActiveConfig;
-use super::escalation::Escalation;
-use super::ledgers::{self, LedgerView};
+use crate::engine::active::ActiveConfig;
+use crate::engine::state::Shared;
+use crate::engine::state::groups::escalation::Escalation;
+use crate::engine::state::ledgers::{self, LedgerView};
 use crate::engine::tables::alerts::AlertRef;
 
 /// A flush that was due this long before a node's last record may not have run.

@@ -10,8 +10,8 @@ use tocsin_core::mute::last_opened;
 use tocsin_core::route::Route;
 use tocsin_core::{firing_period, time};
 
-use super::Shared;
-use super::config::ActiveConfig;
+use crate::engine::active::ActiveConfig;
+use crate::engine::state::Shared;
 use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::silences::SilenceTable;
 

@@ -9,7 +9,7 @@ use hashbrown::HashMap;
 use tocsin_core::fallback::{FallbackRule, fallback_of};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::integration::ActiveIntegration;
+use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::tables::ledger::Addressee;
 
 /// Appends to each receiver's integrations those of its fallback, but not the fallback's fallback.

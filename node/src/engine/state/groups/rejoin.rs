@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hashbrown::HashSet;
 
-use super::{Shared, ledgers};
+use crate::engine::state::Shared;
+use crate::engine::state::ledgers;
 
 impl Shared {
     /// This node may have let an alert go that a peer, for example across a partition, has

@@ -17,11 +17,11 @@ use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::route::Routes;
 use tokio::sync::watch;
 
-use super::config::ActiveConfig;
-use super::event_data;
-use super::fair_queue::FairQueue;
-use super::ledgers;
 use crate::budget::MemoryBudget;
+use crate::engine::active::ActiveConfig;
+use crate::engine::state::event_data;
+use crate::engine::state::groups::fair_queue::FairQueue;
+use crate::engine::state::ledgers;
 use crate::engine::tables::Tables;
 use crate::engine::tables::alerts::{AlertRef, AlertTable, Placement};
 use crate::events::Recorder;

@@ -1,5 +1,9 @@
 //! The configuration in effect, with the integrations that were built from it.
 
+mod fallback;
+mod flag_mistakes;
+pub(super) mod integration;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,12 +15,11 @@ use tocsin_go::duration::format_go_duration;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use super::integration::{ActiveIntegration, ambiguous_destinations};
-use super::{fallback, flag_mistakes};
 use crate::client::{BuildError, report};
 use crate::config::Config;
 use crate::config::teams::TeamProblem;
 use crate::config_reader::Warning;
+use crate::engine::active::integration::{ActiveIntegration, ambiguous_destinations};
 use crate::engine::tables::ledger::Addressee;
 use crate::exporter;
 use crate::message::{self, Kv};

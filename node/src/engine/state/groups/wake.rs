@@ -9,9 +9,9 @@ use tocsin_core::group::{Group, GroupId};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::opens_at;
 
-use super::Shared;
-use super::config::ActiveConfig;
-use super::escalation::Escalation;
+use crate::engine::active::ActiveConfig;
+use crate::engine::state::Shared;
+use crate::engine::state::groups::escalation::Escalation;
 use crate::engine::tables::alerts::AlertRef;
 
 impl Shared {

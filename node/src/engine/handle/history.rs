@@ -1,0 +1,103 @@
+//! What has happened: notifications, timelines of alerts, and outages.
+
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::matcher::Matcher;
+use tocsin_core::outages::{Outage, Period};
+use tocsin_core::report::Report;
+
+use super::Handle;
+use crate::engine::read::outages::{FoundOutages, OutageView};
+use crate::engine::tables::history::{HistoryTable, Latest};
+use crate::engine::tables::nflog::LogTable;
+use crate::engine::tables::pairs::Iter as PairIter;
+use crate::engine::tables::timeline::{AlertTimeline, TimelineKey, TimelineTable};
+
+impl Handle {
+    /// The notification log.
+    #[must_use]
+    pub fn log(&self) -> &LogTable {
+        &self.shared.tables.log
+    }
+
+    /// The last attempts of each integration for each group.
+    #[must_use]
+    pub fn history(&self) -> &HistoryTable {
+        &self.shared.tables.history
+    }
+
+    /// What happened to each alert in each of its groups.
+    #[must_use]
+    pub fn timelines(&self) -> &TimelineTable {
+        &self.shared.tables.timelines
+    }
+
+    /// One timeline, with what has happened since the last flush.
+    #[must_use]
+    pub fn timeline(&self, key: &TimelineKey) -> Option<AlertTimeline> {
+        self.timelines().get(key).map(|timeline| self.shared.current_timeline(timeline))
+    }
+
+    /// The timelines of one alert, each as in [`Handle::timeline`].
+    #[must_use]
+    pub fn timelines_of(&self, alert: Fingerprint) -> Vec<AlertTimeline> {
+        self.timelines()
+            .of(alert)
+            .into_iter()
+            .map(|timeline| self.shared.current_timeline(timeline))
+            .collect()
+    }
+
+    /// The outages of a period, made of the alerts that pass the matchers and whose labels and
+    /// summary `holds` accepts. An empty `receiver` stands for all. It walks over all timelines.
+    #[must_use]
+    pub fn outages(
+        &self,
+        period: Period,
+        matchers: &[Matcher],
+        receiver: &str,
+        holds: impl Fn(PairIter<'_>, &str) -> bool,
+    ) -> FoundOutages {
+        self.shared.outages(period, |labels, target, summary| {
+            (receiver.is_empty() || receiver == target)
+                && matchers.iter().all(|matcher| matcher.filters(&labels))
+                && holds(labels, summary)
+        })
+    }
+
+    /// `None` if the timeline of its most severe alert has expired meanwhile.
+    #[must_use]
+    pub fn describe_outage(&self, outage: &Outage) -> Option<OutageView> {
+        self.shared.describe_outage(outage)
+    }
+
+    /// Up to `max` timelines whose labels and receiver `wanted` accepts, the last changed first.
+    #[must_use]
+    pub fn find_timelines(
+        &self,
+        max: usize,
+        wanted: impl Fn(&Labels, &str) -> bool,
+    ) -> Vec<TimelineKey> {
+        self.shared.find_timelines(max, wanted)
+    }
+
+    /// The last week of the alerts that `wanted` accepts, summed by the labels that `by` names.
+    #[must_use]
+    pub fn report(&self, by: &str, wanted: impl Fn(&Labels) -> bool) -> Report {
+        self.shared.report(by, wanted)
+    }
+
+    /// Notifications begun for a receiver since the start, and those of them that were given up.
+    #[must_use]
+    pub fn notifications(&self, receiver: &str) -> [u64; 2] {
+        self.shared.metrics.notifications(receiver)
+    }
+
+    /// The name of a receiver's fallback, and the last results of its integrations in that role.
+    #[must_use]
+    pub fn fallback(&self, receiver: &str) -> Option<(Box<str>, Vec<Latest>)> {
+        let active = self.shared.active.load();
+        let integrations = || active.integrations(receiver).iter().filter(|one| one.is_fallback());
+        let latest = integrations().filter_map(|one| self.history().latest_of(&one.addressee));
+        Some((integrations().next()?.receiver.clone(), latest.collect()))
+    }
+}

@@ -1,0 +1,272 @@
+//! The stored form of an alert.
+
+use bytes::{Bytes, BytesMut};
+use prost::Message;
+use prost::encoding::{self, message};
+use tocsin_cluster::{Malformed, Renewal};
+use tocsin_core::alert::{Alert, Times};
+use tocsin_core::firing_period::Continuity;
+use tocsin_core::label;
+use tocsin_core::time::{Offset, Offsets};
+
+use super::body::{
+    LABELS, PairRef, Time, decode, moment, next_field, optional_moment, put_pairs, put_text,
+    short_lived, take_pairs, take_text,
+};
+
+/// The field of an alert that holds its annotations, as the labels.
+const ANNOTATIONS: u8 = 2;
+/// The field of an alert that holds the link to its source; absent if that is empty.
+const GENERATOR_URL: u8 = 3;
+/// The field of [`TimesBody::ends_at`].
+const ENDS_AT: u32 = 5;
+
+/// What follows the texts of an alert.
+#[derive(Clone, PartialEq, Message)]
+struct TimesBody {
+    #[prost(message, optional, tag = "4")]
+    starts_at: Option<Time>,
+    #[prost(message, optional, tag = "5")]
+    ends_at: Option<Time>,
+    #[prost(message, optional, tag = "6")]
+    updated_at: Option<Time>,
+    #[prost(message, optional, tag = "7")]
+    received_at: Option<Time>,
+    /// The end was computed from the resolve timeout.
+    #[prost(bool, tag = "8")]
+    timeout: bool,
+    /// The sender said that it is resolved.
+    #[prost(bool, tag = "9")]
+    explicit_end: bool,
+    /// Minutes ahead of UTC in which the start is shown.
+    #[prost(sint32, tag = "10")]
+    starts_offset: i32,
+    /// As that of the start.
+    #[prost(sint32, tag = "11")]
+    ends_offset: i32,
+    /// A node has found the alert expired.
+    #[prost(bool, tag = "12")]
+    settled: bool,
+    /// See [`Continuity`].
+    #[prost(message, optional, tag = "13")]
+    outage_since: Option<Time>,
+    #[prost(message, optional, tag = "14")]
+    fired_at: Option<Time>,
+}
+
+/// An alert with borrowed texts: as it is encoded, decoded and stored, which happens at every post.
+pub(in crate::engine) struct AlertParts<'a, P> {
+    /// Sorted by name, as the annotations.
+    pub(in crate::engine) labels: P,
+    pub(in crate::engine) annotations: P,
+    pub(in crate::engine) generator_url: &'a str,
+    pub(in crate::engine) times: Times,
+}
+
+impl<'a> AlertParts<'a, label::Iter<'a>> {
+    pub(in crate::engine) fn of(alert: &'a Alert) -> Self {
+        let (labels, annotations) = (alert.labels.iter(), alert.annotations.iter());
+        Self { labels, annotations, generator_url: &alert.generator_url, times: alert.times() }
+    }
+}
+
+impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
+    /// # Errors
+    /// [`Malformed`] when the bytes are no alert.
+    pub(in crate::engine) fn decode(mut body: &'a [u8]) -> Result<Self, Malformed> {
+        let labels = take_pairs(&mut body, LABELS)?;
+        let annotations = take_pairs(&mut body, ANNOTATIONS)?;
+        let generator_url = take_text(&mut body, GENERATOR_URL)?.unwrap_or_default();
+        Ok(Self { labels, annotations, generator_url, times: decode_times(body)? })
+    }
+
+    pub(in crate::engine) fn iterated(
+        &self,
+    ) -> AlertParts<'a, impl Iterator<Item = PairRef<'a>> + Clone> {
+        let [labels, annotations] =
+            [&self.labels, &self.annotations].map(|all| all.iter().copied());
+        AlertParts { labels, annotations, generator_url: self.generator_url, times: self.times }
+    }
+}
+
+/// Reads what follows the texts of an alert.
+/// # Errors
+/// [`Malformed`] when a time is missing or is none.
+pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> {
+    let times: TimesBody = decode(bytes)?;
+    let [start, end] = [times.starts_offset, times.ends_offset].map(Offset::of_minutes);
+    Ok(Times {
+        starts_at: moment(times.starts_at, "startsAt")?,
+        ends_at: moment(times.ends_at, "endsAt")?,
+        updated_at: moment(times.updated_at, "updatedAt")?,
+        received_at: moment(times.received_at, "receivedAt")?,
+        continuity: Continuity {
+            since: optional_moment(times.outage_since, "outageSince")?,
+            fired_at: optional_moment(times.fired_at, "firedAt")?,
+        },
+        timeout: times.timeout,
+        explicit_end: times.explicit_end,
+        settled: times.settled,
+        offsets: Offsets { start, end },
+    })
+}
+
+impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
+    /// What follows the texts of a body, if they are these. Comparing them costs far less than decoding.
+    pub(in crate::engine) fn strip_texts(mut self, mut body: &[u8]) -> Option<&[u8]> {
+        let mut strip = |field: u8, text: &str| {
+            next_field(&mut body).ok() == Some((field.into(), Some(text.as_bytes())))
+        };
+        let mut strip_pair = |field, (name, value)| strip(field, name) && strip(field, value);
+        let are_equal = self.labels.all(|pair| strip_pair(LABELS, pair))
+            && self.annotations.all(|pair| strip_pair(ANNOTATIONS, pair))
+            && (self.generator_url.is_empty() || strip(GENERATOR_URL, self.generator_url));
+        (are_equal && GENERATOR_URL < body.first()? >> 3).then_some(body)
+    }
+
+    /// See [`short_lived`].
+    pub(in crate::engine) fn encode(self) -> Bytes {
+        short_lived(|out| self.put(out))
+    }
+
+    fn put(self, out: &mut BytesMut) {
+        put_pairs(out, LABELS, self.labels);
+        put_pairs(out, ANNOTATIONS, self.annotations);
+        if !self.generator_url.is_empty() {
+            put_text(out, GENERATOR_URL, self.generator_url);
+        }
+        let Times {
+            starts_at,
+            ends_at,
+            updated_at,
+            received_at,
+            continuity,
+            timeout,
+            explicit_end,
+            offsets,
+            settled,
+        } = self.times;
+        for (tag, at) in [(4, starts_at), (7, received_at)] {
+            message::encode(tag, &Time::from(at), out);
+        }
+        for (tag, flag) in [(8, timeout), (9, explicit_end)] {
+            if flag {
+                encoding::bool::encode(tag, &flag, out);
+            }
+        }
+        for (tag, offset) in [(10, offsets.start), (11, offsets.end)] {
+            if offset != Offset::default() {
+                encoding::sint32::encode(tag, &offset.minutes(), out);
+            }
+        }
+        if settled {
+            encoding::bool::encode(12, &settled, out);
+        }
+        for (tag, at) in [(13, continuity.since), (14, continuity.fired_at)] {
+            if let Some(at) = at {
+                message::encode(tag, &Time::from(at), out);
+            }
+        }
+        // Last, since a repeat moves them: see [`alert_renewal`].
+        for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
+            message::encode(tag, &Time::from(at), out);
+        }
+    }
+}
+
+/// A repeated alert differs from its end on.
+pub(in crate::engine) fn alert_renewal(body: &[u8]) -> Option<Renewal> {
+    let mut rest = body;
+    loop {
+        let fixed_len = body.len() - rest.len();
+        if let (ENDS_AT, Some(time)) = next_field(&mut rest).ok()? {
+            let ends_at_ms = Time::decode(time).ok()?.seconds.saturating_mul(1000);
+            return Some(Renewal { fixed_len, ends_at_ms });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::engine::tables::body::tests::texts;
+
+    #[test]
+    fn the_hand_written_encoding_is_that_of_the_message() {
+        let at = |second, nano| Timestamp::new(second, nano).unwrap();
+        let times = Times {
+            starts_at: at(0, 0),
+            ends_at: at(-62_135_596_800, 0),
+            updated_at: at(1_700_000_000, 123_456_789),
+            received_at: at(1_700_000_000, 0),
+            continuity: Continuity { since: Some(at(1, 2)), fired_at: Some(at(3, 4)) },
+            timeout: true,
+            explicit_end: false,
+            settled: true,
+            offsets: Offsets { start: Offset::of_minutes(-150), end: Offset::default() },
+        };
+        let labels = [("alertname", "Down"), ("zone", "é".repeat(200).leak())];
+        let annotations = [("empty", "")];
+        let encode = |times| {
+            let (labels, annotations) = (labels.iter().copied(), annotations.iter().copied());
+            AlertParts { labels, annotations, generator_url: "http://p", times }.encode()
+        };
+        let bytes = encode(times);
+        let time = |at: Timestamp| Some(Time::from(at));
+        let fixed = TimesBody {
+            starts_at: time(times.starts_at),
+            received_at: time(times.received_at),
+            timeout: true,
+            starts_offset: -150,
+            outage_since: time(at(1, 2)),
+            fired_at: time(at(3, 4)),
+            settled: true,
+            ..TimesBody::default()
+        };
+        let (ends_at, updated_at) = (time(times.ends_at), time(times.updated_at));
+        let by_prost = [
+            texts(&["alertname", "Down", "zone", labels[1].1], &["empty", ""]),
+            b"\x1a\x08http://p".to_vec(),
+            fixed.encode_to_vec(),
+            TimesBody { ends_at, updated_at, ..TimesBody::default() }.encode_to_vec(),
+        ];
+        assert_eq!(bytes, by_prost.concat());
+        let read = AlertParts::decode(&bytes).unwrap();
+        assert_eq!((&read.labels[..], &read.annotations[..]), (&labels[..], &annotations[..]));
+        assert_eq!((read.generator_url, read.times), ("http://p", times));
+        let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
+        let Renewal { fixed_len, ends_at_ms } = alert_renewal(&repeat).unwrap();
+        assert_eq!((&repeat[..fixed_len], ends_at_ms), (&bytes[..fixed_len], 1_800_000_000_000));
+    }
+
+    #[test]
+    fn texts_are_stripped_only_from_a_body_that_has_exactly_them() {
+        let times = Times::of_post(None, None, Timestamp::UNIX_EPOCH, Duration::ZERO).unwrap();
+        let (a, b) = (("a", "1"), ("b", ""));
+        let lists: [&[PairRef<'_>]; 5] = [&[], &[a], &[b], &[("a", "2")], &[a, b]];
+        let pairs = lists.iter().flat_map(|labels| lists.map(|annotations| (*labels, annotations)));
+        let all = Vec::from_iter(pairs.flat_map(|pairs| ["", "a", "b"].map(|url| (pairs, url))));
+        let parts = |at: usize| {
+            let ((labels, annotations), generator_url) = all[at];
+            let (labels, annotations) = (labels.iter().copied(), annotations.iter().copied());
+            AlertParts { labels, annotations, generator_url, times }
+        };
+        for (stored, sent) in (0..all.len()).flat_map(|a| (0..all.len()).map(move |b| (a, b))) {
+            let body = parts(sent).encode();
+            let found = parts(stored).strip_texts(&body).map(|rest| decode_times(rest).unwrap());
+            assert_eq!(found, (stored == sent).then_some(times), "{:?}", (all[stored], all[sent]));
+        }
+    }
+
+    #[test]
+    fn a_malformed_body_is_no_alert() {
+        for body in [&b"\xff"[..], b"\x0a\x01a", b"\x0a\x02a", b"\x08\x01\x08\x01"] {
+            assert!(AlertParts::decode(body).is_err(), "{body:?}");
+            assert!(alert_renewal(body).is_none(), "{body:?}");
+        }
+    }
+}
