@@ -20,7 +20,7 @@
 //! | `client` | the HTTP client |
 //! | `config_reader` | how a block of `alertmanager.yml` is read, and the blocks that several receivers have |
 //! | `message`, `trace` | what templates see; spans |
-//! | `clock`, `glob`, `md5`, `options`, `version` | for all |
+//! | `clock`, `glob`, `options`, `version` | for all |
 //! | `budget` | the shares of `--memory.limit` |
 
 pub mod access;
@@ -39,7 +39,6 @@ mod exporter;
 pub mod fuzz;
 pub mod glob;
 mod health;
-mod md5;
 pub mod message;
 pub mod metrics;
 pub mod notify;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use md5::{Digest as _, Md5};
 use tocsin_core::matcher::Mode;
 use tocsin_core::route::Routes;
 use tocsin_service::mistake::{Mistake, Mistakes};
@@ -14,9 +15,9 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{Config, Teams, events, files, inhibit, interval, route, tracing};
 use crate::config_reader::file::{File, file, reason};
 use crate::config_reader::{Block, Rules, Warning, global, source};
+use crate::glob;
 use crate::notify::receiver;
 use crate::options::Features;
-use crate::{glob, md5};
 
 const VARIABLES_HINT: &str = "write the value, name a file with it where there is a key such as `api_url_file`, or use --config.expand-env";
 
@@ -124,7 +125,7 @@ pub(super) fn read(
 
     let mut config = read_document(&document, name, rules, expanded)?;
     if !is_silent {
-        config.file_hash = md5::first_48_bits(text.as_bytes());
+        config.file_hash = file_hash(text.as_bytes());
     }
     Ok(config)
 }
@@ -358,4 +359,12 @@ fn settings_hash(config: &Config) -> Result<u64, String> {
         hash.update(b"\0");
     }
     Ok(hash.digest())
+}
+
+/// See [`Config::file_hash`].
+pub(super) fn file_hash(text: &[u8]) -> u64 {
+    let digest = Md5::digest(text);
+    let mut bytes = [0; 8];
+    bytes[..6].copy_from_slice(&digest[..6]);
+    u64::from_le_bytes(bytes)
 }

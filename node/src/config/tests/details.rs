@@ -354,3 +354,8 @@ fn secrets_that_cannot_be_read_yet_are_warned_of() {
     assert!(warnings[1].contains("password_file: /gone/too is missing"), "{warnings:?}");
     assert!(warnings[2].contains("elsewhere is missing"), "{warnings:?}");
 }
+
+#[test]
+fn the_hash_of_a_file_is_the_start_of_its_md5_in_little_endian() {
+    assert_eq!(crate::config::load::file_hash(b"abc"), 0xd23c_9850_0190);
+}

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use md5::{Digest as _, Md5};
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tracing::{debug, error, warn};
 
+use super::address::{self, Address};
 use super::dialogue::{Dialogue, DialogueError, SmtpReply};
 use super::limits::SmtpLimits;
-use super::mail::{self, Address};
 use crate::client::tls::{self, Material};
 use crate::client::{Tokens, Wire, scrub};
 use crate::config_reader::http::TlsConfig;
-use crate::md5;
 use crate::notify::{BuildError, Deny, FailureReason, SendError};
 
 /// For the connection; all addresses of the host share it.
@@ -361,7 +361,7 @@ pub(crate) async fn converse_with(wire: Wire) -> Result<MailDelivery, SendError>
         tls: &TlsConfig::default(),
         login: Some(login),
     };
-    let mut to = mail::addresses("a@example.org, b@example.org, c@example.org")?;
+    let mut to = address::addresses("a@example.org, b@example.org, c@example.org")?;
     let from = to.remove(0);
     server.converse(&mut dialogue, &from, &to, b"Subject: x\r\n\r\nx\r\n").await
 }
@@ -460,11 +460,11 @@ fn decoded(challenge: &SmtpReply) -> Result<Vec<u8>, SendError> {
 /// RFC 2104 over MD5.
 fn hmac_md5(key: &[u8], message: &[u8]) -> [u8; 16] {
     let mut block = [0_u8; 64];
-    let hashed = md5::digest(key);
-    let key = if key.len() > block.len() { &hashed } else { key };
+    let hashed = Md5::digest(key);
+    let key = if key.len() > block.len() { &hashed[..] } else { key };
     block[..key.len()].copy_from_slice(key);
-    let inner = md5::digest(&[&block.map(|byte| byte ^ 0x36), message].concat());
-    md5::digest(&[&block.map(|byte| byte ^ 0x5c)[..], &inner].concat())
+    let inner = Md5::digest([&block.map(|byte| byte ^ 0x36), message].concat());
+    Md5::digest([&block.map(|byte| byte ^ 0x5c)[..], &inner].concat()).into()
 }
 
 async fn ask(
