@@ -125,10 +125,17 @@ impl Ledger {
         cause: &str,
         moment: Moment,
     ) {
+        let failing_since = failed.streak.as_ref().map_or(0, |streak| moment_at(streak.since));
         for member in members {
             let debt = failed.rows.get(&member.hash).map_or(0, |row| row.owed);
+            // `owed` may date from the end of the alert's previous episode.
+            let is_of_earlier_episode = |row: &Row| {
+                row.opened < failing_since && Some(row.episode) < member.ends_at().map(moment_at)
+            };
             // A resolved alert stays owed to the failed integration after the fallback has had it.
-            let is_covered = |row: &Row| row.is_owed() || (member.has_ended() && row.opened > debt);
+            let has_had = |row: &Row| row.opened > debt && !is_of_earlier_episode(row);
+
+            let is_covered = |row: &Row| row.is_owed() || (member.has_ended() && has_had(row));
             if !self.rows.get(&member.hash).is_some_and(is_covered) {
                 self.update(member.hash, moment, Row::owe);
             }

@@ -99,3 +99,17 @@ fn an_alert_that_resolves_before_the_fallback_takes_over_gets_one_catch_up() {
     scenario.posts.push(post(30, 0..1, seconds(20, 30)));
     check(scenario, &["52 firing", "52 resolved"]);
 }
+
+#[test]
+fn a_second_short_outage_reaches_the_fallback_too() {
+    let mut scenario = firing(1, 1, 10 * SECOND);
+    scenario.length = 4 * MINUTE;
+    scenario.posts.extend([
+        post(30, 0..1, seconds(20, 30)),
+        post(120, 0..1, seconds(120, 3_600)),
+        post(130, 0..1, seconds(120, 130)),
+    ]);
+    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(0, 60)));
+    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(110, 200)));
+    check(scenario, &["52 firing", "52 resolved", "152 firing", "152 resolved"]);
+}
