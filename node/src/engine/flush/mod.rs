@@ -151,7 +151,7 @@ impl Flush {
             .inner("notify.MuteStage.Exec", Kind::Internal)
             .with("alerting.alerts.count", batch.members.len());
         shared.store_expiries(Some(&batch.members));
-        shared.settle_resolved(&batch.members, || self.ledgers());
+        shared.settle_resolved(&batch.members, || self.ledgers_with_resolutions());
         let evaluation = self.evaluate(&batch.members, false);
 
         for reason in Suppression::ALL {
@@ -223,6 +223,12 @@ impl Flush {
 
     fn ledgers(&self) -> Vec<Ledger> {
         ledgers::of_group(&self.shared.tables, &self.active, &self.batch.key, &self.route.receiver)
+    }
+
+    /// Without `send_resolved`, a closed incident also closes the rows of muted alerts that fire.
+    fn ledgers_with_resolutions(&self) -> Vec<Ledger> {
+        let resolving = self.integrations().iter().filter(|one| one.send_resolved);
+        resolving.map(|integration| self.ledger(integration).ledger).collect()
     }
 
     pub(super) fn policy(&self, integration: &ActiveIntegration) -> Policy {

@@ -206,3 +206,22 @@ fn an_alert_that_was_due_in_a_downtime_soon_after_the_first_start_is_sent_at_the
         assert!(first.is_some_and(|at| seconds(40, 56).contains(&at)), "{nodes}: {first:?}");
     }
 }
+
+/// Alert 1 is silenced when alert 0 resolves, and expires while a node is missing.
+#[test]
+fn an_integration_without_resolutions_does_not_end_a_held_alert_for_the_others() {
+    let mut scenario = plain(2, 2, &[], false);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.endpoints.extend_from_within(..);
+    scenario.config.endpoints[0].send_resolved = false;
+
+    scenario.posts = vec![post(20, 0..2, seconds(20, 70)), post(40, 0..1, seconds(20, 40))];
+    scenario.silences.push(Silence {
+        target: Target::Alert(1),
+        during: seconds(30, 3_600),
+        change: None,
+    });
+    scenario.faults.push(down(1, seconds(50, 3_600), 0));
+
+    assert!(delivered(scenario).iter().all(|request| !request.resolved.contains(&1)));
+}
