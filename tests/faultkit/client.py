@@ -53,9 +53,16 @@ class Source:
             posts.append(self.pool.submit(self._post, [(key, None) for key in keys], lasts))
         return all([post.result() for post in posts])
 
+    def fire_in_batches(self, names):
+        """Posts one alert of each name, as Prometheus would."""
+        alerts = dict.fromkeys((name, "0") for name in names)
+        with self.lock:
+            self.active.update(alerts)
+        self._send(list(alerts.items()))
+
     def end(self, *names):
         """From now on the source says that these have ended."""
-        now = time.time()
+        now, names = time.time(), set(names)
         with self.lock:
             keys = [key for key in self.active if key[0] in names]
             for key in keys:

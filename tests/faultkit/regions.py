@@ -13,6 +13,9 @@ from .net import Namespaces, run
 
 ONE_WAY_S = 0.075
 LOSS = 0.01
+# What docs/guides/sizing.md recommends for such a cluster, and the delay that it states.
+FLAGS = ["--cluster.claim-wait=1s", "--cluster.write-timeout=1s"]
+DELAY_S = 1.0
 
 TUNSETIFF = 0x400454CA
 IFF_TUN = 0x0001
@@ -57,7 +60,9 @@ class Regions(Namespaces):
         run("ip", "link", "set", name, "netns", self.name(index))
         run(*inside, "link", "set", name, "txqueuelen", "10000", "up")
         for peer in set(range(self.nodes)) - {index}:
-            run(*inside, "route", "add", self.node(peer), "dev", name, "src", self.node(index))
+            # CUBIC is the default of most distributions, and suffers most from loss.
+            route = [self.node(peer), "dev", name, "src", self.node(index), "congctl", "cubic"]
+            run(*inside, "route", "add", *route)
         return device
 
     def _carry(self) -> None:

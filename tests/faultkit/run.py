@@ -8,7 +8,7 @@ import time
 from . import net
 from .client import Source
 from .history import BOUND_CALM, History
-from .regions import Regions
+from .regions import DELAY_S, FLAGS, Regions
 from .sink import Sink
 from .topology import GROUP_INTERVAL, GROUP_WAIT, Topology, wait_for
 
@@ -18,13 +18,14 @@ class Run:
 
     def __init__(self, directory, binary, balancer, short, regions, cuts=False, flags=(), prepare=lambda _run, _node: None, **source):
         self.directory, self.short = directory, short
+        self.delay = DELAY_S if regions else 0.0
         self.history, self.figures, self.broken = History(), {}, []
         self.mounts, self.helpers = [], []
         self.place = Regions() if regions else net.Namespaces() if cuts else net.Loopback()
         self.source = self.sink = self.topology = None
         try:
             self.sink = Sink(self.place.outside, net.SINK, self.history)
-            flags = ["--cluster.peer-timeout=3s", "--cluster.settle-timeout=20s", *flags]
+            flags = ["--cluster.peer-timeout=3s", "--cluster.settle-timeout=20s", *(FLAGS if regions else []), *flags]
             self.topology = Topology(self.place, directory, binary, self.history, flags)
             self.nodes = self.topology.nodes
             for node in self.nodes:
@@ -91,7 +92,7 @@ class Run:
             self.source.end_all()
             self.wait_ended(GROUP_INTERVAL + bound + 15)
         self.pause(GROUP_INTERVAL + 2 if quiet is None else quiet)
-        self.judge(bound, repeats, again, end)
+        self.judge(bound + self.delay, repeats, again, end)
 
     def judge(self, bound, repeats, again, end):
         history, figures = self.history, self.figures

@@ -59,9 +59,9 @@ def calm(run):
     run.finish()
 
 
-@scenario("burst", "I1 I2 I5 I6 I7", minutes=2, every=60.0, lasts=240.0)
+@scenario("burst", "I1 I2 I5 I6 I7", minutes=4, short=2, every=60.0, lasts=600.0)
 def burst(run):
-    """No fault: measures the latency of 200 posts in a row, and the rate at which 3,000 new groups are notified."""
+    """No fault: measures the latency of 200 posts in a row, and the rate at which 10,000 new groups are notified."""
     latencies = []
     for name in names("Single", 200):
         begun = time.time()
@@ -69,15 +69,15 @@ def burst(run):
         latencies.append(round((time.time() - begun) * 1000))
     run.wait_told(GROUP_WAIT + 15)
 
-    begun = time.time()
-    run.source.fire(*names("Burst", 3000))
-    run.wait_told(GROUP_WAIT + 60)
-    rate = 3000 / (time.time() - begun - GROUP_WAIT)
+    begun, count = time.time(), run.long(10000, 2000)
+    run.source.fire_in_batches(names("Burst", count))
+    run.wait_told(GROUP_WAIT + 120)
+    rate = count / (time.time() - begun - GROUP_WAIT)
 
     latencies.sort()
     run.figures.update(post_p50_ms=latencies[99], post_p99_ms=latencies[197], per_second=round(rate))
+    run.finish(bound=120.0)
     run.settle()
-    run.finish(bound=60.0)
 
 
 @scenario("one-shot", "I1 I2 I8")

@@ -19,7 +19,8 @@ pub mod kind {
     pub const LOG: Kind = 3;
     /// The last attempts of a notification; key as the log's.
     pub const HISTORY: Kind = 4;
-    /// The timelines of alerts; key: the fingerprint, then a hash of group key and receiver, 8 bytes each, big-endian.
+    /// The timelines of alerts; key: the fingerprint, then a hash of group key and receiver, 8
+    /// bytes each, big-endian.
     pub const TIMELINE: Kind = 5;
     /// What an integration was notified of, where the log's entry does not say it; key as the log's.
     pub const NOTIFIED: Kind = 6;

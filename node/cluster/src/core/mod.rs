@@ -321,8 +321,9 @@ impl Core {
         lock(&self.members).my_status.clone()
     }
 
-    /// Notes an ingest gap that is over now: expired alerts count as firing for a while, since reports of them may have been missed. `ahead`: how
-    /// far the clock is about to be set forward. If peers did get the reports, resolved notifications are only delayed.
+    /// Notes an ingest gap that is over now: expired alerts count as firing for a while, since
+    /// reports of them may have been missed. `ahead`: how far the clock is about to be set forward.
+    /// If peers did get the reports, resolved notifications are only delayed.
     pub(crate) fn note_ingest_gap(&self, ahead: Duration) {
         let now_ms = self.now_ms().saturating_add(ms(ahead));
         let until_ms = now_ms.saturating_add(ms(self.options.expiry_hold));
@@ -346,8 +347,9 @@ impl Core {
         }
     }
 
-    /// Publishes that this node is ready. If no other node is, reports of alerts may have been missed: that is an ingest gap. Peers get both in one
-    /// status: they may become ready because of it.
+    /// Publishes that this node is ready. If no other node is, reports of alerts may have been
+    /// missed: that is an ingest gap. Peers get both in one status: they may become ready because
+    /// of it.
     pub(crate) fn set_ready(&self) {
         if self.status().ready {
             return;

@@ -49,8 +49,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Writes records in one critical section: `f` sees no change by others. Then waits as `durability` says; the cluster's own thread keeps the
-    /// timeout.
+    /// Writes records in one critical section: `f` sees no change by others. Then waits as
+    /// `durability` says; the cluster's own thread keeps the timeout.
     pub async fn write<R>(
         &self,
         durability: Durability,
@@ -189,7 +189,8 @@ impl Cluster {
         }
     }
 
-    /// To be called before the cluster's time is set forward: that counts as an ingest gap, since alerts would expire before their sources can renew them.
+    /// To be called before the cluster's time is set forward: that counts as an ingest gap, since
+    /// alerts would expire before their sources can renew them.
     pub fn clock_leaps(&self, by: Duration) {
         // The first correction of a starting node hides no post.
         if *self.core.clock_checked.borrow() {

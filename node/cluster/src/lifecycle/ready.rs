@@ -355,7 +355,8 @@ async fn expire(core: &Core) {
         core.set_status(|status| {
             status.disk_failed = !healthy;
             status.ready_members = view.present().filter(|member| member.ready).count() as u64;
-            // Every node passes on the ingest gap whose grace ends last, so that it reaches nodes without a connection to its origin.
+            // Every node passes on the ingest gap whose grace ends last, so that it reaches nodes
+            // without a connection to its origin.
             status.ingest_gap = view.ingest_gap(core.now_ms()).unwrap_or(status.ingest_gap);
             if let Some(offset) = offset.filter(|at| 100 <= (status.clock_offset_ms - at).abs()) {
                 status.clock_offset_ms = offset;

@@ -1,5 +1,6 @@
-//! Ingest gaps: after a time in which nodes may have missed reports of alerts, sources get time to repeat them, and expired alerts count as firing
-//! until then. Stored, so that a second start soon after the first one knows the whole ingest gap.
+//! Ingest gaps: after a time in which nodes may have missed reports of alerts, sources get time to
+//! repeat them, and expired alerts count as firing until then. Stored, so that a second start soon
+//! after the first one knows the whole ingest gap.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +12,8 @@ const CLOCKS_DIFFER_MS: i64 = 60_000;
 pub struct IngestGap {
     /// Until then sources get time to repeat their alerts.
     pub grace_until_ms: i64,
-    /// Its end: the start of the node, or its waking. Only alerts received before it may have been repeated in vain.
+    /// Its end: the start of the node, or its waking. Only alerts received before it may have been
+    /// repeated in vain.
     pub over_ms: i64,
     /// First of several starts in a row: the time without reports began before it.
     pub first_start_ms: i64,
@@ -35,7 +37,8 @@ impl IngestGap {
         Self { first_start_ms: former.first_start_ms.min(self.first_start_ms), ..self }
     }
 
-    /// Whether sources still get time at `now_ms`. An end in the future comes from a node whose clock was ahead.
+    /// Whether sources still get time at `now_ms`. An end in the future comes from a node whose
+    /// clock was ahead.
     pub(crate) fn is_recent(self, now_ms: i64) -> bool {
         self.over_ms <= now_ms.saturating_add(CLOCKS_DIFFER_MS) && now_ms < self.grace_until_ms
     }
@@ -56,7 +59,8 @@ impl IngestGap {
         Some(Self::before(first_start.parse().ok()?, grace_until.parse().ok()?))
     }
 
-    /// Stores it on another thread, since the disk may hang. Without the file the next start knows only its own ingest gap.
+    /// Stores it on another thread, since the disk may hang. Without the file the next start knows
+    /// only its own ingest gap.
     pub(crate) fn keep(self, storage: PathBuf) {
         let text = format!("{} {}\n", self.grace_until_ms, self.first_start_ms);
         tocsin_service::host::spawn_blocking(move || {

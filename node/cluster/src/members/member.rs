@@ -355,7 +355,8 @@ impl Members {
             (true, false) => ClusterStatus::Settling,
             (true, true) => ClusterStatus::Ready,
         };
-        // Live peers only: the ingest gap of a member that died before the clocks were set back may lie in the future.
+        // Live peers only: the ingest gap of a member that died before the clocks were set back may
+        // lie in the future.
         let peers = self.peers.values().filter(|peer| peer.state == MemberState::Live);
         let statuses = peers.map(|peer| &peer.status).chain([&self.my_status]);
         View {

@@ -192,7 +192,8 @@ impl View {
         self.split && (dead == 0 || dead < self.failed())
     }
 
-    /// The ingest gap after which sources still get time to repeat their alerts at `now_ms` (wall milliseconds); of several, the one with most time.
+    /// The ingest gap after which sources still get time to repeat their alerts at `now_ms` (wall
+    /// milliseconds); of several, the one with most time.
     #[must_use]
     pub fn ingest_gap(&self, now_ms: i64) -> Option<IngestGap> {
         let recent =

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::stream::{self, Reader, closed};
+use crate::base::hlc::hlc_ms;
 use crate::base::lock::lock;
+use crate::base::record::Record;
 use crate::base::{mono, record};
 use crate::core::{Core, Replica};
 use crate::members::member::{self, Status};
@@ -16,6 +18,9 @@ use crate::wire::message::{
     ClaimAnswer, KeyStamp, Leave, Message, Ping, WireClaim, WireRelease, WireStatus,
 };
 use crate::writes::claim::{Answer, PeerClaim};
+
+/// A logged notification bears the time at which its request began.
+const USUAL_REQUEST_MAX: Duration = Duration::from_secs(60);
 
 /// Runs an outgoing control connection: sends Pings, takes Pongs and answers.
 pub(crate) async fn run_outgoing(
@@ -106,7 +111,7 @@ pub(crate) async fn serve_incoming(
                 }
             }
             Message::Claim(claim) => {
-                let answer = answer(core, claim);
+                let answer = answer(core, claim, &peer.id);
                 tx.send(Message::ClaimAnswer(answer)).await.map_err(closed)?;
             }
             Message::Release(release) => released(core, release, peer),
@@ -145,12 +150,16 @@ async fn pinged(
     tx.send(Message::Pong(ping)).await.map_err(closed)
 }
 
-fn answer(core: &Core, claim: WireClaim) -> ClaimAnswer {
+fn answer(core: &Core, claim: WireClaim, peer: &str) -> ClaimAnswer {
     let known = claim.known.as_ref().map(KeyStamp::stamp);
     let current = core.state.read(claim.kind, &claim.key);
+    let id = claim.id;
+    if current.as_ref().is_some_and(|record| may_lack_outcome(core, peer, record)) {
+        return ClaimAnswer { id, busy: true, done: None };
+    }
+
     let node = claim.node;
     let asked = PeerClaim { kind: claim.kind, key: claim.key, score: claim.score, node, known };
-    let id = claim.id;
     match core.claims.answer(&asked, current, mono::now()) {
         Answer::Grant => ClaimAnswer { id, ..ClaimAnswer::default() },
         Answer::Busy => ClaimAnswer { id, busy: true, done: None },
@@ -158,6 +167,21 @@ fn answer(core: &Core, claim: WireClaim) -> ClaimAnswer {
             ClaimAnswer { id, busy: false, done: Some(record::batch([&record])) }
         }
     }
+}
+
+/// Whether the other records of this node's notification may still be queued for the peer. The
+/// logged record overtakes them on this connection, and alone does not prevent a duplicate.
+fn may_lack_outcome(core: &Core, peer: &str, logged: &Record) -> bool {
+    if logged.stamp.node != core.node {
+        return false;
+    }
+
+    let lag = core.link(peer).lag(mono::now()).unwrap_or_default();
+    let age_ms = core.now_ms().saturating_sub(hlc_ms(logged.stamp.hlc));
+    let age = Duration::from_millis(age_ms.try_into().unwrap_or_default());
+
+    // With less lag, the attempt has waited for the peer before it released its claim.
+    lag > core.options.write_timeout / 2 && age < lag + USUAL_REQUEST_MAX
 }
 
 fn released(core: &Core, release: WireRelease, peer: &member::PeerInfo) {

@@ -100,11 +100,12 @@ impl Link {
     /// Whether a write should wait for this peer: live, with no write unacknowledged for `bound`. A connection that has just ended does not
     /// matter: the peer comes back or is found dead.
     pub(crate) fn answers(&self, now: Duration, bound: Duration) -> bool {
-        self.is_live() && {
-            let inner = lock(&self.inner);
-            let lag = inner.unacked.front().map(|(_, at)| now.saturating_sub(*at));
-            lag.is_none_or(|lag| lag < bound)
-        }
+        self.is_live() && self.lag(now).is_none_or(|lag| lag < bound)
+    }
+
+    /// The age of the oldest write that the peer has not acknowledged.
+    pub(crate) fn lag(&self, now: Duration) -> Option<Duration> {
+        lock(&self.inner).unacked.front().map(|(_, at)| now.saturating_sub(*at))
     }
 
     /// Queues encoded records; `wait` is notified when the peer has them.

@@ -152,3 +152,47 @@ pub(super) async fn notified_while_asked(seed: u64) {
     let pauses = [0, 1, 2].map(|node| if node == notifies { 0 } else { 1 + sim.random.below(400) });
     one_sends(&sim, seed, &pauses).await;
 }
+
+/// The outcome of node 0's notification waits behind several seconds of other records.
+#[test]
+fn a_lagging_peer_gets_no_claim_before_it_has_the_outcome() {
+    each_seed(2, |seed| async move {
+        let mut sim = Sim::with_network(seed, 2, |hub| hub.slow_down_pair(ip(0), ip(1), 75)).await;
+        sim.recover().await;
+        let sender = Arc::clone(&sim.node(0).cluster);
+        let peer = Arc::clone(&sim.node(1).cluster);
+
+        let put = |key: String, body: Vec<u8>| {
+            let draft = Draft {
+                kind: kind::LOG,
+                key: key.into(),
+                rank: 0,
+                expires_at_ms: i64::MAX,
+                body: body.into(),
+            };
+            sender.put(|writer| writer.put(draft));
+        };
+        for number in 0..64 {
+            let noise = (0..8_192).flat_map(|_| sim.random.below(u64::MAX).to_le_bytes());
+            put(format!("filler {number}"), noise.collect());
+        }
+        put("outcome".to_owned(), Vec::new());
+        notify(0, Arc::clone(&sender), Arc::default()).await;
+        assert!(peer.read(kind::LOG, b"outcome").is_none(), "seed {seed}: the peer must lag");
+
+        let request = ClaimRequest {
+            kind: kind::LOG,
+            key: Bytes::from_static(b"group:receiver"),
+            group_key: Bytes::from_static(b"group"),
+            known: Some(LAST),
+            hold: Duration::from_secs(30),
+        };
+        let granted = async {
+            while !matches!(peer.claim(request.clone()).await, Claim::Granted(_)) {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(Duration::from_secs(30), granted).await.unwrap();
+        assert!(peer.read(kind::LOG, b"outcome").is_some(), "seed {seed}");
+    });
+}
