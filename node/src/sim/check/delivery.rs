@@ -42,12 +42,10 @@ pub(super) struct DeliveryFaults {
     pub(super) refusals: Spans,
     /// The longest time for which an earlier failure may put off an attempt.
     pub(super) longest_pause: Ms,
-    /// Attempts of some node fail without reaching the endpoint, so the trace lacks them.
-    pub(super) unreachable: Spans,
     /// The endpoint closes its connections.
     pub(super) resets: Spans,
     /// Some attempt may be refused for good.
-    may_refuse: Spans,
+    pub(super) may_refuse: Spans,
     /// A request may have waited for its connection.
     slow_connects: Spans,
     /// Times during which a delivery may take longer, each with the additional time.
@@ -121,7 +119,6 @@ impl DeliveryFaults {
     fn add_connection_effects(&mut self, during: &Range<Ms>, behaviour: Behaviour) {
         if matches!(behaviour, Behaviour::RefuseConnections | Behaviour::DropPackets) {
             self.resets = self.resets.or(&(during.start..during.start + 1).into());
-            self.unreachable = self.unreachable.or(&Spans::from(during.clone()).extended(RESUME));
         }
         if behaviour == Behaviour::DropPackets {
             let late = during.end..during.end + CONNECT_TIMEOUT;

@@ -23,6 +23,8 @@ pub(super) struct ClusterFaults {
     pub(super) margin: Ms,
     /// A member is missing, or has just returned.
     pub(super) incomplete: Spans,
+    /// A node starts, or finds its peers again.
+    pub(super) arrivals: Spans,
     /// Running nodes may have different states.
     pub(super) divergent: Spans,
     /// No node is running, or a node has started without finding one.
@@ -70,7 +72,12 @@ impl ClusterFaults {
         let mut partitions = Vec::new();
         let mut one_way = Vec::new();
         let mut wrong_clocks = Vec::new();
+        let mut arrivals = Vec::new();
         for Fault { during, kind } in &scenario.faults {
+            if !matches!(kind, FaultKind::FullDisk { .. } | FaultKind::Receiver { .. }) {
+                arrivals.push(during.end..during.end + REJOIN);
+            }
+
             match kind {
                 &FaultKind::Down { node, exit, clock_error } => {
                     let takes = if exit == Exit::Terminate { SHUTDOWN } else { FAILOVER };
@@ -127,6 +134,7 @@ impl ClusterFaults {
             skew,
             margin,
             incomplete,
+            arrivals: arrivals.into_iter().collect(),
             divergent,
             cold: blackouts.or(&any_down.and(&split)),
             alone: at_least(down.len().max(2) - 1, down.iter().cloned()).or(&split),

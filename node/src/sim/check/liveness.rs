@@ -336,7 +336,11 @@ impl Stream<'_> {
 
     /// When a message with catch-ups or resolutions must have arrived.
     pub(super) fn debt_deadline(&self, due: Ms, witness: &Witness) -> Ms {
-        self.delivery.deadline(due, witness, &self.delivery.content_faults)
+        // A refused message waits for the next flush, which a new alert puts off by `group_wait`.
+        let wait = self.route.group_wait;
+        let put_off =
+            self.delivery.may_refuse.extended(wait).and(&self.may_be_vacant.extended(wait));
+        self.delivery.deadline(due, witness, &self.delivery.content_faults.or(&put_off))
     }
 
     fn lateness(&self, due: Ms, deadline: Ms) -> Breach {

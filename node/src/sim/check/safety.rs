@@ -67,20 +67,21 @@ impl Stream<'_> {
         };
         let reports = || self.alerts.values().flat_map(|facts| &facts.reports);
 
-        // An escalation continues across a short gap, and debts may be sent at any time.
+        // An escalation continues across a short gap, debts may be sent at any time, and an
+        // arriving node may start the timer from earlier alerts.
         let is_first_outage = reports().all(|one| one.exchange.at >= began);
         let last = self.requests.iter().rfind(|other| other.at < request.at);
         let follows_close = earlier.split_last().is_some_and(|(last, rest)| {
             last.at + self.cluster.margin >= began && self.closes_catch_up(last, rest)
         });
-        let may_have_unseen_debt = !is_first_outage && self.delivery.unreachable.contains(began);
-        if (self.escalates && !is_first_outage)
+        let may_continue = self.escalates
+            || self.delivery.outages.or(&self.delivery.partial).contains(began)
+            || self.cluster.arrivals.touches(began, request.at);
+        if (may_continue && !is_first_outage)
             || self.id.key.is_fallback
             || last.is_some_and(|last| !self.is_confirmed(last))
             || last.is_some_and(|last| last.at >= began && !last.firing.is_empty())
             || follows_close
-            || may_have_unseen_debt
-            || self.resumes_timer_of_sibling(began, request)
             || self.cluster.wrong_clocks.touches(began, request.at)
             || !request.resolved.is_empty()
             || !request.catch_up.is_empty()
@@ -93,18 +94,6 @@ impl Stream<'_> {
         let starts_at =
             recent.filter(|one| one.exchange.at <= request.at).map(|one| one.starts_at).min();
         starts_at.is_some_and(|at| request.at + self.cluster.margin < at + self.route.group_wait)
-    }
-
-    /// A start resumes the group's timer if another integration is still owed something.
-    fn resumes_timer_of_sibling(&self, began: Ms, request: &Request) -> bool {
-        let has_failed = |other: &Request| {
-            other.key == request.key
-                && other.endpoint != request.endpoint
-                && other.status >= 400
-                && (began - self.any_wait()..request.at).contains(&other.at)
-        };
-        self.cluster.incomplete.touches(began, request.at)
-            && self.trace.requests.iter().any(has_failed)
     }
 
     fn is_cut_off(&self, request: &Request) -> bool {
@@ -210,7 +199,8 @@ impl Stream<'_> {
         // A node records an attempt before the request, and may die in between.
         let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
         // The other side of a partition learns of an attempt that hangs before it connects.
-        let hangs = self.cluster.divergent.and(&self.delivery.outages.or(&self.delivery.partial));
+        let failing = self.delivery.outages.or(&self.delivery.partial);
+        let hangs = self.cluster.divergent.and(&failing);
         let may_attempt = |node: usize| {
             let attempt = Request { node, ..request.clone() };
             self.may_be_untold(&attempt, alert, earlier)
@@ -218,7 +208,7 @@ impl Stream<'_> {
         // A node that died during a request may return after the resolution, with that attempt.
         let absence =
             self.cluster.incomplete.around(request.at).filter(|span| span.contains(&since));
-        let unanswered = self.cluster.any_exit.and(&self.delivery.outages);
+        let unanswered = self.cluster.any_exit.and(&failing);
         earlier.iter().any(opens)
             || absence.is_some_and(|span| unanswered.touches(span.start, since))
             || (interruptions.touches(since, request.at) && may_attempt(request.node))
@@ -302,8 +292,9 @@ impl Stream<'_> {
         request.is_accepted()
             && request.resolved.is_empty()
             && accepted[visible..].iter().all(|previous| {
-                let is_repeat =
-                    request.catch_up.is_empty() && self.earliest_repeat(previous) <= request.at;
+                let is_repeat = request.catch_up.is_empty()
+                    && (self.earliest_repeat(previous) <= request.at
+                        || self.follows_turn_of_peer(previous, request));
                 self.is_confirmed(previous)
                     && !is_repeat
                     && !request
@@ -354,6 +345,21 @@ impl Stream<'_> {
             .nodes()
             .skip(1)
             .any(|rank| is_changing(request.at - PEER_TIMEOUT * Ms::try_from(rank).unwrap()))
+    }
+
+    /// Whether every flush repeats, and a peer has sent the message of the previous flush when its
+    /// turn came. After a change that coincided with a flush, only that peer may have had the
+    /// timer.
+    fn follows_turn_of_peer(&self, previous: &Request, request: &Request) -> bool {
+        let flushed_at = request.at - self.route.group_interval;
+        let is_turn = |rank: usize| {
+            let turn_at = flushed_at + PEER_TIMEOUT * Ms::try_from(rank).unwrap();
+            (previous.at - turn_at).abs() <= self.cluster.margin
+        };
+
+        self.route.repeat_interval <= self.route.group_interval
+            && previous.node != request.node
+            && self.scenario.nodes().skip(1).any(is_turn)
     }
 
     /// A new node sends resolutions between two flushes, as Alertmanager does at its start.
