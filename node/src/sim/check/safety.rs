@@ -206,8 +206,8 @@ impl Stream<'_> {
             self.may_be_untold(&attempt, alert, earlier)
         };
         // A node that died during a request may return after the resolution, with that attempt.
-        let absence =
-            self.cluster.incomplete.around(request.at).filter(|span| span.contains(&since));
+        let absences = self.cluster.incomplete.extended(self.delivery.turns);
+        let absence = absences.around(request.at).filter(|span| span.contains(&since));
         let unanswered = self.cluster.any_exit.and(&failing);
         earlier.iter().any(opens)
             || absence.is_some_and(|span| unanswered.touches(span.start, since))
