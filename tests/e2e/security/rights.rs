@@ -221,6 +221,54 @@ fn wrong_passwords_open_nothing() {
 }
 
 #[test]
+fn allowed_hosts_apply_to_both_versions_of_http() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    let write = |name: &str, text: &str| {
+        std::fs::write(directory.path().join(name), text).expect("writable");
+    };
+    write("node.crt", &made.cert.pem());
+    write("node.key", &made.signing_key.serialize_pem());
+    write("web.yml", "tls_server_config: {cert_file: node.crt, key_file: node.key}");
+    write("am.yml", "{route: {receiver: nobody}, receivers: [name: nobody]}");
+
+    let port = free_port();
+    let mut command = tocsin();
+    command.current_dir(directory.path()).args([
+        "node",
+        "--config.file=am.yml",
+        "--web.config.file=web.yml",
+        "--web.allowed-hosts=listed.example",
+        "--cluster.listen-address=",
+        &format!("--web.listen-address=127.0.0.1:{port}"),
+    ]);
+    let _node = Process::start("node", &mut command);
+
+    let ask = |version: &str, host: &str| {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sk",
+            "--noproxy",
+            "*",
+            "-o",
+            "/dev/null",
+            "-w",
+            "%{http_version} %{http_code}",
+        ]);
+        curl.args([version, "-H", &format!("Host: {host}")]);
+        let output =
+            curl.arg(format!("https://127.0.0.1:{port}/-/healthy")).output().expect("curl");
+        String::from_utf8(output.stdout).expect("UTF-8")
+    };
+    eventually("the node responds", LIMIT, || {
+        (ask("--http1.1", "listed.example") == "1.1 200").then_some(())
+    });
+
+    assert_eq!(ask("--http2", "listed.example"), "2 200");
+    assert_eq!(ask("--http2", "other.example"), "2 421");
+}
+
+#[test]
 fn the_balancer_lets_no_other_site_write() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let node = Node::start(directory.path(), "node", &["--web.allowed-hosts=127.0.0.1".to_owned()]);

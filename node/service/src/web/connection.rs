@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use http::{Method, Request, Response, StatusCode, header};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::{
     body::{Body as _, Incoming},
     server::conn::{http1, http2},
@@ -135,7 +135,8 @@ impl<H: Handler> Server<H> {
         let stream = TokioIo::new(Watched { stream, activity: Arc::clone(activity) });
         // Requests of HTTP/2 run as tasks of their own, so they take copies along.
         let (server, watched, from) = (self.clone(), Arc::clone(activity), peer.clone());
-        let service = service_fn(move |request| {
+        let service = service_fn(move |mut request| {
+            set_host_from_authority(&mut request);
             let (server, activity, peer) = (server.clone(), Arc::clone(&watched), from.clone());
             async move { server.serve(request, peer, &activity).await }
         });
@@ -274,4 +275,13 @@ fn internal_error() -> Response<Body> {
     let text = header::HeaderValue::from_static("text/plain; charset=utf-8");
     response.headers_mut().insert(header::CONTENT_TYPE, text);
     response
+}
+
+/// HTTP/2 names the host in `:authority`, and handlers read `Host`.
+/// Source: RFC 9113, section 8.3.1.
+fn set_host_from_authority(request: &mut Request<Incoming>) {
+    let authority = request.uri().authority().map(|name| HeaderValue::from_str(name.as_str()));
+    if let Some(Ok(host)) = authority {
+        request.headers_mut().insert(header::HOST, host);
+    }
 }
