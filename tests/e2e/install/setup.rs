@@ -4,9 +4,10 @@
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
-use crate::harness::free_port;
 use crate::harness::tocsin::tocsin;
+use crate::harness::{eventually, free_port};
 use tocsin_testkit::Process;
 
 /// Commands that change the host; each call is counted, and one may be the last.
@@ -612,6 +613,7 @@ fn wrong_words_and_hosts_are_refused_by_code() {
     let taken = "LISTEN 0 128 0.0.0.0:9093 0.0.0.0:* users:((\"alertmanager\",pid=77,fd=3))\n";
     std::fs::write(host.path("ports"), taken).expect("writable");
     host.ends_with(&GUIDE, 1, "port 9093 is taken by alertmanager (process 77)");
+    host.ends_with(&["--no-start"], 0, "stop that program before you start tocsin-node");
     host.stub("id", "#!/bin/sh\necho 1000\n");
     host.ends_with(&GUIDE, 5, "root");
 }
@@ -654,6 +656,44 @@ fn systems_are_told_apart() {
             assert!(host.read("var/lib/tocsin-setup/log").contains("firewalld\twork\tport="));
         }
     }
+}
+
+#[test]
+fn flags_go_into_the_file_that_the_unit_reads_last() {
+    let host = Host::debian();
+    std::fs::create_dir_all(host.path("root/etc/sysconfig")).expect("writable");
+    std::fs::write(host.path("root/etc/sysconfig/tocsin-node"), "ARGS=\"\"\n").expect("writable");
+
+    host.succeeds(&GUIDE);
+    assert!(host.read("etc/sysconfig/tocsin-node").contains(FLAGS));
+}
+
+#[test]
+fn no_test_alert_is_sent_while_a_node_lacks_the_test_silence() {
+    let host = Host::debian();
+    host.link("curl");
+    let port = free_port().to_string();
+    let _strangers = ["127.0.0.1", "127.0.0.2"].map(|address| {
+        let mut node = tocsin();
+        node.args(["node", "--cluster.listen-address="]);
+        node.arg(format!("--web.listen-address={address}:{port}"));
+        node.arg(format!("--storage.path={}", host.path(address).display()));
+        node.arg(concat!(
+            "--config.file=",
+            env!("CARGO_MANIFEST_DIR"),
+            "/packaging/etc/alertmanager.yml"
+        ));
+
+        let process = Process::start("node", &mut node);
+        let socket = format!("{address}:{port}");
+        let listens = || std::net::TcpStream::connect(&socket).ok();
+        eventually("the node listens", Duration::from_secs(30), listens);
+        process
+    });
+
+    let said = host.succeeds(&["--listen-port", &port, "--cluster-peers", "127.0.0.2"]);
+    assert!(said.contains("no test alert was sent: a node without the silence"), "{said}");
+    assert!(!said.contains("the test alert is seen"), "{said}");
 }
 
 #[test]
