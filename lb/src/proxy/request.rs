@@ -14,7 +14,7 @@ use super::body::{Pieces, Reserved, Rest};
 use super::client::{Arrived, Client, Keep};
 use super::policy::{Kind, Policy, pause};
 use super::record::Record;
-use super::slow::{LateResponse, SlowAttempt, SlowAttempts};
+use super::slow::{LateResponse, SERVER_ERRORS, SlowAttempt, SlowAttempts};
 use super::upstream::{ServerLease, Upstream};
 use crate::backend::failure::{self, Failure};
 use crate::backend::{Backend, ServerChoice};
@@ -267,12 +267,8 @@ impl<'c> Request<'c> {
 
             if matches!(turn, Turn::Failed(_, None) | Turn::Unplaced(..)) {
                 self.client.watch.enter(Phase::Free, Duration::ZERO);
-                let late = tokio::select! {
-                    biased;
-                    late = slow.first_response() => late,
-                    () = self.rest.client_end() => None,
-                };
-                turn = late.map_or(turn, Turn::Overtaken);
+                // A client that has closed its side may still read the response.
+                turn = slow.first_response().await.map_or(turn, Turn::Overtaken);
             }
 
             let (failure, pause) = match turn {
@@ -301,7 +297,8 @@ impl<'c> Request<'c> {
     /// Makes one more attempt, which a response to a slow one cancels.
     async fn race(&mut self, policy: Policy, tries: &mut Tries, slow: &mut SlowAttempts) -> Turn {
         let progress = Progress::default();
-        let mut attempt = pin!(self.ask_one(policy, tries, &progress));
+        let has_rivals = !slow.is_empty();
+        let mut attempt = pin!(self.ask_one(policy, tries, &progress, has_rivals));
 
         let late = tokio::select! {
             biased;
@@ -311,8 +308,14 @@ impl<'c> Request<'c> {
         if progress.is_responding.load(Relaxed) { attempt.await } else { Turn::Overtaken(late) }
     }
 
-    /// Chooses a server, connects, attempts.
-    async fn ask_one(&mut self, policy: Policy, tries: &mut Tries, progress: &Progress) -> Turn {
+    /// Chooses a server, connects, attempts. `has_rivals`: slow attempts may still succeed.
+    async fn ask_one(
+        &mut self,
+        policy: Policy,
+        tries: &mut Tries,
+        progress: &Progress,
+        has_rivals: bool,
+    ) -> Turn {
         let backend = self.backend;
         let avoided = policy.avoided(backend, &tries.servers);
         let (mut visit, others) = match self.place(&avoided, tries.bound).await {
@@ -330,6 +333,7 @@ impl<'c> Request<'c> {
                 let limit = policy.answer_limit(backend, others, avoided.len(), left);
                 let method = self.client.head.method(&self.raw);
                 let repeated = policy.repeated(backend, method, self.record.retries, left);
+                let repeated = if has_rivals { &SERVER_ERRORS } else { repeated };
                 let plan = Plan { length: policy.length(&self.body), limit, repeated, progress };
                 self.attempt(&mut visit, upstream, plan).await
             }

@@ -18,6 +18,9 @@ use crate::http::watch::Phase;
 use crate::http::wire::Wire;
 use crate::state::clock::us;
 
+/// No such response ends a post while another attempt is open.
+pub(super) const SERVER_ERRORS: [u16; 4] = [500, 502, 503, 504];
+
 /// An attempt whose request was sent whole.
 pub(super) struct SlowAttempt {
     pub visit: ServerLease,
@@ -56,6 +59,10 @@ impl SlowAttempts {
                 read_whole(&worker, &backend, &server, wire, watch).await.ok()?;
             Some(LateResponse { server, took: began.elapsed(), status, header, body })
         });
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.as_ref().is_none_or(JoinSet::is_empty)
     }
 
     /// The first response that is no failure of its server; `None` once all have failed.

@@ -34,6 +34,60 @@ fn the_first_of_several_slow_servers_may_still_respond() {
 }
 
 #[test]
+fn a_quick_server_error_does_not_beat_a_slow_success() {
+    for status in [500, 504] {
+        // The first server responds only once the last is asked, and so the second has failed.
+        let asked = count();
+        let fakes = [(); 3].map(|()| {
+            let asked = asked.clone();
+            Fake::new(move |_| match asked.fetch_add(1, SeqCst) {
+                0 => {
+                    eventually("all are asked", || (asked.load(SeqCst) == 3).then_some(()));
+                    ok("first")
+                }
+                1 => {
+                    Act::Answer(format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n").into())
+                }
+                _ => Act::Hang,
+            })
+        });
+        let mut config = config(&fakes.each_ref().map(|fake| fake.address));
+        config.backends[0].alerts.try_timeout = Duration::from_millis(300);
+        config.backends[0].alerts.deadline = PATIENCE;
+        let lb = Lb::start(config);
+
+        let reply = lb.post("/api/v2/alerts", "[]");
+        assert_eq!((reply.status, reply.body.as_str()), (200, "first"), "{status}");
+    }
+}
+
+#[test]
+fn a_half_closed_client_gets_the_response_of_a_slow_server() {
+    let may_respond = count();
+    let fakes = [(); 2].map(|()| {
+        let may_respond = may_respond.clone();
+        Fake::new(move |_| {
+            eventually("the attempt is slow", || (may_respond.load(SeqCst) > 0).then_some(()));
+            ok("late")
+        })
+    });
+    let mut config = config(&fakes.each_ref().map(|fake| fake.address));
+    config.backends[0].alerts.try_timeout = Duration::from_millis(100);
+    config.backends[0].alerts.deadline = PATIENCE;
+    let lb = Lb::start(config);
+
+    let mut client = lb.connect();
+    client.send("POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: 2\r\n\r\n[]");
+    client.stream.shutdown(Shutdown::Write).unwrap();
+    eventually("the attempt has timed out", || {
+        ["n1", "n2"].iter().any(|name| lb.field(name, "eresp") == "1").then_some(())
+    });
+    may_respond.store(1, SeqCst);
+
+    assert_eq!(client.reply(false).body, "late");
+}
+
+#[test]
 fn an_event_stream_holds_neither_a_slot_nor_the_stop() {
     let header = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream; charset=utf-8\r\n\r\n";
     let fake = Fake::new(|seen| match seen.line().contains("/events") {
