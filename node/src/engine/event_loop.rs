@@ -399,7 +399,7 @@ impl Engine {
             // After a reload, the group's successor is due at once.
             Ok(_) => {}
             Err(_) => {
-                error!(group = group.0, "flush panicked, the group goes on at its next interval")
+                error!(group = group.0, "flush panicked, the group goes on at its next interval");
             }
         }
     }

@@ -121,7 +121,7 @@ fn log_rank_change(before: &View, after: &View) {
             warn!(live, "the clock is far from the others': this node lets them notify first");
         }
         Some(RankPenalty::Disk) => {
-            warn!(live, "storage failed: this node lets others notify first")
+            warn!(live, "storage failed: this node lets others notify first");
         }
         None => info!(live, "this node notifies in its turn again"),
     }

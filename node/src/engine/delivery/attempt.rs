@@ -216,7 +216,7 @@ impl AttemptTask {
         let Flush { shared, batch, .. } = &*self.flush;
         let mut bytes = 0;
         shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
-            bytes += alert.size().message_bytes()
+            bytes += alert.size().message_bytes();
         });
         bytes
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use tocsin_core::notification::Urgency;
 use tocsin_service::host::offload;
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Flush, GroupContent};
 
@@ -19,7 +19,7 @@ pub(in crate::engine) fn is_large(members: usize) -> bool {
 }
 
 /// Keeps other work on large groups waiting, if the group is large.
-pub(in crate::engine) type Turn = Option<OwnedMutexGuard<()>>;
+pub(in crate::engine) type Turn = Option<OwnedSemaphorePermit>;
 
 impl Flush {
     /// As [`Flush::run`]. Returns `None` if a reload or a stop has overtaken the flush.
@@ -79,6 +79,6 @@ impl Flush {
     }
 
     async fn take_turn(&self) -> Turn {
-        Some(Arc::clone(&self.shared.large_groups).lock_owned().await)
+        Arc::clone(&self.shared.large_groups).acquire_owned().await.ok()
     }
 }

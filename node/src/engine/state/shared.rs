@@ -11,7 +11,7 @@ use tocsin_core::nflog::{self};
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -44,8 +44,8 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) uptime: Uptime,
     pub(in crate::engine) refusals: Refusals,
     pub(in crate::engine) messages: MessageBudget,
-    /// Held during work on a large group.
-    pub(in crate::engine) large_groups: Arc<Mutex<()>>,
+    /// Its one permit is held during work on a large group.
+    pub(in crate::engine) large_groups: Arc<Semaphore>,
     pub(in crate::engine) owner_actions: OwnerActions,
     pub(in crate::engine) inbox: mpsc::Sender<ReloadRequest>,
     /// Flushes that have deliveries, and postponed mails.
@@ -75,7 +75,7 @@ impl Shared {
             metrics: EngineCounters::new(cluster.registry(), options.features, &tables.silences),
             dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
             active: ArcSwap::from_pointee(active),
-            large_groups: Arc::default(),
+            large_groups: Arc::new(Semaphore::new(1)),
             owner_actions: OwnerActions::default(),
             tasks: TaskTracker::new(),
             options,

@@ -33,7 +33,7 @@ async fn messages(world: &World, node: &TestNode, seconds: u64) -> Vec<(usize, u
 #[tokio::test(start_paused = true)]
 async fn a_small_group_does_not_wait_for_a_large_one() {
     let (world, node) = start().await;
-    let turn = Arc::clone(&node.shared.large_groups).lock_owned().await;
+    let turn = Arc::clone(&node.shared.large_groups).acquire_owned().await.unwrap();
 
     assert_eq!(messages(&world, &node, 30).await, [(0, 1)]);
 
@@ -44,7 +44,7 @@ async fn a_small_group_does_not_wait_for_a_large_one() {
 #[tokio::test(start_paused = true)]
 async fn a_reload_during_a_large_flush_neither_loses_nor_repeats_it() {
     let (world, node) = start().await;
-    let turn = Arc::clone(&node.shared.large_groups).lock_owned().await;
+    let turn = Arc::clone(&node.shared.large_groups).acquire_owned().await.unwrap();
     assert_eq!(messages(&world, &node, 30).await, [(0, 1)]);
 
     node.handle.reload().await.unwrap();

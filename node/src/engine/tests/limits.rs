@@ -124,12 +124,13 @@ async fn repeats_cannot_outgrow_the_budget() {
 
 /// How many alerts of a runaway the smallest budget admits under this root route.
 async fn capacity(route: &str, padding: usize) -> usize {
-    let hooks = "webhook_configs: [url: URL/a, url: URL/b]";
+    let receivers = "
+- {name: one, webhook_configs: [url: URL/a]}
+- {name: a, webhook_configs: [url: URL/a, url: URL/b]}
+- {name: b, webhook_configs: [url: URL/a, url: URL/b]}";
     let world = World::new().await;
-    world.configure(&format!(
-        "route: {{receiver: one, group_wait: 1h, {route}}}
-receivers: [{{name: one, webhook_configs: [url: URL/a]}}, {{name: a, {hooks}}}, {{name: b, {hooks}}}]"
-    ));
+    let route = format!("{{receiver: one, group_wait: 1h, {route}}}");
+    world.configure(&format!("route: {route}\nreceivers: {receivers}"));
     let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
     let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
 
