@@ -117,21 +117,21 @@ impl Ledger {
         self.merge_streak(Some(failure));
     }
 
-    /// Makes this ledger of a fallback owe the members that `failed` could not deliver.
+    /// Makes this ledger of a fallback owe the members that `failed` could not deliver. Each
+    /// member comes with the time of the first post since it last began to fire.
     pub fn take_over(
         &mut self,
         failed: &Self,
-        members: &[MemberState],
+        members: &[(MemberState, Timestamp)],
         cause: &str,
         moment: Moment,
     ) {
         let failing_since = failed.streak.as_ref().map_or(0, |streak| moment_at(streak.since));
-        for member in members {
+        for (member, received_at) in members {
             let debt = failed.rows.get(&member.hash).map_or(0, |row| row.owed);
             // `owed` may date from the end of the alert's previous episode.
-            let is_of_earlier_episode = |row: &Row| {
-                row.opened < failing_since && Some(row.episode) < member.ends_at().map(moment_at)
-            };
+            let is_of_earlier_episode =
+                |row: &Row| row.opened < failing_since.min(moment_at(*received_at));
             // A resolved alert stays owed to the failed integration after the fallback has had it.
             let has_had = |row: &Row| row.opened > debt && !is_of_earlier_episode(row);
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::ledger::{Ledger, Streak};
 use tocsin_core::nflog::integration_name;
@@ -29,8 +29,8 @@ pub(super) struct Watch {
 
 struct FailedIntegration {
     ledger: Ledger,
-    /// The members that go to the fallback.
-    members: Vec<MemberState>,
+    /// The members that go to the fallback; see [`Ledger::take_over`].
+    members: Vec<(MemberState, Timestamp)>,
     cause: String,
 }
 
@@ -96,8 +96,14 @@ impl Watch {
 
         let name = integration_name(integration.kind, integration.addressee.index);
         let cause = format!("Receiver {} ({name}) failed: {}", integration.receiver, streak.cause);
+
+        let mut received = HashMap::new();
+        flush.shared.tables.alerts.each(&flush.shared.dispatch.members(flush.batch.id), |alert| {
+            received.insert(alert.hash_xx(), alert.times().received_at);
+        });
         let members = group.members.iter().filter(|member| failed.contains(&member.hash));
-        self.failed.push(FailedIntegration { ledger, members: members.copied().collect(), cause });
+        let members = members.filter_map(|member| Some((*member, *received.get(&member.hash)?)));
+        self.failed.push(FailedIntegration { ledger, members: members.collect(), cause });
     }
 }
 
