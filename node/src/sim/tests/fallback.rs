@@ -109,7 +109,12 @@ fn a_second_short_outage_reaches_the_fallback_too() {
         post(120, 0..1, seconds(120, 3_600)),
         post(130, 0..1, seconds(120, 130)),
     ]);
-    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(0, 60)));
-    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(110, 200)));
+
+    // Another integration fails the first time, so the second debt dates from second 32.
+    scenario.config.endpoints.extend_from_within(..);
+    let behaviour = Behaviour::Unavailable;
+    let kind = FaultKind::Receiver { endpoint: 1, only_node: None, behaviour };
+    scenario.faults.push(Fault { during: seconds(0, 60), kind });
+    scenario.faults.push(receiver(behaviour, seconds(110, 200)));
     check(scenario, &["52 firing", "52 resolved", "152 firing", "152 resolved"]);
 }
