@@ -128,7 +128,6 @@ pub(super) fn due(
     limit: Option<Scope>,
 ) -> Option<Content> {
     let due_by = |policy: &Policy| match limit {
-        _ if flush.yields_to_twin => None,
         Some(limit) => ledger.due_after_failure(group, policy, limit),
         None => ledger.due(group, policy),
     };

@@ -128,18 +128,24 @@ impl Evaluation {
 }
 
 impl Flush {
-    /// The group as it is now.
+    /// The group as it is now. A delivery goes on when a twin route takes over.
     pub(in crate::engine) fn current(&self, with_texts: bool) -> GroupContent {
-        self.evaluate(&self.shared.dispatch.members(self.batch.id), with_texts).content
+        let closed = self.out_of_hours().filter(|_| !self.has_open_twin());
+        self.evaluate(&self.shared.dispatch.members(self.batch.id), closed, with_texts).content
     }
 
-    /// Evaluates these members of the group.
-    pub(super) fn evaluate(&self, members: &[Fingerprint], with_texts: bool) -> Evaluation {
+    /// Evaluates these members of the group, which `closed` mutes.
+    pub(super) fn evaluate(
+        &self,
+        members: &[Fingerprint],
+        closed: Option<OutOfHours>,
+        with_texts: bool,
+    ) -> Evaluation {
         let Self { shared, active, route, batch, .. } = self;
         let mut evaluation = Evaluation::default();
         evaluation.content.silences_version = shared.tables.silences.version();
         evaluation.found.observed.reserve_exact(members.len());
-        let mut mutes = Mutes::new(self);
+        let mut mutes = Mutes::new(self, closed);
         let waited_from = time::sub(shared.clock.now(), route.timer_wait());
         shared.tables.alerts.each_ordered(members, |alert| {
             let MutedMember { mut state, suppression, muted_by } = mutes.of(&alert);

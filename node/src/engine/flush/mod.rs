@@ -17,7 +17,7 @@ use std::sync::Arc;
 use tocsin_core::group::{Activity, Batch, Occasion};
 use tocsin_core::label::Labels;
 use tocsin_core::ledger::Ledger;
-use tocsin_core::mute::{Suppression, out_of_hours};
+use tocsin_core::mute::Suppression;
 use tocsin_core::notification::{GroupState, MemberState, Policy, Urgency};
 use tocsin_core::route::Route;
 use tocsin_core::time;
@@ -132,18 +132,6 @@ impl Flush {
         }
     }
 
-    /// Whether a sibling route with the same matchers and receiver is within its time intervals.
-    /// The two share their ledgers, and the muted one must not drop what the other one owes.
-    fn has_open_twin(&self) -> bool {
-        let Self { shared, active, route, batch, found, .. } = self;
-        shared.dispatch.read(|groups| {
-            let twins = groups.twins(&batch.key, &route.receiver).filter(|one| one.id != batch.id);
-            twins
-                .filter_map(|twin| groups.routes().get(twin.route))
-                .any(|twin| out_of_hours(twin, &active.config.intervals, found.at).is_none())
-        })
-    }
-
     /// Evaluates the group, and tells the API, the metrics and the event recorder what is muted.
     fn evaluate_first(&mut self) -> Vec<MemberState> {
         let Self { shared, batch, span, .. } = &*self;
@@ -152,7 +140,7 @@ impl Flush {
             .with("alerting.alerts.count", batch.members.len());
         shared.store_expiries(Some(&batch.members));
         shared.settle_resolved(&batch.members, || self.ledgers_with_resolutions());
-        let evaluation = self.evaluate(&batch.members, false);
+        let evaluation = self.evaluate(&batch.members, self.out_of_hours(), false);
 
         for reason in Suppression::ALL {
             let alerts = evaluation.seen.iter().filter(|(_, why)| *why == Some(reason));

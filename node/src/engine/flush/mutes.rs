@@ -40,13 +40,35 @@ pub(super) struct MutedMember {
     pub(super) muted_by: Option<MuteSource>,
 }
 
-impl<'a> Mutes<'a> {
-    pub(super) fn new(flush: &'a Flush) -> Self {
-        let Flush { shared, active, route, batch, .. } = flush;
-        let now = shared.clock.now();
+impl Flush {
+    /// The time intervals that mute the group now.
+    pub(super) fn out_of_hours(&self) -> Option<OutOfHours> {
+        let Self { shared, active, route, batch, .. } = self;
+        let at = batch.tick.max(shared.clock.now());
+
         // The time intervals of a borrowed route are meant for other alerts.
-        let closed = out_of_hours(route, &active.config.intervals, batch.tick.max(now))
-            .filter(|_| route.has_group(&batch.key));
+        out_of_hours(route, &active.config.intervals, at).filter(|_| route.has_group(&batch.key))
+    }
+
+    /// Whether a sibling route with the same matchers and receiver is within its time intervals.
+    /// The two share their ledgers, and the muted one must not drop what the other one owes.
+    pub(super) fn has_open_twin(&self) -> bool {
+        let Self { shared, active, route, batch, .. } = self;
+        let now = shared.clock.now();
+
+        shared.dispatch.read(|groups| {
+            let twins = groups.twins(&batch.key, &route.receiver).filter(|one| one.id != batch.id);
+            twins
+                .filter_map(|twin| groups.routes().get(twin.route))
+                .any(|twin| out_of_hours(twin, &active.config.intervals, now).is_none())
+        })
+    }
+}
+
+impl<'a> Mutes<'a> {
+    pub(super) fn new(flush: &'a Flush, closed: Option<OutOfHours>) -> Self {
+        let Flush { shared, active, route, .. } = flush;
+        let now = shared.clock.now();
         let coverage = shared.coverage();
         let escalation = Escalation::of(shared, active, route, now);
         Self { flush, now, coverage, escalation, closed, events: Vec::new(), over: Vec::new() }

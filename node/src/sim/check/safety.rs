@@ -226,22 +226,9 @@ impl Stream<'_> {
     fn omits_live_alert(&self, request: &Request, alert: usize) -> bool {
         let facts = &self.alerts[&alert];
         !self.id.key.is_fallback
-            && !self.may_be_close_of_muted_twin(request)
             && self.was_throughout(&facts.firing, request)
             && self.was_throughout(&facts.unmuted, request)
             && !self.cluster.divergent.touches(self.delivery.rendered_from(request.at), request.at)
-    }
-
-    /// Until its next flush, a twin route whose mute has begun still retries its resolutions.
-    fn may_be_close_of_muted_twin(&self, request: &Request) -> bool {
-        let Some(muted) = self.route.muted.as_ref().filter(|_| self.route.has_twin) else {
-            return false;
-        };
-
-        let until_flush =
-            |at: Ms| at - self.cluster.margin..at + self.any_wait() + self.cluster.margin;
-        request.firing.is_empty()
-            && [muted.start, muted.end].into_iter().any(|at| until_flush(at).contains(&request.at))
     }
 
     /// Whether muted resolutions alone close a pager's incident in which `alert` fires.

@@ -225,3 +225,26 @@ fn an_integration_without_resolutions_does_not_end_a_held_alert_for_the_others()
 
     assert!(delivered(scenario).iter().all(|request| !request.resolved.contains(&1)));
 }
+
+#[test]
+fn retries_go_on_when_a_twin_route_takes_over() {
+    for nodes in [1, 3] {
+        // The flushes are at seconds 22, 57 and 92.
+        let mut scenario = firing(nodes, 1, 35 * SECOND);
+        let route = &mut scenario.config.routes[0];
+        route.groups_by_name = true;
+        route.muted = Some(MINUTE..2 * MINUTE);
+        route.has_twin = true;
+
+        scenario.alerts.extend_from_within(..);
+        scenario
+            .posts
+            .extend([post(40, 0..1, seconds(20, 40)), post(40, 1..2, seconds(40, 3_600))]);
+        scenario.faults.push(receiver(Behaviour::Unavailable, seconds(50, 62)));
+
+        let requests = delivered(scenario);
+        let [_, retry] = &requests[..] else { panic!("{requests:?}") };
+        assert!(seconds(62, 72).contains(&retry.at));
+        assert_eq!((&retry.firing[..], &retry.resolved[..]), (&[1][..], &[0][..]));
+    }
+}
