@@ -15,14 +15,17 @@ mod record;
 mod retry;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tocsin_core::group::GroupId;
 use tocsin_core::notification::Urgency;
 use tocsin_core::route::RouteIndex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use tracing::error;
 
 pub(super) use claim::group_key_of;
 
@@ -85,8 +88,18 @@ enum Stage {
 
 /// A task that has ended.
 pub(super) enum Finished {
-    Attempt { id: DeliveryId, lane: u64, route: RouteIndex, report: AttemptReport },
-    Evaluation { id: DeliveryId, flush: Arc<Flush>, group: GroupContent },
+    Attempt {
+        id: DeliveryId,
+        lane: u64,
+        route: RouteIndex,
+        report: AttemptReport,
+    },
+    /// `group` is `None` after a panic.
+    Evaluation {
+        id: DeliveryId,
+        flush: Arc<Flush>,
+        group: Option<GroupContent>,
+    },
 }
 
 impl Deliveries {
@@ -234,8 +247,8 @@ impl Deliveries {
 
         if flush.has_large_group() {
             self.tasks.spawn(async move {
-                let (group, _) = flush.evaluate_now(false).await;
-                Finished::Evaluation { id, flush, group }
+                let result = AssertUnwindSafe(flush.evaluate_now(false)).catch_unwind().await;
+                Finished::Evaluation { id, flush, group: result.ok().map(|(group, _)| group) }
             });
         } else {
             let next = delivery.progress.review(&flush.current(false));
@@ -245,7 +258,7 @@ impl Deliveries {
 
     /// Waits for the end of a task; `None` if there is none.
     pub(super) async fn finished(&mut self) -> Option<Finished> {
-        // An attempt catches its panics, and nobody aborts it.
+        // Each task catches its panics, and nobody aborts it.
         self.tasks.join_next().await?.ok()
     }
 
@@ -255,15 +268,28 @@ impl Deliveries {
                 self.conclude_attempt(id, lane, route, report);
             }
             Finished::Evaluation { id, flush, group } => {
-                let Some(Delivery { progress, .. }) = self.rows.get_mut(&id).map(Box::as_mut)
-                else {
-                    return;
-                };
-                let is_current = Arc::ptr_eq(&flush, progress.flush());
-                let next = if is_current { progress.review(&group) } else { Next::Review };
-                self.proceed(id, next);
+                self.conclude_evaluation(id, &flush, group)
             }
         }
+    }
+
+    fn conclude_evaluation(
+        &mut self,
+        id: DeliveryId,
+        flush: &Arc<Flush>,
+        group: Option<GroupContent>,
+    ) {
+        let Some(delivery) = self.rows.get_mut(&id) else { return };
+        let next = if !Arc::ptr_eq(flush, delivery.progress.flush()) {
+            Next::Review
+        } else if let Some(group) = group {
+            delivery.progress.review(&group)
+        } else {
+            error!(group_key = %flush.batch.key, "evaluation panicked, the next flush tries again");
+            Next::End
+        };
+
+        self.proceed(id, next);
     }
 
     fn conclude_attempt(
