@@ -105,7 +105,7 @@ impl Link {
 
     /// The age of the oldest write that the peer has not acknowledged.
     pub(crate) fn lag(&self, now: Duration) -> Option<Duration> {
-        lock(&self.inner).unacked.front().map(|(_, at)| now.saturating_sub(*at))
+        lock(&self.inner).lag(now)
     }
 
     /// Queues encoded records; `wait` is notified when the peer has them.
@@ -191,17 +191,20 @@ impl Link {
 
     pub(crate) fn facts(&self, now: Duration) -> LinkFacts {
         let inner = lock(&self.inner);
-        let lag = inner.unacked.front().map(|(_, at)| now.saturating_sub(*at));
         LinkFacts {
             queued_bytes: inner.bytes,
             queued: inner.queue.len(),
-            lag: lag.unwrap_or_default(),
+            lag: inner.lag(now).unwrap_or_default(),
             missing: inner.missing.iter().map(|(kind, count)| (*kind, *count)).collect(),
         }
     }
 }
 
 impl SendQueue {
+    fn lag(&self, now: Duration) -> Option<Duration> {
+        self.unacked.front().map(|(_, at)| now.saturating_sub(*at))
+    }
+
     fn forget(&mut self) {
         self.queue.clear();
         self.bytes = 0;

@@ -207,6 +207,11 @@ impl DeliveryFaults {
             - if self.slow_connects.contains(arrival) { CONNECT_TIMEOUT } else { 0 }
     }
 
+    /// The endpoint fails for at least one node.
+    pub(super) fn failing(&self) -> Spans {
+        self.outages.or(&self.partial)
+    }
+
     /// Whether a fault may have delayed a request that arrived at this time.
     pub(super) fn may_delay(&self, at: Ms, witness: &Witness) -> bool {
         self.deadline(at - self.usual, witness, &self.content_faults) > at
@@ -215,7 +220,7 @@ impl DeliveryFaults {
     /// The times at which a fallback may be owed the endpoint's alerts.
     pub(super) fn may_fall_back(&self, after: Ms, witness: &Witness) -> Vec<Range<Ms>> {
         let slow = self.delays.iter().map(|(span, _)| span.clone()).collect();
-        let faulty = self.outages.or(&self.partial).or(&self.content_faults);
+        let faulty = self.failing().or(&self.content_faults);
         let ended =
             |span: Range<Ms>| span.start..self.deadline(span.end, witness, &self.content_faults);
 

@@ -75,7 +75,7 @@ impl Stream<'_> {
             last.at + self.cluster.margin >= began && self.closes_catch_up(last, rest)
         });
         let may_continue = self.escalates
-            || self.delivery.outages.or(&self.delivery.partial).contains(began)
+            || self.delivery.failing().contains(began)
             || self.cluster.arrivals.touches(began, request.at);
         if (may_continue && !is_first_outage)
             || self.id.key.is_fallback
@@ -199,7 +199,7 @@ impl Stream<'_> {
         // A node records an attempt before the request, and may die in between.
         let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
         // The other side of a partition learns of an attempt that hangs before it connects.
-        let failing = self.delivery.outages.or(&self.delivery.partial);
+        let failing = self.delivery.failing();
         let hangs = self.cluster.divergent.and(&failing);
         let may_attempt = |node: usize| {
             let attempt = Request { node, ..request.clone() };
