@@ -532,6 +532,12 @@ fn guarded_node_is_found_alive() {
         let _node = Process::start("node", &mut node);
         let said = host.succeeds(&["--listen-port", &port]);
         assert!(said.contains(says), "{web}{flag}: {said}");
+
+        let scheme = if web.contains(TLS) { "https" } else { "http" };
+        let prefix = if flag.is_empty() { "" } else { "/alertmanager" };
+        let line = said.lines().find(|line| line.contains("Node:")).expect("a report");
+        assert!(line.contains(&format!(", {scheme}://")), "{line}");
+        assert!(line.ends_with(&format!(":{port}{prefix}")), "{line}");
     }
 }
 
