@@ -1,5 +1,6 @@
 //! Where migrated files go: each is written whole or not at all, what was there is kept, and a journal takes it back.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, chown};
 use std::path::{Path, PathBuf};
@@ -204,7 +205,9 @@ impl Target {
 
         let journal = self.below_root(JOURNAL);
         let Ok(text) = std::fs::read_to_string(&journal) else { return Ok(0) };
-        let mut count = 0;
+        // The journal has a line for each run that has written a file.
+        let mut staying = BTreeSet::new();
+        let mut restored = BTreeSet::new();
         for line in text.lines().rev() {
             let words: Vec<&str> = line.split('\t').collect();
             let done = match words[..] {
@@ -212,7 +215,9 @@ impl Target {
                 ["new", path, mark] | ["file", path, _, mark]
                     if !path.starts_with("/etc/") && self.differs(path, mark) =>
                 {
-                    say(&format!("{path} stays: Tocsin has written it since"));
+                    if staying.insert(path) {
+                        say(&format!("{path} stays: Tocsin has written it since"));
+                    }
                     continue;
                 }
                 ["new", path, mark] => self
@@ -226,10 +231,10 @@ impl Target {
                 _ => Err(std::io::Error::other("not understood")),
             };
             done.map_err(|error| format!("{line:?}: {error}"))?;
-            count += 1;
+            restored.extend(words.get(1).copied());
         }
         std::fs::remove_file(&journal).map_err(|error| error.to_string())?;
-        Ok(count)
+        Ok(restored.len())
     }
 }
 

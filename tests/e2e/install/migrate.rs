@@ -184,6 +184,22 @@ fn debian_installation_is_taken_over_and_given_back() {
     assert_eq!(host.files(), before, "--undo leaves what was there");
 }
 
+#[test]
+fn undo_names_and_counts_each_file_once() {
+    let host = Host::new();
+    host.put("etc/tocsin/lb.yml", "");
+    host.put("var/lib/tocsin/silences", "newer");
+    let twice = |path| format!("new\t{path}\t0\nfile\t{path}\t{path}.bak\t0\n");
+    host.put(
+        "var/lib/tocsin-setup/migrate",
+        &(twice("/var/lib/tocsin/silences") + &twice("/etc/tocsin/lb.yml")),
+    );
+
+    let undone = said(&host.migrate(&["--undo"]));
+    assert_eq!(undone.matches("silences stays").count(), 1, "{undone}");
+    assert!(undone.contains("1 files were restored"), "{undone}");
+}
+
 /// The manual has people add the cluster's secret between two runs.
 #[test]
 fn second_run_keeps_what_was_changed_since_the_first() {
