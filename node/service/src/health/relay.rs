@@ -31,6 +31,10 @@ pub fn decode(value: &str, sender: IpAddr) -> Vec<Finding> {
 
         let subject = name(subject);
         let summary = match subject {
+            // The subject of that finding is a cause, and no server.
+            _ if code == Code::PostsRefused => {
+                format!("The balancer at {sender} keeps refusing posts of alerts.")
+            }
             "" => format!("The balancer at {sender} reports a problem."),
             _ => format!("The balancer at {sender} reports a problem with {subject}."),
         };
@@ -67,5 +71,13 @@ mod tests {
         assert_eq!(encode(&findings), "server_down=n1 check_path=");
         assert!(findings.iter().all(is_relayed));
         assert_eq!(decode(&"server_down=n1 ".repeat(99), sender).len(), FINDINGS_MAX);
+    }
+
+    #[test]
+    fn a_summary_names_a_server_but_no_cause() {
+        let findings = decode("server_down=n1 posts_refused=unavailable", [10, 0, 0, 1].into());
+
+        assert!(findings[0].summary.ends_with("reports a problem with n1."));
+        assert!(findings[1].summary.ends_with("keeps refusing posts of alerts."));
     }
 }
