@@ -273,12 +273,10 @@ impl Stream<'_> {
                 && other.catch_up == request.catch_up
                 && other.resolved == request.resolved
         };
-        // To a clock that is behind, a fresh resolution fires, and starts the group's timer anew.
-        let may_restart = self.cluster.skew > 0
-            && !request.catch_up.is_empty()
-            && self.alerts.values().any(|facts| facts.may_fire_anew.touches(since, request.at));
+        // A node that is behind also runs the flushes of its peers, whose ticks seem to be later.
+        let further_flushes = if self.cluster.skew > 0 { self.scenario.nodes().len() } else { 0 };
 
-        earlier.iter().filter(is_same).count() > 1 + usize::from(may_restart)
+        earlier.iter().filter(is_same).count() > 1 + further_flushes
             && !self.cluster.any_reload.or(&self.cluster.incomplete).touches(since, request.at)
     }
 
