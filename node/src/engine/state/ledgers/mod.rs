@@ -116,7 +116,11 @@ fn pending_attempt(ledger: &Ledger) -> Option<Moment> {
 /// message. Otherwise the predecessor's view is stale, and could hide a new outage.
 fn supersedes(predecessor: &Ledger, own: &Ledger) -> bool {
     let attempted_at = predecessor.attempt.as_ref().map_or(0, |attempt| attempt.moment);
-    own.sent.is_none() || attempted_at.max(predecessor.confirmed_at()) > own.confirmed_at()
+    // A flush can end an outage without any message, for instance without `send_resolved`.
+    let changes = predecessor.rows.values().map(|row| row.touched);
+    let used_at = changes.fold(attempted_at.max(predecessor.confirmed_at()), Moment::max);
+
+    own.sent.is_none() || used_at > own.confirmed_at()
 }
 
 /// A record outlives several flushes, however short the retention.
