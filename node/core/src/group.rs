@@ -420,7 +420,9 @@ impl Groups {
         let group = self.groups.get_mut(&id).filter(|group| group.due() > Some(now))?;
         let next = time::next_step(group.last_tick().or(last_tick)?, route.group_interval, now);
         group.timer.flushes += 1;
-        let tick = time::sub(next, route.group_interval);
+
+        // The next flush counts as a new one, although it keeps a former, shorter interval.
+        let tick = time::sub(next.min(group.due()?), route.group_interval);
         Some(Due { id, route: group.route, tick, occasion: Occasion::Load })
     }
 
@@ -433,13 +435,28 @@ impl Groups {
         });
     }
 
-    /// Another node has flushed the groups with this key and receiver. Those whose last tick is
-    /// older flush for `flush_at` too.
-    pub fn rearm(&mut self, key: &str, receiver: &str, flush_at: Timestamp, now: Timestamp) {
-        for id in Vec::from_iter(self.with_key(key).map(|group| group.id)) {
+    /// Another node has flushed a group with this key and receiver. The groups whose last tick is
+    /// older flush for `flush_at` too, except for a muted twin whose timers differ. `is_open` says
+    /// whether a route was within its time intervals then.
+    pub fn rearm(
+        &mut self,
+        key: &str,
+        receiver: &str,
+        flush_at: Timestamp,
+        now: Timestamp,
+        is_open: impl Fn(&Route) -> bool,
+    ) {
+        let timers = |route: &Route| (route.group_wait, route.group_interval);
+        let twins = self.twins(key, receiver);
+        let twins = Vec::from_iter(twins.map(|group| (group.id, group.route)));
+        let routes = twins.iter().filter_map(|(_, route)| self.routes.get(*route));
+        let open = Vec::from_iter(routes.filter(|route| is_open(route)).map(|route| timers(route)));
+
+        for (id, _) in twins {
             self.retime(id, |timer, route| {
+                let follows = open.is_empty() || open.contains(&timers(route));
                 // A tick beyond the next flush comes from a wrong clock.
-                if *route.receiver == *receiver && flush_at < time::add(now, route.group_interval) {
+                if follows && flush_at < time::add(now, route.group_interval) {
                     timer.rearm(flush_at, route.group_interval);
                 }
             });
@@ -819,20 +836,20 @@ mod tests {
         let lag = Duration::from_millis(300);
         let mut world = World::new();
         world.post("g=1", 100);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(128), at(128));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(128), at(128), |_| true);
         let batch = world.take(129);
         assert_eq!(batch.tick, at(128));
         world.finish(&batch, &[]);
         world.due(428);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(120), at(120));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(120), at(120), |_| true);
         world.due(428);
         let batch = world.take(428);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428), at(428));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428), at(428), |_| true);
         world.due(728);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428) + lag, at(428) + lag);
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(428) + lag, at(428) + lag, |_| true);
         assert_eq!(world.0.next_due(), Some(at(728) + lag));
         assert!(!world.finish(&batch, &[]));
-        world.0.rearm("other", "default", at(999), at(999));
+        world.0.rearm("other", "default", at(999), at(999), |_| true);
         assert_eq!(world.0.next_due(), Some(at(728) + lag));
     }
 
@@ -840,7 +857,7 @@ mod tests {
     fn entry_of_an_earlier_life_moves_nothing() {
         let mut world = World::new();
         world.post("g=1", 100);
-        world.0.rearm(r#"{}:{g="1"}"#, "default", at(99), at(99));
+        world.0.rearm(r#"{}:{g="1"}"#, "default", at(99), at(99), |_| true);
         world.due(130);
     }
 
@@ -892,7 +909,7 @@ mod tests {
         assert_eq!(groups.len(), 2);
         let key = groups.iter().next().unwrap().key.clone();
         assert_eq!(groups.with_key(&key).count(), 2);
-        groups.rearm(&key, "two", at(10), at(10));
+        groups.rearm(&key, "two", at(10), at(10), |_| true);
         assert_eq!(groups.take_due(at(10)).len(), 1);
         assert_eq!(
             groups.take_due(at(30)).len(),
@@ -991,7 +1008,7 @@ mod tests {
                     2 => flying.extend(world.take_all(now)),
                     3 => {
                         let key = format!(r#"{{}}:{{g="{group}"}}"#);
-                        world.0.rearm(&key, "default", at(now - forward / 2), at(now - forward / 2));
+                        world.0.rearm(&key, "default", at(now - forward / 2), at(now - forward / 2), |_| true);
                     }
                     4 => world.0 = world.0.reloaded(routes()),
                     _ => if let Some(batch) = flying.pop() {

@@ -129,10 +129,6 @@ impl Progress {
 
     /// Decides on the group as it is now.
     pub(super) fn review(&mut self, group: &GroupContent) -> Next {
-        if self.flush.yields_to_twin {
-            return Next::End;
-        }
-
         let state = self.flush.state(&group.members);
         let watch = Watch::read(&self.flush, self.integration(), &state);
         watch.hand_over(&self.flush, self.integration());

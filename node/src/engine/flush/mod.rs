@@ -13,6 +13,7 @@ mod record;
 mod timeline;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tocsin_core::group::{Activity, Batch, Occasion};
 use tocsin_core::label::Labels;
@@ -51,7 +52,7 @@ pub(super) struct Flush {
     pub(super) span: Span,
     found: FlushResult,
     /// See [`Flush::has_open_twin`].
-    pub(super) yields_to_twin: bool,
+    yields_to_twin: bool,
     /// A node that stops waits for the attempts that hold a flush.
     _running: TaskTrackerToken,
 }
@@ -220,7 +221,14 @@ impl Flush {
     }
 
     pub(super) fn policy(&self, integration: &ActiveIntegration) -> Policy {
-        integration.policy(&self.route, &self.shared.options)
+        let policy = integration.policy(&self.route, &self.shared.options);
+
+        // A delivery may outlast the start of the mute, but the repeats are then the twin's.
+        if self.yields_to_twin {
+            Policy { repeat_interval: Duration::MAX, ..policy }
+        } else {
+            policy
+        }
     }
 
     pub(super) fn metrics(&self, integration: &ActiveIntegration) -> Arc<IntegrationMetrics> {

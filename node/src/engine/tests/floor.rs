@@ -245,6 +245,97 @@ async fn a_muted_twin_route_drops_no_catch_up() {
     assert_eq!(drops(&node), 0);
 }
 
+/// At second 60, a route that flushes every 5 s hands over to a twin that flushes every 50 s.
+fn configure_twins(world: &World) {
+    world.configure(&format!(
+        "route:
+  receiver: r
+  group_wait: 1s
+  routes:
+    - {{mute_time_intervals: [late], group_interval: 5s, repeat_interval: 20s, continue: true}}
+    - {{active_time_intervals: [late], group_interval: 50s}}
+receivers: [{PAGER}]
+time_intervals:
+  - {{name: late, time_intervals: [times: [{{start_time: '10:01', end_time: '11:00'}}]]}}"
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_go_on_until_a_slower_twin_route_flushes() {
+    let world = World::new().await;
+    configure_twins(&world);
+    world.sink.refuse_connections(true);
+    let node = world.node().await;
+    run_until(&world, &[&node], 50).await;
+    node.fire(&["Down"]).await;
+    run_until(&world, &[&node], 70).await;
+
+    world.sink.refuse_connections(false);
+    run_until(&world, &[&node], 200).await;
+    let seconds = Vec::from_iter(world.sink.take().iter().map(|heard| heard.second));
+    assert!(matches!(seconds[..], [70..80]), "{seconds:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_muted_twin_route_keeps_its_own_pace_in_a_cluster() {
+    let world = World::new().await;
+    configure_twins(&world);
+    let one = world.member("one", &[]).await;
+    let two = world.member("two", &[&one]).await;
+    let nodes = [&one, &two];
+    world.until_members(&nodes, |node| node.view().live == 2).await;
+
+    run_until(&world, &nodes, 30).await;
+    one.fire(&["First"]).await;
+    run_until(&world, &nodes, 54).await;
+    one.fire(&["Second"]).await;
+    run_until(&world, &nodes, 62).await;
+    world.sink.take();
+
+    // The slower route has flushed at second 31.
+    one.fire(&["Third"]).await;
+    run_until(&world, &nodes, 90).await;
+    assert_eq!(world.heard(), ["81 /a: firing First Second Third"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_is_notified_after_a_change_of_the_url_was_taken_back() {
+    let world = World::new().await;
+    let receiver =
+        |path| format!("{{name: r, webhook_configs: [{{url: URL/{path}, send_resolved: false}}]}}");
+    configure(&world, "", &receiver("a"));
+    let node = world.node().await;
+    node.fire(&["Down"]).await;
+    run_until(&world, &[&node], 40).await;
+
+    reload(&world, &node, "", &receiver("b")).await;
+    node.resolve(&["Down"]).await;
+    run_until(&world, &[&node], 100).await;
+
+    reload(&world, &node, "", &receiver("a")).await;
+    node.fire(&["Down"]).await;
+    run_until(&world, &[&node], 200).await;
+    assert_eq!(world.heard(), ["30 /a: firing Down", "130 /a: firing Down"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_flush_after_the_message_of_a_reload_repeats() {
+    let world = World::new().await;
+    let route =
+        |seconds| format!("routes: [{{group_interval: {seconds}s, repeat_interval: {seconds}s}}]");
+    configure(&world, &route(10), PAGER);
+    let node = world.node().await;
+    node.fire(&["First"]).await;
+    run_until(&world, &[&node], 32).await;
+    node.fire(&["Second"]).await;
+    run_until(&world, &[&node], 35).await;
+
+    reload(&world, &node, &route(60), PAGER).await;
+    run_until(&world, &[&node], 110).await;
+    let seconds = Vec::from_iter(world.sink.take().iter().map(|heard| heard.second));
+    assert_eq!(seconds, [30, 35, 40, 100]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_moved_alert_is_resolved_in_a_chat_whatever_the_hours_of_other_routes() {
     let world = World::new().await;

@@ -11,10 +11,10 @@ use tocsin_core::group::{
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::log_key::LogKey;
-use tocsin_core::mute::Suppression;
+use tocsin_core::mute::{Suppression, out_of_hours};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::resolution::{self, IngestCoverage};
-use tocsin_core::route::Routes;
+use tocsin_core::route::{Route, Routes};
 use tokio::sync::watch;
 
 use crate::budget::MemoryBudget;
@@ -116,7 +116,9 @@ impl Dispatch {
         for stored in known.tables.ledgers.of_group(key) {
             let Some(receiver) = known.active.present_name(&stored.addressee) else { continue };
             for tick in stored.decode().ticks() {
-                self.lock().groups.rearm(key, receiver, tick, known.now);
+                let intervals = &known.active.config.intervals;
+                let is_open = |route: &Route| out_of_hours(route, intervals, tick).is_none();
+                self.lock().groups.rearm(key, receiver, tick, known.now, is_open);
             }
         }
     }
