@@ -268,7 +268,7 @@ impl Deliveries {
                 self.conclude_attempt(id, lane, route, report);
             }
             Finished::Evaluation { id, flush, group } => {
-                self.conclude_evaluation(id, &flush, group)
+                self.conclude_evaluation(id, &flush, group);
             }
         }
     }
