@@ -412,7 +412,9 @@ impl Engine {
         self.shared.tasks.close();
 
         let ended = async {
-            while self.deliveries.finished().await.is_some() {}
+            while let Some(task) = self.deliveries.finished().await {
+                self.deliveries.conclude(task);
+            }
             self.shared.tasks.wait().await;
         };
         if tokio::time::timeout(STOP_GRACE, ended).await.is_err() {

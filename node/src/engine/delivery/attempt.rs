@@ -94,6 +94,13 @@ impl Series {
     pub(super) fn destination(&self) -> Option<u64> {
         self.context.destination()
     }
+
+    /// Counts the notification as failed, in the metrics and in the trace.
+    pub(super) fn fail(&self, flush: &Flush, index: usize, reason: FailureReason) {
+        self.span.fail("notification failed");
+        flush.span.fail("notification failed");
+        flush.metrics(&flush.integrations()[index]).failure(reason);
+    }
 }
 
 impl AttemptReport {
@@ -116,6 +123,19 @@ impl AttemptReport {
 
     pub(super) fn is_success(&self) -> bool {
         matches!(self.outcome, AttemptOutcome::Made { result: Ok(()), .. })
+    }
+
+    /// A reload or a stop has ended the delivery during the attempt, so a notification that has
+    /// begun and not succeeded counts as failed.
+    pub(super) fn count_abandoned(&self, index: usize) {
+        let Some(series) = &self.series else { return };
+        let reason = match &self.outcome {
+            AttemptOutcome::Made { result: Ok(()), .. } => return,
+            AttemptOutcome::Made { result: Err(error), .. } => error.reason(),
+            _ => FailureReason::ContextCanceled,
+        };
+
+        series.fail(&self.flush, index, reason);
     }
 }
 

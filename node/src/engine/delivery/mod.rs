@@ -309,6 +309,8 @@ impl Deliveries {
         if self.rows.contains_key(&id) {
             self.conclude_delivery(id, report);
         } else {
+            report.count_abandoned(id.1);
+
             // The attempt began before a reload, and the group's successor may wait for its claim.
             let Flush { shared, batch, .. } = &*report.flush;
             for group in shared.dispatch.ids_by_key(&batch.key) {

@@ -386,9 +386,7 @@ impl Progress {
         };
         let Flush { route, batch, .. } = &*self.flush;
 
-        series.span.fail("notification failed");
-        self.flush.span.fail("notification failed");
-        self.flush.metrics(self.integration()).failure(reason);
+        series.fail(&self.flush, self.index, reason);
         if why == GiveUp::Stopped {
             debug!(receiver = %route.receiver, group_key = %batch.key, %error, "Notify for alerts failed");
         } else {

@@ -103,3 +103,36 @@ async fn a_new_outage_during_a_wait_is_notified_after_group_wait_despite_a_reloa
     world.run(&[&node], hms(0, 1, 0)).await;
     assert_eq!(world.heard(), ["30 /a: firing Down/0", "120 /a: firing Down/0"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_fails_after_a_reload_counts_as_a_failed_notification() {
+    let world = World::new().await;
+    configure(&world, &format!("http://{HANGING}/a"));
+    let node = world.node().await;
+    fire(&node, 1).await;
+    world.run(&[&node], hms(0, 0, 40)).await;
+
+    node.handle.reload().await.unwrap();
+    world.run(&[&node], hms(0, 0, 49)).await;
+    assert_eq!(counts(&node, "contextDeadlineExceeded"), (1, 0));
+
+    world.run(&[&node], hms(0, 0, 2)).await;
+    assert_eq!(counts(&node, "contextDeadlineExceeded").1, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_a_stop_interrupts_counts_as_a_failed_notification() {
+    let world = World::new().await;
+    configure(&world, &format!("http://{HANGING}/a"));
+    let node = world.node().await;
+    fire(&node, 1).await;
+    world.run(&[&node], hms(0, 0, 40)).await;
+
+    let handle = node.handle.clone();
+    let stopped = tokio::spawn(node.stop());
+    world.run(&[], hms(0, 0, 10)).await;
+    stopped.await.unwrap();
+
+    let failed = "notifications_failed_total{integration=\"webhook\",reason=\"contextCanceled\"} 1";
+    assert!(handle.cluster().registry().text().contains(failed));
+}
