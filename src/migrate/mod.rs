@@ -101,6 +101,7 @@ fn shell_word(path: &Path) -> String {
 fn undo(target: &Target) -> ExitCode {
     match target.undo() {
         Ok(0) => say("Nothing to undo."),
+        Ok(1) => say("1 file was restored."),
         Ok(files) => say(&format!("{files} files were restored.")),
         Err(error) => return fail(&format!("tocsin migrate: error: {error}\n")),
     }

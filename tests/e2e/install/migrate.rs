@@ -197,7 +197,7 @@ fn undo_names_and_counts_each_file_once() {
 
     let undone = said(&host.migrate(&["--undo"]));
     assert_eq!(undone.matches("silences stays").count(), 1, "{undone}");
-    assert!(undone.contains("1 files were restored"), "{undone}");
+    assert!(undone.contains("1 file was restored"), "{undone}");
 }
 
 /// The manual has people add the cluster's secret between two runs.
