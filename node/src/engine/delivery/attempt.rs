@@ -72,6 +72,8 @@ pub(super) enum AttemptOutcome {
         urgency: Urgency,
         is_partial: bool,
         has_hung: bool,
+        /// How long the request took.
+        duration: Duration,
     },
 }
 
@@ -207,7 +209,8 @@ impl AttemptTask {
         let shape = Shape::of(&attempt.content);
         let began = Instant::now();
         let result = Box::pin(self.send(&mut attempt, is_large)).await;
-        let has_hung = result.is_err() && began.elapsed() >= HUNG_AFTER;
+        let duration = began.elapsed();
+        let has_hung = result.is_err() && duration >= HUNG_AFTER;
         drop(memory);
 
         let result = match result {
@@ -224,7 +227,7 @@ impl AttemptTask {
         };
 
         permission.release(if result.is_ok() { Release::Ok } else { Release::Failed });
-        AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung }
+        AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung, duration }
     }
 
     pub(super) fn integration(&self) -> &ActiveIntegration {

@@ -265,7 +265,7 @@ impl Progress {
             AttemptOutcome::NothingDue => self.limit.is_some(),
             AttemptOutcome::NotPermitted => return self.wait_for_claim(),
             AttemptOutcome::Paused(pause) => return Next::Wait(Instant::now() + pause),
-            AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung } => {
+            AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung, duration } => {
                 // Without a connection, the outage's probes leave room for the peers.
                 let was_connected =
                     result.as_ref().is_err_and(|error| error.unreachable().is_none());
@@ -284,7 +284,10 @@ impl Progress {
                         let narrower = self.blame_content(error, shape);
                         if error.retry() {
                             let class = self.class_of(shape, urgency);
-                            return self.retry(error, class, has_new_flush);
+                            // After a hung request, the whole backoff is left to the peers.
+                            let elapsed = if has_hung { Duration::ZERO } else { duration };
+                            let backoff = self.retries.pause(elapsed, random_unit());
+                            return self.retry(error, class, backoff, has_new_flush);
                         }
 
                         self.is_refused = !has_new_flush;
@@ -346,9 +349,14 @@ impl Progress {
         shape.scope.narrower()
     }
 
-    fn retry(&mut self, error: &SendError, class: Class, has_new_flush: bool) -> Next {
+    fn retry(
+        &mut self,
+        error: &SendError,
+        class: Class,
+        backoff: Duration,
+        has_new_flush: bool,
+    ) -> Next {
         let now = Instant::now();
-        let backoff = self.retries.pause(random_unit());
         let destination = self.series.as_ref().and_then(|series| series.destination());
         if has_new_flush && FAILED_AFTER <= self.counted_from.elapsed() {
             self.count_failure(GiveUp::Deadline);

@@ -7,6 +7,9 @@ use tracing::{debug, info, warn};
 
 use crate::client::{FailureReason, SendError, report};
 
+/// Lets a peer claim the delivery between two attempts of this node.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+
 /// The attempts so far.
 #[derive(Debug, Default)]
 pub(super) struct Retries {
@@ -50,10 +53,12 @@ impl Retries {
     }
 
     /// 500 ms after the first attempt, then each time 1.5 times as long up to 60 s, all ±50 % by
-    /// `random` in 0..1.
-    pub(super) fn pause(&self, random: f64) -> Duration {
+    /// `random` in 0..1. As in Alertmanager, the time that has `elapsed` in the request counts.
+    pub(super) fn pause(&self, elapsed: Duration, random: f64) -> Duration {
         let seconds = 0.5 * 1.5_f64.powf(f64::from(self.attempts) - 1.0);
-        Duration::from_secs_f64(seconds.min(60.0) * (0.5 + random))
+        let backoff = Duration::from_secs_f64(seconds.min(60.0) * (0.5 + random));
+
+        backoff.saturating_sub(elapsed).max(PAUSE_MIN)
     }
 
     /// The label of the metric, and upstream's text; `None` if no attempt has failed.
@@ -95,10 +100,19 @@ mod tests {
 
     #[test]
     fn pauses_grow_to_a_minute() {
-        let pause = |attempts, random| Retries { attempts, last_error: None }.pause(random);
+        let pause =
+            |attempts, random| Retries { attempts, last_error: None }.pause(Duration::ZERO, random);
         let millis = |attempts, random| pause(attempts, random).as_millis();
 
         assert_eq!([1, 2, 3].map(|attempts| millis(attempts, 0.5)), [500, 750, 1125]);
         assert_eq!([millis(20, 0.0), millis(u32::MAX, 0.75)], [30_000, 75_000]);
+    }
+
+    #[test]
+    fn the_request_counts_towards_the_pause() {
+        let retries = Retries { attempts: 3, last_error: None };
+        let pause = |elapsed| retries.pause(Duration::from_millis(elapsed), 0.5).as_millis();
+
+        assert_eq!([0, 500, 2000].map(pause), [1125, 625, 250]);
     }
 }

@@ -1,5 +1,7 @@
 //! Deliveries that wait for a receiver: what they cost, and how their waits end.
 
+use std::time::Duration;
+
 use super::receiver::HANGING;
 use super::world::{TestNode, World, hms};
 
@@ -135,4 +137,21 @@ async fn a_request_that_a_stop_interrupts_counts_as_a_failed_notification() {
 
     let failed = "notifications_failed_total{integration=\"webhook\",reason=\"contextCanceled\"} 1";
     assert!(handle.cluster().registry().text().contains(failed));
+}
+
+/// Four requests take 8 s. Three whole backoffs would add at least 1.18 s.
+#[tokio::test(start_paused = true)]
+async fn the_backoff_counts_from_the_start_of_a_request() {
+    let world = World::new().await;
+    world.configure(&format!(
+        "route: {{receiver: hook}}\n\
+         receivers: [{{name: hook, webhook_configs: [{{url: 'http://{HANGING}/a', timeout: 2s}}]}}]"
+    ));
+    let node = world.node().await;
+    fire(&node, 1).await;
+
+    world.run(&[&node], Duration::from_millis(39_100)).await;
+
+    let failed = "alertmanager_notification_requests_failed_total{integration=\"webhook\"}";
+    assert_eq!(node.count(failed), Some(4));
 }
