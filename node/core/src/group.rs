@@ -232,8 +232,8 @@ pub struct Groups {
     due: BTreeSet<(Nanos, GroupId)>,
     /// Each with the member that was received first.
     unarmed: BTreeMap<GroupId, Member>,
-    /// The timers from before a reload, by key and receiver.
-    former: HashMap<(Arc<str>, Box<str>), Timer>,
+    /// The timers from before a reload, by key, receiver and [`Groups::twin_position`].
+    former: HashMap<(Arc<str>, Box<str>, usize), Timer>,
     /// For each alert that a reload has moved, the keys of the groups that it has left.
     left: HashMap<Fingerprint, Vec<Arc<str>>>,
     last_id: u64,
@@ -264,7 +264,7 @@ impl Groups {
         let timers = self.groups.values().filter(|group| group.timer.is_armed());
         let former = timers.filter_map(|group| {
             let receiver = self.routes.get(group.route)?.receiver.clone();
-            Some(((group.key.clone(), receiver), group.timer))
+            Some(((group.key.clone(), receiver, self.twin_position(group)), group.timer))
         });
         let mut next = Self { last_id: self.last_id, ..Self::new(routes, Arc::clone(&self.keys)) };
         next.former.reserve(self.len());
@@ -408,7 +408,10 @@ impl Groups {
         let first = self.unarmed.remove(&id)?;
         let group = self.get(id)?;
         let route = Arc::clone(self.routes.get(group.route)?);
-        let former = self.former.get(&(group.key.clone(), route.receiver.clone())).copied();
+        let former_at =
+            |position| self.former.get(&(group.key.clone(), route.receiver.clone(), position));
+        // A twin that the reload has added continues the timer of the first twin.
+        let former = former_at(self.twin_position(group)).or_else(|| former_at(0)).copied();
         let last_tick = last_tick.map(|tick| tick.min(now));
 
         self.retime(id, |timer, route| match (former, last_tick) {
@@ -589,6 +592,12 @@ impl Groups {
         let id = self.add(index, &key, labels, &member);
         self.by_labels.insert((index, fingerprint), id);
         Inserted::Made(id)
+    }
+
+    /// How many twins of the group belong to earlier routes.
+    fn twin_position(&self, group: &Group) -> usize {
+        let receiver = self.routes.get(group.route).map_or("", |route| &route.receiver);
+        self.twins(&group.key, receiver).filter(|twin| twin.route < group.route).count()
     }
 
     /// Whether alerts still come to the group by its route.
@@ -924,6 +933,39 @@ mod tests {
             after.arm(id, None, at(320));
         }
         assert_eq!(after.take_due(at(320)).len(), 2);
+    }
+
+    #[test]
+    fn twin_routes_keep_their_own_timers_across_a_reload() {
+        let twin = |group_wait| RouteSpec {
+            group_wait: Some(Duration::from_secs(group_wait)),
+            continues: true,
+            ..RouteSpec::default()
+        };
+        let root = RouteSpec {
+            receiver: Some("default".into()),
+            routes: vec![twin(10), twin(40)],
+            ..RouteSpec::default()
+        };
+        let routes = Arc::new(Routes::new(root).unwrap());
+        let alert = labels("g=1");
+        let member =
+            Member { fingerprint: alert.fingerprint(), starts_at: at(0), received_at: at(0) };
+
+        let mut groups = Groups::new(Arc::clone(&routes), Arc::default());
+        for _ in 0..2 {
+            groups = groups.reloaded(Arc::clone(&routes));
+            for route in routes.matching(&alert) {
+                assert!(matches!(groups.insert(route, &alert, member), Inserted::Made(_)));
+            }
+            for id in Vec::from_iter(groups.unarmed().map(|group| group.id)) {
+                groups.arm(id, None, at(5));
+            }
+        }
+
+        let flushes = groups.take_due(at(60));
+        let flushes = Vec::from_iter(flushes.iter().map(|due| (due.route, due.tick)));
+        assert_eq!(flushes, [(RouteIndex(0), at(10)), (RouteIndex(1), at(40))]);
     }
 
     #[test]
