@@ -276,7 +276,10 @@ impl Stream<'_> {
         // A node that is behind also runs the flushes of its peers, whose ticks seem to be later.
         let further_flushes = if self.cluster.skew > 0 { self.scenario.nodes().len() } else { 0 };
 
-        earlier.iter().filter(is_same).count() > 1 + further_flushes
+        // After the live alerts have been accepted, the rest follows in the same flush.
+        let failures = earlier.iter().rev().take_while(|other| !other.is_accepted());
+
+        failures.filter(is_same).count() > 1 + further_flushes
             && !self.cluster.any_reload.or(&self.cluster.incomplete).touches(since, request.at)
     }
 
