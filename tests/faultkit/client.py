@@ -1,10 +1,10 @@
 """Who posts: single requests, and a source that repeats its alerts as Prometheus does."""
-import http.client
-import json
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from datetime import datetime, timedelta, timezone
+
+from launcher.client import request
 
 BATCH = 64
 
@@ -13,21 +13,6 @@ def after(seconds):
     """The moment `seconds` from now as RFC 3339."""
     at = datetime.now(timezone.utc) + timedelta(seconds=seconds)
     return at.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-
-
-def request(address, method, path, body=None, timeout=10.0):
-    """Status, headers and text of the answer; OSError when there is none."""
-    host, port = address
-    connection = http.client.HTTPConnection(host, port, timeout=timeout)
-    try:
-        text = None if body is None else json.dumps(body)
-        connection.request(method, path, text, {"content-type": "application/json"})
-        answer = connection.getresponse()
-        return answer.status, answer.headers, answer.read().decode()
-    except http.client.HTTPException as error:
-        raise OSError(f"no whole answer: {error!r}") from error
-    finally:
-        connection.close()
 
 
 class Source:

@@ -22,7 +22,6 @@ class History:
         self.ended = {}      # (name, i): when that was first acknowledged
         self.silenced = set()
         self.deliveries = []
-        self.ready = []      # (node, started, ready)
 
     @property
     def posts(self):
@@ -97,13 +96,14 @@ class History:
         firing = self.tellings("firing")
         return sorted(key for key, times in ended.items() if times[0] < max(firing.get(key, [0])))
 
-    def too_early(self):
+    def too_early(self, nodes):
         """Deliveries by a node that was not ready; it may have been so for the time between two looks."""
         return [
             delivery
             for delivery in self.deliveries
-            for node, started, ready in self.ready
-            if delivery.node == node and started < delivery.at < ready - 0.5
+            for node in nodes
+            for started, ready in node.startups
+            if delivery.node == node.name and started < delivery.at < ready - 0.5
         ]
 
     def story(self):

@@ -118,7 +118,7 @@ def main():
     options = arguments()
     if options.one:
         name, balancer, directory = options.one
-        print(json.dumps(play(ALL[name], directory, [options.binary], balancer, options.short, options.regions, options.keep)))
+        print(json.dumps(play(ALL[name], directory, options.binary, balancer, options.short, options.regions, options.keep)))
         return
     if options.list:
         for each in ALL.values():

@@ -1,16 +1,19 @@
-"""One run of one scenario: builds the topology, lets the scenario do its worst, judges the history."""
+"""One run of one scenario: starts the cluster, lets the scenario do its worst, judges the history."""
 import json
 import os
 import shutil
 import subprocess
 import time
 
-from . import net
+from launcher.cluster import Cluster
+from launcher.network import Loopback, Namespaces
+from launcher.process import wait_for
+from launcher.regions import DELAY_S, FLAGS, Regions
+
 from .client import Source
+from .config import GROUP_INTERVAL, GROUP_WAIT, SINK_PORT, configure, identify
 from .history import BOUND_CALM, History
-from .regions import DELAY_S, FLAGS, Regions
 from .sink import Sink
-from .topology import GROUP_INTERVAL, GROUP_WAIT, Topology, wait_for
 
 
 class Run:
@@ -21,23 +24,31 @@ class Run:
         self.delay = DELAY_S if regions else 0.0
         self.history, self.figures, self.broken = History(), {}, []
         self.mounts, self.helpers = [], []
-        self.place = Regions() if regions else net.Namespaces() if cuts else net.Loopback()
-        self.source = self.sink = self.topology = None
+        self.place = Regions() if regions else Namespaces() if cuts else Loopback()
+        self.source = self.sink = self.cluster = None
         try:
-            self.sink = Sink(self.place.outside, net.SINK, self.history)
+            self.sink = Sink(self.place.outside, SINK_PORT, self.history)
             flags = ["--cluster.peer-timeout=3s", "--cluster.settle-timeout=20s", *(FLAGS if regions else []), *flags]
-            self.topology = Topology(self.place, directory, binary, self.history, flags)
-            self.nodes = self.topology.nodes
+            self.cluster = Cluster([binary, "node", *flags], directory, network=self.place)
+            self.nodes = self.cluster.nodes
             for node in self.nodes:
+                identify(node)
+                configure(node, self.place.outside)
                 prepare(self, node)
-            self.topology.start(balancer)
-            self.source = Source(self.topology.balancer, self.history, **source)
+
+            self.cluster.start()
+            self.cluster.wait_in_sync()
+            if balancer == "haproxy":
+                self.cluster.start_haproxy()
+            else:
+                self.cluster.start_tocsin_lb(binary)
+            self.source = Source(self.cluster.balancer_address, self.history, **source)
         except BaseException:
             self.close()
             raise
 
     def close(self):
-        for part in (self.source, self.topology, self.sink):
+        for part in (self.source, self.cluster, self.sink):
             if part:
                 part.close()
         for process in self.helpers:
@@ -79,9 +90,10 @@ class Run:
         """I7: after the last fault all nodes hold the same soon. Call it when the fault ends."""
         begun = time.time()
         try:
-            took = self.topology.wait_whole(30)
+            self.cluster.wait_in_sync()
         except TimeoutError:
-            took = time.time() - begun
+            pass  # The check below reports it.
+        took = time.time() - begun
         self.figures["equal_s"] = round(took, 1)
         self.check("I7", took < bound, f"nodes differ {took:.1f} s after the last fault")
 
@@ -116,13 +128,13 @@ class Run:
             unended = history.unended()
             figures["unended"] = len(unended)
             self.check("I5", not unended, f"{len(unended)} ended and never told so: {unended[:5]}")
-        early = history.too_early()
+        early = history.too_early(self.cluster.nodes)
         self.check("I9", not early, f"{len(early)} told by a node that was not ready: {early[:3]}")
 
     def hold(self, keys):
         """I8: every node shows these alerts."""
         for node in self.nodes:
-            shown = {(alert["labels"]["alertname"], alert["labels"]["i"]) for alert in json.loads(node.ask("/api/v2/alerts") or "[]")}
+            shown = {(alert["labels"]["alertname"], alert["labels"]["i"]) for alert in json.loads(node.get("/api/v2/alerts") or "[]")}
             missing = [key for key in keys if key not in shown]
             self.check("I8", not missing, f"{node.name} lacks {len(missing)}: {missing[:5]}")
 

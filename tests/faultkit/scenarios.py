@@ -1,4 +1,5 @@
 """The scenarios: what is done to a cluster, and what must hold then. `Run.finish` judges what all have in common."""
+import glob
 import os
 import resource
 import signal
@@ -8,9 +9,13 @@ import threading
 import time
 from collections import namedtuple
 
-from . import net
-from .client import after, request
-from .topology import GROUP_INTERVAL, GROUP_WAIT, Node, wait_for
+from launcher import network
+from launcher.client import request
+from launcher.cluster import Node
+from launcher.process import wait_for
+
+from .client import after
+from .config import GROUP_INTERVAL, GROUP_WAIT, METRIC_PORT, PROMETHEUS_PORT, configure, identify
 
 # `needs`: what Run is made with. `minutes`: how long one run takes; `short` with --short.
 Scenario = namedtuple("Scenario", "name invariants minutes short needs play text")
@@ -259,7 +264,7 @@ def rolling_reload(run):
     done = trickle(run, "New", 25)
     run.pause(10)
     for node in run.nodes:
-        node.configure(routes=routes)
+        configure(node, run.place.outside, routes=routes)
         node.signal(signal.SIGHUP)
         run.pause(0.7)
     done()
@@ -279,7 +284,7 @@ def restart_all(run, seconds, bound):
     for node in run.nodes:
         node.signal(signal.SIGKILL)
     for node in run.nodes:
-        node.process.wait()
+        node.child.wait()
     run.pause(seconds)
     for node in run.nodes:
         node.start()
@@ -324,7 +329,7 @@ def disk_wiped(run):
 def on_small_disk(run, node):
     if node.index == 2:
         command = ["mount", "-t", "tmpfs", "-o", "size=96m", "tmpfs", node.data]
-        net.run(*command)
+        network.run(*command)
         run.mounts.append(node.data)
 
 
@@ -351,8 +356,8 @@ def disk_full(run):
     filling = threading.Thread(target=fill)
     filling.start()
     try:
-        wait_for("the node says that its disk failed", 30, lambda: node.metric("tocsin_storage_healthy") == 0 and node.ask("/metrics"))
-        wait_for("a node whose disk is full is not ready", 20, lambda: not node.ask("/-/ready"))
+        wait_for("the node says that its disk failed", 30, lambda: node.metric("tocsin_storage_healthy") == 0 and node.get("/metrics"))
+        wait_for("a node whose disk is full is not ready", 20, lambda: not node.get("/-/ready"))
         run.pause(10)
     finally:
         full.set()
@@ -371,15 +376,15 @@ def until_well_again(run, node, done):
     begun = time.time()
     wait_for("the disk works again", 60, lambda: node.metric("tocsin_storage_healthy") == 1)
     run.figures["healthy_again_s"] = round(time.time() - begun, 1)
-    wait_for("it is ready again", 30, lambda: node.ask("/-/ready"))
+    wait_for("it is ready again", 30, lambda: node.get("/-/ready"))
     done()
     run.settle()
     run.finish(bound=SILENT)
 
 
 def wait_until_ill(node):
-    wait_for("the node says that its disk failed", 30, lambda: node.metric("tocsin_storage_healthy") == 0 and node.ask("/metrics"))
-    wait_for("a node whose disk fails is not ready", 20, lambda: not node.ask("/-/ready"))
+    wait_for("the node says that its disk failed", 30, lambda: node.metric("tocsin_storage_healthy") == 0 and node.get("/metrics"))
+    wait_for("a node whose disk fails is not ready", 20, lambda: not node.get("/-/ready"))
 
 
 @scenario("disk-error", "I1 I2 I5 I6 I7", minutes=2)
@@ -391,11 +396,11 @@ def disk_error(run):
     done = trickle(run, "Eio", 40, every=0.2)
     calls = "fsync,fdatasync,sync_file_range"
     command = ["strace", "-qq", "-f", "-e", f"trace={calls}", "-e", f"inject={calls}:error=EIO", "-o", "/dev/null"]
-    tracer = subprocess.Popen([*command, "-p", str(node.process.pid)])
+    tracer = subprocess.Popen([*command, "-p", str(node.pid)])
     run.helpers.append(tracer)
     try:
         wait_until_ill(node)
-        run.check("I9", node.said("level=ERROR"), "the log has no line of level ERROR")
+        run.check("I9", node.log_lines("level=ERROR"), "the log has no line of level ERROR")
         run.pause(10)
     finally:
         tracer.send_signal(signal.SIGINT)
@@ -410,8 +415,8 @@ def on_ext4(run, node):
     image = os.path.join(run.directory, "disk.img")
     with open(image, "wb") as file:
         file.truncate(96 << 20)
-    net.run("mke2fs", "-q", "-t", "ext4", image)
-    net.run("mount", "-o", "loop,errors=remount-ro", image, node.data)
+    network.run("mke2fs", "-q", "-t", "ext4", image)
+    network.run("mount", "-o", "loop,errors=remount-ro", image, node.data)
     run.mounts.append(node.data)
 
 
@@ -431,14 +436,14 @@ def disk_read_only(run):
     with open(f"/sys/fs/ext4/{name}/trigger_fs_error", "w", encoding="utf-8") as trigger:
         trigger.write("tests/faults")
     wait_until_ill(node)
-    run.check("I9", node.said("level=ERROR"), "the log has no line of level ERROR")
+    run.check("I9", node.log_lines("level=ERROR"), "the log has no line of level ERROR")
     run.pause(10)
     node.kill()
     done()
     image = os.path.join(run.directory, "disk.img")
-    net.run("umount", node.data)
+    network.run("umount", node.data)
     subprocess.run(["e2fsck", "-fy", image], capture_output=True, check=False)
-    net.run("mount", "-o", "loop,errors=remount-ro", image, node.data)
+    network.run("mount", "-o", "loop,errors=remount-ro", image, node.data)
     node.start()
     node.wait_ready()
     run.settle()
@@ -452,22 +457,22 @@ def descriptors(run):
     run.pause(GROUP_WAIT + 2)
     node = run.nodes[2]
     done = trickle(run, "Fd", 30, every=0.2)
-    open_now = len(os.listdir(f"/proc/{node.process.pid}/fd"))
-    before = len(node.said(""))
-    allowed, _ = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
-    net.run("prlimit", f"--pid={node.process.pid}", f"--nofile={open_now + 2}:")
+    open_now = len(os.listdir(f"/proc/{node.pid}/fd"))
+    before = len(node.log_lines())
+    allowed, _ = resource.prlimit(node.pid, resource.RLIMIT_NOFILE)
+    network.run("prlimit", f"--pid={node.pid}", f"--nofile={open_now + 2}:")
     crowd = []
     try:
         for _ in range(50):
             crowd.append(socket.create_connection(node.address, timeout=2))
         run.pause(15)
     finally:
-        net.run("prlimit", f"--pid={node.process.pid}", f"--nofile={allowed}:")
+        network.run("prlimit", f"--pid={node.pid}", f"--nofile={allowed}:")
         for client in crowd:
             client.close()
-    wait_for("it answers again", 30, lambda: node.ask("/-/ready"))
-    run.check("I9", any("os error 24" in line or "descriptors" in line for line in node.said("level=")), "the log says nothing of descriptors")
-    lines = len(node.said("")) - before
+    wait_for("it answers again", 30, lambda: node.get("/-/ready"))
+    run.check("I9", any("os error 24" in line or "descriptors" in line for line in node.log_lines("level=")), "the log says nothing of descriptors")
+    lines = len(node.log_lines()) - before
     run.figures["lines"] = lines
     run.check("I9", lines < 1000, f"{lines} lines in the log")
     done()
@@ -504,7 +509,7 @@ def memory_limit(run):
     run.source.fire(*names("Old", 20))
     run.pause(GROUP_WAIT + 2)
     node = run.nodes[2]
-    limit = MemoryLimit(node.process.pid, f"tocsin-faults-{os.getpid()}")
+    limit = MemoryLimit(node.pid, f"tocsin-faults-{os.getpid()}")
     done = trickle(run, "Oom", 30, every=0.2)
     try:
         limit.write(limit.file, 1 << 20)
@@ -513,16 +518,16 @@ def memory_limit(run):
         with open(os.path.join(limit.place, "memory.usage_in_bytes"), encoding="utf-8") as usage:
             limit.write(limit.file, int(usage.read()) + (64 << 10))
     for i in range(2000):
-        if node.process.poll() is not None:
+        if not node.is_alive():
             break
         try:
             alert = {"labels": {"alertname": f"Fill{i}"}, "annotations": {"text": "x" * 60_000}, "endsAt": after(1)}
             request(node.address, "POST", "/api/v2/alerts", [alert], timeout=2.0)
         except OSError:
             pass
-    wait_for("the system ends it", 30, lambda: node.process.poll() is not None)
+    wait_for("the system ends it", 30, lambda: not node.is_alive())
     limit.close()
-    run.figures["ended_by"] = -node.process.returncode
+    run.figures["ended_by"] = -node.child.returncode
     run.pause(5)
     node.start()
     node.wait_ready()
@@ -531,16 +536,23 @@ def memory_limit(run):
     run.finish(bound=SILENT, repeats=3)
 
 
+def fake_time(node, **settings):
+    """Runs the node under libfaketime, which leaves the monotonic clock alone."""
+    [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    node.environment.update(LD_PRELOAD=library, FAKETIME_DONT_FAKE_MONOTONIC="1", DONT_FAKE_MONOTONIC="1", **settings)
+
+
 def jumping(run, node):
     if node.index == 1:
-        node.clock_file = os.path.join(run.directory, "clock")
+        fake_time(node, FAKETIME_TIMESTAMP_FILE=os.path.join(run.directory, "clock"), FAKETIME_NO_CACHE="1")
         jump(node, 0)
 
 
 def jump(node, seconds):
-    with open(node.clock_file + ".new", "w", encoding="utf-8") as file:
+    path = node.environment["FAKETIME_TIMESTAMP_FILE"]
+    with open(path + ".new", "w", encoding="utf-8") as file:
         file.write(f"{seconds:+d}s\n")
-    os.replace(node.clock_file + ".new", node.clock_file)
+    os.replace(path + ".new", path)
 
 
 @scenario("clock-jumps", "I1 I3 I5 I6 I7", minutes=2, prepare=jumping)
@@ -559,7 +571,8 @@ def clock_jumps(run):
 
 def clock(seconds):
     def prepare(_run, node):
-        node.clock_s = seconds if node.index == 1 else 0
+        if node.index == 1:
+            fake_time(node, FAKETIME=f"{seconds:+d}s")
 
     return prepare
 
@@ -592,9 +605,9 @@ def clock_behind(run):
     wrong_clock(run)
 
 
-def other_repeat(_run, node):
+def other_repeat(run, node):
     if node.index == 2:
-        node.configure(repeat="2h", routes="  routes:\n  - matchers: [alertname=~\"Apart.*\"]\n    receiver: second\n")
+        configure(node, run.place.outside, repeat="2h", routes="  routes:\n  - matchers: [alertname=~\"Apart.*\"]\n    receiver: second\n")
 
 
 @scenario("other-configuration", "I1 I2 I5 I6", minutes=1, prepare=other_repeat)
@@ -651,22 +664,24 @@ def stranger(run):
     os.chmod(secret, 0o600)
     strangers = []
     for index, flag in ((10, "--cluster.label=other"), (11, f"--cluster.secret-file={secret}")):
-        node = Node(run.topology, index)
-        node.flags = [flag]
+        node = Node(run.cluster, index)
+        node.join(run.nodes)
+        node.command.append(flag)
+        identify(node)
+        configure(node, run.place.outside)
         node.start()
-        run.helpers.append(node.process)
+        run.helpers.append(node.child)
         node.wait_ready()
         strangers.append(node)
-    run.history.ready.clear()
     for node in strangers:
         alert = {"labels": {"alertname": "Strange", "i": node.name}, "endsAt": after(600)}
         request(node.address, "POST", "/api/v2/alerts", [alert])
     run.pause(8)
     for node in run.nodes:
-        run.check("I10", "Strange" not in node.ask("/api/v2/alerts"), f"{node.name} took an alert of a stranger")
-        run.check("I10", '"known":3' in node.ask("/api/v2/status/ha"), f"{node.name} counts a stranger as member")
+        run.check("I10", "Strange" not in node.get("/api/v2/alerts"), f"{node.name} took an alert of a stranger")
+        run.check("I10", '"known":3' in node.get("/api/v2/status/ha"), f"{node.name} counts a stranger as member")
     for node in strangers:
-        run.check("I10", "Ours" not in node.ask("/api/v2/alerts"), f"{node.name} saw the cluster's alerts")
+        run.check("I10", "Ours" not in node.get("/api/v2/alerts"), f"{node.name} saw the cluster's alerts")
     with run.history.lock:
         run.history.deliveries = [d for d in run.history.deliveries if d.alerts[0][0] != "Strange"]
     run.finish()
@@ -684,15 +699,15 @@ def prometheus(run):
     files = {
         "rules.yml": f"groups:\n- name: test\n  rules:\n{rules}",
         "prometheus.yml": "global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\n"
-        f"alerting:\n  alertmanagers:\n  - timeout: 10s\n    api_version: v2\n    static_configs: [{{targets: ['{outside}:{net.WEB}']}}]\n"
-        f"scrape_configs:\n- job_name: test\n  static_configs: [{{targets: ['{outside}:{net.METRIC}']}}]\n",
+        f"alerting:\n  alertmanagers:\n  - timeout: 10s\n    api_version: v2\n    static_configs: [{{targets: ['{run.cluster.balancer_address}']}}]\n"
+        f"scrape_configs:\n- job_name: test\n  static_configs: [{{targets: ['{outside}:{METRIC_PORT}']}}]\n",
     }
     for name, text in files.items():
         with open(os.path.join(run.directory, name), "w", encoding="utf-8") as file:
             file.write(text)
     command = [
         "prometheus", f"--config.file={run.directory}/prometheus.yml", f"--storage.tsdb.path={run.directory}/tsdb",
-        f"--web.listen-address={outside}:{net.PROMETHEUS}", "--rules.alert.resend-delay=5s",
+        f"--web.listen-address={outside}:{PROMETHEUS_PORT}", "--rules.alert.resend-delay=5s",
     ]
     with open(os.path.join(run.directory, "prometheus.log"), "w", encoding="utf-8") as log:
         run.helpers.append(subprocess.Popen(command, stdout=log, stderr=log))
@@ -726,5 +741,5 @@ def serve_metric(run, firing):
         def log_message(self, *_):
             pass
 
-    server = http.server.ThreadingHTTPServer((run.place.outside, net.METRIC), Handler)
+    server = http.server.ThreadingHTTPServer((run.place.outside, METRIC_PORT), Handler)
     threading.Thread(target=server.serve_forever, daemon=True).start()

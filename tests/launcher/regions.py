@@ -9,7 +9,7 @@ import struct
 import threading
 import time
 
-from .net import Namespaces, run
+from .network import Namespaces, run
 
 ONE_WAY_S = 0.075
 LOSS = 0.01

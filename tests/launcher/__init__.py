@@ -1,0 +1,1 @@
+"""Starts clusters of real processes for tests/faults, tests/twin and tests/bench."""
