@@ -96,10 +96,13 @@ export async function violations(page) {
     // Not as a script element: the page's policy forbids that, and rightly.
     await page.evaluate(readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8'));
   }
-  const found = await page.evaluate(() => globalThis.axe.run(document, {
+
+  // Describing the elements that pass, and copying those descriptions, would take most of the time.
+  const found = await page.evaluate(async () => (await globalThis.axe.run(document, {
     runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice'],
-  }));
-  return found.violations.flatMap(({ id, help, nodes }) => nodes.map((node) => `${id}: ${help}: ${node.html.slice(0, 200)} ${node.any?.[0]?.message ?? ''}`));
+    resultTypes: ['violations'],
+  })).violations);
+  return found.flatMap(({ id, help, nodes }) => nodes.map((node) => `${id}: ${help}: ${node.html.slice(0, 200)} ${node.any?.[0]?.message ?? ''}`));
 }
 
 /** Asks until there is something true. */

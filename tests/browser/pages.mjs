@@ -1,4 +1,4 @@
-// Every page in a theme (`theme`, or both), at three widths: nothing wider than the window, at the narrow and the wide one no
+// Every page in both themes, at three widths: nothing wider than the window, at the narrow and the wide one no
 // violation of WCAG 2.2 AA, and the same pages without JavaScript; hostile labels, too.
 import { assert, given, test, violations } from './driver.mjs';
 import { hostile, post } from './seed.mjs';
@@ -22,19 +22,20 @@ await test(async (t) => {
     `silences/new?filter=${encodeURIComponent('{a=~"("}')}`,
   ];
   const found = [];
-  for (const theme of given.theme ? [given.theme] : ['light', 'dark']) {
-    for (const width of [320, 768, 1440]) {
-      const page = await t.page({ theme, width });
-      for (const path of paths) {
-        await page.goto(`${base}/${path}`);
+  for (const width of [320, 768, 1440]) {
+    const page = await t.page({ width });
+    for (const path of paths) {
+      await page.goto(`${base}/${path}`);
+      for (const theme of ['light', 'dark']) {
+        await page.emulateMedia({ colorScheme: theme });
         const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-        if (wide > 0) found.push(`${width} ${path}: ${wide} px wider than the window`);
+        if (wide > 0) found.push(`${theme} ${width} /${path}: ${wide} px wider than the window`);
         if (width !== 768) {
           for (const line of await violations(page)) found.push(`${theme} ${width} /${path}: ${line}`);
         }
       }
-      await t.close(page, /status of 404/);
     }
+    await t.close(page, /status of 404/);
   }
   assert.deepEqual([...new Set(found)], []);
 

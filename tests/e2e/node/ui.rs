@@ -120,9 +120,7 @@ impl Solo {
 #[test]
 fn every_page_is_for_everyone_and_hostile_labels_run_nothing() {
     let (topology, _sink) = night();
-    for theme in ["light", "dark"] {
-        browse("pages", &json!({"base": address(topology.nodes[0].port), "theme": theme}));
-    }
+    browse("pages", &json!({"base": address(topology.nodes[0].port)}));
 }
 
 #[test]
