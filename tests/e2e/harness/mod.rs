@@ -8,20 +8,31 @@ pub(crate) mod prometheus;
 pub(crate) mod sink;
 pub(crate) mod tocsin;
 
-use std::net::TcpListener;
+use std::net::TcpStream;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::Path;
 use std::process::Command;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 pub(crate) use tocsin_testkit::{eventually, now, pause, throughout, under_load};
 
 /// A port below those that the kernel hands out, so that a killed server can come back to it.
+/// No other test gets the port while this process runs, not even a test of another process.
 pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let start = 20_000 + u16::try_from(std::process::id() % 80).expect("below 80") * 150;
+    static RESERVED: Mutex<Vec<UnixListener>> = Mutex::new(Vec::new());
+    static NEXT: AtomicU16 = AtomicU16::new(20_000);
+
     loop {
-        let port = start + NEXT.fetch_add(1, Ordering::Relaxed) % 150;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        let port = NEXT.fetch_add(1, Ordering::Relaxed);
+        assert!(port < 32_768, "no free port");
+
+        let name = SocketAddr::from_abstract_name(format!("tocsin-test-port-{port}"));
+        if let Ok(reservation) = UnixListener::bind_addr(&name.expect("a short name"))
+            && TcpStream::connect(("127.0.0.1", port)).is_err()
+        {
+            RESERVED.lock().expect("not poisoned").push(reservation);
             return port;
         }
     }
