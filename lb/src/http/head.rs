@@ -3,6 +3,8 @@
 
 use std::net::IpAddr;
 
+use percent_encoding::percent_decode_str;
+
 use crate::config::{ForwardFor, Limits};
 use crate::text::push_int;
 
@@ -554,10 +556,20 @@ fn absolute_authority(target: &[u8]) -> Option<&[u8]> {
     Some(&rest[..end]).filter(|a| !a.is_empty())
 }
 
-/// Whether a request posts alerts: it is read in full and retried while its sender waits. The path may have a prefix.
+/// Whether a request posts alerts: it is read in full and retried while its sender waits. The path
+/// may have a prefix, and any spelling that a node accepts or redirects.
 pub(crate) fn is_alert_post(method: &str, target: &str) -> bool {
+    if method != "POST" {
+        return false;
+    }
+
     let path = target.split('?').next().unwrap_or_default();
-    method == "POST" && ["/api/v2/alerts", "/api/v1/alerts"].iter().any(|end| path.ends_with(end))
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    let mut segments = path.rsplit('/').filter(|segment| !matches!(*segment, "" | "."));
+    matches!(
+        [segments.next(), segments.next(), segments.next()],
+        [Some("alerts"), Some("v1" | "v2"), Some("api")]
+    )
 }
 
 /// A client's address for headers and logs; IPv4 also if it came over an IPv6 socket.
@@ -713,6 +725,9 @@ mod tests {
         assert!(is_alert_post("POST", "/api/v2/alerts"));
         assert!(is_alert_post("POST", "/api/v1/alerts?x"));
         assert!(is_alert_post("POST", "/alertmanager/api/v2/alerts"));
+        for target in ["/api/v2/alerts/", "//api//v2/./alerts", "/api/v2/%61lerts/?x=/y"] {
+            assert!(is_alert_post("POST", target), "{target}");
+        }
         assert!(!is_alert_post("GET", "/api/v2/alerts"));
         assert!(!is_alert_post("POST", "/api/v2/alerts/groups"));
         assert!(!is_alert_post("POST", "/api/v2/silences"));

@@ -17,7 +17,7 @@ pub(super) fn below_prefix<'a>(
     head: &request::Parts,
 ) -> Result<&'a str, Box<Response<Body>>> {
     if !is_clean(path) && head.method != Method::CONNECT {
-        return Err(Box::new(redirect(StatusCode::MOVED_PERMANENTLY, &clean(path), head)));
+        return Err(Box::new(moved(&clean(path), head)));
     }
     if prefix.is_empty() {
         return Ok(path);
@@ -26,7 +26,7 @@ pub(super) fn below_prefix<'a>(
         return Err(Box::new(redirect(StatusCode::FOUND, prefix, head)));
     }
     if path == prefix {
-        return Err(Box::new(redirect(moved(&head.method), &format!("{prefix}/"), head)));
+        return Err(Box::new(moved(&format!("{prefix}/"), head)));
     }
     match path.strip_prefix(prefix) {
         Some(below) if below.starts_with('/') => Ok(below),
@@ -44,7 +44,7 @@ pub(super) fn unknown(
     let mut answer = match parts {
         ["api", "v1" | "v2"] if !below.ends_with('/') => {
             let path = format!("{}{below}/", web.app.prefix);
-            return redirect(StatusCode::MOVED_PERMANENTLY, &path, head);
+            return moved(&path, head);
         }
         ["api", "v1", ..] if !web.app.engine.options().web_api_v1 => return api::v1_gone(),
         ["api", "v1", ..] if head.method == Method::OPTIONS => {
@@ -67,7 +67,7 @@ pub(super) fn unknown(
             match endpoint(&lower).filter(|known| known.methods.contains(&head.method)) {
                 Some(_) if lower.first() != Some(&"api") => {
                     let path = format!("{}/{}", web.app.prefix, lower.join("/"));
-                    return redirect(moved(&head.method), &path, head);
+                    return moved(&path, head);
                 }
                 _ => ApiError::not_found().response(),
             }
@@ -95,19 +95,20 @@ pub(super) fn to_canonical(
         ["api", "v2", ..] | ["debug", "pprof"] => None,
         _ if has_slash && endpoint.methods.contains(&head.method) => {
             let path = format!("{prefix}/{}", parts.join("/"));
-            Some(redirect(moved(&head.method), &path, head))
+            Some(moved(&path, head))
         }
         _ if has_slash => Some(ApiError::not_found().response()),
         _ => None,
     }
 }
 
-fn moved(method: &Method) -> StatusCode {
-    if *method == Method::GET {
-        StatusCode::MOVED_PERMANENTLY
-    } else {
-        StatusCode::PERMANENT_REDIRECT
-    }
+/// After 301, clients repeat any request as a GET, and the sender of alerts would get 200.
+fn moved(path: &str, head: &request::Parts) -> Response<Body> {
+    let status = match head.method {
+        Method::GET | Method::HEAD => StatusCode::MOVED_PERMANENTLY,
+        _ => StatusCode::PERMANENT_REDIRECT,
+    };
+    redirect(status, path, head)
 }
 
 /// As Go's `http.Redirect`, with the query.

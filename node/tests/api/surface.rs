@@ -341,6 +341,21 @@ async fn prefix_moves_everything() {
 }
 
 #[tokio::test]
+async fn no_redirect_turns_a_post_into_a_get() {
+    let node = Node::plain().await;
+    for (path, location) in [
+        ("//api/v2/alerts", "/api/v2/alerts"),
+        ("/api/./v1/alerts", "/api/v1/alerts"),
+        ("/api/v1/alerts/", "/api/v1/alerts"),
+        ("/api/v2", "/api/v2/"),
+    ] {
+        let response = post(path, "[]").to(node.address).await;
+        assert_eq!((response.status, response.header("location")), (308, location));
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn gets_are_limited_and_probes_are_not() {
     let node = Node::start(CONFIG, |options, _| options.web_get_concurrency = 1).await;
     let alerts: Vec<Value> = (0..20_000)
