@@ -650,21 +650,24 @@ mod tests {
     use crate::matcher::{Mode, parse_matchers};
     use crate::route::{GroupBy, RouteSpec};
 
-    /// group_wait 30 s, group_interval 300 s; two child routes with equal matchers.
     fn routes() -> Arc<Routes> {
+        Arc::new(Routes::new(root()).unwrap())
+    }
+
+    /// group_wait 30 s, group_interval 300 s; two child routes with equal matchers.
+    fn root() -> RouteSpec {
         let child = |receiver: &str| RouteSpec {
             receiver: Some(receiver.into()),
             matchers: parse_matchers("twice=1", Mode::Utf8).unwrap().value,
             continues: true,
             ..RouteSpec::default()
         };
-        let root = RouteSpec {
+        RouteSpec {
             receiver: Some("default".into()),
             group_by: Some(GroupBy::Names(vec!["g".into()])),
             routes: vec![child("one"), child("two")],
             ..RouteSpec::default()
-        };
-        Arc::new(Routes::new(root).unwrap())
+        }
     }
 
     fn at(second: i64) -> Timestamp {
@@ -987,6 +990,19 @@ mod tests {
         let new = after.take(240);
         assert_eq!((&*new.key, new.tick), (r#"{}:{g="new"}"#, at(240)));
         assert!(world.0.get(new.id).is_none());
+    }
+
+    #[test]
+    fn a_shorter_group_wait_applies_to_a_waiting_group() {
+        for (wait, due) in [(5, 110), (20, 120), (600, 130)] {
+            let mut world = World::new();
+            world.post("g=1", 100);
+
+            let root = RouteSpec { group_wait: Some(Duration::from_secs(wait)), ..root() };
+            let mut after = World(world.0.reloaded(Arc::new(Routes::new(root).unwrap())));
+            after.load("g=1", (100, 100), None, 110);
+            after.due(due);
+        }
     }
 
     #[test]

@@ -95,7 +95,7 @@ impl Timer {
         self.has_ticked = true;
     }
 
-    /// Continues a timer from before a reload. A shorter `group_interval` applies at once.
+    /// Continues a timer from before a reload. A shorter wait or interval applies at once.
     pub(super) fn inherit(&mut self, former: &Self, route: &Route, now: Timestamp) {
         *self = Self { phase: Phase::Waiting, flushes: 0, ..*former };
 
@@ -104,6 +104,9 @@ impl Timer {
             self.due = former.since;
         } else if let Some(tick) = former.last_tick() {
             self.due = self.due.min(time::next_step(tick, route.group_interval, now).into());
+        } else {
+            let waited_at = time::add(former.since.get(), route.timer_wait());
+            self.due = self.due.min(waited_at.max(now).into());
         }
     }
 
