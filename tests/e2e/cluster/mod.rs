@@ -1,5 +1,6 @@
 //! Three nodes behind the balancer: notifications through outages, restarts and failing receivers.
 
+mod blocked_port;
 mod escalation;
 mod fallback;
 mod guide;

@@ -121,6 +121,10 @@ impl Core {
         for (by, answer) in answers {
             if let Some(Ok((records, _))) = answer.done.map(record::decode) {
                 self.receive(records);
+                // Such a peer pushes nothing, so the notification's other records need a sync.
+                if self.view.borrow().notifying_one_way().any(|member| member.name == by) {
+                    self.net.rounds.set_due(&by);
+                }
             } else if answer.busy {
                 busy = Some(by);
             }

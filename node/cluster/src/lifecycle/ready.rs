@@ -14,7 +14,7 @@ use crate::base::lock::lock;
 use crate::base::options::Trust;
 use crate::base::{address, mono};
 use crate::core::{Core, Replica};
-use crate::members::view::{MemberState, Ready};
+use crate::members::view::{Member, MemberState, Ready};
 use crate::mesh::{self, gossip};
 use crate::wire::bridge::Bridge;
 use crate::wire::network::Listener;
@@ -34,7 +34,7 @@ const TICK: Duration = Duration::from_millis(200);
 /// Notifications wait for digest syncs for this long at most in each [`CATCH_UP_WINDOW`].
 const CATCH_UP: Duration = Duration::from_secs(5);
 const CATCH_UP_WINDOW: Duration = Duration::from_secs(30);
-/// Interval of digest syncs with live peers in turn while the cluster is split.
+/// Interval of digest syncs with the peers in turn, while this node may lack records.
 const SPLIT_SYNC: Duration = Duration::from_secs(2);
 
 /// Runs the cluster until it is stopped.
@@ -321,20 +321,20 @@ async fn sync_periodically(core: &Core) {
     let mut last = mono::now();
     loop {
         tokio::time::sleep(SPLIT_SYNC.min(core.options.pushpull_interval)).await;
-        let due = core.options.pushpull_interval <= mono::now().saturating_sub(last);
-        if !due && !core.view.borrow().split {
+        let view = Arc::clone(&core.view.borrow());
+        let is_due = core.options.pushpull_interval <= mono::now().saturating_sub(last);
+        if !is_due && !view.split && !view.members.iter().any(|member| member.is_one_way) {
             continue;
         }
+
         last = mono::now();
-        let live: Vec<String> = lock(&core.members)
-            .peers
-            .iter()
-            .filter(|(_, peer)| peer.state == MemberState::Live)
-            .map(|(id, _)| id.clone())
-            .collect();
+        let is_reached = |member: &&Member| {
+            !member.me && (member.state == MemberState::Live || member.is_one_way)
+        };
+        let peers = Vec::from_iter(view.members.iter().filter(is_reached));
         turn += 1;
-        if let Some(id) = live.get(turn % live.len().max(1)) {
-            core.link(id).request_sync();
+        if let Some(peer) = peers.get(turn % peers.len().max(1)) {
+            core.link(&peer.name).request_sync();
         }
     }
 }

@@ -332,8 +332,11 @@ impl Members {
     }
 
     pub(crate) fn view(&self, now: Duration) -> View {
-        let mut members: Vec<Member> =
-            self.peers.iter().map(|(id, peer)| peer.member(id)).collect();
+        let mut members: Vec<Member> = self
+            .peers
+            .iter()
+            .map(|(id, peer)| peer.member(id, now, self.unreachable_after))
+            .collect();
         let mut me = self.me.clone();
         me.apply(&self.my_status);
         members.push(me);
@@ -469,10 +472,15 @@ impl Peer {
         }
     }
 
-    fn member(&self, id: &str) -> Member {
+    fn member(&self, id: &str, now: Duration, bound: Duration) -> Member {
+        let responds = self.has(ConnectionKind::ControlOut)
+            && self.last_pong.is_some_and(|at| now.saturating_sub(at) < bound);
+        let is_missing = !matches!(self.state, MemberState::Live | MemberState::Left);
+
         let mut member = Member {
             address: self.address.clone(),
             state: self.state,
+            is_one_way: responds && is_missing && !self.has(ConnectionKind::ControlIn),
             version: self.software.clone(),
             ..Member::new(id)
         };
@@ -502,7 +510,8 @@ mod tests {
     }
 
     fn me() -> Member {
-        Peer::new(&PeerInfo { id: "me".into(), ..PeerInfo::default() }, secs(0)).member("me")
+        let peer = Peer::new(&PeerInfo { id: "me".into(), ..PeerInfo::default() }, secs(0));
+        peer.member("me", secs(0), BOUND)
     }
 
     fn members() -> Members {

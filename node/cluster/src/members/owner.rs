@@ -65,15 +65,19 @@ pub(crate) fn rank(view: &View, group_key: &[u8]) -> Rank {
         .filter(|(place, _)| own.is_none_or(|own| *place < own))
         .collect();
     better.sort_unstable();
-    let better: Vec<u64> = better.into_iter().map(|(_, node)| node).collect();
+
+    // These members cannot ask this node before they send, so this node lets them go first.
+    let one_way = view.notifying_one_way().map(|member| member.node);
+    let better: Vec<u64> = one_way.chain(better.into_iter().map(|(_, node)| node)).collect();
     Rank { own: better.len(), better }
 }
 
 /// Whether two views give the same [`rank`] for every group.
 pub(crate) fn have_same_ranks(one: &View, other: &View) -> bool {
     let places = |view: &View| {
-        let members = view.notifying();
-        Vec::from_iter(members.map(|member| (member.node, member.behind.is_some())))
+        let members = view.notifying().chain(view.notifying_one_way());
+        let place = |member: &Member| (member.node, member.is_one_way, member.behind.is_some());
+        Vec::from_iter(members.map(place))
     };
     places(one) == places(other)
 }
@@ -159,6 +163,18 @@ mod tests {
             let after = owner(&members, &key).unwrap();
             prop_assert!(before == removed.name || before == after);
         }
+    }
+
+    #[test]
+    fn a_peer_that_cannot_connect_to_this_node_goes_first() {
+        let mut members: Vec<_> = ["a", "b"].map(member).into();
+        members[1].state = MemberState::Unreachable;
+        let unreachable = view(members.clone(), 0);
+        members[1].is_one_way = true;
+        let one_way = view(members, 0);
+
+        assert_eq!([&unreachable, &one_way].map(|view| rank(view, b"group").own), [0, 1]);
+        assert!(!have_same_ranks(&unreachable, &one_way));
     }
 
     #[test]

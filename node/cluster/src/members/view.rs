@@ -52,6 +52,9 @@ pub struct Member {
     pub me: bool,
     /// Its state; this node itself is always live.
     pub state: MemberState,
+    /// It responds on this node's connections, but cannot connect to this node. It gets this
+    /// node's records at once, and this node gets its records only by digest syncs.
+    pub is_one_way: bool,
     /// Whether it is ready and may notify.
     pub ready: bool,
     /// Whether it is about to leave.
@@ -80,6 +83,7 @@ impl Member {
             address: String::new(),
             me: false,
             state: MemberState::Live,
+            is_one_way: false,
             ready: false,
             leaving: false,
             version: String::new(),
@@ -177,6 +181,18 @@ impl View {
     /// The members that take turns to notify.
     pub fn notifying(&self) -> impl Iterator<Item = &Member> {
         self.present().filter(|member| member.ready && !member.leaving)
+    }
+
+    /// The members that notify without regard to this node, because they cannot connect to it.
+    pub(crate) fn notifying_one_way(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.is_one_way && member.ready && !member.leaving)
+    }
+
+    /// Whether the members that take turns to notify have different configurations.
+    #[must_use]
+    pub fn has_mixed_configs(&self) -> bool {
+        let mut hashes = self.notifying().filter_map(|member| Some(member.config?.hash));
+        hashes.next().is_some_and(|first| hashes.any(|hash| hash != first))
     }
 
     /// Members that are dead or unreachable, and addresses never reached, for Alertmanager's `failed_peers`.
