@@ -182,6 +182,21 @@ async fn a_corrected_url_inherits_what_is_owed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_url_that_is_changed_back_drops_nothing() {
+    let world = World::new().await;
+    configure(&world, &["a"]);
+    let node = missed_outage(&world).await;
+    for path in ["typo", "a"] {
+        configure(&world, &[path]);
+        node.handle.reload().await.unwrap();
+        world.run(&[&node], hms(0, 0, 5)).await;
+    }
+
+    assert_eq!(texts_after_recovery(&world, &node).await, ["firing Down/a", "resolved Down/a!"]);
+    assert_eq!(history(&node, Outcome::Dropped), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn after_a_reload_only_new_integrations_are_notified() {
     let cases: [(&[&str], &[&str], &[&str]); 5] = [
         (&["a", "b"], &["b", "a"], &[]),

@@ -171,8 +171,10 @@ pub(in crate::engine) fn abandoned(
 
     let is_read = |ledger: &StoredLedger| {
         names.iter().flat_map(|name| active.integrations(name)).any(|integration| {
-            let (read, _) = inherited(&all, &integration.addressee, active);
-            read.iter().any(|one| one.addressee == ledger.addressee)
+            let own = &integration.addressee;
+            let others = Vec::from_iter(all.iter().filter(|one| one.addressee != *own).cloned());
+            let (read, _) = inherited(&others, own, active);
+            ledger.addressee == *own || read.iter().any(|one| one.addressee == ledger.addressee)
         })
     };
     let is_continued = |StoredLedger { addressee, stamp, .. }: &StoredLedger| {
