@@ -108,7 +108,13 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
     };
     let mut ledger = Ledger::default();
     ledger.import(entry, 2);
-    let group = GroupState { members: &members, tick: now, now, is_resumed: false };
+    let group = GroupState {
+        members: &members,
+        tick: now,
+        now,
+        is_resumed: false,
+        has_mixed_configs: false,
+    };
     report("notification: of a group of 50, nothing new", ALERTS, || {
         for _ in alerts {
             black_box(ledger.due(black_box(&group), &policy));

@@ -13,7 +13,7 @@ use crate::time;
 /// An alert that has been resolved for this long fires as a new outage.
 pub const GAP: Duration = Duration::from_secs(15 * 60);
 
-/// What an alert's record keeps of earlier posts. Both fields are usually `None`.
+/// What an alert's record keeps of earlier posts. All fields are usually `None`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Continuity {
     /// When the outage was first posted, if that differs from `received_at`.
@@ -21,12 +21,47 @@ pub struct Continuity {
     /// When the alert was last known to fire, if that is after its end: a second Prometheus replica
     /// may resend an old resolution.
     pub fired_at: Option<Timestamp>,
+    /// The last time that the alert expired and fired anew.
+    pub gap: Option<Gap>,
+}
+
+/// A time in which an alert did not fire, although its source never resolved it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Gap {
+    /// The alert's former `endsAt`.
+    pub expired_at: Timestamp,
+    /// When the alert was posted with a later `startsAt`.
+    pub posted_at: Timestamp,
+}
+
+impl Gap {
+    /// The gap that a post ends. A `startsAt` after the expiry shows that no resend was missed. A
+    /// post without a `startsAt` starts now, which shows nothing if posts may have been lost.
+    pub fn before(
+        post: &Times,
+        stored: &Times,
+        may_have_lost_posts: impl FnOnce() -> bool,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let has_expired = !stored.explicit_end && stored.is_past_end(now);
+        let fires_anew = stored.ends_at < post.starts_at && !post.is_past_end(now);
+
+        let is_real =
+            has_expired && fires_anew && (post.starts_at != now || !may_have_lost_posts());
+        is_real.then_some(Self { expired_at: stored.ends_at, posted_at: now })
+    }
 }
 
 impl Continuity {
     /// The continuity of `merged`, which replaces `stored`.
     #[must_use]
-    pub fn after_post(stored: &Times, merged: &Times, is_new_period: bool, now: Timestamp) -> Self {
+    pub fn after_post(
+        stored: &Times,
+        merged: &Times,
+        is_new_period: bool,
+        gap: Option<Gap>,
+        now: Timestamp,
+    ) -> Self {
         let since = if is_new_period { now } else { began_at(stored) };
         let fired_at = if stored.is_past_end(now) || stored.explicit_end {
             quiet_since(stored)
@@ -37,6 +72,7 @@ impl Continuity {
         Self {
             since: (since != merged.received_at).then_some(since),
             fired_at: (fired_at > merged.ends_at).then_some(fired_at),
+            gap: gap.or(stored.continuity.gap),
         }
     }
 }
@@ -87,4 +123,39 @@ pub fn escalates_at(alert: &Times, wait: Duration, unmuted_at: Option<Timestamp>
 
 fn quiet_since(alert: &Times) -> Timestamp {
     alert.continuity.fired_at.unwrap_or(alert.ends_at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    fn post(starts_at: Option<i64>, ends_at: i64, now: i64) -> Times {
+        Times::of_post(starts_at.map(at), Some(at(ends_at)), at(now), Duration::ZERO).unwrap()
+    }
+
+    #[test]
+    fn only_a_start_after_an_expiry_ends_a_gap() {
+        let expiring = post(Some(0), 100, 0);
+        let resolved = post(Some(0), 100, 100);
+
+        // The stored alert, the post, whether posts may have been lost, and whether there is a gap.
+        let cases = [
+            (expiring, post(Some(150), 900, 200), true, true),
+            (expiring, post(None, 900, 200), false, true),
+            (expiring, post(None, 900, 200), true, false),
+            (expiring, post(Some(0), 900, 200), false, false),
+            (expiring, post(Some(150), 900, 50), false, false),
+            (expiring, post(Some(150), 160, 200), false, false),
+            (resolved, post(Some(150), 900, 200), false, false),
+        ];
+        for (stored, post, may_have_lost_posts, has_gap) in cases {
+            let now = post.updated_at;
+            let expected = has_gap.then_some(Gap { expired_at: at(100), posted_at: now });
+            assert_eq!(Gap::before(&post, &stored, || may_have_lost_posts, now), expected);
+        }
+    }
 }

@@ -17,6 +17,8 @@ pub struct GroupState<'a> {
     pub now: Timestamp,
     /// Deliveries are resuming after a reload or a start, and no flush has run since.
     pub is_resumed: bool,
+    /// Live nodes have different configurations, so a peer may route or inhibit differently.
+    pub has_mixed_configs: bool,
 }
 
 impl GroupState<'_> {

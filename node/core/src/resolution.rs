@@ -62,6 +62,12 @@ impl IngestCoverage {
         !self.split && self.ingest_gap.is_none()
     }
 
+    /// Whether the alert may have been posted while no node could take the post.
+    #[must_use]
+    pub fn may_have_lost_posts_of(&self, alert: &Times) -> bool {
+        self.ingest_gap.is_some_and(|ingest_gap| ingest_gap.may_hide_posts_of(alert))
+    }
+
     fn end_while_split(&self, end: Timestamp) -> Timestamp {
         if !self.split {
             return end;

@@ -182,7 +182,7 @@ impl Ledger {
     }
 
     /// Whether the flush has had its message.
-    fn is_served(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
+    pub(super) fn is_served(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
         let last = self.sent.as_ref().filter(|sent| !sent.is_partial && !group.is_resumed);
         last.is_some_and(|sent| is_same_tick(sent.tick, group.tick, policy.group_interval))
     }

@@ -6,6 +6,7 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 
 use super::{Ledger, Moment, Row, moment_at, time_of};
+use crate::firing_period::Gap;
 use crate::notification::{GroupState, MemberState, MuteCause, Policy};
 use crate::time;
 
@@ -91,8 +92,22 @@ impl Ledger {
         Some(self.attempt.as_ref().map_or(due_at, |attempt| attempt.at.max(owed_at).min(due_at)))
     }
 
-    /// An acknowledgement has ended `at`: what the receiver was told before that is stale.
-    pub fn end_acknowledged(&mut self, hash: u64, at: Timestamp, moment: Moment) {
+    /// The alert has expired and fired anew. That is news if a flush was due in between, although
+    /// the flush may have found the alert held, or may never have run.
+    pub fn note_gap(&mut self, hash: u64, gap: Gap, group_interval: Duration, moment: Moment) {
+        let next_tick = |tick| time::next_step(tick, group_interval, gap.expired_at);
+        let has_tick = |tick: Timestamp| {
+            (if tick < gap.expired_at { next_tick(tick) } else { tick }) < gap.posted_at
+        };
+
+        let is_long = time::since(gap.posted_at, gap.expired_at) >= group_interval;
+        if is_long || self.ticks().max().is_some_and(has_tick) {
+            self.mark_stale(hash, gap.posted_at, moment);
+        }
+    }
+
+    /// What the receiver was told before `at` is stale, as when an acknowledgement has ended.
+    pub fn mark_stale(&mut self, hash: u64, at: Timestamp, moment: Moment) {
         // Every node computes the same episode, so the alert is owed only once.
         let ended = moment_at(at);
         self.update(hash, moment, |row| {
@@ -105,7 +120,7 @@ impl Ledger {
     /// Records what a flush finds.
     pub fn flush(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
         if !policy.send_resolved && self.would_close_incident(group, policy) {
-            group.members.iter().for_each(|member| self.forget(member.hash, moment));
+            self.forget_all(group, moment);
         }
 
         let confirmed_at = self.confirmed_at();
@@ -125,7 +140,8 @@ impl Ledger {
                 self.owe(member.hash, moment);
             } else if member.has_ended() || member.mute == Some(MuteCause::Acknowledged) {
                 self.end_episode(member.hash, moment);
-            } else if member.mute == Some(MuteCause::Moved) {
+            } else if member.mute == Some(MuteCause::Moved) && !group.has_mixed_configs {
+                // Under a peer's configuration, the alert may belong here and be owed.
                 self.update(member.hash, moment, |row| row.waive(moment));
             }
 
@@ -190,6 +206,10 @@ impl Ledger {
     pub fn forget(&mut self, hash: u64, moment: Moment) {
         self.end_episode(hash, moment);
         self.close(hash, moment);
+    }
+
+    pub(super) fn forget_all(&mut self, group: &GroupState<'_>, moment: Moment) {
+        group.members.iter().for_each(|member| self.forget(member.hash, moment));
     }
 
     /// Also keeps a request under way from making the alert known.

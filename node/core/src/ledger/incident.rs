@@ -3,8 +3,46 @@
 
 use super::{Failure, Ledger, Moment, Row};
 use crate::nflog::Reason;
+use crate::notification::{GroupState, MemberState, MuteCause, Policy, Scope};
 
 impl Ledger {
+    /// Closes an incident that only muted alerts keep open, as Alertmanager does. `resolved` names
+    /// the unmuted resolutions that have arrived since the previous flush. They join the incident,
+    /// so that they are owed even if they were sent before, or their alerts never were.
+    pub fn close_muted_incident(
+        &mut self,
+        resolved: &[u64],
+        group: &GroupState<'_>,
+        policy: &Policy,
+        moment: Moment,
+    ) {
+        if resolved.is_empty() || !policy.keeps_incidents || group.has_mixed_configs {
+            return;
+        }
+
+        let listed = self.rows.iter().filter(|(hash, _)| self.may_be_in_incident(**hash));
+        let Some(opened) = listed.map(|(_, row)| row.opened).max() else { return };
+        let is_unmuted = |member: &MemberState| {
+            !member.is_resolved() && matches!(member.mute, None | Some(MuteCause::Waiting))
+        };
+        if group.members.iter().any(is_unmuted)
+            || self.is_served(group, policy)
+            || self.message(group, policy, Scope::Everything).is_some()
+        {
+            return;
+        }
+
+        if !policy.send_resolved {
+            return self.forget_all(group, moment);
+        }
+        for hash in resolved {
+            // A fallback's row must not suggest that the fallback has had the alert.
+            if !policy.is_fallback || self.opened_at(*hash) > 0 {
+                self.update(*hash, moment, |row| row.opened = row.opened.max(opened));
+            }
+        }
+    }
+
     /// Whether the last confirmed message, or a later attempt, has listed the alert as firing.
     pub(super) fn may_be_in_incident(&self, hash: u64) -> bool {
         let is_listed = |row: &Row| row.is_open() && row.opened >= self.confirmed_at();

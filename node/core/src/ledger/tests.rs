@@ -1,6 +1,7 @@
 //! What people on call need, held against random lives of groups.
 
 mod catch_up;
+mod closing;
 mod debts;
 mod floor;
 
@@ -69,7 +70,13 @@ fn moment(look: usize, step: u64) -> Moment {
 }
 
 fn group(look: usize, members: &[MemberState]) -> GroupState<'_> {
-    GroupState { members, tick: at(look), now: at(look), is_resumed: false }
+    GroupState {
+        members,
+        tick: at(look),
+        now: at(look),
+        is_resumed: false,
+        has_mixed_configs: false,
+    }
 }
 
 fn members(look: usize, states: &Look) -> Vec<MemberState> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
+use tocsin_core::firing_period::Gap;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::notification::{Content, MemberState, MuteCause};
@@ -84,6 +85,11 @@ pub(super) struct FlushResult {
     pub(super) has_waited: bool,
     /// The hashes of members that were acknowledged, each with the end of that.
     pub(super) unacknowledged: Vec<(u64, Timestamp)>,
+    /// The hashes of members that have expired and fired anew.
+    pub(super) gaps: Vec<(u64, Gap)>,
+    /// The hashes of the group's own members that are unmuted and resolved, and that have ended or
+    /// been posted since the previous flush.
+    pub(super) fresh_resolutions: Vec<u64>,
     /// Silences that end with their alerts.
     pub(super) acknowledgements_over: Vec<Box<str>>,
     /// For the timelines of the alerts.
@@ -147,6 +153,7 @@ impl Flush {
         evaluation.found.observed.reserve_exact(members.len());
         let mut mutes = Mutes::new(self, closed);
         let waited_from = time::sub(shared.clock.now(), route.timer_wait());
+        let previous_tick = time::sub(batch.tick, route.group_interval);
         shared.tables.alerts.each_ordered(members, |alert| {
             let MutedMember { mut state, suppression, muted_by } = mutes.of(&alert);
             let member = EndedMember {
@@ -163,8 +170,9 @@ impl Flush {
                 evaluation.add(member, state, suppression);
                 let hash = state.hash;
                 let times = alert.times();
+                let is_own = !batch.moved.contains(&member.alert);
                 if state.ends_at().is_some()
-                    && !batch.moved.contains(&member.alert)
+                    && is_own
                     && shared.was_active(active, route, &alert, batch.tick)
                 {
                     evaluation.found.missed.push((hash, times.received_at));
@@ -173,6 +181,12 @@ impl Flush {
 
                 let unacknowledged = mutes.unacknowledged_at(&alert).map(|at| (hash, at));
                 evaluation.found.unacknowledged.extend(unacknowledged);
+                evaluation.found.gaps.extend(times.continuity.gap.map(|gap| (hash, gap)));
+
+                let is_fresh = times.updated_at.max(times.ends_at) >= previous_tick;
+                if is_own && is_fresh && state.is_resolved() && state.mute.is_none() {
+                    evaluation.found.fresh_resolutions.push(hash);
+                }
 
                 let has_ended = state.is_resolved();
                 let alert = member.alert;

@@ -194,8 +194,13 @@ impl Flush {
     }
 
     pub(super) fn state<'a>(&self, members: &'a [MemberState]) -> GroupState<'a> {
-        let is_resumed = self.batch.occasion != Occasion::Tick;
-        GroupState { members, tick: self.batch.tick, now: self.shared.clock.now(), is_resumed }
+        GroupState {
+            members,
+            tick: self.batch.tick,
+            now: self.shared.clock.now(),
+            is_resumed: self.batch.occasion != Occasion::Tick,
+            has_mixed_configs: self.shared.cluster.view().has_mixed_configs(),
+        }
     }
 
     pub(super) fn labels(&self) -> Arc<Labels> {

@@ -30,19 +30,26 @@ impl Flush {
             .log_query(|| self.ledger(integration), |view| view.ledger.sent.is_some());
 
         let moment = shared.cluster.put(|writer| writer.moment());
+        // Read first: an alert counts as seen once its row has been touched.
+        let owed = self.owed_between_ticks(&view.ledger, group);
+
         for (hash, at) in &self.found.unacknowledged {
-            view.ledger.end_acknowledged(*hash, *at, moment);
+            view.ledger.mark_stale(*hash, *at, moment);
+        }
+        for (hash, gap) in &self.found.gaps {
+            view.ledger.note_gap(*hash, *gap, route.group_interval, moment);
         }
         for hash in self.resolved_elsewhere(integration, &view.ledger) {
             view.ledger.forget(hash, moment);
         }
 
         if !policy.is_fallback {
-            for hash in self.owed_between_ticks(&view.ledger, group) {
+            for hash in owed {
                 view.ledger.owe(hash, moment);
             }
         }
         if !group.is_resumed {
+            view.ledger.close_muted_incident(&self.found.fresh_resolutions, group, &policy, moment);
             view.ledger.flush(group, &policy, moment);
         }
         // Only one node drops, so that each drop is reported once.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use jiff::Timestamp;
 use tocsin_cluster::kind;
+use tocsin_core::alert::Times;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::resolution::{self, IngestCoverage, IngestGap};
@@ -65,6 +66,12 @@ impl Shared {
             ingest_gap,
             grace: self.options.cluster.expiry_hold,
         }
+    }
+
+    /// Whether posts of the alert may have been lost in a downtime, or have yet to arrive by a sync.
+    pub(in crate::engine) fn may_lack_posts(&self, alert: &Times) -> bool {
+        let is_ready = self.cluster.view().me().is_some_and(|me| me.ready);
+        !is_ready || !self.cluster.is_caught_up() || self.coverage().may_have_lost_posts_of(alert)
     }
 
     /// Sets `up_until_ms` to the last record from before the start, or from before the first of several starts in a

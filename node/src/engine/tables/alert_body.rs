@@ -5,7 +5,7 @@ use prost::Message;
 use prost::encoding::{self, message};
 use tocsin_cluster::{Malformed, Renewal};
 use tocsin_core::alert::{Alert, Times};
-use tocsin_core::firing_period::Continuity;
+use tocsin_core::firing_period::{Continuity, Gap};
 use tocsin_core::label;
 use tocsin_core::time::{Offset, Offsets};
 
@@ -52,6 +52,11 @@ struct TimesBody {
     outage_since: Option<Time>,
     #[prost(message, optional, tag = "14")]
     fired_at: Option<Time>,
+    /// See [`Gap`]. Releases before 1.0.0 ignore both fields.
+    #[prost(message, optional, tag = "15")]
+    gap_expired_at: Option<Time>,
+    #[prost(message, optional, tag = "16")]
+    gap_posted_at: Option<Time>,
 }
 
 /// An alert with borrowed texts: as it is encoded, decoded and stored, which happens at every post.
@@ -95,6 +100,11 @@ impl<'a> AlertParts<'a, Vec<PairRef<'a>>> {
 pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> {
     let times: TimesBody = decode(bytes)?;
     let [start, end] = [times.starts_offset, times.ends_offset].map(Offset::of_minutes);
+    let expired_at = optional_moment(times.gap_expired_at, "gapExpiredAt")?;
+    let posted_at = optional_moment(times.gap_posted_at, "gapPostedAt")?;
+    let gap =
+        expired_at.zip(posted_at).map(|(expired_at, posted_at)| Gap { expired_at, posted_at });
+
     Ok(Times {
         starts_at: moment(times.starts_at, "startsAt")?,
         ends_at: moment(times.ends_at, "endsAt")?,
@@ -103,6 +113,7 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
         continuity: Continuity {
             since: optional_moment(times.outage_since, "outageSince")?,
             fired_at: optional_moment(times.fired_at, "firedAt")?,
+            gap,
         },
         timeout: times.timeout,
         explicit_end: times.explicit_end,
@@ -167,6 +178,10 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
                 message::encode(tag, &Time::from(at), out);
             }
         }
+        if let Some(gap) = continuity.gap {
+            message::encode(15, &Time::from(gap.expired_at), out);
+            message::encode(16, &Time::from(gap.posted_at), out);
+        }
         // Last, since a repeat moves them: see [`alert_renewal`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
             message::encode(tag, &Time::from(at), out);
@@ -203,7 +218,11 @@ mod tests {
             ends_at: at(-62_135_596_800, 0),
             updated_at: at(1_700_000_000, 123_456_789),
             received_at: at(1_700_000_000, 0),
-            continuity: Continuity { since: Some(at(1, 2)), fired_at: Some(at(3, 4)) },
+            continuity: Continuity {
+                since: Some(at(1, 2)),
+                fired_at: Some(at(3, 4)),
+                gap: Some(Gap { expired_at: at(5, 6), posted_at: at(7, 8) }),
+            },
             timeout: true,
             explicit_end: false,
             settled: true,
@@ -224,6 +243,8 @@ mod tests {
             starts_offset: -150,
             outage_since: time(at(1, 2)),
             fired_at: time(at(3, 4)),
+            gap_expired_at: time(at(5, 6)),
+            gap_posted_at: time(at(7, 8)),
             settled: true,
             ..TimesBody::default()
         };

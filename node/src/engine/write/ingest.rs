@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tocsin_cluster::{Durability, Writer};
 use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
-use tocsin_core::firing_period::{self, Continuity};
+use tocsin_core::firing_period::{self, Continuity, Gap};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
 use tracing::warn;
@@ -115,8 +115,10 @@ pub(in crate::engine) fn store(
                 silence_edits::end_acknowledgements(shared, writer, fingerprint, now, now);
             }
 
+            let gap = Gap::before(&posted.times(), stored, || shared.may_lack_posts(stored), now);
             let merged = posted.merged_with(stored, now);
-            let continuity = Continuity::after_post(stored, &merged.times(), is_new_period, now);
+            let continuity =
+                Continuity::after_post(stored, &merged.times(), is_new_period, gap, now);
             Alert { continuity, ..merged }
         }
         None => {

@@ -1,0 +1,126 @@
+//! Resolutions that close an incident of muted alerts, and alerts that fire anew after an expiry.
+
+use super::floor::{firing, pager, resolved};
+use super::*;
+use crate::firing_period::Gap;
+
+fn muted(member: MemberState, cause: MuteCause) -> MemberState {
+    MemberState { mute: Some(cause), ..member }
+}
+
+/// Alerts 0 and 1 have been notified, and then the resolution of alert 1.
+fn half_resolved(policy: &Policy) -> Ledger {
+    let mut ledger = Ledger::default();
+    flush(&mut ledger, 0, &[firing(0), firing(1)], policy, Delivery::Arrives);
+    flush(&mut ledger, 1, &[firing(0), resolved(1)], policy, Delivery::Arrives);
+    ledger
+}
+
+/// A flush after all resolved members have been posted. Returns the resolved alerts of each message.
+fn resend(
+    ledger: &mut Ledger,
+    look: usize,
+    members: &[MemberState],
+    policy: &Policy,
+) -> Vec<Vec<u64>> {
+    let group = group(look, members);
+    let fresh = group.hashes(MemberState::is_resolved);
+    ledger.close_muted_incident(&fresh, &group, policy, moment(look, 0));
+
+    let (messages, _) = flush(ledger, look, members, policy, Delivery::Arrives);
+    messages.into_iter().map(|content| content.resolved).collect()
+}
+
+#[test]
+fn a_resent_or_never_notified_resolution_closes_the_incident_once() {
+    use MuteCause::{Acknowledged, Inhibited, Moved, Silenced};
+
+    for cause in [Silenced, Inhibited, Acknowledged, Moved] {
+        for closer in [1, 2] {
+            let mut ledger = half_resolved(&pager());
+            let members = [muted(firing(0), cause), resolved(closer)];
+            assert_eq!(resend(&mut ledger, 2, &members, &pager()), [[closer]]);
+            assert!(resend(&mut ledger, 3, &members, &pager()).is_empty());
+
+            let (messages, _) = flush(&mut ledger, 4, &[firing(3)], &pager(), Delivery::Arrives);
+            assert_eq!(messages[0].reason, Reason::First);
+        }
+    }
+}
+
+#[test]
+fn a_resent_resolution_closes_nothing_while_an_alert_is_unmuted_or_waits_to_escalate() {
+    let held = MemberState { status: Status::Held(at(1)), ..firing(0) };
+    for other in [firing(0), held, muted(firing(0), MuteCause::Waiting)] {
+        let mut ledger = half_resolved(&pager());
+        assert!(resend(&mut ledger, 2, &[other, resolved(1)], &pager()).is_empty(), "{other:?}");
+    }
+}
+
+#[test]
+fn a_chat_gets_no_resolution_twice() {
+    let chat = policy(false, true, false);
+    let members = [muted(firing(0), MuteCause::Silenced), resolved(1)];
+
+    assert!(resend(&mut half_resolved(&chat), 2, &members, &chat).is_empty());
+}
+
+#[test]
+fn without_send_resolved_the_incident_is_closed_in_the_ledger() {
+    let policy = policy(true, false, false);
+    let mut ledger = half_resolved(&policy);
+    let members = [muted(firing(0), MuteCause::Silenced), resolved(1)];
+    assert!(resend(&mut ledger, 2, &members, &policy).is_empty());
+
+    let (messages, _) = flush(&mut ledger, 3, &[firing(0)], &policy, Delivery::Arrives);
+    assert_eq!(messages[0].reason, Reason::First);
+}
+
+#[test]
+fn a_stale_node_does_not_close_the_incident_again() {
+    let members = [muted(firing(0), MuteCause::Silenced), resolved(1)];
+    let mut ledger = half_resolved(&pager());
+    let mut stale = ledger.clone();
+    resend(&mut ledger, 2, &members, &pager());
+
+    stale.close_muted_incident(&[1], &group(3, &members), &pager(), moment(3, 0));
+    ledger.merge(stale);
+    assert_eq!(ledger.due(&group(3, &members), &pager()), None);
+}
+
+#[test]
+fn while_configurations_differ_a_moved_alert_stays_owed_and_its_incident_open() {
+    let members = [muted(firing(0), MuteCause::Moved), resolved(1)];
+    for has_mixed_configs in [false, true] {
+        let group = GroupState { has_mixed_configs, ..group(2, &members) };
+
+        let mut ledger = half_resolved(&pager());
+        ledger.close_muted_incident(&[1], &group, &pager(), moment(2, 0));
+        assert_eq!(ledger.due(&group, &pager()).is_none(), has_mixed_configs);
+
+        let mut ledger = Ledger::default();
+        ledger.owe(0, moment(1, 0));
+        ledger.flush(&group, &pager(), moment(2, 0));
+        assert_eq!(ledger.owes(0), has_mixed_configs);
+    }
+}
+
+#[test]
+fn an_alert_that_fires_anew_is_notified_once_if_a_flush_was_due_in_its_gap() {
+    let second = |second| time::add(at(0), Duration::from_secs(second));
+
+    // Flushes are due every 300 seconds.
+    for (from, to, is_news) in [(310, 590, false), (590, 610, true), (10, 590, true)] {
+        let mut ledger = Ledger::default();
+        flush(&mut ledger, 0, &[firing(0)], &pager(), Delivery::Arrives);
+        let gap = Gap { expired_at: second(from), posted_at: second(to) };
+
+        let counts = [3, 4].map(|look| {
+            ledger.note_gap(0, gap, pager().group_interval, moment(look, 0));
+            let (messages, _) = flush(&mut ledger, look, &[firing(0)], &pager(), Delivery::Arrives);
+            assert!(messages.iter().all(|content| content.resolved.is_empty()));
+            messages.len()
+        });
+        assert_eq!(counts, [usize::from(is_news), 0], "{from}..{to}");
+    }
+}
