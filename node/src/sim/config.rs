@@ -128,6 +128,25 @@ impl Config {
         config
     }
 
+    /// A receiver's endpoints of one kind, in the order of the file after a reload.
+    pub(super) fn integrations(
+        &self,
+        reload: Reload,
+        receiver: usize,
+        is_chat: bool,
+    ) -> Vec<usize> {
+        let endpoints = self.edited(reload.edit).endpoints.into_iter().enumerate();
+        let wanted = endpoints.filter(|(_, one)| {
+            one.receiver == receiver && one.is_chat == is_chat && !one.is_removed
+        });
+
+        let mut indices = Vec::from_iter(wanted.map(|(index, _)| index));
+        if reload.is_reordered {
+            indices.reverse();
+        }
+        indices
+    }
+
     /// The file after a reload, as JSON.
     pub(super) fn file(&self, reload: Reload) -> String {
         let config = self.edited(reload.edit);
@@ -149,19 +168,14 @@ impl Config {
         }
 
         let mut receivers = vec![json!({"name": "nobody"})];
-        let endpoints = Vec::from_iter(config.endpoints.iter().enumerate());
-        for same in endpoints.chunk_by(|(_, one), (_, next)| one.receiver == next.receiver) {
+        for same in config.endpoints.chunk_by(|one, next| one.receiver == next.receiver) {
+            let receiver = same[0].receiver;
             let of_kind = |is_chat: bool| {
-                let wanted =
-                    same.iter().filter(|(_, one)| one.is_chat == is_chat && !one.is_removed);
-                let mut all = Vec::from_iter(wanted.map(|(index, one)| one.json(*index)));
-                if reload.is_reordered {
-                    all.reverse();
-                }
-                all
+                let endpoints = self.integrations(reload, receiver, is_chat).into_iter();
+                Vec::from_iter(endpoints.map(|index| config.endpoints[index].json(index)))
             };
             receivers.push(json!({
-                "name": name(same[0].1.receiver),
+                "name": name(receiver),
                 "webhook_configs": of_kind(false),
                 "discord_configs": of_kind(true),
             }));

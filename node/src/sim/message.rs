@@ -33,16 +33,19 @@ struct WebhookAnnotations {
     tocsin_already_resolved: Option<String>,
 }
 
-pub(super) fn parse_webhook(body: &[u8]) -> Request {
-    let webhook: Webhook = serde_json::from_slice(body).unwrap();
-    let text = &webhook.group_key;
+pub(super) fn parse_group_key(text: &str) -> GroupKey {
     let route = text.split_once("route!=\"").unwrap().1.split_once('"').unwrap().0;
-    let key = GroupKey {
+    GroupKey {
         route: route.parse().unwrap(),
         is_edited: text.contains("edited!="),
         groups_by_name: !text.contains("instance="),
         is_fallback: text.contains("}:fallback"),
-    };
+    }
+}
+
+pub(super) fn parse_webhook(body: &[u8]) -> Request {
+    let webhook: Webhook = serde_json::from_slice(body).unwrap();
+    let key = parse_group_key(&webhook.group_key);
 
     let is_first = webhook.notification_reason == FIRST_NOTIFICATION;
     let mut request = Request { key, is_first, ..Request::default() };

@@ -5,6 +5,7 @@
 
 mod check;
 mod config;
+mod drop_log;
 mod generate;
 mod message;
 pub(crate) mod process;

@@ -17,6 +17,7 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::config::Reload;
+use super::drop_log;
 use super::process::{Host, Process};
 use super::receivers::Receivers;
 use super::scenario::{Change, Exit, Fault, FaultKind, MINUTE, Ms, Scenario, Target};
@@ -30,6 +31,7 @@ const EPOCH_MS: i64 = 1_800_000_000_000;
 pub(super) fn run(scenario: &Scenario) -> Trace {
     sim::run(scenario.seed, async {
         let stage = Arc::new(Stage::new(scenario.clone()));
+        drop_log::start();
         for node in scenario.nodes() {
             tokio::spawn(Arc::clone(&stage).operate(node));
             tokio::spawn(Arc::clone(&stage).reload(node));
@@ -45,7 +47,7 @@ pub(super) fn run(scenario: &Scenario) -> Trace {
         }
 
         stage.sleep_until(scenario.length).await;
-        let trace = stage.trace().clone();
+        let trace = Trace { drops: drop_log::finish(stage.started), ..stage.trace().clone() };
 
         // The nodes are killed now. Their last tasks must end to free the memory.
         stage.sleep_until(scenario.length + MINUTE).await;

@@ -1,4 +1,4 @@
-//! What clients and receivers observed during a run. Holds nothing from inside a node.
+//! What clients, receivers and a reader of the logs observed. Holds no state of any node.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,6 +12,20 @@ pub(super) struct Trace {
     pub(super) calls: BTreeMap<Call, Exchange>,
     /// In the order of their arrival.
     pub(super) requests: Vec<Request>,
+    pub(super) drops: Vec<DropReport>,
+}
+
+/// A log line about dropped notifications.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct DropReport {
+    pub(super) at: Ms,
+    pub(super) key: GroupKey,
+    pub(super) receiver: usize,
+    pub(super) is_chat: bool,
+    /// The integration's index among those of its kind in the receiver.
+    pub(super) position: usize,
+    /// The one alert that the line names.
+    pub(super) alert: usize,
 }
 
 /// A client's call, by the index of its post or silence in the scenario.

@@ -13,7 +13,7 @@ use crate::sim::scenario::{Change, MINUTE, Ms, Scenario, Target};
 use crate::sim::trace::{Call, Exchange, Trace};
 
 /// `--cluster.expiry-hold`.
-const EXPIRY_HOLD: Ms = 5 * MINUTE;
+pub(super) const EXPIRY_HOLD: Ms = 5 * MINUTE;
 /// The hold on a node that has no peer and gets no posts.
 const LONE_HOLD: Ms = 60 * MINUTE;
 /// After a cold start, a held alert inhibits for this long.

@@ -10,10 +10,8 @@ use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scen
 /// Delivery resumes within this time once a receiver is back.
 pub(super) const RESUME: Ms = 10 * SECOND;
 /// `--cluster.peer-timeout`.
-pub(super) const PEER_TIMEOUT: Ms = 15 * SECOND;
+const PEER_TIMEOUT: Ms = 15 * SECOND;
 const CONNECT_TIMEOUT: Ms = 15 * SECOND;
-/// A node whose claim was refused asks again within this time.
-const CLAIM_PAUSE: Ms = 4 * SECOND;
 /// A message of live alerts follows a failed message with old debts within this time.
 const SHEDDING: Ms = 2 * SECOND;
 /// A write waits twice this time at most for a disk that has failed.
@@ -51,7 +49,7 @@ pub(super) struct DeliveryFaults {
     /// Times during which a delivery may take longer, each with the additional time.
     delays: Vec<(Range<Ms>, Ms)>,
     /// The time until the last node has had its turn.
-    pub(super) turns: Ms,
+    turns: Ms,
     /// The time for a delivery without faults.
     pub(super) usual: Ms,
     /// The time for which a rendered message may wait for the disk.
@@ -142,7 +140,7 @@ impl DeliveryFaults {
 
         match behaviour {
             Behaviour::Slow(delay) => {
-                self.delays.push((during.start..during.end + delay + CLAIM_PAUSE, rounds * delay));
+                self.delays.push((during.start..during.end + delay, rounds * delay));
                 self.failures = self.failures.without(&Spans::from(during.clone()).extended(delay));
                 self.longest_pause = self.longest_pause.max(delay);
             }
@@ -210,11 +208,6 @@ impl DeliveryFaults {
     /// The endpoint fails for at least one node.
     pub(super) fn failing(&self) -> Spans {
         self.outages.or(&self.partial)
-    }
-
-    /// Whether a fault may have delayed a request that arrived at this time.
-    pub(super) fn may_delay(&self, at: Ms, witness: &Witness) -> bool {
-        self.deadline(at - self.usual, witness, &self.content_faults) > at
     }
 
     /// The times at which a fallback may be owed the endpoint's alerts.

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
+use super::Stream;
+use super::breach::{Breach, Finding};
 use super::delivery::RESUME;
 use super::spans::Spans;
-use super::{Breach, Finding, Stream};
 use crate::sim::scenario::{Ms, SECOND};
 
 impl Stream<'_> {
@@ -19,7 +20,7 @@ impl Stream<'_> {
 
         let firing = self.accepted().filter(|request| request.resolved.is_empty());
         for request in firing.filter(|request| !self.may_be_needed(request.at, originals)) {
-            findings.push((Breach::NeedlessFallback, request.at, request.firing[0]));
+            findings.push(Finding::new(Breach::NeedlessFallback, request.at, request.firing[0]));
         }
         findings
     }
@@ -28,7 +29,8 @@ impl Stream<'_> {
     fn misses(&self, alert: usize, span: &Range<Ms>, original: &Stream<'_>) -> Option<Finding> {
         let whole = &self.cluster.witnesses[0];
         let is_news = |stream: &Stream<'_>| stream.is_news(alert, span.start, whole);
-        let flush = self.flushed_by(span.start, self.any_wait(), whole);
+        let wait = original.longest_wait(alert, span.start, whole);
+        let flush = self.flushed_by(span.start, wait, whole);
         if !is_news(original)
             || !is_news(self)
             || self.cluster.failovers.gap_end(flush, 0) >= span.end
@@ -36,25 +38,45 @@ impl Stream<'_> {
             return None;
         }
 
-        // After a refusal, each node tries once. Otherwise a delivery may still be backing off.
+        // After a refusal, each node tries once.
+        let refused = original.delivery.refusals.iter().map(|failing| (failing, 2 * SECOND));
         let after = self.config.fallback_after?;
-        let refused = (&original.delivery.refusals, 2 * SECOND);
-        let failed = (&original.delivery.failures, original.delivery.longest_pause + after);
-        [refused, failed].into_iter().find_map(|(failing, patience)| {
-            let due = whole.stalled.or(&self.cluster.incomplete).gap_end(flush, patience);
+        let failed = original.delivery.failures.iter().map(|failing| (failing, after));
+
+        refused.chain(failed).find_map(|(failing, patience)| {
+            let first_failure = original.first_failure(alert, span.start, flush, &failing)?;
+            let due = whole.blocked.gap_end(first_failure, patience);
             let deadline = self.firing_deadline(alert, due, whole)?;
 
             let facts = &original.alerts[&alert];
-            let is_owed = failing.covers(span.start - 3 * self.cluster.margin, deadline)
+            let is_owed = due + self.delivery.usual < failing.end
                 && facts.unmuted.without(&facts.may_be_moved).covers(span.start, deadline)
                 && (facts.firing.covers(span.start, deadline)
                     || deadline < span.end + self.max_delay);
-            let is_told = self
-                .mentions(alert)
-                .any(|(at, fires)| fires && (span.start..=deadline).contains(&at));
-            let is_told = is_told || self.is_told_by_route(alert, span.start, deadline);
-            (is_owed && !is_told).then_some((Breach::MissedFallback, deadline, alert))
+            if !is_owed || self.is_told_by_route(alert, span.start, deadline) {
+                return None;
+            }
+
+            let from = span.start - 3 * self.cluster.margin;
+            self.firing_arrives(alert, from, deadline, Breach::MissedFallback)
         })
+    }
+
+    /// By when an attempt has failed for an alert that is active `from` then and owed since
+    /// `flush`. `None` if the alert may have got through before the endpoint began `failing`.
+    fn first_failure(&self, alert: usize, from: Ms, flush: Ms, failing: &Range<Ms>) -> Option<Ms> {
+        let since = from - 3 * self.cluster.margin;
+        let requests =
+            self.requests.iter().filter(|one| one.at >= since && one.firing.contains(&alert));
+        let mut requests = requests.skip_while(|one| one.at < failing.start && !one.is_accepted());
+
+        // Without a connection, no request is seen, and a delivery may still be backing off.
+        let latest = flush.max(failing.start) + self.delivery.longest_pause;
+        match requests.next() {
+            Some(request) if request.at < failing.start => None,
+            Some(request) => Some(request.at.max(from).min(latest)),
+            None => Some(latest),
+        }
     }
 
     /// Whether a route of its own has brought the outage of that time to the fallback's endpoint.

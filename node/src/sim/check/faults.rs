@@ -29,8 +29,6 @@ pub(super) struct ClusterFaults {
     pub(super) divergent: Spans,
     /// No node is running, or a node has started without finding one.
     pub(super) cold: Spans,
-    /// A node starts with a clock that it has yet to correct.
-    pub(super) wrong_clocks: Spans,
     /// A node may have no live peer.
     pub(super) alone: Spans,
     /// When each node's process ends.
@@ -40,8 +38,6 @@ pub(super) struct ClusterFaults {
     pub(super) failovers: Spans,
     /// The moments at which partitions begin.
     pub(super) cuts: Spans,
-    /// Packets still get through in one direction.
-    pub(super) one_way: Spans,
     /// For each reload, the time in which the nodes load it.
     pub(super) reloads: Vec<Range<Ms>>,
     pub(super) any_reload: Spans,
@@ -70,8 +66,7 @@ impl ClusterFaults {
         let mut exits = down.clone();
         let mut failovers = Spans::default();
         let mut partitions = Vec::new();
-        let mut one_way = Vec::new();
-        let mut wrong_clocks = Vec::new();
+        let mut has_wrong_clock = false;
         let mut arrivals = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             if !matches!(kind, FaultKind::FullDisk { .. } | FaultKind::Receiver { .. }) {
@@ -84,12 +79,10 @@ impl ClusterFaults {
                     exits[node] = exits[node].or(&(during.start..during.start + takes).into());
                     down[node] = down[node].or(&(during.start..during.end + REJOIN).into());
                     failovers = failovers.or(&(during.start..during.start + FAILOVER).into());
-                    wrong_clocks
-                        .extend((clock_error != 0).then_some(during.end..during.end + REJOIN));
+                    has_wrong_clock |= clock_error != 0;
                 }
-                FaultKind::Partition { side, is_one_way } => {
+                FaultKind::Partition { side, .. } => {
                     partitions.push((during.clone(), side.clone()));
-                    one_way.extend(is_one_way.then(|| during.clone()));
                 }
                 FaultKind::Join { .. }
                 | FaultKind::FullDisk { .. }
@@ -109,7 +102,7 @@ impl ClusterFaults {
         let divergent: Spans = incomplete.iter().filter(diverges).collect();
 
         // A node corrects a wrong clock only as exactly as the latency allows.
-        let residue = if wrong_clocks.is_empty() { 0 } else { scenario.latency };
+        let residue = if has_wrong_clock { scenario.latency } else { 0 };
         let skew = 2 * scenario.skews.iter().map(|skew| skew.abs()).max().unwrap() + residue;
         let margin = skew + 100 + 10 * scenario.latency;
         let nodes = Ms::try_from(down.len()).unwrap();
@@ -138,12 +131,10 @@ impl ClusterFaults {
             divergent,
             cold: blackouts.or(&any_down.and(&split)),
             alone: at_least(down.len().max(2) - 1, down.iter().cloned()).or(&split),
-            wrong_clocks: wrong_clocks.into_iter().collect(),
             any_exit: union(&exits),
             exits,
             failovers,
             cuts: partitions.iter().map(|(during, _)| during.start..during.start + 1).collect(),
-            one_way: one_way.into_iter().collect(),
             any_reload: reloads.iter().cloned().collect(),
             reloads,
             witnesses,

@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use super::alerts::AlertFacts;
-use super::delivery::RESUME;
+use super::Stream;
+use super::alerts::{AlertFacts, EXPIRY_HOLD, Report};
+use super::breach::{Breach, Finding};
 use super::faults::Witness;
 use super::spans::{NEVER, Spans};
-use super::{Breach, Finding, Stream};
-use crate::sim::scenario::{Ms, SECOND};
+use crate::sim::scenario::Ms;
 use crate::sim::trace::Request;
 
 impl Stream<'_> {
@@ -28,6 +28,7 @@ impl Stream<'_> {
             }
         }
         findings.extend(self.oversized_incident_is_closed());
+        findings.extend(self.muted_incident_is_closed());
         findings
     }
 
@@ -71,33 +72,40 @@ impl Stream<'_> {
         span: Range<Ms>,
         witness: &Witness,
     ) -> Option<Finding> {
-        let mut flush =
+        let flush =
             self.flushed_by(span.start, self.longest_wait(alert, span.start, witness), witness);
-        // A side that still hears the other side may take that side's message for its own.
-        let is_overheard = |one: &Request| {
-            (span.start..flush + SECOND).contains(&one.at)
-                && self.cluster.one_way.contains(one.at)
-                && witness.node.is_some_and(|node| self.cluster.hides(one, node, one.at))
-        };
-        if self.accepted().any(is_overheard) {
-            flush += self.route.group_interval;
-        }
-
         // A sender that dies at the flush takes its knowledge along.
         if self.cluster.failovers.gap_end(flush, 0) >= span.end {
             return None;
         }
-        let deadline = self.firing_deadline(alert, flush, witness)?;
 
-        let breach = match self.mentions(alert).find(|(at, fires)| *fires && *at >= span.start) {
-            Some((at, _)) if at <= deadline => return None,
-            None => Breach::LostFiring,
-            Some(_) if !self.alerts[&alert].unmuted.contains(span.start - 1) => {
-                Breach::LateAfterMute
-            }
-            Some(_) => self.lateness(flush, deadline),
+        match self.firing_deadline(alert, flush, witness) {
+            Some(deadline) => self.firing_arrives(alert, span.start, deadline, Breach::LostFiring),
+            None if witness.node.is_none() => self.drop_is_reported(alert, span.start, flush),
+            None => None,
+        }
+    }
+
+    /// Firing is owed `from` that time. It is `lost` if at most a later outage gets through.
+    pub(super) fn firing_arrives(
+        &self,
+        alert: usize,
+        from: Ms,
+        deadline: Ms,
+        lost: Breach,
+    ) -> Option<Finding> {
+        let is_of_later_outage = |request: &Request| {
+            !request.catch_up.contains(&alert)
+                && self.last_certain_resolution(alert, request.at) > from
         };
-        Some((breach, deadline, alert))
+
+        match self.accepted().find(|one| one.at >= from && one.firing.contains(&alert)) {
+            Some(request) if request.at <= deadline => None,
+            Some(request) if !is_of_later_outage(request) => {
+                Some(Finding::new(Breach::Late, deadline, alert).overdue_until(request.at))
+            }
+            _ => Some(Finding::new(lost, deadline, alert)),
+        }
     }
 
     /// When firing that is owed since `flush` must have arrived; `None` if it may be dropped.
@@ -105,16 +113,7 @@ impl Stream<'_> {
         let facts = &self.alerts[&alert];
         let may_be_over = facts.firing_for(witness).not();
         let may_be_muted = facts.unmuted.not();
-        // A resolution may have ended long before it was posted.
-        let ended_at = |span: &Range<Ms>| {
-            let posted = facts.reports.iter().filter(|one| span.contains(&one.exchange.at));
-            posted.map(|one| one.ends_at).fold(span.start, Ms::min)
-        };
-        let too_old = may_be_over
-            .iter()
-            .map(|span| span.start.max(ended_at(&span) + self.max_delay)..span.end);
-        let is_gone = facts.may_be_moved.or(&self.removed);
-        let may_be_dropped = may_be_over.and(&may_be_muted).or(&too_old.collect()).or(&is_gone);
+        let may_be_dropped = self.may_be_dropped(alert, witness);
 
         // After a mute, delivery resumes at some flush from `earliest` to `due`.
         let mut earliest = flush;
@@ -140,8 +139,8 @@ impl Stream<'_> {
     /// Whether the receiver must be notified of an alert that is active from `at` on.
     pub(super) fn is_news(&self, alert: usize, at: Ms, witness: &Witness) -> bool {
         let acknowledged = self.alerts[&alert].acknowledged_at.iter().copied();
-        let resolved_at = self.last_certain_resolution(alert, at);
-        let outage_start = acknowledged.filter(|began| *began < at).fold(resolved_at, Ms::max);
+        let fresh_starts = acknowledged.chain(self.gap_ends(alert)).filter(|began| *began < at);
+        let outage_start = fresh_starts.fold(self.last_certain_resolution(alert, at), Ms::max);
 
         let last = match witness.node {
             None => self.incident(at),
@@ -157,9 +156,37 @@ impl Stream<'_> {
         last.is_none_or(|last| !is_listed(last) || last.at < outage_start)
     }
 
+    /// When the alert fires anew after it has been expired for a `group_interval`, held or not.
+    fn gap_ends(&self, alert: usize) -> Vec<Ms> {
+        let margin = self.cluster.margin;
+        let reports = &self.alerts[&alert].reports;
+        let may_lack_posts = self.cluster.cold.extended(EXPIRY_HOLD).or(&self.cluster.arrivals);
+
+        let mut ends = Vec::new();
+        let mut expired_at = -NEVER;
+        for (last, next) in reports.iter().zip(reports.iter().skip(1)) {
+            expired_at = expired_at.max(last.ends_at);
+            let at = next.exchange.at;
+            let fires = |one: &Report| {
+                one.exchange.confirmed_at.is_some() && one.ends_at > one.exchange.at + 2 * margin
+            };
+            // A start at the time of the post cannot be told from a missing `startsAt`.
+            let is_proven = next.starts_at + margin < at || !may_lack_posts.contains(at);
+
+            let is_gap = fires(last)
+                && fires(next)
+                && is_proven
+                && expired_at < next.starts_at
+                && expired_at + self.route.group_interval + margin < at
+                && !self.cluster.divergent.contains(at);
+            ends.extend(is_gap.then_some(at - margin));
+        }
+        ends
+    }
+
     /// `group_wait` where Alertmanager would create the group, `group_interval` where the group has
     /// been flushed, and otherwise the longer of the two.
-    fn longest_wait(&self, alert: usize, from: Ms, witness: &Witness) -> Ms {
+    pub(super) fn longest_wait(&self, alert: usize, from: Ms, witness: &Witness) -> Ms {
         let has_flushed = |facts: &AlertFacts| {
             let since = from - self.any_wait() - 3 * self.cluster.margin;
             facts.firing.without(&facts.may_be_moved).covers(since, from)
@@ -219,14 +246,12 @@ impl Stream<'_> {
         self.mentions(alert).filter(|(at, _)| span.contains(at)).find_map(|(at, _)| {
             let last_quiet_flush = if repeat > interval { at + repeat } else { at };
             let flush = self.flushed_by(last_quiet_flush, interval, witness);
-            // The owner may flush at other moments than the last sender.
-            let is_takeover = |one: &Request| one.at == at && self.may_be_takeover(one);
-            let is_off_beat = self.cluster.divergent.contains(at)
-                || (self.cluster.skew > 0 && self.accepted().any(is_takeover));
-            let turn = if is_off_beat { self.delivery.turns } else { 0 };
-            let deadline = self.live_deadline(flush + turn, witness);
-            let is_repeated = self.mentions(alert).any(|(next, _)| at < next && next <= deadline);
-            (deadline < span.end && !is_repeated).then_some((Breach::MissedRepeat, deadline, alert))
+            let deadline = self.live_deadline(flush, witness);
+
+            let next = self.mentions(alert).find(|(next, _)| at < *next);
+            let until = next.map_or(self.end, |(next, _)| next).min(span.end);
+            (deadline < until)
+                .then(|| Finding::new(Breach::MissedRepeat, deadline, alert).overdue_until(until))
         })
     }
 
@@ -273,12 +298,7 @@ impl Stream<'_> {
 
         let from = span.start.max(told.at);
         let flush = self.flushed_by(from, self.resolution_wait(facts, span), witness);
-        // Only the side that has notified the alert keeps its former group.
-        let is_unshared =
-            self.cluster.divergent.contains(told.at) && facts.unrouted.touches(told.at, flush);
-        let turn = if is_unshared { self.delivery.turns } else { 0 };
-
-        let deadline = self.debt_deadline(flush + turn, witness);
+        let deadline = self.debt_deadline(flush, witness);
         if deadline >= span.end
             || self.removed.touches(told.at, deadline)
             || self.is_resolved_in_other_group(alert, told.at)
@@ -288,13 +308,13 @@ impl Stream<'_> {
 
         // Only their clocks order the messages from two sides of a partition.
         let doubt = if self.cluster.divergent.contains(told.at) { self.cluster.margin } else { 0 };
-        let breach = match self.mentions(alert).find(|(at, fires)| !fires && *at >= told.at - doubt)
-        {
-            Some((at, _)) if at <= deadline => return None,
-            Some(_) => self.lateness(flush, deadline),
-            None => Breach::LostResolution,
-        };
-        Some((breach, deadline, alert))
+        match self.mentions(alert).find(|(at, fires)| !fires && *at >= told.at - doubt) {
+            Some((at, _)) if at <= deadline => None,
+            Some((at, _)) if at < span.end + self.delivery.usual => {
+                Some(Finding::new(Breach::Late, deadline, alert).overdue_until(at))
+            }
+            _ => Some(Finding::new(Breach::LostResolution, deadline, alert)),
+        }
     }
 
     /// A chat gets the resolution of a moved alert only from the last group that has notified it.
@@ -309,26 +329,6 @@ impl Stream<'_> {
             })
     }
 
-    /// An endpoint that limits the size of messages gets a closing message that fits.
-    fn oversized_incident_is_closed(&self) -> Option<Finding> {
-        let limit = self.delivery.size_limit.filter(|_| self.endpoint.send_resolved)?;
-        let whole = &self.cluster.witnesses[0];
-        let unmuted = self.alerts.values().map(|facts| facts.unmuted.without(&facts.unrouted));
-        let calm = unmuted.fold(self.all_ended.clone(), |all, spans| all.and(&spans));
-
-        calm.iter().find_map(|span| {
-            let open = self.incident(span.start).filter(|open| open.firing.len() <= limit)?;
-            let alert = *open.firing.first().filter(|_| self.is_confirmed(open))?;
-
-            // Up to two larger messages may fail first.
-            let flush = self.flushed_by(span.start, self.any_wait(), whole);
-            let deadline = self.live_deadline(flush + 2 * RESUME, whole);
-            let mut later = self.accepted().filter(|one| (span.start..=deadline).contains(&one.at));
-            let is_closed = later.any(|request| request.firing.is_empty());
-            (deadline < span.end && !is_closed).then_some((Breach::LeftOpen, deadline, alert))
-        })
-    }
-
     /// When a message with only the live alerts must have arrived.
     pub(super) fn live_deadline(&self, due: Ms, witness: &Witness) -> Ms {
         self.delivery.deadline(due, witness, &self.oversized)
@@ -336,20 +336,6 @@ impl Stream<'_> {
 
     /// When a message with catch-ups or resolutions must have arrived.
     pub(super) fn debt_deadline(&self, due: Ms, witness: &Witness) -> Ms {
-        // A refused message waits for the next flush, which a new alert puts off by `group_wait`.
-        let wait = self.route.group_wait;
-        let put_off =
-            self.delivery.may_refuse.extended(wait).and(&self.may_be_vacant.extended(wait));
-        self.delivery.deadline(due, witness, &self.delivery.content_faults.or(&put_off))
-    }
-
-    fn lateness(&self, due: Ms, deadline: Ms) -> Breach {
-        if self.delivery.outages.touches(due, deadline) {
-            Breach::LateAfterReceiverOutage
-        } else if self.delivery.partial.touches(due, deadline) {
-            Breach::LateThoughPeerReachesReceiver
-        } else {
-            Breach::Late
-        }
+        self.delivery.deadline(due, witness, &self.delivery.content_faults)
     }
 }

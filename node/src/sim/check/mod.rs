@@ -4,10 +4,13 @@
 //! mistake there cannot hide itself; `tests/repo/tidy.rs` checks that.
 
 mod alerts;
+mod breach;
 mod catch_up;
 mod delivery;
+mod drops;
 mod fallback;
 mod faults;
+mod incident;
 mod liveness;
 mod order;
 mod receiver;
@@ -18,75 +21,34 @@ mod spans;
 
 use std::collections::BTreeMap;
 
+pub(super) use breach::{Breach, Verdict};
 pub(super) use report::report;
 
 use super::config::{Config, Endpoint, Route};
 use super::scenario::{MINUTE, Ms, Scenario};
 use super::trace::{GroupKey, Request, Trace};
 use alerts::AlertFacts;
+use breach::Finding;
 use delivery::DeliveryFaults;
 use faults::ClusterFaults;
 use routing::{Routing, StreamId};
 use spans::Spans;
 
-/// The ways in which a promise can be broken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Breach {
-    /// An alert fired unmuted when its group was due, and the receiver was never told.
-    LostFiring,
-    /// A receiver got firing, and never resolved.
-    LostResolution,
-    /// Late, with none of the following circumstances.
-    Late,
-    LateAfterMute,
-    LateAfterReceiverOutage,
-    LateThoughPeerReachesReceiver,
-    MissedRepeat,
-    /// Under a rate limit, a new alert has waited for stale messages, or for nothing.
-    OutOfOrder,
-    /// A first notification before `group_wait` had passed.
-    Early,
-    Duplicate,
-    /// A live node closed a request before its timeout.
-    RequestCutOff,
-    /// A node repeated a permanently refused message before the next flush.
-    RefusalRetried,
-    FalseFiring,
-    FalseResolution,
-    /// A resolution without a firing notification since the last resolution.
-    NeedlessResolution,
-    /// Expired alerts alone have caused a message.
-    HeldAlertSent,
-    /// A message lacks an alert that fires and is not muted.
-    LiveAlertOmitted,
-    /// Muted resolutions have closed an incident in which another alert fires.
-    ClosedWhileFiring,
-    /// No closing message has fitted the receiver's size limit.
-    LeftOpen,
-    /// The message after a closing message is not a first notification.
-    NotFirst,
-    /// A live alert has joined an incident that a catch-up opened.
-    HiddenByCatchUp,
-    MutedAlertSent,
-    /// The alert does not belong to the route, the group or the receiver.
-    Misrouted,
-    /// A receiver failed for long enough, and the fallback was not told.
-    MissedFallback,
-    /// The fallback got firing although no receiver had failed for long enough.
-    NeedlessFallback,
-}
-
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Violation {
     pub(super) breach: Breach,
+    pub(super) verdict: Verdict,
     /// The time of the wrong request, or the deadline that was missed.
     pub(super) at: Ms,
     pub(super) alert: usize,
     stream: StreamId,
 }
 
-/// A breach, its time and its alert.
-type Finding = (Breach, Ms, usize);
+impl Violation {
+    fn harm(breach: Breach, at: Ms, alert: usize, stream: StreamId) -> Self {
+        Self { breach, verdict: Verdict::Harm, at, alert, stream }
+    }
+}
 
 /// The notifications of one group to one endpoint.
 struct Stream<'a> {
@@ -203,17 +165,19 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
             findings.extend(stream.fallback(&Vec::from_iter(streams.iter().filter(is_original))));
         }
 
-        let stream = stream.id;
-        violations.extend(findings.into_iter().map(|(breach, at, alert)| Violation {
-            breach,
-            at,
-            alert,
-            stream,
+        violations.extend(findings.iter().map(|finding| {
+            let Finding { breach, at, alert, .. } = *finding;
+            Violation { breach, verdict: stream.verdict(finding), at, alert, stream: stream.id }
         }));
     }
     for (stream, stray) in requests {
-        let breach = Breach::Misrouted;
-        violations.push(Violation { breach, at: stray[0].at, alert: stream.group, stream });
+        violations.push(Violation::harm(Breach::Misrouted, stray[0].at, stream.group, stream));
+    }
+    for report in &trace.drops {
+        let meant = drops::streams_of(scenario, report);
+        if !streams.iter().any(|stream| meant.contains(&stream.id) && stream.explains(report)) {
+            violations.push(Violation::harm(Breach::WrongDrop, report.at, report.alert, meant[0]));
+        }
     }
 
     violations.retain(|violation| violation.at < scenario.length);

@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use super::{Breach, Finding, Stream};
+use super::Stream;
+use super::breach::{Breach, Finding};
 use crate::sim::scenario::{Ms, SECOND, THROTTLE};
 use crate::sim::trace::Request;
 
@@ -40,7 +41,7 @@ impl Stream<'_> {
 
         let turn = THROTTLE + self.delivery.usual;
         let is_idle = until - waiting.start > turn * Ms::try_from(meanwhile.len() + 2).unwrap();
-        (is_overtaken || is_idle).then_some((Breach::OutOfOrder, until, alert))
+        (is_overtaken || is_idle).then(|| Finding::new(Breach::OutOfOrder, until, alert))
     }
 }
 

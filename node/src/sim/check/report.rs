@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::Violation;
+use super::drops::streams_of;
 use super::routing::StreamId;
 use crate::sim::config::INHIBITOR;
 use crate::sim::scenario::{FaultKind, Ms, Scenario, Target};
@@ -13,12 +14,12 @@ const LINES_BEFORE: usize = 20;
 const LINES_AFTER: usize = 4;
 
 pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Violation) -> String {
-    let Violation { breach, at, alert, stream } = *violation;
+    let Violation { breach, verdict, at, alert, stream } = *violation;
     let endpoint = stream.endpoint;
     let config = &scenario.config;
     let route = &config.routes[stream.key.route];
     let mut text = format!(
-        "{breach:?}: alert {alert}, {stream:?}; times in ms\n  \
+        "{breach:?} ({verdict:?}): alert {alert}, {stream:?}; times in ms\n  \
          {route:?}\n  {:?}\n  escalates {}, fallback after {:?}, max delay {:?}, retention {:?}, \
          clock errors {:?}, latency {}, disk delay {}\n",
         config.endpoints[endpoint],
@@ -33,6 +34,8 @@ pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Vio
 
     let mut events =
         [calls(scenario, trace, violation), requests(scenario, trace, violation)].concat();
+    let drops = trace.drops.iter().filter(|one| streams_of(scenario, one).contains(&stream));
+    events.extend(drops.map(|one| (one.at, format!("alert {} is reported as dropped", one.alert))));
     events.sort_by_key(|(at, _)| *at);
     let position = events.partition_point(|(event, _)| *event <= at);
     events.truncate(position + LINES_AFTER);

@@ -1,9 +1,9 @@
 //! What a receiver must not get.
 
-use super::alerts::{AlertFacts, Report};
-use super::delivery::PEER_TIMEOUT;
+use super::Stream;
+use super::alerts::Report;
+use super::breach::{Breach, Finding};
 use super::spans::{NEVER, Spans};
-use super::{Breach, Finding, Stream};
 use crate::sim::scenario::{Ms, SECOND};
 use crate::sim::trace::Request;
 
@@ -14,7 +14,7 @@ impl Stream<'_> {
             let earlier = &self.requests[..index];
             let first = request.alerts().next().unwrap();
             let mut flag = |is_broken: bool, breach, alert| {
-                findings.extend(is_broken.then_some((breach, request.at, alert)));
+                findings.extend(is_broken.then(|| Finding::new(breach, request.at, alert)));
             };
             if let Some(stray) = request.alerts().find(|alert| !self.alerts.contains_key(alert)) {
                 flag(true, Breach::Misrouted, stray);
@@ -33,7 +33,11 @@ impl Stream<'_> {
             for &alert in &request.firing {
                 let is_muted = self.was_throughout(&self.alerts[&alert].muted, request);
                 flag(is_muted, Breach::MutedAlertSent, alert);
-                flag(self.is_false_firing(request, alert, earlier), Breach::FalseFiring, alert);
+
+                let is_false = self.is_false_firing(request, alert, earlier);
+                let is_needless = is_false && self.repeats_as_catch_up(request, alert);
+                flag(is_false && !is_needless, Breach::FalseFiring, alert);
+                flag(is_needless, Breach::NeedlessCatchUp, alert);
             }
             for &alert in request.resolved.iter().chain(&request.catch_up) {
                 let is_unwanted = !self.endpoint.send_resolved && request.resolved.contains(&alert);
@@ -41,7 +45,9 @@ impl Stream<'_> {
                 flag(is_unwanted || (fires && !closes_catch_up), Breach::FalseResolution, alert);
             }
             for &alert in &request.resolved {
-                flag(!self.may_be_open(request, alert, earlier), Breach::NeedlessResolution, alert);
+                let is_due = self.may_be_open(request, alert, earlier)
+                    || self.may_close_muted_incident(request, alert, earlier);
+                flag(!is_due, Breach::NeedlessResolution, alert);
             }
             for &alert in self
                 .alerts
@@ -67,22 +73,15 @@ impl Stream<'_> {
         };
         let reports = || self.alerts.values().flat_map(|facts| &facts.reports);
 
-        // An escalation continues across a short gap, debts may be sent at any time, and an
-        // arriving node may start the timer from earlier alerts.
+        // An escalation continues across a short gap, and debts may be sent at any time.
         let is_first_outage = reports().all(|one| one.exchange.at >= began);
-        let last = self.requests.iter().rfind(|other| other.at < request.at);
-        let follows_close = earlier.split_last().is_some_and(|(last, rest)| {
-            last.at + self.cluster.margin >= began && self.closes_catch_up(last, rest)
+        let may_continue = self.escalates || self.delivery.failing().contains(began);
+        let is_first_message = earlier.last().is_none_or(|last| {
+            last.at < began || (last.firing.is_empty() && !self.was_close_of_catch_up(earlier))
         });
-        let may_continue = self.escalates
-            || self.delivery.failing().contains(began)
-            || self.cluster.arrivals.touches(began, request.at);
         if (may_continue && !is_first_outage)
+            || !is_first_message
             || self.id.key.is_fallback
-            || last.is_some_and(|last| !self.is_confirmed(last))
-            || last.is_some_and(|last| last.at >= began && !last.firing.is_empty())
-            || follows_close
-            || self.cluster.wrong_clocks.touches(began, request.at)
             || !request.resolved.is_empty()
             || !request.catch_up.is_empty()
         {
@@ -94,6 +93,11 @@ impl Stream<'_> {
         let starts_at =
             recent.filter(|one| one.exchange.at <= request.at).map(|one| one.starts_at).min();
         starts_at.is_some_and(|at| request.at + self.cluster.margin < at + self.route.group_wait)
+    }
+
+    /// No `group_wait` follows the close of a catch-up.
+    fn was_close_of_catch_up(&self, earlier: &[&Request]) -> bool {
+        earlier.split_last().is_some_and(|(last, rest)| self.closes_catch_up(last, rest))
     }
 
     fn is_cut_off(&self, request: &Request) -> bool {
@@ -125,6 +129,12 @@ impl Stream<'_> {
             || !(is_known || self.may_be_owed(request, alert, earlier))
     }
 
+    /// Whether a catch-up is about an outage that the receiver has been notified of.
+    fn repeats_as_catch_up(&self, request: &Request, alert: usize) -> bool {
+        let was_notified = self.mentions(alert).any(|(at, fires)| fires && at < request.at);
+        request.catch_up.contains(&alert) && was_notified && self.has_fired_recently(request, alert)
+    }
+
     /// Whether a node may still owe the alert as firing.
     pub(super) fn may_be_owed(
         &self,
@@ -132,6 +142,11 @@ impl Stream<'_> {
         alert: usize,
         earlier: &[&Request],
     ) -> bool {
+        self.has_fired_recently(request, alert) && self.may_be_untold(request, alert, earlier)
+    }
+
+    /// Whether the alert may have fired within `--notify.max-delay` before the request.
+    fn has_fired_recently(&self, request: &Request, alert: usize) -> bool {
         let facts = &self.alerts[&alert];
         let oldest = self.delivery.rendered_from(request.at) - self.max_delay;
         let has_just_ended = |one: &Report| {
@@ -139,9 +154,8 @@ impl Stream<'_> {
                 && (oldest - self.cluster.margin..request.at).contains(&one.ends_at)
         };
 
-        let is_recent = facts.unreported.not().touches(oldest, request.at)
-            || facts.reports.iter().any(has_just_ended);
-        is_recent && self.may_be_untold(request, alert, earlier)
+        facts.unreported.not().touches(oldest, request.at)
+            || facts.reports.iter().any(has_just_ended)
     }
 
     /// Whether the alert may have been active, and unknown to the receiver, since its last mention.
@@ -166,8 +180,7 @@ impl Stream<'_> {
             || earlier[told..].iter().any(|other| {
                 !other.firing.contains(&alert) && self.cluster.divergent.contains(other.at)
             });
-        let is_disputed = self.is_end_disputed(alert, request);
-        (is_stale || is_disputed) && may_be_active.touches(since, request.at)
+        is_stale && may_be_active.touches(since, request.at)
     }
 
     /// Whether nothing but expired alerts explains the message, as with a false ping of a dead
@@ -198,21 +211,9 @@ impl Stream<'_> {
 
         // A node records an attempt before the request, and may die in between.
         let interruptions = self.cluster.any_exit.or(&self.delivery.resets).or(&self.cluster.cuts);
-        // The other side of a partition learns of an attempt that hangs before it connects.
-        let failing = self.delivery.failing();
-        let hangs = self.cluster.divergent.and(&failing);
-        let may_attempt = |node: usize| {
-            let attempt = Request { node, ..request.clone() };
-            self.may_be_untold(&attempt, alert, earlier)
-        };
-        // A node that died during a request may return after the resolution, with that attempt.
-        let absences = self.cluster.incomplete.extended(self.delivery.turns);
-        let absence = absences.around(request.at).filter(|span| span.contains(&since));
-        let unanswered = self.cluster.any_exit.and(&failing);
         earlier.iter().any(opens)
-            || absence.is_some_and(|span| unanswered.touches(span.start, since))
-            || (interruptions.touches(since, request.at) && may_attempt(request.node))
-            || (hangs.touches(since, request.at) && self.scenario.nodes().any(may_attempt))
+            || (interruptions.touches(since, request.at)
+                && self.may_be_untold(request, alert, earlier))
     }
 
     /// Whether the sender of `request` may know of the attempt `earlier`, but not of its failure.
@@ -273,13 +274,11 @@ impl Stream<'_> {
                 && other.catch_up == request.catch_up
                 && other.resolved == request.resolved
         };
-        // A node that is behind also runs the flushes of its peers, whose ticks seem to be later.
-        let further_flushes = if self.cluster.skew > 0 { self.scenario.nodes().len() } else { 0 };
 
         // After the live alerts have been accepted, the rest follows in the same flush.
         let failures = earlier.iter().rev().take_while(|other| !other.is_accepted());
 
-        failures.filter(is_same).count() > 1 + further_flushes
+        failures.filter(is_same).count() > 1
             && !self.cluster.any_reload.or(&self.cluster.incomplete).touches(since, request.at)
     }
 
@@ -293,9 +292,8 @@ impl Stream<'_> {
         request.is_accepted()
             && request.resolved.is_empty()
             && accepted[visible..].iter().all(|previous| {
-                let is_repeat = request.catch_up.is_empty()
-                    && (self.earliest_repeat(previous) <= request.at
-                        || self.follows_turn_of_peer(previous, request));
+                let is_repeat =
+                    request.catch_up.is_empty() && self.earliest_repeat(previous) <= request.at;
                 self.is_confirmed(previous)
                     && !is_repeat
                     && !request
@@ -310,77 +308,18 @@ impl Stream<'_> {
         let since = self.delivery.rendered_from(previous.at) - self.cluster.margin;
 
         !previous.firing.contains(&alert)
-            || self.is_end_disputed(alert, request)
             || facts.may_fire_anew.or(&facts.unmuted.not()).touches(since, request.at)
     }
 
-    /// Whether nodes with different clocks may disagree that the alert had ended at a recent flush.
-    fn is_end_disputed(&self, alert: usize, request: &Request) -> bool {
-        let since = request.at - self.any_wait() - self.delivery.turns;
-        let is_at_end = |other: &Request| {
-            let reach = 2 * self.cluster.skew + self.cluster.margin;
-            let mut ends = self.alerts[&alert].unreported.iter();
-            other.key == self.id.key
-                && (since..request.at).contains(&other.at)
-                && ends.any(|span| (span.start - other.at).abs() <= reach)
-        };
-        self.cluster.skew > 0
-            && request.catch_up.contains(&alert)
-            && self.trace.requests.iter().any(is_at_end)
-    }
-
-    /// If a flush coincides with a change, the owner may find nothing due while a peer does. The
-    /// peer then sends when its turn comes.
-    pub(super) fn may_be_takeover(&self, request: &Request) -> bool {
-        let is_changing = |at: Ms| {
-            let (from, to) = (at - SECOND - self.cluster.margin, at + self.cluster.margin);
-            let is_settled = |facts: &AlertFacts| {
-                [facts.firing.and(&facts.unmuted), facts.resolved.or(&facts.muted)]
-                    .iter()
-                    .any(|state| state.covers(from, to))
-            };
-            !self.alerts.values().all(is_settled)
-                || self.cluster.any_reload.touches(from - self.route.group_interval, to)
-        };
-        self.scenario
-            .nodes()
-            .skip(1)
-            .any(|rank| is_changing(request.at - PEER_TIMEOUT * Ms::try_from(rank).unwrap()))
-    }
-
-    /// Whether every flush repeats, and a peer has sent the message of the previous flush when its
-    /// turn came. After a change that coincided with a flush, only that peer may have had the
-    /// timer.
-    fn follows_turn_of_peer(&self, previous: &Request, request: &Request) -> bool {
-        let flushed_at = request.at - self.route.group_interval;
-        let is_turn = |rank: usize| {
-            let turn_at = flushed_at + PEER_TIMEOUT * Ms::try_from(rank).unwrap();
-            (previous.at - turn_at).abs() <= self.cluster.margin
-        };
-
-        self.route.repeat_interval <= self.route.group_interval
-            && previous.node != request.node
-            && self.scenario.nodes().skip(1).any(is_turn)
-    }
-
-    /// A new node sends resolutions between two flushes, as Alertmanager does at its start.
-    fn may_follow_join(&self, request: &Request) -> bool {
-        let joined_at = self.scenario.joins_at(request.node);
-        joined_at.is_some_and(|at| request.at < at + self.delivery.turns)
-    }
-
-    /// Where every flush repeats, a delayed message may be followed at once by the next flush.
+    /// Where every flush repeats, a message out of step may be followed at once by the next flush.
     fn earliest_repeat(&self, previous: &Request) -> Ms {
-        let since = previous.at - SECOND;
-        let is_off_beat = self.id.key.is_fallback
-            || self.cluster.incomplete.touches(since - self.delivery.turns, previous.at)
-            || self.cluster.any_reload.touches(since, previous.at)
-            || self.may_be_takeover(previous)
-            || self.may_follow_join(previous)
-            || self.delivery.may_delay(previous.at, &self.cluster.witnesses[0]);
-        let counts_flushes = self.route.repeat_interval <= self.route.group_interval;
+        let interval = self.route.group_interval;
+        let before = self.incident(previous.at).filter(|before| self.is_confirmed(before));
+        let is_in_step = before.is_some_and(|one| (previous.at - one.at - interval).abs() < 100)
+            && !self.cluster.any_reload.touches(previous.at - SECOND, previous.at);
+        let counts_flushes = self.route.repeat_interval <= interval;
 
-        let delay = if counts_flushes && is_off_beat { self.route.group_interval } else { SECOND };
+        let delay = if counts_flushes && !is_in_step { interval } else { SECOND };
         self.delivery.rendered_from(previous.at) + self.shortest_repeat
             - delay
             - self.cluster.margin

@@ -1,22 +1,57 @@
-//! The checker accepts a correct trace, and names each kind of tampering.
+//! The checker accepts a correct trace, names each kind of breach, and gives the right verdict.
 
-use super::scripts::receiver;
+use super::scripts::{down, firing, post, receiver};
 use super::{plain, seconds};
-use crate::sim::check::{Breach, check};
+use crate::sim::check::{Breach, Verdict, Violation, check};
 use crate::sim::run::run;
-use crate::sim::scenario::{Behaviour, Ms, SECOND, Scenario, Silence, Target};
-use crate::sim::trace::{Call, Request, Trace};
+use crate::sim::scenario::{Behaviour, MINUTE, Ms, SECOND, Scenario, Silence, Target};
+use crate::sim::trace::{Call, DropReport, Request, Trace};
 
-/// An alert fires from second 20 to second 60. The trace has a firing and a resolved request.
+/// Runs a scenario, which must be clean, and checks it again after the tampering.
 #[track_caller]
-fn finds(expected: &[Breach], tamper: impl FnOnce(&mut Scenario, &mut Trace)) {
-    let mut scenario = plain(1, 1, &[seconds(20, 60)], false);
+fn violations(
+    mut scenario: Scenario,
+    tamper: impl FnOnce(&mut Scenario, &mut Trace),
+) -> Vec<Violation> {
+    scenario.posts.sort_by_key(|post| post.at);
     let mut trace = run(&scenario);
+    let before = check(&scenario, &trace);
+    assert!(before.is_empty(), "{before:?}");
+
     tamper(&mut scenario, &mut trace);
     trace.requests.sort_by_key(|request| request.at);
+    check(&scenario, &trace)
+}
 
-    let found = Vec::from_iter(check(&scenario, &trace).iter().map(|violation| violation.breach));
+/// An alert fires from second 20 to second 60. The trace has a firing and a resolved request.
+fn one_outage() -> Scenario {
+    plain(1, 1, &[seconds(20, 60)], false)
+}
+
+/// Two alerts of one group are notified at second 22, and alert 0 is silenced from second 40 on.
+/// Alert 1 resolves at that second.
+fn half_silenced(resolves_at: Ms) -> Scenario {
+    let mut scenario = firing(1, 2, 2 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.silences.push(silence(Target::Alert(0), 40));
+    scenario.posts.push(post(resolves_at, 1..2, seconds(20, resolves_at)));
+    scenario
+}
+
+fn silence(target: Target, from: Ms) -> Silence {
+    Silence { target, during: seconds(from, 3_600), change: None }
+}
+
+#[track_caller]
+fn finds(expected: &[Breach], tamper: impl FnOnce(&mut Scenario, &mut Trace)) {
+    let found = Vec::from_iter(violations(one_outage(), tamper).iter().map(|one| one.breach));
     assert_eq!(found, expected);
+}
+
+#[track_caller]
+fn finds_in(scenario: Scenario, expected: Breach, tamper: impl FnOnce(&mut Scenario, &mut Trace)) {
+    let found = violations(scenario, tamper);
+    assert!(found.iter().any(|one| one.breach == expected), "{found:?}");
 }
 
 fn firing_again(trace: &mut Trace, at: Ms, status: u16) {
@@ -37,6 +72,13 @@ fn missing_and_late_notifications_are_found() {
     finds(&[Breach::MissedRepeat], |scenario, _| {
         scenario.config.routes[0].repeat_interval = 10 * SECOND;
     });
+}
+
+#[test]
+fn a_later_outage_does_not_make_up_for_a_lost_message() {
+    let two_outages = || plain(1, 1, &[seconds(20, 40), seconds(60, 80)], false);
+    finds_in(two_outages(), Breach::LostFiring, |_, trace| drop(trace.requests.drain(..2)));
+    finds_in(two_outages(), Breach::LostResolution, |_, trace| drop(trace.requests.remove(1)));
 }
 
 #[test]
@@ -66,20 +108,73 @@ fn faults_of_the_incident_are_found() {
     finds(&[Breach::NeedlessResolution], |_, trace| {
         trace.requests.push(Request { at: 70 * SECOND, ..trace.requests[1].clone() });
     });
-    finds(&[Breach::FalseFiring, Breach::LostResolution], |_, trace| {
+    finds(&[Breach::NeedlessCatchUp, Breach::LostResolution], |_, trace| {
         let first = trace.requests[0].clone();
         trace.requests.push(Request { at: 70 * SECOND, catch_up: vec![0], ..first });
     });
+
+    let two_outages = plain(1, 1, &[seconds(20, 40), seconds(60, 80)], false);
+    finds_in(two_outages, Breach::NotFirst, |_, trace| trace.requests[2].is_first = false);
+}
+
+#[test]
+fn a_muted_resolution_that_closes_an_incident_is_found() {
+    let mut scenario = half_silenced(50);
+    scenario.silences.push(silence(Target::Alert(1), 40));
+
+    finds_in(scenario, Breach::ClosedWhileFiring, |_, trace| {
+        let first = trace.requests[0].clone();
+        trace.requests.push(Request {
+            at: 52 * SECOND,
+            firing: vec![],
+            resolved: vec![1],
+            ..first
+        });
+    });
+}
+
+#[test]
+fn an_incident_that_stays_open_after_a_resent_resolution_is_found() {
+    let mut scenario = half_silenced(30);
+    scenario.posts.push(post(50, 1..2, seconds(20, 30)));
+
+    finds_in(scenario.clone(), Breach::LeftOpen, |_, trace| trace.requests.truncate(2));
+    finds_in(scenario, Breach::NeedlessResolution, |_, trace| {
+        trace.requests.push(Request { at: 70 * SECOND, ..trace.requests[2].clone() });
+    });
+}
+
+#[test]
+fn an_oversized_incident_that_stays_open_is_found() {
+    let mut scenario = firing(1, 3, 2 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.posts = vec![
+        post(20, 0..1, seconds(20, 3_600)),
+        post(30, 1..3, seconds(30, 3_600)),
+        post(40, 0..3, seconds(20, 40)),
+    ];
+    let limit = Behaviour::LimitSize { alerts: 1, status: 500 };
+    scenario.faults.push(receiver(limit, seconds(0, 120)));
+
+    finds_in(scenario, Breach::LeftOpen, |_, trace| trace.requests.truncate(1));
+}
+
+#[test]
+fn a_held_alert_that_fires_anew_unheard_is_found() {
+    let mut scenario = plain(2, 1, &[seconds(20, 30), seconds(60, 200)], true);
+    scenario.faults.push(down(1, seconds(25, 3_600), 0));
+
+    finds_in(scenario, Breach::LostFiring, |_, trace| trace.requests.truncate(1));
 }
 
 #[test]
 fn a_live_alert_in_the_incident_of_a_catch_up_is_found() {
     let mut scenario = plain(1, 1, &[seconds(20, 30), seconds(50, 200)], false);
     scenario.faults = vec![receiver(Behaviour::Unavailable, seconds(0, 35))];
-    let mut trace = run(&scenario);
-    trace.requests.retain(|request| request.resolved.is_empty());
 
-    assert!(check(&scenario, &trace).iter().any(|one| one.breach == Breach::HiddenByCatchUp));
+    finds_in(scenario, Breach::HiddenByCatchUp, |_, trace| {
+        trace.requests.retain(|request| request.resolved.is_empty());
+    });
 }
 
 #[test]
@@ -88,4 +183,51 @@ fn a_new_alert_that_waits_needlessly_under_a_rate_limit_is_found() {
         scenario.faults = vec![receiver(Behaviour::Throttle, seconds(0, 120))];
         trace.requests[0].at += 10 * SECOND;
     });
+}
+
+#[test]
+fn missing_and_needless_fallbacks_are_found() {
+    let mut scenario = firing(1, 1, 10 * SECOND);
+    scenario.config.add_fallback(30 * SECOND);
+    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(0, 120)));
+
+    finds_in(scenario.clone(), Breach::MissedFallback, |_, trace| {
+        trace.requests.retain(|request| !request.key.is_fallback);
+    });
+    finds_in(scenario, Breach::NeedlessFallback, |scenario, _| scenario.faults.clear());
+}
+
+#[test]
+fn drops_without_a_report_and_reports_without_a_cause_are_found() {
+    let mut scenario = plain(1, 1, &[seconds(20, 30)], false);
+    scenario.silences.push(silence(Target::Alert(0), 28));
+    scenario.faults.push(receiver(Behaviour::Unavailable, seconds(0, 40)));
+    finds_in(scenario, Breach::SilentDrop, |_, trace| trace.drops.clear());
+
+    finds(&[Breach::WrongDrop], |_, trace| {
+        trace.drops.push(DropReport { at: 30 * SECOND, ..DropReport::default() });
+    });
+}
+
+#[test]
+fn only_faults_make_timing_and_duplicates_tolerable_and_only_within_a_bound() {
+    let verdicts = |has_fault: bool, tamper: &dyn Fn(&mut Trace)| {
+        let mut scenario = Scenario { length: 5 * MINUTE, ..firing(1, 1, 2 * SECOND) };
+        scenario.faults.extend(has_fault.then(|| receiver(Behaviour::Unavailable, seconds(0, 5))));
+
+        let found = violations(scenario, |_, trace| tamper(trace));
+        Vec::from_iter(found.iter().map(|violation| violation.verdict))
+    };
+    let delay = |by: Ms| move |trace: &mut Trace| trace.requests[0].at += by * SECOND;
+    let repeat = |at: Ms| move |trace: &mut Trace| firing_again(trace, at * SECOND, 200);
+
+    assert_eq!(verdicts(false, &delay(10)), [Verdict::Harm]);
+    assert_eq!(verdicts(true, &delay(10)), [Verdict::Timing]);
+    assert_eq!(verdicts(true, &delay(100)), [Verdict::Gross]);
+
+    assert_eq!(verdicts(false, &repeat(30)), [Verdict::Harm]);
+    assert_eq!(verdicts(true, &repeat(30)), [Verdict::Duplicate]);
+    assert_eq!(verdicts(true, &repeat(100)), [Verdict::Gross]);
+
+    assert_eq!(verdicts(true, &|trace| trace.requests.clear()), [Verdict::Harm]);
 }

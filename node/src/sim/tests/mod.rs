@@ -5,6 +5,7 @@ mod failover;
 mod fallback;
 mod on_call;
 mod order;
+mod power;
 mod rules;
 mod scripts;
 mod seeds;

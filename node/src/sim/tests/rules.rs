@@ -2,7 +2,7 @@
 
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::{plain, seconds};
-use crate::sim::config::{Reload, Route};
+use crate::sim::config::{Edit, Reload, Route};
 use crate::sim::scenario::{
     Alert, Behaviour, Fault, FaultKind, MINUTE, Ms, Post, SECOND, Scenario, Silence, Target,
 };
@@ -247,4 +247,38 @@ fn retries_go_on_when_a_twin_route_takes_over() {
         assert!(seconds(62, 72).contains(&retry.at));
         assert_eq!((&retry.firing[..], &retry.resolved[..]), (&[1][..], &[0][..]));
     }
+}
+
+#[test]
+fn a_held_alert_is_notified_again_only_if_it_has_started_anew() {
+    let missing_peer = (3, vec![down(2, seconds(25, 3_600), 0)]);
+    let downtime = (1, vec![down(0, seconds(25, 55), 0)]);
+
+    for (nodes, faults) in [missing_peer, downtime] {
+        for (starts_at, messages) in [(20, 1), (50, 2)] {
+            let mut scenario = plain(nodes, 1, &[], false);
+            scenario.posts =
+                vec![post(20, 0..1, seconds(20, 30)), post(60, 0..1, seconds(starts_at, 3_600))];
+            scenario.faults.clone_from(&faults);
+
+            let requests = delivered(scenario);
+            assert_eq!(requests.len(), messages, "{faults:?}");
+            assert!(requests.iter().all(|request| request.resolved.is_empty()));
+        }
+    }
+}
+
+#[test]
+fn a_node_that_reloads_late_does_not_repeat_an_alert_that_is_routed_back() {
+    let mut scenario = firing(3, 2, 2 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.posts = vec![post(20, 0..1, seconds(20, 3_600)), post(35, 1..2, seconds(35, 3_600))];
+    scenario.reloads = vec![
+        Reload { at: 30 * SECOND, edit: Some(Edit::Discard { alert: 0 }), ..Reload::default() },
+        Reload { at: 50 * SECOND, gap: 20 * SECOND, ..Reload::default() },
+    ];
+    scenario.faults.push(receiver(Behaviour::Slow(3 * SECOND), seconds(45, 120)));
+
+    let firing = Vec::from_iter(delivered(scenario).into_iter().map(|request| request.firing));
+    assert_eq!(firing, [vec![0], vec![1], vec![0, 1]]);
 }

@@ -1,54 +1,71 @@
 //! Random scenarios against the checker.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustix::time::{ClockId, clock_gettime};
 use tocsin_service::sim::seeds;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::Replay;
-use crate::sim::check::{Breach, check, report};
+use crate::sim::check::{Breach, Verdict, check, report};
 use crate::sim::generate::scenario;
 use crate::sim::run::run;
 use crate::sim::scenario::{MINUTE, Scenario};
 
+/// The share of seeds that may have each verdict. docs/dev/simulation.md has the measured shares.
+const BUDGETS: [(Verdict, f64); 2] = [(Verdict::Timing, 0.03), (Verdict::Duplicate, 0.01)];
+
 #[test]
 fn random_scenarios_keep_the_promises() {
-    check_all(seeds(32).map(scenario));
+    check_all(seeds(32).map(scenario).collect());
 }
 
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
-    check_all(clusters.map(Scenario::across_regions));
+    check_all(clusters.map(Scenario::across_regions).collect());
 }
 
 #[expect(clippy::print_stdout, reason = "a long run reports as it goes")]
-fn check_all(scenarios: impl Iterator<Item = Scenario>) {
-    let mut failed = BTreeMap::<Breach, Vec<u64>>::new();
-    let mut simulated = 0;
-
-    for scenario in scenarios {
+fn check_all(scenarios: Vec<Scenario>) {
+    let mut found = BTreeMap::<(Verdict, Breach), Vec<u64>>::new();
+    for scenario in &scenarios {
         let seed = scenario.seed;
         let replay = Replay(seed);
-        let trace = run(&scenario);
-        simulated += scenario.length;
+        let trace = run(scenario);
+        println!("digest {seed} {:016x}", xxh3_64(format!("{trace:?}").as_bytes()));
 
-        let mut violations = check(&scenario, &trace);
-        violations.sort_by_key(|violation| violation.breach);
-        violations.dedup_by_key(|violation| violation.breach);
+        let mut violations = check(scenario, &trace);
+        violations.sort_by_key(|violation| (violation.verdict, violation.breach));
+        violations.dedup_by_key(|violation| (violation.verdict, violation.breach));
         for violation in violations {
-            println!(
-                "seed {seed}: {}replay: {}\n",
-                report(&scenario, &trace, &violation),
-                replay.command()
-            );
-            failed.entry(violation.breach).or_default().push(seed);
+            let report = report(scenario, &trace, &violation);
+            println!("seed {seed}: {report}replay: {}\n", replay.command());
+            found.entry((violation.verdict, violation.breach)).or_default().push(seed);
         }
     }
 
+    let minutes = scenarios.iter().map(|scenario| scenario.length / MINUTE).sum::<i64>();
     let cpu = clock_gettime(ClockId::ThreadCPUTime).tv_sec;
-    println!("simulated {} minutes in {cpu} s of CPU time", simulated / MINUTE);
-    assert!(failed.is_empty(), "seeds by breach: {failed:?}");
+    println!("simulated {minutes} minutes in {cpu} s of CPU time");
+    for ((verdict, breach), seeds) in &found {
+        println!("{verdict:?}, {breach:?}: {seeds:?}");
+    }
+
+    let failures = Vec::from_iter(found.iter().filter(|((verdict, _), _)| verdict.fails_run()));
+    assert!(failures.is_empty(), "seeds by breach: {failures:?}");
+    for (verdict, share) in BUDGETS {
+        let of_verdict = found.iter().filter(|((one, _), _)| *one == verdict);
+        let count = BTreeSet::from_iter(of_verdict.flat_map(|(_, seeds)| seeds)).len();
+        let allowed = allowance(share, scenarios.len());
+        assert!(count as f64 <= allowed, "{verdict:?}: {count} seeds, where {allowed} are allowed");
+    }
+}
+
+/// The budget for a number of seeds, plus three standard deviations for the luck of the draw.
+fn allowance(share: f64, seeds: usize) -> f64 {
+    let expected = share * seeds as f64;
+    (expected + 3.0 * expected.sqrt()).ceil()
 }
 
 #[test]

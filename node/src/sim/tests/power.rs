@@ -1,0 +1,218 @@
+//! The checker's power: how often it fails a run whose trace has been damaged in one place.
+//!
+//! Not every damage can be detected. An outage may be too short to be certain of a flush, and a
+//! fault may excuse a missing message. A rate below its record means that the checker has been
+//! widened.
+
+use std::collections::BTreeMap;
+
+use crate::sim::check::check;
+use crate::sim::generate::scenario;
+use crate::sim::run::run;
+use crate::sim::scenario::{Change, FaultKind, MINUTE, Ms, SECOND, Scenario, Target};
+use crate::sim::trace::{Call, Request, Trace};
+
+/// The least percentage of damaged traces that must fail.
+const RECORD: [(Damage, Faults, usize); 10] = [
+    (Damage::LoseFirstNotification, Faults::None, 0),
+    (Damage::LoseFirstNotification, Faults::Cluster, 0),
+    (Damage::LoseResolution, Faults::None, 0),
+    (Damage::LoseResolution, Faults::Cluster, 0),
+    (Damage::LoseFallback, Faults::Receiver, 0),
+    (Damage::LoseFallback, Faults::Cluster, 0),
+    (Damage::ResolveFalsely, Faults::None, 0),
+    (Damage::ResolveFalsely, Faults::Cluster, 0),
+    (Damage::PageMuted, Faults::None, 0),
+    (Damage::PageMuted, Faults::Cluster, 0),
+];
+/// Each rate rests on so many scenarios, each of which is damaged in up to [`PLACES`] places.
+const SCENARIOS: usize = 6;
+const PLACES: usize = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Faults {
+    None,
+    /// Only receivers, clocks or disks.
+    Receiver,
+    /// Nodes or the network, and perhaps more.
+    Cluster,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Damage {
+    LoseFirstNotification,
+    LoseResolution,
+    LoseFallback,
+    ResolveFalsely,
+    PageMuted,
+}
+
+enum Edit {
+    /// Removes the request with that index.
+    Remove(usize),
+    /// Also removes the later messages of its incident, which would make up for it.
+    RemoveIncident(usize),
+    Add(Request),
+}
+
+#[test]
+#[expect(clippy::print_stdout, reason = "the rates are read when the record is renewed")]
+fn the_checker_objects_to_damaged_traces_at_the_recorded_rates() {
+    let mut traces = BTreeMap::new();
+    let mut shortfalls = Vec::new();
+
+    for (damage, faults, record) in RECORD {
+        let scenarios =
+            (0..).map(scenario).filter(|one| is_small(one) && Faults::of(one) == faults);
+        let samples = scenarios.filter(|one| damage.may_apply(one)).map(|scenario| {
+            let trace = traces.entry(scenario.seed).or_insert_with(|| run(&scenario));
+            objections(damage, &scenario, trace)
+        });
+        let outcomes =
+            Vec::from_iter(samples.filter(|one| !one.is_empty()).take(SCENARIOS).flatten());
+
+        let objected = outcomes.iter().filter(|has_objected| **has_objected).count();
+        let rate = 100 * objected / outcomes.len();
+        println!("{damage:?}, {faults:?}: {objected} of {}, {rate} %", outcomes.len());
+        shortfalls.extend((rate < record).then_some((damage, faults, rate)));
+    }
+    assert!(shortfalls.is_empty(), "{shortfalls:?}");
+}
+
+fn is_small(scenario: &Scenario) -> bool {
+    scenario.alerts.len() < 12 && scenario.nodes().len() <= 3 && scenario.length < 12 * MINUTE
+}
+
+/// For each damaged place, whether the run fails.
+fn objections(damage: Damage, scenario: &Scenario, trace: &Trace) -> Vec<bool> {
+    let fails = |trace: &Trace| check(scenario, trace).iter().any(|one| one.verdict.fails_run());
+    assert!(!fails(trace), "seed {} is not clean", scenario.seed);
+
+    let edits = damage.edits(scenario, trace);
+    let step = edits.len().div_ceil(PLACES).max(1);
+    edits.into_iter().step_by(step).map(|edit| fails(&edit.apply(scenario, trace))).collect()
+}
+
+impl Faults {
+    fn of(scenario: &Scenario) -> Self {
+        let mut kinds = scenario.faults.iter().map(|fault| &fault.kind);
+        if kinds.any(|kind| matches!(kind, FaultKind::Down { .. } | FaultKind::Partition { .. })) {
+            Self::Cluster
+        } else if scenario.has_faults() {
+            Self::Receiver
+        } else {
+            Self::None
+        }
+    }
+}
+
+impl Damage {
+    /// Spares the runs of scenarios that have no place for the damage.
+    fn may_apply(self, scenario: &Scenario) -> bool {
+        let has_long_outage = scenario.faults.iter().any(|fault| {
+            matches!(fault.kind, FaultKind::Receiver { only_node: None, .. })
+                && fault.during.end - fault.during.start > MINUTE
+        });
+        match self {
+            Self::LoseFallback => scenario.config.fallback_after.is_some() && has_long_outage,
+            _ => !scenario.silences.is_empty(),
+        }
+    }
+
+    fn edits(self, scenario: &Scenario, trace: &Trace) -> Vec<Edit> {
+        let accepted = trace.requests.iter().enumerate().filter(|(_, one)| one.is_accepted());
+        let edit = |(index, request): (usize, &Request)| match self {
+            Self::LoseFirstNotification => (request.is_first && !request.key.is_fallback)
+                .then_some(Edit::RemoveIncident(index)),
+            Self::LoseFallback => {
+                (request.is_first && request.key.is_fallback).then_some(Edit::RemoveIncident(index))
+            }
+            Self::LoseResolution => request.firing.is_empty().then_some(Edit::Remove(index)),
+            Self::ResolveFalsely => false_resolution(scenario, trace, request).map(Edit::Add),
+            Self::PageMuted => muted_page(scenario, trace, request).map(Edit::Add),
+        };
+        accepted.filter_map(edit).collect()
+    }
+}
+
+impl Edit {
+    fn apply(self, scenario: &Scenario, trace: &Trace) -> Trace {
+        let mut damaged = trace.clone();
+        match self {
+            Self::Remove(index) => drop(damaged.requests.remove(index)),
+            Self::RemoveIncident(index) => {
+                let first = &trace.requests[index];
+                let mut is_open = true;
+                damaged.requests.retain(|request| {
+                    let is_lost =
+                        is_open && request.at >= first.at && share_group(scenario, first, request);
+                    is_open &= !(is_lost && request.is_accepted() && request.firing.is_empty());
+                    !is_lost
+                });
+            }
+            Self::Add(request) => {
+                let index = damaged.requests.partition_point(|other| other.at <= request.at);
+                damaged.requests.insert(index, request);
+            }
+        }
+        damaged
+    }
+}
+
+/// Resolves the alerts of a message five seconds later, if the last posts say that they fire.
+fn false_resolution(scenario: &Scenario, trace: &Trace, original: &Request) -> Option<Request> {
+    let at = original.at + 5 * SECOND;
+    let fires = |alert: &usize| {
+        let posts = scenario.posts.iter().enumerate();
+        let sent = posts
+            .filter(|(index, post)| post.at < at && trace.calls.contains_key(&Call::Post(*index)));
+        let mut listed = sent.flat_map(|(_, post)| &post.alerts);
+        listed.rfind(|(one, _)| one == alert).is_some_and(|(_, times)| at < times.end)
+    };
+
+    let wants_resolutions = scenario.config.endpoints[original.endpoint].send_resolved;
+    let is_false = !original.firing.is_empty() && original.firing.iter().all(fires);
+    (wants_resolutions && is_false && at < scenario.length)
+        .then(|| Request { resolved: original.firing.clone(), ..empty_copy(original, at) })
+}
+
+/// Pages about an alert of a message in the middle of a silence of that alert.
+fn muted_page(scenario: &Scenario, trace: &Trace, original: &Request) -> Option<Request> {
+    let alert = *original.firing.first()?;
+    let name = scenario.alerts[alert].name;
+    let targets = [Target::Name(name), Target::Alert(alert), Target::Acknowledge(alert)];
+    let (_, silence) = scenario.silences.iter().enumerate().find(|(index, silence)| {
+        targets.contains(&silence.target) && trace.calls.contains_key(&Call::Silence(*index))
+    })?;
+
+    let end = match silence.change {
+        Some(Change::Expire(at)) => at,
+        _ => silence.during.end,
+    };
+    let at = silence.during.start.midpoint(end.min(scenario.length));
+    Some(Request { firing: vec![alert], is_first: true, ..empty_copy(original, at) })
+}
+
+fn share_group(scenario: &Scenario, one: &Request, other: &Request) -> bool {
+    let group = |request: &Request| {
+        let alert = request.alerts().next().unwrap();
+        let name = scenario.alerts[alert].name;
+        (request.endpoint, request.key, name, (!request.key.groups_by_name).then_some(alert))
+    };
+    group(one) == group(other)
+}
+
+fn empty_copy(original: &Request, at: Ms) -> Request {
+    let Request { node, endpoint, key, .. } = *original;
+    let closed_at = Some(at + 20);
+    Request {
+        at,
+        node,
+        endpoint,
+        key,
+        status: 200,
+        closed_at,
+        has_response: true,
+        ..Request::default()
+    }
+}
