@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use tocsin_core::alert::Times;
 use tocsin_core::group::{Groups, Inserted, Member};
 use tocsin_core::inhibit::{Inhibitor, Rule};
-use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::label::{AlertHash, Fingerprint, Labels};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::nflog::Entry;
@@ -85,7 +85,8 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
             black_box(post(black_box(now)).merged_with(black_box(&current), now));
         }
     });
-    let hashes: Vec<u64> = alerts.iter().take(50).map(|(_, labels)| labels.hash_xx()).collect();
+    let hashes: Vec<AlertHash> =
+        alerts.iter().take(50).map(|(_, labels)| labels.hash_xx()).collect();
     let entry = Entry {
         timestamp: now,
         flush_at: now,
@@ -93,7 +94,7 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
         resolved: Vec::new(),
         data: Default::default(),
     };
-    let member = |hash: &u64| MemberState { hash: *hash, status: Status::Firing, mute: None };
+    let member = |hash: &AlertHash| MemberState { hash: *hash, status: Status::Firing, mute: None };
     let members: Vec<_> = hashes.iter().map(member).collect();
     let policy = Policy {
         is_fallback: false,
@@ -107,7 +108,7 @@ fn merge(alerts: &[(Fingerprint, Labels)]) {
         retention: Duration::from_secs(120 * 3600),
     };
     let mut ledger = Ledger::default();
-    ledger.import(entry, 2);
+    ledger.import(entry, tocsin_core::ledger::Moment(2));
     let group = GroupState {
         members: &members,
         tick: now,

@@ -8,7 +8,7 @@ use std::fmt;
 
 use tocsin_go::quote::write_quoted;
 
-pub use hash::{BadFingerprint, Fingerprint, Hasher, hash_xx};
+pub use hash::{AlertHash, BadFingerprint, Fingerprint, Hasher, hash_xx};
 
 /// The most labels that a new alert may have.
 pub const LABELS_MAX: usize = 1000;
@@ -122,7 +122,7 @@ impl Labels {
 
     /// The hash that the notification log keeps.
     #[must_use]
-    pub fn hash_xx(&self) -> u64 {
+    pub fn hash_xx(&self) -> AlertHash {
         hash_xx(self)
     }
 

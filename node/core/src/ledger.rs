@@ -2,8 +2,7 @@
 //!
 //! A pure state machine whose versions merge without loss; see docs/dev/delivery.md. This file
 //! has the state and its merge, `flush` what a flush records, `incident` what the receiver holds,
-//! `due` the next message, and `attempt` the effect of sending it. Alerts are named by their hashes
-//! in the notification log.
+//! `due` the next message, and `attempt` the effect of sending it.
 
 mod attempt;
 mod catch_up;
@@ -11,6 +10,7 @@ mod due;
 mod fallback;
 mod flush;
 mod incident;
+mod moment;
 mod pace;
 #[cfg(test)]
 mod tests;
@@ -21,21 +21,16 @@ use jiff::Timestamp;
 
 pub use fallback::Streak;
 pub use flush::{DropCause, Dropped};
+pub use moment::Moment;
 
+use crate::label::AlertHash;
 use crate::nflog::{DataValue, Reason};
-
-/// A reading of the cluster's hybrid clock: milliseconds above 16 bits of counter. A new moment is
-/// greater than every moment in the ledger. Zero means never.
-pub type Moment = u64;
-
-/// The bits of a [`Moment`] below its milliseconds.
-const COUNTER_BITS: u32 = 16;
 
 /// The state of one pair of group and integration.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Ledger {
     /// By alert.
-    pub rows: BTreeMap<u64, Row>,
+    pub rows: BTreeMap<AlertHash, Row>,
     /// A missing row that was last touched at or before this moment has been pruned.
     pub pruned: Moment,
     /// The tick of the last flush that changed the ledger.
@@ -70,7 +65,7 @@ pub struct Row {
     /// The last attempt that may have delivered firing.
     pub opened: Moment,
     /// Attempts up to this moment are superseded: by a resolution, or by the confirmed firing
-    /// message that directly follows this moment.
+    /// message that directly follows this moment; see `Row::pin_to_incident`.
     pub closed: Moment,
     /// The last change.
     pub touched: Moment,
@@ -88,7 +83,7 @@ pub struct Unconfirmed {
     /// Why it was sent.
     pub reason: Reason,
     /// Its firing alerts, sorted. Empty once it has failed.
-    pub firing: Vec<u64>,
+    pub firing: Vec<AlertHash>,
     /// The number of its resolved alerts.
     pub resolved: u32,
     /// `None` until the sender records how the attempt failed.
@@ -145,30 +140,30 @@ impl Ledger {
 
     /// Whether the receiver knows that the alert fires.
     #[must_use]
-    pub fn knows(&self, hash: u64) -> bool {
+    pub fn knows(&self, hash: AlertHash) -> bool {
         self.rows.get(&hash).is_some_and(Row::is_known)
     }
 
     /// Whether firing was due for the alert and has not been delivered.
     #[must_use]
-    pub fn owes(&self, hash: u64) -> bool {
+    pub fn owes(&self, hash: AlertHash) -> bool {
         self.rows.get(&hash).is_some_and(Row::is_owed)
     }
 
     /// Whether the receiver may have got firing for the alert, and no resolution since.
     #[must_use]
-    pub fn is_open(&self, hash: u64) -> bool {
+    pub fn is_open(&self, hash: AlertHash) -> bool {
         self.rows.get(&hash).is_some_and(Row::is_open) || self.is_in_flight(hash)
     }
 
     /// Whether a flush or a message has yet to deal with the alert's resolution.
     #[must_use]
-    pub fn needs(&self, hash: u64) -> bool {
+    pub fn needs(&self, hash: AlertHash) -> bool {
         self.rows.get(&hash).is_some_and(|row| !row.is_finished()) || self.is_in_flight(hash)
     }
 
     /// All alerts that the ledger [needs](Self::needs).
-    pub fn needed(&self) -> impl Iterator<Item = u64> {
+    pub fn needed(&self) -> impl Iterator<Item = AlertHash> {
         self.rows.keys().copied().filter(|hash| self.needs(*hash))
     }
 
@@ -179,24 +174,24 @@ impl Ledger {
 
     /// Whether a flush or a message has dealt with the alert since that time.
     #[must_use]
-    pub fn has_seen(&self, hash: u64, since: Timestamp) -> bool {
-        self.rows.get(&hash).is_some_and(|row| row.touched >= moment_at(since))
+    pub fn has_seen(&self, hash: AlertHash, since: Timestamp) -> bool {
+        self.rows.get(&hash).is_some_and(|row| row.touched >= Moment::at(since))
     }
 
     /// For each alert, when a flush or a message last dealt with it.
-    pub fn last_seen(&self) -> impl Iterator<Item = (u64, Timestamp)> {
-        self.rows.iter().map(|(hash, row)| (*hash, time_of(row.touched)))
+    pub fn last_seen(&self) -> impl Iterator<Item = (AlertHash, Timestamp)> {
+        self.rows.iter().map(|(hash, row)| (*hash, row.touched.time()))
     }
 
     /// Whether the alert was notified, and has been dealt with as resolved since that time.
     #[must_use]
-    pub fn has_resolved(&self, hash: u64, since: Timestamp) -> bool {
-        let is_resolved = |row: &Row| row.opened > 0 && row.episode > moment_at(since);
+    pub fn has_resolved(&self, hash: AlertHash, since: Timestamp) -> bool {
+        let is_resolved = |row: &Row| row.opened > Moment::NEVER && row.episode > Moment::at(since);
         !self.needs(hash) && self.rows.get(&hash).is_some_and(is_resolved)
     }
 
     /// Whether an attempt without an outcome lists the alert as firing.
-    fn is_in_flight(&self, hash: u64) -> bool {
+    fn is_in_flight(&self, hash: AlertHash) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| {
             attempt.firing.binary_search(&hash).is_ok()
                 && self.rows.get(&hash).is_some_and(|row| row.closed < attempt.moment)
@@ -204,9 +199,9 @@ impl Ledger {
     }
 
     /// Applies `change` to an alert's row. A missing row is added only if it changes.
-    fn update(&mut self, hash: u64, moment: Moment, change: impl FnOnce(&mut Row)) {
+    fn update(&mut self, hash: AlertHash, moment: Moment, change: impl FnOnce(&mut Row)) {
         // The first episode is the same on every node, and later than that of any pruned row.
-        let new = Row { episode: self.pruned.saturating_add(1), ..Row::default() };
+        let new = Row { episode: self.pruned.next(), ..Row::default() };
         let before = self.rows.get(&hash).copied().unwrap_or(new);
 
         let mut row = before;
@@ -241,7 +236,7 @@ impl Ledger {
     }
 
     /// The attempt of `moment` may have delivered firing for these alerts.
-    fn open(&mut self, firing: &[u64], moment: Moment) {
+    fn open(&mut self, firing: &[AlertHash], moment: Moment) {
         if moment <= self.pruned {
             return;
         }
@@ -277,7 +272,7 @@ impl Row {
     /// If the alert fires from now on, that is news.
     fn end_episode(&mut self, moment: Moment) {
         if self.owed.max(self.told) == self.episode {
-            self.episode = moment.max(self.episode.saturating_add(1));
+            self.episode = moment.max(self.episode.next());
         }
     }
 
@@ -297,13 +292,4 @@ impl Row {
         self.closed = self.closed.max(other.closed);
         self.touched = self.touched.max(other.touched);
     }
-}
-
-/// The first moment of a millisecond.
-fn moment_at(at: Timestamp) -> Moment {
-    at.as_millisecond().max(0).cast_unsigned() << COUNTER_BITS
-}
-
-fn time_of(moment: Moment) -> Timestamp {
-    Timestamp::from_millisecond((moment >> COUNTER_BITS).cast_signed()).unwrap_or(Timestamp::MAX)
 }

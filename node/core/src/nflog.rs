@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::label::AlertHash;
 use crate::time;
 
 /// The key of an entry, as upstream writes it: `<group key>:<receiver>/<integration>/<index>`. Cheap to clone.
@@ -101,10 +102,10 @@ pub struct Entry {
     pub timestamp: Timestamp,
     /// The tick that led to it; read as the earlier of this and the local time of the merge.
     pub flush_at: Timestamp,
-    /// Hashes ([`crate::label::hash_xx`]) of the alerts notified as firing.
-    pub firing: Vec<u64>,
+    /// The alerts notified as firing.
+    pub firing: Vec<AlertHash>,
     /// Hashes of the alerts notified as resolved.
-    pub resolved: Vec<u64>,
+    pub resolved: Vec<AlertHash>,
     /// Values that the receiver keeps.
     pub data: BTreeMap<String, DataValue>,
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::label::AlertHash;
 use crate::nflog::Reason;
 
 /// A group at one moment.
@@ -23,7 +24,7 @@ pub struct GroupState<'a> {
 
 impl GroupState<'_> {
     /// The hashes of the wanted members, in their order.
-    pub fn hashes(&self, is_wanted: impl Fn(&MemberState) -> bool) -> Vec<u64> {
+    pub fn hashes(&self, is_wanted: impl Fn(&MemberState) -> bool) -> Vec<AlertHash> {
         self.members.iter().filter(|member| is_wanted(member)).map(|member| member.hash).collect()
     }
 }
@@ -32,7 +33,7 @@ impl GroupState<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemberState {
     /// Its hash in the notification log.
-    pub hash: u64,
+    pub hash: AlertHash,
     /// Whether it fires.
     pub status: Status,
     /// What mutes it now.
@@ -146,11 +147,11 @@ pub struct Content {
     /// Why.
     pub reason: Reason,
     /// Hashes of its firing alerts.
-    pub firing: Vec<u64>,
+    pub firing: Vec<AlertHash>,
     /// Those among the firing alerts that have already resolved.
-    pub catch_up: Vec<u64>,
+    pub catch_up: Vec<AlertHash>,
     /// Hashes of its resolved alerts.
-    pub resolved: Vec<u64>,
+    pub resolved: Vec<AlertHash>,
     /// The narrowest scope that holds its alerts.
     pub scope: Scope,
     /// Its place among the messages of other groups.

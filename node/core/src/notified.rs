@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use crate::label::AlertHash;
 use crate::nflog::Entry;
 
 /// What an integration was notified of for a group. All hashes are sorted.
@@ -12,9 +13,9 @@ pub struct Notified {
     /// The last flush that is taken into account.
     pub flushed_at: Option<Timestamp>,
     /// Alerts that fired in the last notification and were over at no flush since.
-    pub firing: Vec<u64>,
+    pub firing: Vec<AlertHash>,
     /// Alerts that were notified as firing and whose end was not.
-    pub unresolved: Vec<u64>,
+    pub unresolved: Vec<AlertHash>,
 }
 
 impl Notified {
@@ -38,8 +39,8 @@ impl Notified {
     pub fn known(
         at: Option<Timestamp>,
         flushed_at: Option<Timestamp>,
-        firing: Vec<u64>,
-        unresolved: Vec<u64>,
+        firing: Vec<AlertHash>,
+        unresolved: Vec<AlertHash>,
     ) -> Self {
         Self { at, flushed_at, firing, unresolved }
     }
@@ -57,16 +58,16 @@ impl Notified {
     }
 }
 
-fn sorted(mut hashes: Vec<u64>) -> Vec<u64> {
+fn sorted(mut hashes: Vec<AlertHash>) -> Vec<AlertHash> {
     hashes.sort_unstable();
     hashes.dedup();
     hashes
 }
 
-fn has(sorted: &[u64], hash: u64) -> bool {
+fn has(sorted: &[AlertHash], hash: AlertHash) -> bool {
     sorted.binary_search(&hash).is_ok()
 }
 
-fn without(sorted: &[u64], others: &[u64]) -> Vec<u64> {
+fn without(sorted: &[AlertHash], others: &[AlertHash]) -> Vec<AlertHash> {
     sorted.iter().copied().filter(|hash| !has(others, *hash)).collect()
 }

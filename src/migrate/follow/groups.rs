@@ -59,7 +59,7 @@ pub(super) fn alerts(groups: Vec<Group>, now: Timestamp) -> Alerts {
     for group in groups {
         for Alert { labels, ends_at, status } in group.alerts {
             let labels = Labels::new(labels);
-            let alert = all.entry(labels.hash_xx()).or_default();
+            let alert = all.entry(labels.hash_xx().0).or_default();
             let receiver = &group.receiver.name;
 
             alert.labels = labels;

@@ -77,9 +77,34 @@ impl Hasher {
     }
 }
 
-/// The alert hash of the notification log over pairs sorted by name: xxHash64 with seed 0.
+/// An alert's name in ledgers and in the notification log, which differs from its [`Fingerprint`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct AlertHash(pub u64);
+
+impl AlertHash {
+    /// The hashes that a stored list of numbers stands for.
+    #[must_use]
+    pub fn list(numbers: Vec<u64>) -> Vec<Self> {
+        numbers.into_iter().map(Self).collect()
+    }
+
+    /// The stored form of a list.
+    pub fn numbers<'a>(hashes: impl IntoIterator<Item = &'a Self>) -> Vec<u64> {
+        hashes.into_iter().map(|hash| hash.0).collect()
+    }
+}
+
+/// Lets tests write expected lists as numbers.
+#[cfg(test)]
+impl PartialEq<u64> for AlertHash {
+    fn eq(&self, number: &u64) -> bool {
+        self.0 == *number
+    }
+}
+
+/// The hash of pairs that are sorted by name: xxHash64 with seed 0.
 #[must_use]
-pub fn hash_xx<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> u64 {
+pub fn hash_xx<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> AlertHash {
     let mut bytes = Vec::with_capacity(256);
     for (name, value) in pairs {
         for text in [name, value] {
@@ -87,5 +112,5 @@ pub fn hash_xx<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> u64 {
             bytes.push(SEPARATOR);
         }
     }
-    xxh64(&bytes, 0)
+    AlertHash(xxh64(&bytes, 0))
 }

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::{Confirmed, Failure, Ledger, Moment, Unconfirmed};
+use crate::label::AlertHash;
 use crate::nflog::Entry;
 use crate::notification::Content;
 use crate::notified::Notified;
@@ -60,7 +61,7 @@ impl Ledger {
         self.accept(&content.firing, &content.resolved, message);
     }
 
-    fn accept(&mut self, firing: &[u64], resolved: &[u64], message: Confirmed) {
+    fn accept(&mut self, firing: &[AlertHash], resolved: &[AlertHash], message: Confirmed) {
         let moment = message.moment;
         self.replace_view(firing, moment);
 
@@ -109,11 +110,11 @@ impl Ledger {
     /// Adds what a release without ledgers stored beside the log entry of `moment`.
     pub fn import_notified(&mut self, notified: &Notified, moment: Moment) {
         self.replace_view(&notified.firing, moment);
-        self.open(&notified.unresolved, moment.saturating_sub(1));
+        self.open(&notified.unresolved, moment.previous());
     }
 
     /// A message that lists only these alerts as firing may have replaced what the receiver knew.
-    fn replace_view(&mut self, firing: &[u64], moment: Moment) {
+    fn replace_view(&mut self, firing: &[AlertHash], moment: Moment) {
         let listed = sorted(firing);
         for (hash, row) in &mut self.rows {
             if row.is_known() && row.opened <= moment && listed.binary_search(hash).is_err() {
@@ -125,7 +126,7 @@ impl Ledger {
     }
 }
 
-fn sorted(hashes: &[u64]) -> Vec<u64> {
+fn sorted(hashes: &[AlertHash]) -> Vec<AlertHash> {
     let mut hashes = hashes.to_vec();
     hashes.sort_unstable();
     hashes

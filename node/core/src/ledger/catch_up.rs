@@ -31,7 +31,7 @@ impl Ledger {
 
     /// Whether the last firing message that may have arrived held nothing but catch-ups.
     pub(super) fn was_catch_up_last(&self) -> bool {
-        self.catch_up_at > 0
+        self.catch_up_at > Moment::NEVER
             && self.rows.values().map(|row| row.opened).max() == Some(self.catch_up_at)
     }
 

@@ -2,6 +2,7 @@
 
 use super::{Failure, Ledger};
 use crate::group::is_same_tick;
+use crate::label::AlertHash;
 use crate::nflog::Reason;
 use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status, Urgency};
 use crate::time;
@@ -80,7 +81,7 @@ impl Ledger {
         Some(Content { reason, firing, catch_up, resolved, scope, urgency, is_partial })
     }
 
-    fn urgency(&self, resolved: &[u64], group: &GroupState<'_>, policy: &Policy) -> Urgency {
+    fn urgency(&self, resolved: &[AlertHash], group: &GroupState<'_>, policy: &Policy) -> Urgency {
         let live = || group.members.iter().filter(|member| self.is_live(member, group, policy));
         if live().any(|member| !self.knows(member.hash) || self.owes(member.hash)) {
             Urgency::News
@@ -95,8 +96,8 @@ impl Ledger {
     /// `None` if a message with these alerts is not due.
     fn reason(
         &self,
-        firing: &[u64],
-        resolved: &[u64],
+        firing: &[AlertHash],
+        resolved: &[AlertHash],
         group: &GroupState<'_>,
         policy: &Policy,
     ) -> Option<Reason> {

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Ledger, Moment, Row, moment_at};
+use super::{Ledger, Moment, Row};
+use crate::label::AlertHash;
 use crate::nflog::Reason;
 use crate::notification::{Content, GroupState, MemberState, Policy, Scope};
 use crate::time;
@@ -20,7 +21,7 @@ pub struct Streak {
     /// When the first attempt began.
     pub since: Timestamp,
     /// The alerts that did not get through. Empty if none of them is due any more.
-    pub firing: BTreeSet<u64>,
+    pub firing: BTreeSet<AlertHash>,
     /// The names of the nodes that have tried.
     pub nodes: BTreeSet<String>,
     /// One of the attempts was refused for good.
@@ -73,7 +74,7 @@ impl Ledger {
 
     /// The firing alerts of the due message; empty if it only resolves.
     #[must_use]
-    pub fn pending_firing(&self, group: &GroupState<'_>, policy: &Policy) -> Vec<u64> {
+    pub fn pending_firing(&self, group: &GroupState<'_>, policy: &Policy) -> Vec<AlertHash> {
         let content = self.message(group, policy, Scope::Everything);
         let content = content.filter(|content| self.notifies_firing(content, group, policy));
         content.map(|content| content.firing).unwrap_or_default()
@@ -81,9 +82,9 @@ impl Ledger {
 
     /// Whether a confirmed message from that time or later has listed the alert as firing.
     #[must_use]
-    pub fn has_notified(&self, hash: u64, since: Timestamp) -> bool {
+    pub fn has_notified(&self, hash: AlertHash, since: Timestamp) -> bool {
         self.rows.get(&hash).is_some_and(|row| {
-            !row.is_owed() && (moment_at(since)..=self.confirmed_at()).contains(&row.opened)
+            !row.is_owed() && (Moment::at(since)..=self.confirmed_at()).contains(&row.opened)
         })
     }
 
@@ -119,19 +120,20 @@ impl Ledger {
 
     /// Makes this ledger of a fallback owe the members that `failed` could not deliver. Each
     /// member comes with the time of the first post since it last began to fire.
-    pub fn take_over(
+    pub fn owe_failed(
         &mut self,
         failed: &Self,
         members: &[(MemberState, Timestamp)],
         cause: &str,
         moment: Moment,
     ) {
-        let failing_since = failed.streak.as_ref().map_or(0, |streak| moment_at(streak.since));
+        let failing_since =
+            failed.streak.as_ref().map_or(Moment::NEVER, |streak| Moment::at(streak.since));
         for (member, received_at) in members {
-            let debt = failed.rows.get(&member.hash).map_or(0, |row| row.owed);
+            let debt = failed.rows.get(&member.hash).map_or(Moment::NEVER, |row| row.owed);
             // `owed` may date from the end of the alert's previous episode.
             let is_of_earlier_episode =
-                |row: &Row| row.opened < failing_since.min(moment_at(*received_at));
+                |row: &Row| row.opened < failing_since.min(Moment::at(*received_at));
             // A resolved alert stays owed to the failed integration after the fallback has had it.
             let has_had = |row: &Row| row.opened > debt && !is_of_earlier_episode(row);
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 
-use super::{Ledger, Moment, Row, moment_at, time_of};
+use super::{Ledger, Moment, Row};
 use crate::firing_period::Gap;
+use crate::label::AlertHash;
 use crate::notification::{GroupState, MemberState, MuteCause, Policy};
 use crate::time;
 
@@ -19,7 +20,7 @@ pub struct Dropped {
     /// Why.
     pub cause: DropCause,
     /// The alert.
-    pub hash: u64,
+    pub hash: AlertHash,
 }
 
 /// Why a notification is given up.
@@ -76,16 +77,20 @@ impl Policy {
 
 impl Ledger {
     /// Owes firing outside a regular flush, unless the receiver knows the alert.
-    pub fn owe(&mut self, hash: u64, moment: Moment) {
+    pub fn owe(&mut self, hash: AlertHash, moment: Moment) {
         self.update(hash, moment, Row::owe);
     }
 
     /// Roughly since when an owed firing could have been sent. An alert that has missed the message
     /// of its flush waits for the next flush.
     #[must_use]
-    pub fn due_since(&self, hash: u64, group_interval: std::time::Duration) -> Option<Timestamp> {
+    pub fn due_since(
+        &self,
+        hash: AlertHash,
+        group_interval: std::time::Duration,
+    ) -> Option<Timestamp> {
         let row = self.rows.get(&hash).filter(|row| row.is_owed())?;
-        let owed_at = time_of(row.touched);
+        let owed_at = row.touched.time();
 
         let next_flush = self.sent.as_ref().map(|sent| time::add(sent.tick, group_interval));
         let due_at = next_flush.map_or(owed_at, |next| next.max(owed_at));
@@ -94,7 +99,13 @@ impl Ledger {
 
     /// The alert has expired and fired anew. That is news if a flush was due in between, although
     /// the flush may have found the alert held, or may never have run.
-    pub fn note_gap(&mut self, hash: u64, gap: Gap, group_interval: Duration, moment: Moment) {
+    pub fn note_gap(
+        &mut self,
+        hash: AlertHash,
+        gap: Gap,
+        group_interval: Duration,
+        moment: Moment,
+    ) {
         let next_tick = |tick| time::next_step(tick, group_interval, gap.expired_at);
         let has_tick = |tick: Timestamp| {
             (if tick < gap.expired_at { next_tick(tick) } else { tick }) < gap.posted_at
@@ -107,9 +118,9 @@ impl Ledger {
     }
 
     /// What the receiver was told before `at` is stale, as when an acknowledgement has ended.
-    pub fn mark_stale(&mut self, hash: u64, at: Timestamp, moment: Moment) {
+    pub fn mark_stale(&mut self, hash: AlertHash, at: Timestamp, moment: Moment) {
         // Every node computes the same episode, so the alert is owed only once.
-        let ended = moment_at(at);
+        let ended = Moment::at(at);
         self.update(hash, moment, |row| {
             if row.is_known() && row.opened.max(row.episode) < ended {
                 row.end_episode(ended);
@@ -160,9 +171,9 @@ impl Ledger {
 
     /// Whether a peer has run the same flush and ended the alert's episode. Its ledger can overtake
     /// the resolution, which a third node may have accepted.
-    fn has_ended_at_tick(&self, hash: u64, tick: Timestamp) -> bool {
+    fn has_ended_at_tick(&self, hash: AlertHash, tick: Timestamp) -> bool {
         self.flushed_at == Some(tick)
-            && self.rows.get(&hash).is_some_and(|row| row.episode >= moment_at(tick))
+            && self.rows.get(&hash).is_some_and(|row| row.episode >= Moment::at(tick))
     }
 
     /// Gives up what may no longer be sent. The caller must report the result.
@@ -203,7 +214,7 @@ impl Ledger {
     }
 
     /// Treats the alert as resolved without a message.
-    pub fn forget(&mut self, hash: u64, moment: Moment) {
+    pub fn forget(&mut self, hash: AlertHash, moment: Moment) {
         self.end_episode(hash, moment);
         self.close(hash, moment);
     }
@@ -213,9 +224,9 @@ impl Ledger {
     }
 
     /// Also keeps a request under way from making the alert known.
-    fn end_episode(&mut self, hash: u64, moment: Moment) {
+    fn end_episode(&mut self, hash: AlertHash, moment: Moment) {
         let attempt = self.attempt.as_ref().filter(|_| self.is_in_flight(hash));
-        let listed_at = attempt.map_or(0, |attempt| attempt.moment);
+        let listed_at = attempt.map_or(Moment::NEVER, |attempt| attempt.moment);
 
         self.update(hash, moment, |row| {
             row.end_episode(moment);
@@ -223,7 +234,7 @@ impl Ledger {
         });
     }
 
-    fn close(&mut self, hash: u64, moment: Moment) {
+    fn close(&mut self, hash: AlertHash, moment: Moment) {
         if self.is_open(hash) {
             self.update(hash, moment, |row| row.closed = moment);
         }
@@ -256,7 +267,7 @@ impl Ledger {
     fn prune(&mut self, group: &GroupState<'_>, policy: &Policy, moment: Moment) {
         let mut members = None;
         self.rows.retain(|hash, row| {
-            let age = time::since(time_of(moment), time_of(row.touched));
+            let age = time::since(moment.time(), row.touched.time());
             let keep =
                 if row.is_finished() { FINISHED_KEEP } else { policy.retention.max(FINISHED_KEEP) };
             let hashes = || group.members.iter().map(|member| member.hash).collect::<HashSet<_>>();

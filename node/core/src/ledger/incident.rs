@@ -2,6 +2,7 @@
 //! the whole group, and each message replaces the content of that incident.
 
 use super::{Failure, Ledger, Moment, Row};
+use crate::label::AlertHash;
 use crate::nflog::Reason;
 use crate::notification::{GroupState, MemberState, MuteCause, Policy, Scope};
 
@@ -11,7 +12,7 @@ impl Ledger {
     /// so that they are owed even if they were sent before, or their alerts never were.
     pub fn close_muted_incident(
         &mut self,
-        resolved: &[u64],
+        resolved: &[AlertHash],
         group: &GroupState<'_>,
         policy: &Policy,
         moment: Moment,
@@ -37,34 +38,32 @@ impl Ledger {
         }
         for hash in resolved {
             // A fallback's row must not suggest that the fallback has had the alert.
-            if !policy.is_fallback || self.opened_at(*hash) > 0 {
+            if !policy.is_fallback || self.opened_at(*hash) > Moment::NEVER {
                 self.update(*hash, moment, |row| row.opened = row.opened.max(opened));
             }
         }
     }
 
     /// Whether the last confirmed message, or a later attempt, has listed the alert as firing.
-    pub(super) fn may_be_in_incident(&self, hash: u64) -> bool {
+    pub(super) fn may_be_in_incident(&self, hash: AlertHash) -> bool {
         let is_listed = |row: &Row| row.is_open() && row.opened >= self.confirmed_at();
         self.rows.get(&hash).is_some_and(is_listed) || self.is_in_flight(hash)
     }
 
     /// Whether the last confirmed message has listed the alert as firing.
-    pub(super) fn is_in_incident(&self, hash: u64) -> bool {
+    pub(super) fn is_in_incident(&self, hash: AlertHash) -> bool {
         let confirmed_at = self.confirmed_at();
         self.rows.get(&hash).is_some_and(|row| {
-            row.is_open()
-                && (row.opened == confirmed_at || row.closed.saturating_add(1) == confirmed_at)
+            row.is_open() && (row.opened == confirmed_at || row.is_pinned_to_incident(confirmed_at))
         })
     }
 
-    /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move,
-    /// by putting their `closed` just before the last confirmed message.
-    pub(super) fn mark_incident(&mut self, firing: &[u64], moment: Moment) {
-        let mark = self.confirmed_at().saturating_sub(1);
+    /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move.
+    pub(super) fn mark_incident(&mut self, firing: &[AlertHash], moment: Moment) {
+        let confirmed_at = self.confirmed_at();
         for hash in firing {
             if self.is_in_incident(*hash) {
-                self.update(*hash, moment, |row| row.closed = row.closed.max(mark));
+                self.update(*hash, moment, |row| row.pin_to_incident(confirmed_at));
             }
         }
     }
@@ -82,12 +81,27 @@ impl Ledger {
     /// The moment of the last confirmed message.
     #[must_use]
     pub fn confirmed_at(&self) -> Moment {
-        self.sent.as_ref().map_or(0, |sent| sent.moment)
+        self.sent.as_ref().map_or(Moment::NEVER, |sent| sent.moment)
     }
 
     /// The moment of the last attempt that may have listed the alert as firing.
     #[must_use]
-    pub fn opened_at(&self, hash: u64) -> Moment {
-        self.rows.get(&hash).map_or(0, |row| row.opened)
+    pub fn opened_at(&self, hash: AlertHash) -> Moment {
+        self.rows.get(&hash).map_or(Moment::NEVER, |row| row.opened)
+    }
+}
+
+impl Row {
+    /// Records that the message confirmed at that moment has listed the alert.
+    ///
+    /// Usually `opened` says so, but the next attempt moves `opened`, and may then fail. The stored
+    /// row has no field for this fact, so `closed` moves to the moment just before the message.
+    /// That closes nothing, because `opened` stays greater. docs/dev/delivery.md has an example.
+    fn pin_to_incident(&mut self, confirmed_at: Moment) {
+        self.closed = self.closed.max(confirmed_at.previous());
+    }
+
+    fn is_pinned_to_incident(&self, confirmed_at: Moment) -> bool {
+        self.closed.next() == confirmed_at
     }
 }

@@ -58,15 +58,15 @@ fn entry(look: usize, firing: &[u64], resolved: &[u64]) -> Entry {
     Entry {
         timestamp: at(look),
         flush_at: at(look),
-        firing: firing.to_vec(),
-        resolved: resolved.to_vec(),
+        firing: hashes(firing),
+        resolved: hashes(resolved),
         data: BTreeMap::new(),
     }
 }
 
 /// The hybrid clock at a step of a flush.
 fn moment(look: usize, step: u64) -> Moment {
-    (at(look).as_millisecond().unsigned_abs() << 16) + step
+    Moment(Moment::at(at(look)).0 + step)
 }
 
 fn group(look: usize, members: &[MemberState]) -> GroupState<'_> {
@@ -81,7 +81,7 @@ fn group(look: usize, members: &[MemberState]) -> GroupState<'_> {
 
 fn members(look: usize, states: &Look) -> Vec<MemberState> {
     let member = |(hash, state): (u64, &State)| MemberState {
-        hash,
+        hash: AlertHash(hash),
         status: if state.fires { Status::Firing } else { Status::Resolved(at(look)) },
         mute: state.mute,
     };
@@ -215,7 +215,7 @@ fn delivery() -> impl Strategy<Value = Delivery> {
 #[derive(Default, Clone)]
 struct Heard {
     /// Alerts that fire for all that the receiver knows.
-    firing: BTreeSet<u64>,
+    firing: BTreeSet<AlertHash>,
     /// The last notification listed something that fires.
     is_open: bool,
     /// For each alert, the outage of which it was notified last; 0 is none.
@@ -234,12 +234,16 @@ impl Heard {
     }
 }
 
-fn hash(alert: usize) -> u64 {
-    alert as u64
+fn hash(alert: usize) -> AlertHash {
+    AlertHash(alert as u64)
 }
 
-fn index(hash: u64) -> usize {
-    usize::try_from(hash).unwrap()
+fn hashes(numbers: &[u64]) -> Vec<AlertHash> {
+    AlertHash::list(numbers.to_vec())
+}
+
+fn index(hash: AlertHash) -> usize {
+    usize::try_from(hash.0).unwrap()
 }
 
 /// One flush of a life.
@@ -313,8 +317,8 @@ fn play(
 /// A notification: which outage of which alert, and which ends.
 struct Sent {
     look: usize,
-    firing: Vec<(u64, usize)>,
-    resolved: Vec<u64>,
+    firing: Vec<(AlertHash, usize)>,
+    resolved: Vec<AlertHash>,
 }
 
 proptest! {
@@ -346,7 +350,7 @@ proptest! {
             }
             let all_muted = states.iter().all(|state| state.mute.is_some());
             assert!(!all_muted || policy.keeps_incidents || policy.muted_ends_now, "muted is muted");
-            let outage = |alert: &u64| (*alert, flushed.outages[index(*alert)]);
+            let outage = |alert: &AlertHash| (*alert, flushed.outages[index(*alert)]);
             let firing: Vec<_> = content.firing.iter().map(outage).collect();
             let sent = Sent { look: flushed.look, firing, resolved: content.resolved.clone() };
             if let Some(last) = last.as_ref().filter(|last| sent.look - last.look <= REPEAT) {
@@ -395,9 +399,11 @@ fn check(policy: &Policy, rows: [&str; ALERTS], expected: &[&str]) {
         (0..rows[0].len()).map(|look| [rows[0][look], rows[1][look], rows[2][look]]).collect();
     let mut messages = Vec::new();
     play(&life, &[], policy, |flushed| {
-        let list = |sign: char, hashes: &[u64]| match hashes {
+        let list = |sign: char, hashes: &[AlertHash]| match hashes {
             [] => String::new(),
-            _ => hashes.iter().fold(sign.to_string(), |text, hash| format!("{text}{hash}")),
+            _ => hashes
+                .iter()
+                .fold(sign.to_string(), |text, AlertHash(hash)| format!("{text}{hash}")),
         };
         messages.push(flushed.content.map_or_else(
             || ".".to_owned(),
@@ -464,7 +470,7 @@ type Pair<'a> = (&'a [u64], &'a [u64]);
 fn check_reason(before: Option<Pair<'_>>, now: Pair<'_>, send_resolved: bool, expected: &str) {
     let entry = before.map(|(firing, resolved)| entry(0, firing, resolved));
     let member = |hash: &u64, has_ended: bool| MemberState {
-        hash: *hash,
+        hash: AlertHash(*hash),
         status: if has_ended { Status::Resolved(at(1)) } else { Status::Firing },
         mute: None,
     };
@@ -496,7 +502,7 @@ fn changes_decide_whether_and_why_to_notify() {
 fn a_repeat_waits_until_the_interval_is_over() {
     let notified_at = time::add(at(0), Duration::from_secs(1));
     let entry = Entry { timestamp: notified_at, ..entry(0, &[1], &[]) };
-    let member = MemberState { hash: 1, status: Status::Firing, mute: None };
+    let member = MemberState { hash: AlertHash(1), status: Status::Firing, mute: None };
     let ledger = imported(Some(entry));
     let due = |look| ledger.due(&group(look, &[member]), &policy(false, true, false));
     assert_eq!(due(REPEAT), None);
@@ -513,9 +519,12 @@ fn long_lists_are_compared_as_sets() {
 
 #[test]
 fn a_notification_by_a_node_that_remembers_nothing_counts() {
-    let remembered = Notified::known(Some(at(0)), Some(at(2)), vec![1], vec![1, 2, 3]);
+    let remembered = Notified::known(Some(at(0)), Some(at(2)), hashes(&[1]), hashes(&[1, 2, 3]));
     let notified = Notified::new(Some(&entry(0, &[1, 3], &[])), Some(&remembered));
     assert_eq!(notified, remembered);
     let notified = Notified::new(Some(&entry(3, &[4], &[2])), Some(&remembered));
-    assert_eq!(notified, Notified::known(Some(at(3)), Some(at(3)), vec![4], vec![1, 3, 4]));
+    assert_eq!(
+        notified,
+        Notified::known(Some(at(3)), Some(at(3)), hashes(&[4]), hashes(&[1, 3, 4]))
+    );
 }

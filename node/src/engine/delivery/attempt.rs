@@ -66,15 +66,17 @@ pub(super) enum AttemptOutcome {
     NotPermitted,
     /// The service needs a pause of that length before the message.
     Paused(Duration),
-    Made {
-        result: Result<(), SendError>,
-        shape: Shape,
-        urgency: Urgency,
-        is_partial: bool,
-        has_hung: bool,
-        /// How long the request took.
-        duration: Duration,
-    },
+    Made(Request),
+}
+
+/// A request that has ended.
+pub(super) struct Request {
+    pub(super) result: Result<(), SendError>,
+    pub(super) shape: Shape,
+    pub(super) urgency: Urgency,
+    pub(super) is_partial: bool,
+    pub(super) has_hung: bool,
+    pub(super) duration: Duration,
 }
 
 /// What a delivery remembers of a message that has failed.
@@ -107,24 +109,24 @@ impl Series {
 
 impl AttemptReport {
     pub(super) fn is_answered(&self) -> bool {
-        matches!(self.outcome, AttemptOutcome::Made { has_hung: false, .. })
+        matches!(self.outcome, AttemptOutcome::Made(Request { has_hung: false, .. }))
     }
 
     /// Whether the service has refused a request for its rate limit.
     pub(super) fn is_rate_limited(&self) -> bool {
         use SendError::Unavailable;
-        let AttemptOutcome::Made { result, .. } = &self.outcome else { return false };
+        let AttemptOutcome::Made(Request { result, .. }) = &self.outcome else { return false };
         matches!(result, Err(Unavailable { reason: FailureReason::RateLimited, .. }))
     }
 
     /// Whether a request has got past the service's rate limit.
     pub(super) fn has_had_turn(&self) -> bool {
-        let AttemptOutcome::Made { result, .. } = &self.outcome else { return false };
+        let AttemptOutcome::Made(Request { result, .. }) = &self.outcome else { return false };
         !result.as_ref().is_err_and(|error| error.reason() == FailureReason::RateLimited)
     }
 
     pub(super) fn is_success(&self) -> bool {
-        matches!(self.outcome, AttemptOutcome::Made { result: Ok(()), .. })
+        matches!(self.outcome, AttemptOutcome::Made(Request { result: Ok(()), .. }))
     }
 
     /// A reload or a stop has ended the delivery during the attempt, so a notification that has
@@ -132,8 +134,8 @@ impl AttemptReport {
     pub(super) fn count_abandoned(&self, index: usize) {
         let Some(series) = &self.series else { return };
         let reason = match &self.outcome {
-            AttemptOutcome::Made { result: Ok(()), .. } => return,
-            AttemptOutcome::Made { result: Err(error), .. } => error.reason(),
+            AttemptOutcome::Made(Request { result: Ok(()), .. }) => return,
+            AttemptOutcome::Made(Request { result: Err(error), .. }) => error.reason(),
             _ => FailureReason::ContextCanceled,
         };
 
@@ -227,7 +229,7 @@ impl AttemptTask {
         };
 
         permission.release(if result.is_ok() { Release::Ok } else { Release::Failed });
-        AttemptOutcome::Made { result, shape, urgency, is_partial, has_hung, duration }
+        AttemptOutcome::Made(Request { result, shape, urgency, is_partial, has_hung, duration })
     }
 
     pub(super) fn integration(&self) -> &ActiveIntegration {

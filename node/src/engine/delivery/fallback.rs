@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
+use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::{Ledger, Streak};
 use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
@@ -29,7 +30,7 @@ pub(super) struct Watch {
 
 struct FailedIntegration {
     ledger: Ledger,
-    /// The members that go to the fallback; see [`Ledger::take_over`].
+    /// The members that go to the fallback; see [`Ledger::owe_failed`].
     members: Vec<(MemberState, Timestamp)>,
     cause: String,
 }
@@ -59,8 +60,8 @@ impl Watch {
         let Flush { shared, route, .. } = flush;
         for FailedIntegration { ledger, members, cause } in &self.failed {
             let mut view = flush.ledger(fallback);
-            let moment = shared.cluster.put(|writer| writer.moment());
-            view.ledger.take_over(ledger, members, cause, moment);
+            let moment = shared.next_moment();
+            view.ledger.owe_failed(ledger, members, cause, moment);
             view.save(shared, route);
         }
     }
@@ -133,7 +134,7 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
     // The success of a request that is under way must end the streak.
     let moment = match &view.ledger.attempt {
         Some(attempt) if attempt.failure.is_none() => attempt.moment,
-        _ => shared.cluster.put(|writer| writer.moment()),
+        _ => shared.next_moment(),
     };
     let (waited, cause) = match stall {
         Stall::NoResponse(waited) => (waited, "no response to earlier requests"),
@@ -162,14 +163,14 @@ fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak
 }
 
 /// Removes the alerts whose present outage a route of its own has brought to the fallback.
-fn remove_notified(flush: &Flush, fallback: &ActiveIntegration, alerts: &mut HashSet<u64>) {
+fn remove_notified(flush: &Flush, fallback: &ActiveIntegration, alerts: &mut HashSet<AlertHash>) {
     let Flush { shared, active, batch, .. } = flush;
     let routes = active.routes();
     let mut integrations = active.own_integrations(&fallback.receiver).iter();
     let regular = integrations.find(|one| Arc::ptr_eq(&one.notifier, &fallback.notifier));
     let Some(regular) = regular.filter(|_| routes.leads_to(&fallback.receiver)) else { return };
 
-    let mut by_group = BTreeMap::<String, Vec<(u64, Timestamp)>>::new();
+    let mut by_group = BTreeMap::<String, Vec<(AlertHash, Timestamp)>>::new();
     shared.tables.alerts.each(&shared.dispatch.members(batch.id), |alert| {
         let matching = routes.matching(&alert).into_iter().filter_map(|index| routes.get(index));
         for route in matching.filter(|route| *route.receiver == *fallback.receiver) {

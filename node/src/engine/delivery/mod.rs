@@ -1,18 +1,20 @@
 //! Sends what the ledgers call for. docs/dev/delivery.md describes the steps.
 //!
 //! A delivery is a row of a table while it waits for a peer, a request slot or a retry, and a task
-//! only during an attempt or the evaluation of a large group. This file has the table; `progress`
-//! decides what each row does next.
+//! only during an attempt or the evaluation of a large group. This file has the table; `job` is
+//! one row's work, and `progress` decides what the row does next.
 
 mod attempt;
 mod claim;
 mod fallback;
 mod gates;
+mod job;
 mod lane;
 mod order;
 mod progress;
 mod record;
 mod retry;
+mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -32,9 +34,10 @@ pub(super) use claim::group_key_of;
 use super::flush::{Flush, GroupContent};
 use attempt::{AttemptReport, SLOW_REQUEST_MIN};
 use gates::{GateKey, Gates, Ticket};
+use job::Job;
 use lane::RequestLane;
 use order::{Class, Order, Place};
-use progress::{Next, Progress};
+use progress::Next;
 
 /// Deliveries that resume before the loop takes another event.
 const RESUMED_MAX: usize = 64;
@@ -64,7 +67,7 @@ pub(super) struct Deliveries {
 }
 
 struct Delivery {
-    progress: Progress,
+    job: Job,
     stage: Stage,
     /// See [`Place::number`]. Renewed after each request that has had its turn.
     number: u64,
@@ -114,21 +117,17 @@ impl Deliveries {
             if self.rows.contains_key(&id) {
                 self.continue_with(id, Arc::clone(&flush), is_due, *urgency);
             } else if is_due {
-                let mut progress = Progress::new(Arc::clone(&flush), index);
+                let now = Instant::now();
+                let mut job = Job::new(Arc::clone(&flush), index, now);
                 let next = match urgency.filter(|_| !integration.is_fallback()) {
-                    Some(urgency) => progress.take_turn(Class::Due(urgency)),
+                    Some(urgency) => job.take_turn(Class::Due(urgency), now),
                     None => Next::Review,
                 };
 
                 self.last_number += 1;
                 let number = self.last_number;
-                let delivery = Delivery {
-                    progress,
-                    stage: Stage::Running,
-                    number,
-                    refusals: 0,
-                    released_by: None,
-                };
+                let delivery =
+                    Delivery { job, stage: Stage::Running, number, refusals: 0, released_by: None };
                 self.rows.insert(id, Box::new(delivery));
                 self.proceed(id, next);
             }
@@ -144,14 +143,14 @@ impl Deliveries {
         urgency: Option<Urgency>,
     ) {
         let Some(delivery) = self.rows.get_mut(&id) else { return };
-        delivery.progress.take_over(flush, is_due);
+        delivery.job.continue_with(flush, is_due, Instant::now());
 
         let stage = delivery.stage;
         if is_due && matches!(stage, Stage::Waiting { .. }) {
-            delivery.progress.record_rate_limit();
+            delivery.job.record_rate_limit();
         }
-        if is_due && !matches!(stage, Stage::Waiting { .. }) && delivery.progress.has_fallback() {
-            self.lanes.entry(delivery.progress.lane()).or_default().held_up.insert(id);
+        if is_due && !matches!(stage, Stage::Waiting { .. }) && delivery.job.has_fallback() {
+            self.lanes.entry(delivery.job.lane()).or_default().held_up.insert(id);
         }
         match stage {
             Stage::Waiting { .. } => self.wake(id, Instant::now()),
@@ -177,7 +176,7 @@ impl Deliveries {
     /// slots.
     pub(super) fn clear(&mut self) {
         for delivery in std::mem::take(&mut self.rows).into_values() {
-            delivery.progress.cancel();
+            delivery.job.cancel(Instant::now());
         }
         self.timers.clear();
         self.gates = Gates::default();
@@ -198,7 +197,7 @@ impl Deliveries {
 
             let held_up = std::iter::from_fn(|| lane.held_up.pop_first()).take(STALLS_MAX);
             for delivery in held_up.filter_map(|id| self.rows.get(&id)) {
-                delivery.progress.record_stall(since);
+                delivery.job.record_stall(since, Instant::now());
             }
         }
     }
@@ -231,7 +230,7 @@ impl Deliveries {
                 ticket.into_iter().for_each(|ticket| self.gates.leave(ticket));
             }
             Stage::Queued(place) => {
-                self.lanes.entry(delivery.progress.lane()).or_default().queue.remove(place);
+                self.lanes.entry(delivery.job.lane()).or_default().queue.remove(place);
             }
             Stage::Running => {}
         }
@@ -242,7 +241,7 @@ impl Deliveries {
     /// Evaluates the group of a delivery, in a task if the group is large.
     fn evaluate(&mut self, id: DeliveryId) {
         let Some(delivery) = self.rows.get_mut(&id) else { return };
-        let flush = Arc::clone(delivery.progress.flush());
+        let flush = Arc::clone(delivery.job.flush());
         delivery.stage = Stage::Running;
 
         if flush.has_large_group() {
@@ -251,7 +250,7 @@ impl Deliveries {
                 Finished::Evaluation { id, flush, group: result.ok().map(|(group, _)| group) }
             });
         } else {
-            let next = delivery.progress.review(&flush.current(false));
+            let next = delivery.job.review(&flush.current(false), Instant::now());
             self.proceed(id, next);
         }
     }
@@ -280,10 +279,10 @@ impl Deliveries {
         group: Option<GroupContent>,
     ) {
         let Some(delivery) = self.rows.get_mut(&id) else { return };
-        let next = if !Arc::ptr_eq(flush, delivery.progress.flush()) {
+        let next = if !Arc::ptr_eq(flush, delivery.job.flush()) {
             Next::Review
         } else if let Some(group) = group {
-            delivery.progress.review(&group)
+            delivery.job.review(&group, Instant::now())
         } else {
             error!(group_key = %flush.batch.key, "evaluation panicked, the next flush tries again");
             Next::End
@@ -333,14 +332,14 @@ impl Deliveries {
             }
         }
 
-        let next = delivery.progress.conclude(report);
+        let next = delivery.job.conclude(report, Instant::now());
         self.proceed(id, next);
 
         // Timers that end at the same instant would not keep the order.
         let mut at = Instant::now();
         for id in recovered {
             if let Some(delivery) = self.rows.get_mut(&id) {
-                delivery.progress.forgive_failure();
+                delivery.job.progress.forgive_failure();
             }
             at += Duration::from_nanos(1);
             self.wake(id, at);
@@ -350,8 +349,7 @@ impl Deliveries {
     fn proceed(&mut self, id: DeliveryId, next: Next) {
         let Some(delivery) = self.rows.get_mut(&id) else { return };
         let released_by = delivery.released_by.take();
-        let place =
-            |class| Place { class, route: delivery.progress.route(), number: delivery.number };
+        let place = |class| Place { class, route: delivery.job.route(), number: delivery.number };
         let now = Instant::now();
         let pass_on_at = if matches!(next, Next::Wait(_)) { now + PEER_TURN } else { now };
 
@@ -361,7 +359,7 @@ impl Deliveries {
                 return self.evaluate(id);
             }
             Next::End => {
-                delivery.progress.end();
+                delivery.job.end();
                 self.rows.remove(&id);
             }
             Next::Wait(until) => self.wait(id, until, None),
@@ -382,7 +380,7 @@ impl Deliveries {
                 let place = place(class);
                 // The turn that a gate has given is not valid for a less urgent message.
                 let has_turn = released_by.is_some_and(|ticket| class <= ticket.place.class);
-                let limit = delivery.progress.limited_destination().map(GateKey::RateLimit);
+                let limit = delivery.job.progress.limited_destination().map(GateKey::RateLimit);
                 match limit.filter(|gate| !has_turn && self.gates.has_waiters(*gate)) {
                     Some(gate) => self.wait(id, now + GATE_WAIT_MAX, Some(Ticket { gate, place })),
                     None => {
@@ -407,16 +405,16 @@ impl Deliveries {
     }
 
     fn enqueue(&mut self, id: DeliveryId, place: Place) {
-        let Some(Delivery { progress, stage, .. }) = self.rows.get_mut(&id).map(Box::as_mut) else {
+        let Some(Delivery { job, stage, .. }) = self.rows.get_mut(&id).map(Box::as_mut) else {
             return;
         };
         *stage = Stage::Queued(place);
 
-        let key = progress.lane();
+        let key = job.lane();
         let lane = self.lanes.entry(key).or_default();
-        lane.service_max = progress.requests_max();
+        lane.service_max = job.requests_max();
         lane.queue.insert(place, id);
-        lane.held_up.extend(progress.has_fallback().then_some(id));
+        lane.held_up.extend(job.has_fallback().then_some(id));
         self.fill_slots(key);
     }
 
@@ -441,7 +439,7 @@ impl Deliveries {
             };
 
             delivery.stage = Stage::Running;
-            let attempt = delivery.progress.attempt();
+            let attempt = delivery.job.attempt();
             self.tasks.spawn(async move {
                 Finished::Attempt { id, lane: key, route, report: attempt.run().await }
             });

@@ -6,6 +6,7 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_cluster::Durability;
 use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
+use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, Streak, Unconfirmed};
 use tocsin_core::nflog::{Entry, Reason};
 use tocsin_core::notification::Content;
@@ -31,7 +32,7 @@ pub(super) struct RecordedAttempt {
     /// The message is more than a resolution.
     notifies_firing: bool,
     /// With a fallback: the firing alerts that do not get through if the attempt fails.
-    pending: Vec<u64>,
+    pending: Vec<AlertHash>,
     moment: Moment,
 }
 
@@ -67,7 +68,7 @@ impl AttemptTask {
         let data = previous.map(|sent| sent.data.clone()).unwrap_or_default();
 
         let at = shared.clock.now();
-        let moment = shared.cluster.put(|writer| writer.moment());
+        let moment = shared.next_moment();
         if integration.is_fallback() {
             view.ledger.choose_key_suffix(&key_suffix(&self.flush, integration), moment);
         }
@@ -256,6 +257,6 @@ fn orphan_entry(orphan: Unconfirmed) -> history::Attempt {
     }
 }
 
-fn count(alerts: &[u64]) -> u32 {
+fn count(alerts: &[AlertHash]) -> u32 {
     u32::try_from(alerts.len()).unwrap_or(u32::MAX)
 }

@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 use tocsin_core::history::{self, Attempt, Outcome};
-use tocsin_core::label::Labels;
+use tocsin_core::label::{AlertHash, Labels};
 use tocsin_core::ledger::{DropCause, Dropped, Ledger};
 use tocsin_core::nflog::{EntryKey, Reason};
 use tocsin_core::time;
@@ -16,7 +16,7 @@ pub(super) fn report(
     shared: &Shared,
     key: &EntryKey,
     mut dropped: Vec<Dropped>,
-    labels_of: impl Fn(u64) -> Option<Labels>,
+    labels_of: impl Fn(AlertHash) -> Option<Labels>,
 ) {
     dropped.sort_unstable();
 

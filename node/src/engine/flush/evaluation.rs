@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::firing_period::Gap;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::notification::{Content, MemberState, MuteCause};
 use tocsin_core::time;
@@ -33,7 +33,7 @@ pub(in crate::engine) struct GroupContent {
 /// An alert with its hash in the notification log.
 #[derive(Debug, Clone)]
 pub(super) struct ListedAlert {
-    pub(super) hash: u64,
+    pub(super) hash: AlertHash,
     pub(super) text: message::Alert,
 }
 
@@ -57,7 +57,7 @@ impl GroupContent {
     }
 }
 
-fn listed(content: &Content) -> HashSet<u64> {
+fn listed(content: &Content) -> HashSet<AlertHash> {
     content.firing.iter().chain(&content.resolved).copied().collect()
 }
 
@@ -80,16 +80,16 @@ pub(super) struct FlushResult {
     pub(super) ended: Vec<EndedMember>,
     /// The hashes of the members that were active at the tick and no longer fire, each with the
     /// time of its first post.
-    pub(super) missed: Vec<(u64, Timestamp)>,
+    pub(super) missed: Vec<(AlertHash, Timestamp)>,
     /// A member has fired unmuted for `group_wait`.
     pub(super) has_waited: bool,
     /// The hashes of members that were acknowledged, each with the end of that.
-    pub(super) unacknowledged: Vec<(u64, Timestamp)>,
+    pub(super) unacknowledged: Vec<(AlertHash, Timestamp)>,
     /// The hashes of members that have expired and fired anew.
-    pub(super) gaps: Vec<(u64, Gap)>,
+    pub(super) gaps: Vec<(AlertHash, Gap)>,
     /// The hashes of the group's own members that are unmuted and resolved, and that have ended or
     /// been posted since the previous flush.
-    pub(super) fresh_resolutions: Vec<u64>,
+    pub(super) fresh_resolutions: Vec<AlertHash>,
     /// Silences that end with their alerts.
     pub(super) acknowledgements_over: Vec<Box<str>>,
     /// For the timelines of the alerts.
@@ -104,7 +104,7 @@ pub(super) struct EndedMember {
     pub(super) alert: Fingerprint,
     /// `None` if its record has expired.
     pub(super) ends_at: Option<Timestamp>,
-    pub(super) hash: u64,
+    pub(super) hash: AlertHash,
 }
 
 impl Evaluation {
@@ -128,7 +128,7 @@ impl Evaluation {
         self.found.ended.extend(expired.map(|&alert| EndedMember {
             alert,
             ends_at: None,
-            hash: 0,
+            hash: AlertHash(0),
         }));
     }
 }
@@ -256,7 +256,7 @@ impl Flush {
         }
 
         let listed = listed(content);
-        let states: HashMap<u64, &MemberState> =
+        let states: HashMap<AlertHash, &MemberState> =
             members.iter().map(|member| (member.hash, member)).collect();
         let mut recorded = Vec::new();
         let group = self.shared.dispatch.members(self.batch.id);
@@ -276,14 +276,15 @@ mod tests {
 
     use super::*;
 
-    const ALERT: EndedMember = EndedMember { alert: Fingerprint(1), ends_at: None, hash: 7 };
+    const ALERT: EndedMember =
+        EndedMember { alert: Fingerprint(1), ends_at: None, hash: AlertHash(7) };
 
     #[track_caller]
     fn check(has_ended: bool, suppression: Option<Suppression>, mute: Option<MuteCause>) {
         let mut evaluation = Evaluation::default();
         let status =
             if has_ended { Status::Resolved(Timestamp::default()) } else { Status::Firing };
-        let state = MemberState { hash: 7, status, mute };
+        let state = MemberState { hash: AlertHash(7), status, mute };
         evaluation.add(ALERT, state, suppression);
         evaluation.add_expired(&[ALERT.alert], &BTreeSet::new());
         assert_eq!(evaluation.content.members, [state]);
@@ -306,12 +307,16 @@ mod tests {
     #[test]
     fn a_member_without_a_record_has_ended() {
         let mut evaluation = Evaluation::default();
-        evaluation.add(ALERT, MemberState { hash: 7, status: Status::Firing, mute: None }, None);
+        evaluation.add(
+            ALERT,
+            MemberState { hash: AlertHash(7), status: Status::Firing, mute: None },
+            None,
+        );
         let expired = Fingerprint(2);
         evaluation.add_expired(&[expired, ALERT.alert], &BTreeSet::new());
         assert_eq!(
             evaluation.found.ended,
-            [EndedMember { alert: expired, ends_at: None, hash: 0 }]
+            [EndedMember { alert: expired, ends_at: None, hash: AlertHash(0) }]
         );
     }
 }

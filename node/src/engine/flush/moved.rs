@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::Ledger;
 
 use super::Flush;
@@ -19,7 +19,7 @@ impl Flush {
         &self,
         integration: &ActiveIntegration,
         ledger: &Ledger,
-    ) -> Vec<u64> {
+    ) -> Vec<AlertHash> {
         let own = &integration.addressee;
         let keeps_incidents = integration.notifier.keeps_incidents();
         let suffix = ledger.key_suffix();

@@ -2,7 +2,7 @@
 
 use tocsin_cluster::kind;
 use tocsin_core::group::Occasion;
-use tocsin_core::label::Labels;
+use tocsin_core::label::{AlertHash, Labels};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::notification::{GroupState, Urgency};
 use tocsin_core::time;
@@ -29,7 +29,7 @@ impl Flush {
             .metrics
             .log_query(|| self.ledger(integration), |view| view.ledger.sent.is_some());
 
-        let moment = shared.cluster.put(|writer| writer.moment());
+        let moment = shared.next_moment();
         // Read first: an alert counts as seen once its row has been touched.
         let owed = self.owed_between_ticks(&view.ledger, group);
 
@@ -64,7 +64,7 @@ impl Flush {
     }
 
     /// The alerts that are owed although no flush has found them active.
-    fn owed_between_ticks(&self, ledger: &Ledger, group: &GroupState<'_>) -> Vec<u64> {
+    fn owed_between_ticks(&self, ledger: &Ledger, group: &GroupState<'_>) -> Vec<AlertHash> {
         match self.batch.occasion {
             Occasion::Tick => {
                 let missed = self.found.missed.iter();
@@ -79,9 +79,14 @@ impl Flush {
         }
     }
 
-    fn labels_of(&self, hash: u64) -> Option<Labels> {
-        let member = self.found.observed.iter().find(|member| member.hash == hash)?;
-        self.shared.tables.alerts.with(member.alert, |alert| alert.labels().collect())
+    fn labels_of(&self, hash: AlertHash) -> Option<Labels> {
+        let mut labels = None;
+        self.shared.tables.alerts.each(&self.batch.members, |alert| {
+            if labels.is_none() && alert.hash_xx() == hash {
+                labels = Some(alert.labels().collect());
+            }
+        });
+        labels
     }
 
     /// Keeps resolved alerts that a ledger needs from expiring, and with them the entries of the

@@ -8,7 +8,7 @@ use prost::Message as _;
 use tocsin_cluster::{Draft, kind};
 use tocsin_core::group::GroupLabels;
 use tocsin_core::history::{DRY_RUN, cut};
-use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
+use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
 use tocsin_core::message_id::group_sum;
 use tocsin_core::mute::{OutOfHours, Suppression};
 use tocsin_core::nflog::integration_name;
@@ -48,7 +48,7 @@ pub(super) struct ObservedGroup<'a> {
 pub(super) struct ObservedMember {
     pub(super) alert: Fingerprint,
     /// By which messages list it.
-    pub(super) hash: u64,
+    pub(super) hash: AlertHash,
     /// Also true while an acknowledgement holds the resolution back from receivers.
     pub(super) has_ended: bool,
     pub(super) muted_by: Option<MuteSource>,
@@ -70,8 +70,8 @@ pub(super) struct SentMessage {
     at: Timestamp,
     integration: String,
     /// Sorted.
-    firing: Vec<u64>,
-    resolved: Vec<u64>,
+    firing: Vec<AlertHash>,
+    resolved: Vec<AlertHash>,
 }
 
 impl SentMessage {
@@ -79,10 +79,10 @@ impl SentMessage {
     pub(super) fn new(
         at: Timestamp,
         integration: String,
-        firing: &[u64],
-        resolved: &[u64],
+        firing: &[AlertHash],
+        resolved: &[AlertHash],
     ) -> Self {
-        let sorted = |hashes: &[u64]| {
+        let sorted = |hashes: &[AlertHash]| {
             let mut hashes = hashes.to_vec();
             hashes.sort_unstable();
             hashes
@@ -91,13 +91,13 @@ impl SentMessage {
         Self { at, integration, firing, resolved }
     }
 
-    fn event(&self, hash: u64) -> Option<Event> {
+    fn event(&self, hash: AlertHash) -> Option<Event> {
         let resolved = self.resolved.binary_search(&hash).is_ok();
         let kind = EventKind::Notified { integration: self.integration.as_str().into(), resolved };
         self.lists(hash).then_some(Event { at: self.at, kind })
     }
 
-    fn lists(&self, hash: u64) -> bool {
+    fn lists(&self, hash: AlertHash) -> bool {
         [&self.firing, &self.resolved].iter().any(|hashes| hashes.binary_search(&hash).is_ok())
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_core::group::GroupId;
+use tocsin_core::label::AlertHash;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::nflog::integration_name;
 use tocsin_core::resolution::{self, IngestCoverage};
@@ -74,14 +75,14 @@ struct Census<'a> {
     now: Timestamp,
     coverage: IngestCoverage,
     /// Alerts by hash, since an alert may be in several groups.
-    pending: HashSet<u64>,
-    failing: HashSet<u64>,
+    pending: HashSet<AlertHash>,
+    failing: HashSet<AlertHash>,
     backlog: Backlog,
 }
 
 /// An unmuted alert of a group.
 struct Member {
-    hash: u64,
+    hash: AlertHash,
     fires: bool,
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::group::{Group, GroupId};
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
 use tocsin_core::time;
@@ -79,7 +79,7 @@ impl Shared {
         route: &Route,
         alert: &AlertRef<'_>,
         active: &ActiveConfig,
-        notified: &mut HashMap<GroupId, HashSet<u64>>,
+        notified: &mut HashMap<GroupId, HashSet<AlertHash>>,
     ) -> Option<Timestamp> {
         let mut due = group.due().filter(|_| !group.is_flushing())?;
         active.integrations(&route.receiver).first()?;

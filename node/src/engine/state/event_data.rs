@@ -137,7 +137,7 @@ fn info(recorder: &Recorder, groups: &Groups, held: &Group) -> Option<GroupInfo>
 fn grouped(alert: &AlertRef<'_>, resolved: bool) -> GroupedAlert {
     let times = alert.times();
     GroupedAlert {
-        hash: alert.hash_xx(),
+        hash: alert.hash_xx().0,
         details: events::AlertData {
             fingerprint: alert.fingerprint().0,
             name: alert.get("alertname").into(),

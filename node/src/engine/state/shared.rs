@@ -6,6 +6,7 @@ use arc_swap::ArcSwap;
 use jiff::Timestamp;
 use tocsin_cluster::Cluster;
 use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::ledger::Moment;
 use tocsin_core::matcher::Mode;
 use tocsin_core::nflog::{self};
 use tocsin_core::route::Route;
@@ -141,6 +142,11 @@ impl Shared {
         for error in &active.flag_mistakes {
             error!(error, "flag has no effect");
         }
+    }
+
+    /// A moment after every record that this node has seen.
+    pub(in crate::engine) fn next_moment(&self) -> Moment {
+        Moment(self.cluster.put(|writer| writer.moment()))
     }
 
     /// When an entry of the notification log expires that is written now.

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
+use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::EntryKey;
 use tokio::sync::Notify;
@@ -106,7 +107,7 @@ impl LedgerTable {
     }
 
     /// The hashes of the alerts that some ledger needs.
-    pub(super) fn needed(&self) -> HashSet<u64> {
+    pub(super) fn needed(&self) -> HashSet<AlertHash> {
         let mut needed = HashSet::new();
         for stored in self.inner.lock().by_group.values().flatten() {
             needed.extend(stored.decode().needed());
@@ -115,7 +116,7 @@ impl LedgerTable {
     }
 
     /// For each alert, when any ledger last dealt with it.
-    pub(in crate::engine) fn last_seen(&self) -> HashMap<u64, Timestamp> {
+    pub(in crate::engine) fn last_seen(&self) -> HashMap<AlertHash, Timestamp> {
         let mut last_seen = HashMap::new();
         for stored in self.groups().iter().flat_map(|key| self.of_group(key)) {
             for (hash, at) in stored.decode().last_seen() {

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 use tocsin_cluster::Malformed;
-use tocsin_core::ledger::{Confirmed, Failure, Ledger, Row, Streak, Unconfirmed};
+use tocsin_core::label::AlertHash;
+use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, Row, Streak, Unconfirmed};
 use tocsin_core::nflog::Reason;
 
 use super::body::{self, Time};
@@ -118,10 +119,12 @@ struct ConfirmedBody {
 pub(super) fn encode(ledger: &Ledger) -> Bytes {
     let mut by_row = BTreeMap::<Row, Vec<u64>>::new();
     for (hash, row) in &ledger.rows {
-        by_row.entry(*row).or_default().push(*hash);
+        by_row.entry(*row).or_default().push(hash.0);
     }
     let rows = by_row.into_iter().map(|(row, hashes)| {
         let Row { episode, owed, told, opened, closed, touched } = row;
+        let [episode, owed, told, opened, closed, touched] =
+            [episode, owed, told, opened, closed, touched].map(|moment| moment.0);
         RowsBody { hashes, episode, owed, told, opened, closed, touched }
     });
 
@@ -129,40 +132,40 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
     let (key_suffix_moment, key_suffix) = ledger.key_suffix.clone().unzip();
     body::encode(&LedgerBody {
         rows: rows.collect(),
-        pruned: ledger.pruned,
+        pruned: ledger.pruned.0,
         flushed_at: ledger.flushed_at.map(Time::from),
         withheld_at: ledger.withheld_at.map(Time::from),
         attempt: ledger.attempt.as_ref().map(|attempt| LastAttemptBody {
-            moment: attempt.moment,
+            moment: attempt.moment.0,
             at: Some(attempt.at.into()),
             node: attempt.node.to_string(),
             reason: attempt.reason.as_str().to_owned(),
-            firing: attempt.firing.clone(),
+            firing: AlertHash::numbers(&attempt.firing),
             resolved: attempt.resolved,
             may_have_arrived: attempt.failure.map(|failure| failure == Failure::Unknown),
         }),
         sent: ledger.sent.as_ref().map(|sent| ConfirmedBody {
-            moment: sent.moment,
+            moment: sent.moment.0,
             at: Some(sent.at.into()),
             tick: Some(sent.tick.into()),
             is_partial: sent.is_partial,
             data: encode_data(&sent.data),
         }),
         streak: ledger.streak.as_ref().map(|streak| StreakBody {
-            moment: streak.moment,
+            moment: streak.moment.0,
             until: Some(streak.until.into()),
             since: Some(streak.since.into()),
-            firing: streak.firing.iter().copied().collect(),
+            firing: AlertHash::numbers(&streak.firing),
             nodes: streak.nodes.iter().cloned().collect(),
             is_refused: streak.is_refused,
             is_rate_limited: streak.is_rate_limited,
             cause: streak.cause.clone(),
         }),
-        fallback_moment,
+        fallback_moment: fallback_moment.map(|moment| moment.0),
         fallback_cause,
-        catch_up_at: ledger.catch_up_at,
+        catch_up_at: ledger.catch_up_at.0,
         ended_at: ledger.ended_at.map(Time::from),
-        key_suffix_moment,
+        key_suffix_moment: key_suffix_moment.map(|moment| moment.0),
         key_suffix,
     })
 }
@@ -171,31 +174,33 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
     let ledger: LedgerBody = body::decode(bytes)?;
     let rows = ledger.rows.into_iter().flat_map(|rows| {
         let RowsBody { hashes, episode, owed, told, opened, closed, touched } = rows;
+        let [episode, owed, told, opened, closed, touched] =
+            [episode, owed, told, opened, closed, touched].map(Moment);
         let row = Row { episode, owed, told, opened, closed, touched };
-        hashes.into_iter().map(move |hash| (hash, row))
+        hashes.into_iter().map(move |hash| (AlertHash(hash), row))
     });
 
     Ok(Ledger {
         rows: rows.collect(),
-        pruned: ledger.pruned,
+        pruned: Moment(ledger.pruned),
         flushed_at: body::optional_moment(ledger.flushed_at, "flushed_at")?,
         withheld_at: body::optional_moment(ledger.withheld_at, "withheld_at")?,
         attempt: ledger.attempt.map(decode_attempt).transpose()?,
         sent: ledger.sent.map(decode_sent).transpose()?,
         streak: ledger.streak.map(decode_streak).transpose()?,
-        fallback_cause: ledger.fallback_moment.zip(ledger.fallback_cause),
-        catch_up_at: ledger.catch_up_at,
+        fallback_cause: ledger.fallback_moment.map(Moment).zip(ledger.fallback_cause),
+        catch_up_at: Moment(ledger.catch_up_at),
         ended_at: body::optional_moment(ledger.ended_at, "ended_at")?,
-        key_suffix: ledger.key_suffix_moment.zip(ledger.key_suffix),
+        key_suffix: ledger.key_suffix_moment.map(Moment).zip(ledger.key_suffix),
     })
 }
 
 fn decode_streak(streak: StreakBody) -> Result<Streak, Malformed> {
     Ok(Streak {
-        moment: streak.moment,
+        moment: Moment(streak.moment),
         until: body::moment(streak.until, "until")?,
         since: body::moment(streak.since, "since")?,
-        firing: streak.firing.into_iter().collect(),
+        firing: streak.firing.into_iter().map(AlertHash).collect(),
         nodes: streak.nodes.into_iter().collect(),
         is_refused: streak.is_refused,
         is_rate_limited: streak.is_rate_limited,
@@ -206,11 +211,11 @@ fn decode_streak(streak: StreakBody) -> Result<Streak, Malformed> {
 fn decode_attempt(attempt: LastAttemptBody) -> Result<Unconfirmed, Malformed> {
     let failure = |is_unknown| if is_unknown { Failure::Unknown } else { Failure::NotDelivered };
     Ok(Unconfirmed {
-        moment: attempt.moment,
+        moment: Moment(attempt.moment),
         at: body::moment(attempt.at, "at")?,
         node: attempt.node.into(),
         reason: Reason::parse(&attempt.reason),
-        firing: attempt.firing,
+        firing: AlertHash::list(attempt.firing),
         resolved: attempt.resolved,
         failure: attempt.may_have_arrived.map(failure),
     })
@@ -218,7 +223,7 @@ fn decode_attempt(attempt: LastAttemptBody) -> Result<Unconfirmed, Malformed> {
 
 fn decode_sent(sent: ConfirmedBody) -> Result<Confirmed, Malformed> {
     Ok(Confirmed {
-        moment: sent.moment,
+        moment: Moment(sent.moment),
         at: body::moment(sent.at, "at")?,
         tick: body::moment(sent.tick, "tick")?,
         is_partial: sent.is_partial,

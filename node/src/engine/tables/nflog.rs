@@ -8,6 +8,8 @@ use hashbrown::HashSet;
 use jiff::Timestamp;
 use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::group::GroupKeys;
+use tocsin_core::label::AlertHash;
+use tocsin_core::ledger::Moment;
 use tocsin_core::nflog::{DataValue, Entry, EntryKey};
 use tocsin_core::time::PackedTime;
 use tocsin_service::clock::Clock;
@@ -81,7 +83,7 @@ impl LogTable {
     }
 
     /// The hashes of all alerts that some integration was notified of as firing.
-    pub(in crate::engine) fn firing(&self) -> HashSet<u64> {
+    pub(in crate::engine) fn firing(&self) -> HashSet<AlertHash> {
         self.lock().values().flat_map(|entry| entry.hashes().0).copied().collect()
     }
 
@@ -97,9 +99,9 @@ impl LogTable {
         key: &EntryKey,
         entry: Entry,
         expires_at: Timestamp,
-        moment: u64,
+        moment: Moment,
     ) {
-        writer.put_decoded(draft(key, &entry, expires_at), moment, |record| {
+        writer.put_decoded(draft(key, &entry, expires_at), moment.0, |record| {
             let entry = PackedEntry::new(key, entry, self.clock.now());
             self.lock().put(key.text(), record, entry);
         });
@@ -146,7 +148,7 @@ struct PackedEntry {
     group_key_len: u32,
     firing_len: u32,
     /// The firing ones, then the resolved ones.
-    hashes: Box<[u64]>,
+    hashes: Box<[AlertHash]>,
     #[expect(clippy::box_collection, reason = "few entries have any")]
     data: Option<Box<BTreeMap<String, DataValue>>>,
 }
@@ -170,7 +172,7 @@ impl PackedEntry {
     }
 
     /// Firing and resolved.
-    fn hashes(&self) -> (&[u64], &[u64]) {
+    fn hashes(&self) -> (&[AlertHash], &[AlertHash]) {
         self.hashes.split_at(self.firing_len as usize)
     }
 
@@ -216,8 +218,8 @@ pub(in crate::engine) fn to_body(key: &EntryKey, entry: &Entry) -> LogBody {
             index: key.index(),
         }),
         timestamp: Some(entry.timestamp.into()),
-        firing: entry.firing.clone(),
-        resolved: entry.resolved.clone(),
+        firing: AlertHash::numbers(&entry.firing),
+        resolved: AlertHash::numbers(&entry.resolved),
         data: encode_data(&entry.data),
         flush_at: Some(entry.flush_at.into()),
     }
@@ -238,8 +240,8 @@ pub(in crate::engine) fn from_body(body: LogBody) -> Result<(EntryKey, Entry), M
     let entry = Entry {
         timestamp,
         flush_at,
-        firing: body.firing,
-        resolved: body.resolved,
+        firing: AlertHash::list(body.firing),
+        resolved: AlertHash::list(body.resolved),
         data: decode_data(body.data),
     };
     Ok((key, entry))

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use hashbrown::HashSet;
 use tocsin_cluster::{Malformed, Record, Stamp, Table, kind};
 use tocsin_core::group::GroupKeys;
+use tocsin_core::label::AlertHash;
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::notified::Notified;
 
@@ -61,7 +62,7 @@ impl NotifiedTable {
     }
 
     /// The hashes of all alerts whose end some integration is still to be notified of.
-    pub(in crate::engine) fn unresolved(&self) -> HashSet<u64> {
+    pub(in crate::engine) fn unresolved(&self) -> HashSet<AlertHash> {
         let mut all = self.log.firing();
         all.extend(self.lock().values().flat_map(|notified| &notified.unresolved));
         all
@@ -99,7 +100,7 @@ impl Table for NotifiedTable {
 fn encode(notified: &Notified) -> Bytes {
     let Notified { at, flushed_at, firing, unresolved, .. } = notified;
     let (at, flushed_at) = (at.map(Into::into), flushed_at.map(Into::into));
-    let (firing, unresolved) = (firing.clone(), unresolved.clone());
+    let [firing, unresolved] = [firing, unresolved].map(AlertHash::numbers);
     body::encode(&NotifiedBody { at, flushed_at, firing, unresolved })
 }
 
@@ -107,5 +108,5 @@ fn decode(bytes: &[u8]) -> Result<Notified, Malformed> {
     let NotifiedBody { at, flushed_at, firing, unresolved } = body::decode(bytes)?;
     let at = body::optional_moment(at, "at")?;
     let flushed_at = body::optional_moment(flushed_at, "flushed_at")?;
-    Ok(Notified::known(at, flushed_at, firing, unresolved))
+    Ok(Notified::known(at, flushed_at, AlertHash::list(firing), AlertHash::list(unresolved)))
 }

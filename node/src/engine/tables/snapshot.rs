@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use tocsin_cluster::{Cluster, Draft, Malformed};
+use tocsin_core::label::AlertHash;
 use tocsin_core::nflog::{Entry, EntryKey};
 use tocsin_core::time;
 use tracing::{info, warn};
@@ -70,7 +71,9 @@ pub struct LoggedMessage {
 
 impl LoggedMessage {
     pub(crate) fn new(key: &EntryKey, entry: &Entry) -> Self {
-        let hex = |hashes: &[u64]| hashes.iter().map(|hash| format!("{hash:016x}")).collect();
+        let hex = |hashes: &[AlertHash]| {
+            hashes.iter().map(|AlertHash(hash)| format!("{hash:016x}")).collect()
+        };
         Self {
             group_key: key.group_key().to_owned(),
             receiver: key.receiver().to_owned(),

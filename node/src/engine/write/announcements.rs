@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use tocsin_core::label::{Fingerprint, Labels, Lookup as _};
+use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
 use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::silence::Silence;
 use tocsin_service::host;
@@ -48,7 +48,7 @@ struct Line {
 /// The alerts of an action in one group, each with its hash and name.
 struct Covered {
     labels: Labels,
-    alerts: Vec<(Fingerprint, u64, String)>,
+    alerts: Vec<(Fingerprint, AlertHash, String)>,
 }
 
 impl Shared {

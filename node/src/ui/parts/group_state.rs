@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use jiff::Timestamp;
-use tocsin_core::label::Labels;
+use tocsin_core::label::{AlertHash, Labels};
 use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::mute::{opens_soon, out_of_hours};
 use tocsin_core::nflog::{EntryKey, integration_name};
@@ -43,7 +43,7 @@ pub(crate) struct IntegrationState {
     pub(crate) name: String,
     pub(crate) notified: Option<When>,
     pub(crate) firing: usize,
-    pub(crate) hashes: Vec<u64>,
+    pub(crate) hashes: Vec<AlertHash>,
     /// Since when attempts fail, and why the last one did.
     pub(crate) trouble: Option<(When, String)>,
 }

@@ -10,7 +10,7 @@ const LOOK: usize = 2;
 fn attempt(ledger: &mut Ledger, members: &[MemberState], failure: Option<Failure>) -> Content {
     let content = due(ledger, members);
     let last = ledger.attempt.as_ref().map_or(ledger.confirmed_at(), |last| last.moment);
-    let moment = last.max(moment(LOOK, 10)) + 10;
+    let moment = Moment(last.max(moment(LOOK, 10)).0 + 10);
     ledger.begin(&content, "node", at(LOOK), moment);
 
     let Content { is_partial, .. } = content;
@@ -47,12 +47,14 @@ fn the_incident_of_a_catch_up_is_closed_before_a_live_alert() {
             attempt(&mut ledger, &members, Some(Failure::NotDelivered));
 
             let close = attempt(&mut ledger, &members, None);
-            assert_eq!((close.firing, close.resolved), (vec![], vec![0]));
+            assert_eq!((close.firing, close.resolved), (vec![], hashes(&[0])));
             assert_eq!(close.urgency, Urgency::News);
 
             let page = attempt(&mut ledger, &members, None);
             assert_eq!(page.reason, Reason::First);
-            assert!(page.firing.contains(&live) && !page.catch_up.contains(&live));
+            assert!(
+                page.firing.contains(&AlertHash(live)) && !page.catch_up.contains(&AlertHash(live))
+            );
         }
     }
 }

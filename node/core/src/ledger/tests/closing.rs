@@ -22,7 +22,7 @@ fn resend(
     look: usize,
     members: &[MemberState],
     policy: &Policy,
-) -> Vec<Vec<u64>> {
+) -> Vec<Vec<AlertHash>> {
     let group = group(look, members);
     let fresh = group.hashes(MemberState::is_resolved);
     ledger.close_muted_incident(&fresh, &group, policy, moment(look, 0));
@@ -83,7 +83,7 @@ fn a_stale_node_does_not_close_the_incident_again() {
     let mut stale = ledger.clone();
     resend(&mut ledger, 2, &members, &pager());
 
-    stale.close_muted_incident(&[1], &group(3, &members), &pager(), moment(3, 0));
+    stale.close_muted_incident(&[AlertHash(1)], &group(3, &members), &pager(), moment(3, 0));
     ledger.merge(stale);
     assert_eq!(ledger.due(&group(3, &members), &pager()), None);
 }
@@ -95,13 +95,13 @@ fn while_configurations_differ_a_moved_alert_stays_owed_and_its_incident_open() 
         let group = GroupState { has_mixed_configs, ..group(2, &members) };
 
         let mut ledger = half_resolved(&pager());
-        ledger.close_muted_incident(&[1], &group, &pager(), moment(2, 0));
+        ledger.close_muted_incident(&[AlertHash(1)], &group, &pager(), moment(2, 0));
         assert_eq!(ledger.due(&group, &pager()).is_none(), has_mixed_configs);
 
         let mut ledger = Ledger::default();
-        ledger.owe(0, moment(1, 0));
+        ledger.owe(AlertHash(0), moment(1, 0));
         ledger.flush(&group, &pager(), moment(2, 0));
-        assert_eq!(ledger.owes(0), has_mixed_configs);
+        assert_eq!(ledger.owes(AlertHash(0)), has_mixed_configs);
     }
 }
 
@@ -116,7 +116,7 @@ fn an_alert_that_fires_anew_is_notified_once_if_a_flush_was_due_in_its_gap() {
         let gap = Gap { expired_at: second(from), posted_at: second(to) };
 
         let counts = [3, 4].map(|look| {
-            ledger.note_gap(0, gap, pager().group_interval, moment(look, 0));
+            ledger.note_gap(AlertHash(0), gap, pager().group_interval, moment(look, 0));
             let (messages, _) = flush(&mut ledger, look, &[firing(0)], &pager(), Delivery::Arrives);
             assert!(messages.iter().all(|content| content.resolved.is_empty()));
             messages.len()

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const FIRING: MemberState = MemberState { hash: 0, status: Status::Firing, mute: None };
+const FIRING: MemberState = MemberState { hash: AlertHash(0), status: Status::Firing, mute: None };
 
 fn resolved(look: usize) -> MemberState {
     MemberState { status: Status::Resolved(at(look)), ..FIRING }
@@ -88,9 +88,12 @@ fn firing_is_dropped_only_after_the_maximum_delay() {
     let (messages, dropped) = at_look(13);
     assert_eq!(
         (&messages[0].catch_up, &messages[1].resolved, dropped),
-        (&vec![0], &vec![0], vec![])
+        (&hashes(&[0]), &hashes(&[0]), vec![])
     );
-    assert_eq!(at_look(14), (vec![], vec![Dropped { cause: DropCause::MaxDelay, hash: 0 }]));
+    assert_eq!(
+        at_look(14),
+        (vec![], vec![Dropped { cause: DropCause::MaxDelay, hash: AlertHash(0) }])
+    );
 }
 
 #[test]
@@ -126,7 +129,7 @@ fn an_old_copy_neither_revives_a_pruned_row_nor_hides_a_new_outage() {
     assert!(merged(&ledger, &old).rows.is_empty() && merged(&old, &ledger).rows.is_empty());
 
     flush(&mut ledger, 31, &[FIRING], &chat(), Delivery::Fails);
-    assert!(merged(&ledger, &old).owes(0));
+    assert!(merged(&ledger, &old).owes(AlertHash(0)));
 }
 
 #[test]
@@ -141,7 +144,7 @@ fn a_message_of_an_older_release_pays_the_debt() {
 #[test]
 fn an_incident_that_an_older_release_left_open_in_a_mute_is_resolved() {
     let mut ledger = imported(Some(entry(0, &[], &[])));
-    ledger.import_notified(&Notified::known(Some(at(0)), None, vec![], vec![0]), moment(0, 0));
+    ledger.import_notified(&Notified::known(Some(at(0)), None, vec![], hashes(&[0])), moment(0, 0));
 
     let (messages, _) = flush(&mut ledger, 1, &[resolved(1)], &chat(), Delivery::Arrives);
     assert_eq!(messages[0].resolved, [0]);

@@ -9,7 +9,7 @@ pub(super) fn pager() -> Policy {
 }
 
 fn member(hash: u64, status: Status) -> MemberState {
-    MemberState { hash, status, mute: None }
+    MemberState { hash: AlertHash(hash), status, mute: None }
 }
 
 pub(super) fn firing(hash: u64) -> MemberState {
@@ -77,7 +77,7 @@ fn an_alert_is_notified_again_if_the_other_side_of_a_partition_has_closed_its_in
 
     ledger.merge(other_side);
     let messages = deliver(&mut ledger, 3, &[resolved(0), firing(1)]);
-    assert_eq!((messages[0].reason, &messages[0].firing), (Reason::First, &vec![1]));
+    assert_eq!((messages[0].reason, &messages[0].firing), (Reason::First, &hashes(&[1])));
 }
 
 #[test]
@@ -85,9 +85,12 @@ fn after_a_failure_live_alerts_go_first_and_the_rest_follows() {
     let mut ledger = after_failed_storm();
     let messages = deliver(&mut ledger, 2, &[resolved(0), resolved(1), resolved(2), firing(3)]);
 
-    let lists = messages.iter().map(|one| (&one.firing[..], &one.resolved[..]));
+    let lists = messages.iter().map(|one| (one.firing.clone(), one.resolved.clone()));
     let expected: [Pair<'_>; 3] = [(&[3], &[]), (&[1, 2, 3], &[0]), (&[3], &[1, 2])];
-    assert_eq!(Vec::from_iter(lists), expected);
+    assert_eq!(
+        Vec::from_iter(lists),
+        expected.map(|(firing, resolved)| (hashes(firing), hashes(resolved)))
+    );
 }
 
 #[test]
@@ -101,7 +104,7 @@ fn a_failed_closing_message_narrows_to_the_last_confirmed_message() {
     let whole = ledger.due(&group, &pager()).unwrap();
     assert_eq!(whole.resolved, [0, 1, 2]);
     let narrow = ledger.due_after_failure(&group, &pager(), whole.scope.narrower().unwrap());
-    assert_eq!(narrow.map(|one| (one.resolved, one.scope)), Some((vec![0], Scope::Incident)));
+    assert_eq!(narrow.map(|one| (one.resolved, one.scope)), Some((hashes(&[0]), Scope::Incident)));
 }
 
 #[test]
@@ -118,7 +121,7 @@ fn a_held_alert_that_the_receiver_knows_stays_listed() {
     deliver(&mut ledger, 0, &[firing(0), firing(1)]);
 
     let messages = deliver(&mut ledger, 1, &[held(0), resolved(1), held(2)]);
-    assert_eq!((&messages[0].firing, &messages[0].resolved), (&vec![0], &vec![1]));
+    assert_eq!((&messages[0].firing, &messages[0].resolved), (&hashes(&[0]), &hashes(&[1])));
 }
 
 #[test]
@@ -129,7 +132,7 @@ fn an_owed_alert_is_sent_as_ordinary_firing_while_it_is_held() {
         deliver(&mut ledger, look, &[held(0)]).pop().map(|one| (one.firing, one.catch_up))
     };
 
-    assert_eq!(at_look(12), Some((vec![0], vec![])));
+    assert_eq!(at_look(12), Some((hashes(&[0]), vec![])));
     assert_eq!(at_look(13), None, "beyond --notify.max-delay");
 }
 
@@ -140,8 +143,8 @@ fn a_node_that_has_not_got_the_resolution_yet_owes_nothing_for_the_same_flush() 
 
     ledger.flush(&group(1, &[resolved(0)]), &pager(), moment(1, 0));
     ledger.flush(&group(1, &[firing(0)]), &pager(), moment(1, 1));
-    assert!(!ledger.owes(0));
+    assert!(!ledger.owes(AlertHash(0)));
 
     ledger.flush(&group(2, &[firing(0)]), &pager(), moment(2, 0));
-    assert!(ledger.owes(0));
+    assert!(ledger.owes(AlertHash(0)));
 }

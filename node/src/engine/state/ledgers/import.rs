@@ -1,7 +1,7 @@
 //! Builds ledgers from what Alertmanager and releases without ledgers have stored. Runs once, at
 //! the start; afterwards the notification log is only written.
 
-use tocsin_core::ledger::Ledger;
+use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::log_key::LogKey;
 
 use crate::engine::state::Shared;
@@ -34,15 +34,15 @@ impl Shared {
     /// Returns whether there may have been something to import.
     fn import_into(&self, view: &mut LedgerView) -> bool {
         /// Without a log entry, the imported state predates every message.
-        const EARLIEST_MOMENT: u64 = 2;
+        const EARLIEST_MOMENT: Moment = Moment(2);
 
         let LedgerView { ledger, key, .. } = view;
         let is_new = *ledger == Ledger::default();
-        let logged = self.tables.log.get_if(key, |at, stamp| ledger.lacks(at, stamp.hlc));
-        let moment = logged.as_ref().map(|logged| logged.stamp.hlc);
+        let logged = self.tables.log.get_if(key, |at, stamp| ledger.lacks(at, Moment(stamp.hlc)));
+        let moment = logged.as_ref().map(|logged| Moment(logged.stamp.hlc));
 
         if let Some(logged) = logged {
-            ledger.import(logged.entry, logged.stamp.hlc);
+            ledger.import(logged.entry, Moment(logged.stamp.hlc));
         }
         if is_new {
             let notified = self.tables.notified.get(key);

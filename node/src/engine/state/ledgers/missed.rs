@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use jiff::Timestamp;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{AlertHash, Fingerprint};
 use tocsin_core::ledger::Ledger;
 use tocsin_core::mute::out_of_hours;
 use tocsin_core::route::Route;
@@ -94,7 +94,7 @@ impl Downtime<'_> {
         route: &Route,
         key: &str,
         alerts: &[Fingerprint],
-        last_seen: &HashMap<u64, Timestamp>,
+        last_seen: &HashMap<AlertHash, Timestamp>,
     ) {
         let Self { shared, active, .. } = *self;
         let ledgers = ledgers::of_group(&shared.tables, active, key, &route.receiver);
@@ -118,7 +118,7 @@ impl Downtime<'_> {
 
         for integration in active.own_integrations(&route.receiver) {
             let mut view = LedgerView::read(&shared.tables, active, key, integration);
-            let moment = shared.cluster.put(|writer| writer.moment());
+            let moment = shared.next_moment();
             missed.iter().for_each(|hash| view.ledger.owe(*hash, moment));
             view.save(shared, route);
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 use tocsin_cluster::{Stamp, Writer};
+use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::route::Route;
@@ -115,7 +116,7 @@ fn pending_attempt(ledger: &Ledger) -> Option<Moment> {
 /// Whether the ledger of a predecessor by position was in use after the integration's own last
 /// message. Otherwise the predecessor's view is stale, and could hide a new outage.
 fn supersedes(predecessor: &Ledger, own: &Ledger) -> bool {
-    let attempted_at = predecessor.attempt.as_ref().map_or(0, |attempt| attempt.moment);
+    let attempted_at = predecessor.attempt.as_ref().map_or(Moment::NEVER, |attempt| attempt.moment);
     // A flush can end an outage without any message, for instance without `send_resolved`.
     let changes = predecessor.rows.values().map(|row| row.touched);
     let used_at = changes.fold(attempted_at.max(predecessor.confirmed_at()), Moment::max);
@@ -201,8 +202,8 @@ pub(in crate::engine) fn of_group(
 pub(in crate::engine::state) fn needed_by_hash(
     tables: &Tables,
     active: &ActiveConfig,
-) -> HashMap<u64, Vec<EntryKey>> {
-    let mut needed = HashMap::<u64, Vec<EntryKey>>::new();
+) -> HashMap<AlertHash, Vec<EntryKey>> {
+    let mut needed = HashMap::<AlertHash, Vec<EntryKey>>::new();
     for group_key in tables.ledgers.groups() {
         let receivers = receivers(tables, active, &group_key);
         for integration in receivers.iter().flat_map(|name| active.integrations(name)) {

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::inhibit::{Inhibitor, Rule};
-use tocsin_core::label::{Fingerprint, hash_xx};
+use tocsin_core::label::{AlertHash, Fingerprint, hash_xx};
 use tocsin_core::quota::Quota;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
@@ -52,7 +52,7 @@ pub struct AlertTable {
     notified: Arc<NotifiedTable>,
     ledgers: Arc<LedgerTable>,
     /// Hashes of the alerts whose end was still to be notified when the disk had been loaded; read on first use.
-    unresolved: OnceLock<HashSet<u64>>,
+    unresolved: OnceLock<HashSet<AlertHash>>,
 }
 
 impl AlertTable {

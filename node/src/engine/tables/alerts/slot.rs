@@ -6,7 +6,7 @@ use tocsin_core::alert::Times;
 use tocsin_core::consumer::AlertSize;
 use tocsin_core::firing_period::Continuity;
 use tocsin_core::inhibit::Rule;
-use tocsin_core::label::{Fingerprint, Lookup, hash_xx};
+use tocsin_core::label::{AlertHash, Fingerprint, Lookup, hash_xx};
 use tocsin_core::resolution::IngestCoverage;
 use tocsin_core::time::{Offsets, PackedTime};
 
@@ -254,7 +254,7 @@ impl<'a> AlertRef<'a> {
 
     /// The hash by which the notification log knows it.
     #[must_use]
-    pub fn hash_xx(&self) -> u64 {
+    pub fn hash_xx(&self) -> AlertHash {
         hash_xx(self.labels())
     }
 

@@ -1,0 +1,232 @@
+//! One delivery: reads the group, the ledger and the cluster for `progress`, which decides.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tocsin_core::ledger::Ledger;
+use tocsin_core::route::RouteIndex;
+use tocsin_core::time;
+use tocsin_service::host::random_unit;
+use tokio::time::Instant;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due};
+use super::claim::all_better_failed;
+use super::fallback::{Stall, Watch, has_fallback, record_stall};
+use super::order::Class;
+use super::progress::{Next, Progress, Retryable, Standing};
+use super::retry::GiveUp;
+use super::tally::Tally;
+use crate::engine::active::integration::ActiveIntegration;
+use crate::engine::flush::{Flush, GroupContent};
+
+pub(super) struct Job {
+    /// The group's last flush.
+    flush: Arc<Flush>,
+    /// Which of the receiver's integrations.
+    index: usize,
+    /// Holds back the lines about acknowledgements.
+    _pending: TaskTrackerToken,
+    /// Messages from this time on belong into the timelines of the alerts.
+    noted_from: Timestamp,
+    pub(super) progress: Progress,
+    tally: Tally,
+}
+
+impl Job {
+    pub(super) fn new(flush: Arc<Flush>, index: usize, now: Instant) -> Self {
+        Self {
+            noted_from: time::sub(flush.batch.tick, flush.route.group_interval / 2),
+            _pending: flush.integrations()[index].queue.deliveries.token(),
+            flush,
+            index,
+            progress: Progress::new(now),
+            tally: Tally::new(now),
+        }
+    }
+
+    /// Continues with the group's next flush.
+    pub(super) fn continue_with(&mut self, flush: Arc<Flush>, is_due: bool, now: Instant) {
+        if is_due {
+            self.tally.count_overdue(&self.flush, self.index, now);
+        }
+
+        self.flush = flush;
+        self.progress.note_flush();
+    }
+
+    pub(super) fn flush(&self) -> &Arc<Flush> {
+        &self.flush
+    }
+
+    /// Decides on the group as it is now.
+    pub(super) fn review(&mut self, group: &GroupContent, now: Instant) -> Next {
+        let flush = &*self.flush;
+        let integration = &flush.integrations()[self.index];
+        let state = flush.state(&group.members);
+        let watch = Watch::read(flush, integration, &state);
+        watch.hand_over(flush, integration);
+
+        let ledger = flush.ledger(integration).ledger;
+        let message = self.progress.choose(|limit| due(flush, integration, &ledger, &state, limit));
+        if let Some(content) = message {
+            let pause = ledger.pause(&content, integration.notifier.pace(), state.now);
+            let class = self.progress.class_of(Shape::of(&content), content.urgency);
+
+            let wait = self.progress.wait_for_service(pause, now);
+            let wait = wait.or_else(|| self.let_peers_go_first(&ledger, now));
+            return wait.unwrap_or_else(|| self.take_turn(class, now));
+        }
+
+        let Some(until) = watch.until else { return Next::End };
+        if self.progress.stand_by() {
+            self.note_timelines();
+        }
+        Next::Wait(now + time::since(until, state.now))
+    }
+
+    fn let_peers_go_first(&mut self, ledger: &Ledger, now: Instant) -> Option<Next> {
+        let failed = ledger.attempt.as_ref().filter(|attempt| attempt.failure.is_some())?;
+        let has_peers = self.flush.shared.cluster.view().notifying().count() > 1;
+        self.progress.let_peers_go_first(failed.moment, has_peers, now, random_unit)
+    }
+
+    pub(super) fn take_turn(&mut self, class: Class, now: Instant) -> Next {
+        let cluster = &self.flush.shared.cluster;
+        let rank = cluster.rank(self.flush.batch.key.as_bytes());
+        let standing = Standing {
+            is_owner: rank.is_owner(),
+            wait: cluster.rank_wait(rank.own),
+            have_better_failed: !rank.is_owner()
+                && all_better_failed(&self.flush, self.integration(), &rank),
+        };
+        self.progress.take_turn(class, standing, now)
+    }
+
+    pub(super) fn lane(&self) -> u64 {
+        self.integration().lane
+    }
+
+    pub(super) fn route(&self) -> RouteIndex {
+        self.flush.batch.route
+    }
+
+    pub(super) fn requests_max(&self) -> Option<usize> {
+        self.integration().notifier.requests_max()
+    }
+
+    pub(super) fn has_fallback(&self) -> bool {
+        has_fallback(&self.flush, self.integration())
+    }
+
+    /// The integration has answered no request `since` then.
+    pub(super) fn record_stall(&self, since: Instant, now: Instant) {
+        let waited = now - self.progress.began().map_or(since, |began| began.max(since));
+        record_stall(&self.flush, self.integration(), Stall::NoResponse(waited));
+    }
+
+    /// Lets the fallback know of alerts that have joined a message which waits for a rate limit.
+    pub(super) fn record_rate_limit(&self) {
+        if self.has_fallback() && self.progress.limited_destination().is_some() {
+            record_stall(&self.flush, self.integration(), Stall::RateLimit);
+        }
+    }
+
+    pub(super) fn attempt(&mut self) -> AttemptTask {
+        AttemptTask {
+            flush: Arc::clone(&self.flush),
+            index: self.index,
+            limit: self.progress.limit(),
+            takeover: self.progress.takeover(),
+            series: self.tally.series.take(),
+        }
+    }
+
+    pub(super) fn conclude(&mut self, report: AttemptReport, now: Instant) -> Next {
+        let has_new_flush = !Arc::ptr_eq(&report.flush, &self.flush);
+        self.tally.series = report.series;
+
+        match report.outcome {
+            AttemptOutcome::NothingDue if !self.integration().is_fallback() => {
+                self.review_if(self.progress.limit().is_some() || has_new_flush)
+            }
+            // A fallback goes back to standing by.
+            AttemptOutcome::NothingDue | AttemptOutcome::NotPermitted => {
+                self.progress.wait_for_claim(now, random_unit())
+            }
+            AttemptOutcome::Paused(pause) => Next::Wait(now + pause),
+            AttemptOutcome::Made(request) => self.conclude_request(&request, has_new_flush, now),
+        }
+    }
+
+    fn conclude_request(&mut self, request: &Request, has_new_flush: bool, now: Instant) -> Next {
+        let Request { ref result, shape, urgency, is_partial, has_hung, duration } = *request;
+
+        // Without a connection, the outage's probes leave room for the peers.
+        let was_connected = result.as_ref().is_err_and(|error| error.unreachable().is_none());
+        self.progress.note_request(has_hung && was_connected, now);
+        self.tally.retries.note(&self.flush.integrations()[self.index].name, result);
+
+        match result {
+            Ok(()) => {
+                self.tally = Tally::new(now);
+                self.progress.note_success(is_partial);
+                self.review_if(is_partial || self.integration().is_fallback() || has_new_flush)
+            }
+            Err(error) if error.retry() => {
+                // After a hung request, the whole backoff is left to the peers.
+                let elapsed = if has_hung { Duration::ZERO } else { duration };
+                let backoff = self.tally.retries.pause(elapsed, random_unit());
+                let destination = self.tally.series.as_ref().and_then(|one| one.destination());
+                let lane = self.lane();
+
+                let failure = Retryable { error, shape, urgency, backoff, lane, destination };
+                let next = self.progress.retry(&failure, now);
+                if has_new_flush {
+                    self.tally.count_overdue(&self.flush, self.index, now);
+                    self.record_rate_limit();
+                }
+                next
+            }
+            Err(error) => {
+                let has_narrower = self.progress.note_refusal(error, shape);
+                if has_new_flush {
+                    self.progress.note_flush();
+                }
+
+                self.tally.count_failure(&self.flush, self.index, GiveUp::Refused, now);
+                self.review_if(has_narrower || has_new_flush)
+            }
+        }
+    }
+
+    fn review_if(&self, may_have_more: bool) -> Next {
+        if !may_have_more {
+            return Next::End;
+        }
+        self.note_timelines();
+        Next::Review
+    }
+
+    pub(super) fn end(&self) {
+        self.note_timelines();
+        self.flush.in_turn(Flush::after_delivery);
+    }
+
+    /// The node stops, or has another configuration.
+    pub(super) fn cancel(mut self, now: Instant) {
+        self.tally.count_failure(&self.flush, self.index, GiveUp::Stopped, now);
+    }
+
+    fn integration(&self) -> &ActiveIntegration {
+        &self.flush.integrations()[self.index]
+    }
+
+    fn note_timelines(&self) {
+        let Self { index, noted_from, .. } = *self;
+        self.flush.in_turn(move |flush| {
+            flush.note_timelines(&flush.integrations()[index..=index], noted_from);
+        });
+    }
+}

@@ -1,0 +1,161 @@
+//! Turns, waits and scopes, without an engine.
+
+use super::*;
+
+const NEWS: Class = Class::Due(Urgency::News);
+const LIVE: Shape = Shape { scope: Scope::Live, firing: 1 };
+const EVERYTHING: Shape = Shape { scope: Scope::Everything, firing: 1 };
+const OWNER: Standing =
+    Standing { is_owner: true, wait: Duration::ZERO, have_better_failed: false };
+const SECOND_IN_RANK: Standing = Standing { is_owner: false, wait: seconds(15), ..OWNER };
+
+const fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn start() -> (Progress, Instant) {
+    let now = Instant::now();
+    (Progress::new(now), now)
+}
+
+fn status(code: u16, retry_after_s: u64) -> SendError {
+    let error = match code {
+        400 => SendError::refused("status", FailureReason::ClientError),
+        429 => SendError::unavailable("status", FailureReason::RateLimited),
+        503 => SendError::unavailable("status", FailureReason::ServerError),
+        _ => SendError::unavailable("status", FailureReason::ServerError).uncertain(),
+    };
+    error.after(seconds(retry_after_s))
+}
+
+fn retry(progress: &mut Progress, error: &SendError, shape: Shape, now: Instant) -> Next {
+    let backoff = seconds(2);
+    let failure =
+        Retryable { error, shape, urgency: Urgency::News, backoff, lane: 7, destination: None };
+
+    progress.note_request(false, now);
+    progress.retry(&failure, now)
+}
+
+/// The limit under which a message is chosen, if only debts of the widest scope are due.
+fn choose_debt(progress: &mut Progress) -> Option<Option<Scope>> {
+    progress.choose(|limit| limit.is_none_or(|limit| limit == Scope::Everything).then_some(limit))
+}
+
+#[test]
+fn the_owner_sends_at_once_and_a_peer_after_its_wait() {
+    let (mut progress, now) = start();
+    assert_eq!(progress.take_turn(NEWS, OWNER, now), Next::Attempt(NEWS));
+    assert_eq!(progress.takeover(), None);
+
+    let turn_at = now + seconds(15);
+    assert_eq!(progress.take_turn(NEWS, SECOND_IN_RANK, now + seconds(14)), Next::Wait(turn_at));
+    assert_eq!(progress.take_turn(NEWS, SECOND_IN_RANK, turn_at), Next::Attempt(NEWS));
+    assert_eq!(progress.takeover(), Some("waited"));
+}
+
+#[test]
+fn a_peer_does_not_wait_for_nodes_that_have_failed() {
+    let (mut progress, now) = start();
+    let standing = Standing { have_better_failed: true, ..SECOND_IN_RANK };
+
+    assert_eq!(progress.take_turn(NEWS, standing, now), Next::Attempt(NEWS));
+    assert_eq!(progress.takeover(), Some("failed"));
+}
+
+#[test]
+fn a_fallback_counts_its_wait_anew_after_standing_by() {
+    let (mut progress, now) = start();
+    progress.take_turn(NEWS, SECOND_IN_RANK, now);
+    assert!(progress.stand_by());
+    assert!(!progress.stand_by());
+
+    let later = now + seconds(60);
+    assert_eq!(progress.take_turn(NEWS, SECOND_IN_RANK, later), Next::Wait(later + seconds(15)));
+}
+
+#[test]
+fn waits_for_a_claim_double_to_a_bound_and_start_again_after_a_request() {
+    let (mut progress, now) = start();
+    let wait = |millis| Next::Wait(now + Duration::from_millis(millis));
+    for millis in [100, 200, 400, 800, 1600, 3200, 3200] {
+        assert_eq!(progress.wait_for_claim(now, 0.5), wait(millis));
+    }
+
+    progress.note_request(false, now);
+    assert_eq!(progress.wait_for_claim(now, 0.0), wait(75));
+}
+
+#[test]
+fn an_outage_is_retried_after_the_backoff_or_a_bounded_retry_after() {
+    for (asked, expected) in [(0, 2), (10, 10), (3600, 30)] {
+        let (mut progress, now) = start();
+        let next = retry(&mut progress, &status(503, asked), LIVE, now);
+
+        let Next::Retry { at, class, .. } = next else { panic!("{next:?}") };
+        assert_eq!((at, class), (now + seconds(expected), NEWS));
+
+        // A flush ends the backoff, but not the wait that the service has asked for.
+        let wait = progress.wait_for_service(Duration::ZERO, now);
+        assert_eq!(wait, (asked > 0).then_some(Next::Wait(at)));
+    }
+}
+
+#[test]
+fn a_rate_limit_sends_the_delivery_to_its_gate_until_the_wait_is_over() {
+    for (asked, expected) in [(0, 2), (20, 20)] {
+        let (mut progress, now) = start();
+        assert_eq!(retry(&mut progress, &status(429, asked), LIVE, now), Next::Review);
+        assert_eq!(progress.wait_for_service(Duration::ZERO, now), None);
+
+        let until = now + seconds(expected);
+        let throttled = Next::Throttled { class: NEWS, destination: 7, until };
+        assert_eq!(progress.take_turn(NEWS, OWNER, now), throttled);
+        assert_eq!(progress.take_turn(NEWS, OWNER, until), Next::Attempt(NEWS));
+    }
+}
+
+#[test]
+fn a_failure_that_content_may_have_caused_narrows_the_scope() {
+    let (mut progress, now) = start();
+    retry(&mut progress, &status(500, 0), EVERYTHING, now);
+    assert_eq!(progress.limit(), Some(Scope::Resolutions));
+
+    let class = |progress: &Progress, shape| progress.class_of(shape, Urgency::News);
+    assert_eq!(class(&progress, EVERYTHING), Class::Failed(Urgency::News));
+    assert_eq!(class(&progress, LIVE), NEWS);
+    assert_eq!(class(&progress, Shape { firing: 2, ..EVERYTHING }), NEWS);
+
+    progress.note_success(true);
+    assert_eq!(choose_debt(&mut progress), Some(Some(Scope::Everything)));
+    progress.note_success(false);
+    assert_eq!(progress.limit(), None);
+}
+
+#[test]
+fn after_a_refusal_the_widest_scope_waits_for_the_next_flush() {
+    let (mut progress, _) = start();
+    assert!(progress.note_refusal(&status(400, 0), EVERYTHING));
+    assert!(!progress.note_refusal(&status(400, 0), LIVE));
+    assert_eq!(choose_debt(&mut progress), None);
+
+    progress.note_flush();
+    assert_eq!(choose_debt(&mut progress), Some(Some(Scope::Everything)));
+}
+
+#[test]
+fn a_node_whose_request_has_hung_waits_once_for_each_failure_if_it_has_peers() {
+    let (mut progress, now) = start();
+    let wait = |progress: &mut Progress, failed, has_peers, at| {
+        progress.let_peers_go_first(Moment(failed), has_peers, at, || 0.5)
+    };
+    assert_eq!(wait(&mut progress, 1, true, now), None);
+
+    progress.note_request(true, now);
+    assert_eq!(wait(&mut progress, 1, false, now), None);
+
+    let until = now + Duration::from_millis(1500);
+    assert_eq!(wait(&mut progress, 1, true, now), Some(Next::Wait(until)));
+    assert_eq!(wait(&mut progress, 1, true, until), None);
+    assert!(wait(&mut progress, 2, true, until).is_some());
+}
