@@ -55,6 +55,8 @@ pub struct Engine {
     turns: broadcast::Receiver<TurnChange>,
     /// Groups whose ledgers peers have changed since the last upkeep.
     changed_by_peers: BTreeSet<Arc<str>>,
+    /// Groups that lack alerts, and wait until all nodes have one configuration.
+    awaiting_one_config: BTreeSet<Arc<str>>,
 }
 
 /// Everything that wakes the loop.
@@ -114,6 +116,7 @@ impl Engine {
             deliveries: Deliveries::default(),
             turns: shared.cluster.turns(),
             changed_by_peers: BTreeSet::new(),
+            awaiting_one_config: BTreeSet::new(),
             shared,
         };
         (engine, handle)
@@ -313,7 +316,7 @@ impl Engine {
             }
             LoopEvent::Upkeep => {
                 self.update_listed();
-                self.shared.rejoin_needed(std::mem::take(&mut self.changed_by_peers));
+                self.rejoin_needed();
                 self.deliveries.record_stalls(self.shared.options.notify_fallback_after);
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
             }
@@ -342,6 +345,20 @@ impl Engine {
             self.peer_progressed(&group_key);
             self.changed_by_peers.insert(group_key);
         }
+    }
+
+    fn rejoin_needed(&mut self) {
+        let mut group_keys = std::mem::take(&mut self.changed_by_peers);
+        if !self.shared.cluster.view().has_mixed_configs() {
+            group_keys.append(&mut self.awaiting_one_config);
+        }
+        if group_keys.is_empty() {
+            return;
+        }
+
+        let active = self.shared.active.load_full();
+        let postponed = self.shared.rejoin_needed(group_keys, &self.grouping(&active));
+        self.awaiting_one_config.extend(postponed);
     }
 
     fn peer_progressed(&mut self, group_key: &str) {

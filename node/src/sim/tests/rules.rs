@@ -282,3 +282,16 @@ fn a_node_that_reloads_late_does_not_repeat_an_alert_that_is_routed_back() {
     let firing = Vec::from_iter(delivered(scenario).into_iter().map(|request| request.firing));
     assert_eq!(firing, [vec![0], vec![1], vec![0, 1]]);
 }
+
+/// Node 0 has the new routes before the others notify the alerts under the old ones.
+#[test]
+fn every_node_keeps_the_former_groups_of_alerts_that_fired_during_a_rolling_reload() {
+    let mut scenario = firing(3, 12, 10 * SECOND);
+    let edit = Some(Edit::Matchers { route: 0 });
+    scenario.reloads.push(Reload { at: 19 * SECOND, gap: 5 * SECOND, edit, ..Reload::default() });
+    scenario.posts.push(post(60, 0..12, seconds(20, 60)));
+
+    let requests = delivered(scenario);
+    let former = requests.iter().filter(|one| !one.key.is_edited && one.firing.is_empty());
+    assert_eq!(former.filter(|one| seconds(60, 71).contains(&one.at)).count(), 12);
+}

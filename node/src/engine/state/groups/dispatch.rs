@@ -225,6 +225,15 @@ impl Dispatch {
         inner.groups.settle();
     }
 
+    /// Puts alerts into groups that their routes no longer lead to.
+    pub(super) fn adopt(&self, moved: &[(Member, &EntryKey)], known: &GroupingContext<'_>) {
+        let mut inner = self.lock();
+        for (member, key) in moved {
+            adopt(&mut inner.groups, member, std::slice::from_ref(key), known);
+        }
+        inner.arm(known, Occasion::Join);
+    }
+
     /// Removes resolved members, each with its end, unless they have been posted again since.
     pub(in crate::engine) fn remove(
         &self,
@@ -280,7 +289,7 @@ fn insert(
     Placement { new_groups, bytes: Some(bytes) }
 }
 
-fn member(alert: &AlertRef<'_>) -> Member {
+pub(super) fn member(alert: &AlertRef<'_>) -> Member {
     let Times { starts_at, received_at, .. } = alert.times();
     Member { fingerprint: alert.fingerprint(), starts_at, received_at }
 }
