@@ -11,6 +11,7 @@ mod mutes;
 mod owners;
 mod record;
 mod timeline;
+mod twins;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,6 +106,7 @@ impl Flush {
         self.note_timelines(self.integrations(), since);
         self.end_acknowledgements();
         self.keep_needed(ledgers);
+        self.return_needed_to_twin(ledgers);
         self.remove_finished(ledgers);
 
         self.shared.dispatch.set_activity(self.batch.id, self.activity(members, ledgers));

@@ -49,20 +49,6 @@ impl Flush {
         // The time intervals of a borrowed route are meant for other alerts.
         out_of_hours(route, &active.config.intervals, at).filter(|_| route.has_group(&batch.key))
     }
-
-    /// Whether a sibling route with the same matchers and receiver is within its time intervals.
-    /// The two share their ledgers, and the muted one must not drop what the other one owes.
-    pub(super) fn has_open_twin(&self) -> bool {
-        let Self { shared, active, route, batch, .. } = self;
-        let now = shared.clock.now();
-
-        shared.dispatch.read(|groups| {
-            let twins = groups.twins(&batch.key, &route.receiver).filter(|one| one.id != batch.id);
-            twins
-                .filter_map(|twin| groups.routes().get(twin.route))
-                .any(|twin| out_of_hours(twin, &active.config.intervals, now).is_none())
-        })
-    }
 }
 
 impl<'a> Mutes<'a> {

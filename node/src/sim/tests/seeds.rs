@@ -20,6 +20,12 @@ fn random_scenarios_keep_the_promises() {
     check_all(seeds(32).map(scenario).collect());
 }
 
+/// In both seeds, a peer's debt reaches a node on which only the muted twin still has the alert.
+#[test]
+fn a_muted_twin_drops_nothing_that_its_sibling_has_let_go() {
+    check_all([140_762, 141_258].map(scenario).into());
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
