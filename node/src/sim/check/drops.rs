@@ -1,5 +1,6 @@
 //! Every drop has a stated cause, and every owed alert that is not delivered has a report.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::breach::{Breach, Finding};
@@ -7,7 +8,7 @@ use super::faults::Witness;
 use super::spans::Spans;
 use super::{Stream, StreamId};
 use crate::sim::scenario::{Ms, Scenario};
-use crate::sim::trace::DropReport;
+use crate::sim::trace::{DropReport, Trace};
 
 /// The streams that a report may mean. Reloads change the positions of integrations.
 pub(super) fn streams_of(scenario: &Scenario, report: &DropReport) -> Vec<StreamId> {
@@ -17,6 +18,16 @@ pub(super) fn streams_of(scenario: &Scenario, report: &DropReport) -> Vec<Stream
         integrations.get(report.position).copied()
     });
     endpoints.map(|endpoint| StreamId::new(scenario, report.key, report.alert, endpoint)).collect()
+}
+
+pub(super) fn times(scenario: &Scenario, trace: &Trace) -> BTreeMap<StreamId, Vec<Ms>> {
+    let mut times = BTreeMap::<_, Vec<_>>::new();
+    for report in &trace.drops {
+        for stream in streams_of(scenario, report) {
+            times.entry(stream).or_default().push(report.at);
+        }
+    }
+    times
 }
 
 impl Stream<'_> {
@@ -60,10 +71,7 @@ impl Stream<'_> {
 
         let is_delivered =
             self.mentions(alert).any(|(at, fires)| fires && (from..until).contains(&at));
-        let is_reported = self.trace.drops.iter().any(|report| {
-            (from..until).contains(&report.at)
-                && streams_of(self.scenario, report).contains(&self.id)
-        });
+        let is_reported = self.reported_at.iter().any(|at| (from..until).contains(at));
         // The new groups of a moved alert take over the debt.
         let is_moved = facts.may_be_moved.without(&self.removed).touches(from, deadline);
 

@@ -73,6 +73,8 @@ struct Stream<'a> {
     /// The live alerts alone may exceed the endpoint's size limit.
     oversized: Spans,
     requests: Vec<&'a Request>,
+    /// The times of the reports of drops that may mean this stream.
+    reported_at: Vec<Ms>,
     cluster: &'a ClusterFaults,
     delivery: DeliveryFaults,
     /// The end of the run.
@@ -85,6 +87,7 @@ struct Run<'a> {
     trace: &'a Trace,
     cluster: &'a ClusterFaults,
     alerts: Vec<AlertFacts>,
+    reported_at: BTreeMap<StreamId, Vec<Ms>>,
 }
 
 impl<'a> Run<'a> {
@@ -124,6 +127,7 @@ impl<'a> Run<'a> {
             removed,
             oversized: delivery.oversized(may_be_live, &route),
             requests,
+            reported_at: self.reported_at.get(&id).cloned().unwrap_or_default(),
             cluster,
             delivery,
             end: scenario.length,
@@ -136,7 +140,8 @@ impl<'a> Run<'a> {
 /// All violations, the earliest first.
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
     let cluster = &ClusterFaults::new(scenario);
-    let run = Run { scenario, trace, cluster, alerts: alerts::facts(scenario, trace, cluster) };
+    let alerts = alerts::facts(scenario, trace, cluster);
+    let run = Run { scenario, trace, cluster, alerts, reported_at: drops::times(scenario, trace) };
 
     let mut requests = BTreeMap::<_, Vec<_>>::new();
     for request in &trace.requests {
