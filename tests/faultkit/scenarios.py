@@ -146,7 +146,8 @@ def kill(run):
         node.wait_ready()
     done()
     run.settle()
-    run.finish(bound=SILENT, repeats=3)
+    # Across regions, the guarantees allow 5 s for a process that dies.
+    run.finish(bound=5.0 if run.delay else KILLED, repeats=3)
 
 
 @scenario("power-loss", "I1 I3 I5 I6 I7", cuts=True)
