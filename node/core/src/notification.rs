@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::label::AlertHash;
+use crate::ledger::Moment;
 use crate::nflog::Reason;
 
 /// A group at one moment.
@@ -18,8 +19,9 @@ pub struct GroupState<'a> {
     pub now: Timestamp,
     /// Deliveries are resuming after a reload or a start, and no flush has run since.
     pub is_resumed: bool,
-    /// Live nodes have different configurations, so a peer may route or inhibit differently.
-    pub has_mixed_configs: bool,
+    /// While peers have another configuration, and so may route or inhibit differently: when this
+    /// node loaded its own.
+    pub differs_since: Option<Moment>,
 }
 
 impl GroupState<'_> {

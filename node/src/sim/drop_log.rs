@@ -56,6 +56,7 @@ fn parse(at: Ms, fields: &Fields) -> DropReport {
         is_chat: kind == "discord",
         position: position.parse().unwrap(),
         alert: label("wider").or_else(|| label("instance")).unwrap(),
+        has_more: fields["alerts"] != "1",
     }
 }
 

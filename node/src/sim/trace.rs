@@ -26,6 +26,8 @@ pub(super) struct DropReport {
     pub(super) position: usize,
     /// The one alert that the line names.
     pub(super) alert: usize,
+    /// The line stands for further alerts.
+    pub(super) has_more: bool,
 }
 
 /// A client's call, by the index of its post or silence in the scenario.

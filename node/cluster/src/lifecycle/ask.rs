@@ -122,7 +122,7 @@ impl Core {
             if let Some(Ok((records, _))) = answer.done.map(record::decode) {
                 self.receive(records);
                 // Such a peer pushes nothing, so the notification's other records need a sync.
-                if self.view.borrow().notifying_one_way().any(|member| member.name == by) {
+                if self.view.borrow().members.iter().any(|one| one.is_one_way && one.name == by) {
                     self.net.rounds.set_due(&by);
                 }
             } else if answer.busy {

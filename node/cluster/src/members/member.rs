@@ -473,14 +473,16 @@ impl Peer {
     }
 
     fn member(&self, id: &str, now: Duration, bound: Duration) -> Member {
-        let responds = self.has(ConnectionKind::ControlOut)
-            && self.last_pong.is_some_and(|at| now.saturating_sub(at) < bound);
+        let is_fresh = |at: Option<Duration>| at.is_some_and(|at| now.saturating_sub(at) < bound);
+        let responds = self.has(ConnectionKind::ControlOut) && is_fresh(self.last_pong);
+        let pings = self.has(ConnectionKind::ControlIn) && is_fresh(self.last_ping);
         let is_missing = !matches!(self.state, MemberState::Live | MemberState::Left);
 
         let mut member = Member {
             address: self.address.clone(),
             state: self.state,
             is_one_way: responds && is_missing && !self.has(ConnectionKind::ControlIn),
+            is_heard: pings && is_missing,
             version: self.software.clone(),
             ..Member::new(id)
         };

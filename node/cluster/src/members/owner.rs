@@ -178,6 +178,40 @@ mod tests {
     }
 
     #[test]
+    fn every_group_has_an_owner_although_one_link_is_one_way() {
+        // Node b cannot connect to node c.
+        let view_of = |me: usize| {
+            let mut members: Vec<_> = ["a", "b", "c"].map(member).into();
+            if me > 0 {
+                members[3 - me].state = MemberState::Unreachable;
+                members[1].is_one_way = me == 2;
+            }
+            view(members, me)
+        };
+
+        for key in 0..100_u8 {
+            assert!((0..3).any(|me| rank(&view_of(me), &[key]).is_owner()), "{key}");
+        }
+    }
+
+    #[test]
+    fn configurations_are_mixed_if_a_member_in_any_contact_has_another() {
+        let is_mixed = |change: fn(&mut Member)| {
+            let mut members: Vec<_> = ["a", "b"].map(member).into();
+            members[0].config = Some(ConfigHash { hash: 1, loaded_hlc: 1 });
+            members[1].config = Some(ConfigHash { hash: 2, loaded_hlc: 1 });
+            members[1].state = MemberState::Dead;
+            change(&mut members[1]);
+            view(members, 0).has_mixed_configs()
+        };
+
+        assert!(!is_mixed(|_| {}));
+        assert!(is_mixed(|member| member.state = MemberState::Live));
+        assert!(is_mixed(|member| member.is_one_way = true));
+        assert!(is_mixed(|member| member.is_heard = true));
+    }
+
+    #[test]
     fn ranks_change_with_who_may_notify_and_not_with_a_measured_clock() {
         let keeps_ranks = |change: fn(&mut Member)| {
             let mut members: Vec<_> = ["a", "b", "c"].map(member).into();

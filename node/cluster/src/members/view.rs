@@ -55,6 +55,8 @@ pub struct Member {
     /// It responds on this node's connections, but cannot connect to this node. It gets this
     /// node's records at once, and this node gets its records only by digest syncs.
     pub is_one_way: bool,
+    /// Its pings arrive, but it is not live, because this node cannot connect to it.
+    pub is_heard: bool,
     /// Whether it is ready and may notify.
     pub ready: bool,
     /// Whether it is about to leave.
@@ -84,6 +86,7 @@ impl Member {
             me: false,
             state: MemberState::Live,
             is_one_way: false,
+            is_heard: false,
             ready: false,
             leaving: false,
             version: String::new(),
@@ -93,6 +96,10 @@ impl Member {
             behind: None,
             rival: None,
         }
+    }
+
+    fn takes_turns(&self) -> bool {
+        self.ready && !self.leaving
     }
 }
 
@@ -180,18 +187,26 @@ impl View {
 
     /// The members that take turns to notify.
     pub fn notifying(&self) -> impl Iterator<Item = &Member> {
-        self.present().filter(|member| member.ready && !member.leaving)
+        self.present().filter(|member| member.takes_turns())
     }
 
-    /// The members that notify without regard to this node, because they cannot connect to it.
+    /// If no peer can connect to this node: the members that notify without regard to it. With a
+    /// live peer there are none, or the members could wait for each other in a circle.
     pub(crate) fn notifying_one_way(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|member| member.is_one_way && member.ready && !member.leaving)
+        let is_alone = self.notifying().all(|member| member.me);
+        let members = self.members.iter();
+        members.filter(move |member| is_alone && member.is_one_way && member.takes_turns())
     }
 
-    /// Whether the members that take turns to notify have different configurations.
+    /// Whether the members whose ledgers reach this node have different configurations.
     #[must_use]
     pub fn has_mixed_configs(&self) -> bool {
-        let mut hashes = self.notifying().filter_map(|member| Some(member.config?.hash));
+        let is_in_contact = |member: &&Member| {
+            member.state == MemberState::Live || member.is_one_way || member.is_heard
+        };
+        let members = self.members.iter().filter(is_in_contact).filter(|one| one.takes_turns());
+
+        let mut hashes = members.filter_map(|member| Some(member.config?.hash));
         hashes.next().is_some_and(|first| hashes.any(|hash| hash != first))
     }
 

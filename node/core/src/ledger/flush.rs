@@ -151,9 +151,13 @@ impl Ledger {
                 self.owe(member.hash, moment);
             } else if member.has_ended() || member.mute == Some(MuteCause::Acknowledged) {
                 self.end_episode(member.hash, moment);
-            } else if member.mute == Some(MuteCause::Moved) && !group.has_mixed_configs {
-                // Under a peer's configuration, the alert may belong here and be owed.
-                self.update(member.hash, moment, |row| row.waive(moment));
+            } else if member.mute == Some(MuteCause::Moved) {
+                self.update(member.hash, moment, |row| {
+                    // A newer debt may come from a peer whose configuration routes the alert here.
+                    if group.differs_since.is_none_or(|loaded_at| row.touched < loaded_at) {
+                        row.waive(moment);
+                    }
+                });
             }
 
             if member.has_ended() && !policy.send_resolved {

@@ -17,16 +17,21 @@ impl Ledger {
         policy: &Policy,
         moment: Moment,
     ) {
-        if resolved.is_empty() || !policy.keeps_incidents || group.has_mixed_configs {
+        if resolved.is_empty() || !policy.keeps_incidents {
             return;
         }
 
         let listed = self.rows.iter().filter(|(hash, _)| self.may_be_in_incident(**hash));
         let Some(opened) = listed.map(|(_, row)| row.opened).max() else { return };
-        let is_unmuted = |member: &MemberState| {
-            !member.is_resolved() && matches!(member.mute, None | Some(MuteCause::Waiting))
+        let may_be_live = |member: &MemberState| {
+            let may_be_unmuted = match member.mute {
+                None | Some(MuteCause::Waiting) => true,
+                Some(MuteCause::Moved | MuteCause::Inhibited) => group.differs_since.is_some(),
+                Some(MuteCause::Silenced | MuteCause::Acknowledged) => false,
+            };
+            may_be_unmuted && !member.is_resolved()
         };
-        if group.members.iter().any(is_unmuted)
+        if group.members.iter().any(may_be_live)
             || self.is_served(group, policy)
             || self.message(group, policy, Scope::Everything).is_some()
         {

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use tocsin_core::group::{Activity, Batch, Occasion};
 use tocsin_core::label::Labels;
-use tocsin_core::ledger::Ledger;
+use tocsin_core::ledger::{Ledger, Moment};
 use tocsin_core::mute::Suppression;
 use tocsin_core::notification::{GroupState, MemberState, Policy, Urgency};
 use tocsin_core::route::Route;
@@ -196,12 +196,15 @@ impl Flush {
     }
 
     pub(super) fn state<'a>(&self, members: &'a [MemberState]) -> GroupState<'a> {
+        let view = self.shared.cluster.view();
+        let differing = view.me().and_then(|me| me.config).filter(|_| view.has_mixed_configs());
+
         GroupState {
             members,
             tick: self.batch.tick,
             now: self.shared.clock.now(),
             is_resumed: self.batch.occasion != Occasion::Tick,
-            has_mixed_configs: self.shared.cluster.view().has_mixed_configs(),
+            differs_since: differing.map(|config| Moment(config.loaded_hlc)),
         }
     }
 

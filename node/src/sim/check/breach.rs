@@ -5,6 +5,8 @@ use crate::sim::scenario::{Ms, SECOND};
 
 /// The least bound beyond which a breach is gross: each of five nodes may have waited for its turn.
 const GROSS_MIN: Ms = 90 * SECOND;
+/// More duplicates in one stream are a loop, even under a fault that lasts for the whole run.
+const DUPLICATES_MAX: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::sim) enum Breach {
@@ -97,7 +99,8 @@ impl Finding {
 }
 
 impl Stream<'_> {
-    pub(super) fn verdict(&self, finding: &Finding) -> Verdict {
+    /// `all`: the findings of this stream.
+    pub(super) fn verdict(&self, finding: &Finding, all: &[Finding]) -> Verdict {
         let under_faults = match finding.breach {
             Breach::Late | Breach::MissedRepeat | Breach::OutOfOrder | Breach::Early => {
                 Verdict::Timing
@@ -117,6 +120,9 @@ impl Stream<'_> {
             Some(overdue) => overdue > bound,
             None => !self.scenario.has_faults_during(finding.at - bound..finding.at),
         };
-        if is_gross { Verdict::Gross } else { under_faults }
+
+        let duplicates = all.iter().filter(|other| other.breach == Breach::Duplicate);
+        let is_loop = finding.breach == Breach::Duplicate && duplicates.count() > DUPLICATES_MAX;
+        if is_gross || is_loop { Verdict::Gross } else { under_faults }
     }
 }

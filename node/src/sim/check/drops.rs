@@ -20,14 +20,14 @@ pub(super) fn streams_of(scenario: &Scenario, report: &DropReport) -> Vec<Stream
     endpoints.map(|endpoint| StreamId::new(scenario, report.key, report.alert, endpoint)).collect()
 }
 
-pub(super) fn times(scenario: &Scenario, trace: &Trace) -> BTreeMap<StreamId, Vec<Ms>> {
-    let mut times = BTreeMap::<_, Vec<_>>::new();
+pub(super) fn by_stream(scenario: &Scenario, trace: &Trace) -> BTreeMap<StreamId, Vec<DropReport>> {
+    let mut reports = BTreeMap::<_, Vec<_>>::new();
     for report in &trace.drops {
         for stream in streams_of(scenario, report) {
-            times.entry(stream).or_default().push(report.at);
+            reports.entry(stream).or_default().push(*report);
         }
     }
-    times
+    reports
 }
 
 impl Stream<'_> {
@@ -71,7 +71,9 @@ impl Stream<'_> {
 
         let is_delivered =
             self.mentions(alert).any(|(at, fires)| fires && (from..until).contains(&at));
-        let is_reported = self.reported_at.iter().any(|at| (from..until).contains(at));
+        let is_reported = self.drops.iter().any(|report| {
+            (from..until).contains(&report.at) && (report.alert == alert || report.has_more)
+        });
         // The new groups of a moved alert take over the debt.
         let is_moved = facts.may_be_moved.without(&self.removed).touches(from, deadline);
 

@@ -26,7 +26,7 @@ pub(super) use report::report;
 
 use super::config::{Config, Endpoint, Route};
 use super::scenario::{MINUTE, Ms, Scenario};
-use super::trace::{GroupKey, Request, Trace};
+use super::trace::{DropReport, GroupKey, Request, Trace};
 use alerts::AlertFacts;
 use breach::Finding;
 use delivery::DeliveryFaults;
@@ -73,8 +73,8 @@ struct Stream<'a> {
     /// The live alerts alone may exceed the endpoint's size limit.
     oversized: Spans,
     requests: Vec<&'a Request>,
-    /// The times of the reports of drops that may mean this stream.
-    reported_at: Vec<Ms>,
+    /// The reports of drops that may mean this stream.
+    drops: Vec<DropReport>,
     cluster: &'a ClusterFaults,
     delivery: DeliveryFaults,
     /// The end of the run.
@@ -87,7 +87,7 @@ struct Run<'a> {
     trace: &'a Trace,
     cluster: &'a ClusterFaults,
     alerts: Vec<AlertFacts>,
-    reported_at: BTreeMap<StreamId, Vec<Ms>>,
+    drops: BTreeMap<StreamId, Vec<DropReport>>,
 }
 
 impl<'a> Run<'a> {
@@ -127,7 +127,7 @@ impl<'a> Run<'a> {
             removed,
             oversized: delivery.oversized(may_be_live, &route),
             requests,
-            reported_at: self.reported_at.get(&id).cloned().unwrap_or_default(),
+            drops: self.drops.get(&id).cloned().unwrap_or_default(),
             cluster,
             delivery,
             end: scenario.length,
@@ -141,7 +141,7 @@ impl<'a> Run<'a> {
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
     let cluster = &ClusterFaults::new(scenario);
     let alerts = alerts::facts(scenario, trace, cluster);
-    let run = Run { scenario, trace, cluster, alerts, reported_at: drops::times(scenario, trace) };
+    let run = Run { scenario, trace, cluster, alerts, drops: drops::by_stream(scenario, trace) };
 
     let mut requests = BTreeMap::<_, Vec<_>>::new();
     for request in &trace.requests {
@@ -172,7 +172,13 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
 
         violations.extend(findings.iter().map(|finding| {
             let Finding { breach, at, alert, .. } = *finding;
-            Violation { breach, verdict: stream.verdict(finding), at, alert, stream: stream.id }
+            Violation {
+                breach,
+                verdict: stream.verdict(finding, &findings),
+                at,
+                alert,
+                stream: stream.id,
+            }
         }));
     }
     for (stream, stray) in requests {

@@ -228,6 +228,8 @@ fn only_faults_make_timing_and_duplicates_tolerable_and_only_within_a_bound() {
     assert_eq!(verdicts(false, &repeat(30)), [Verdict::Harm]);
     assert_eq!(verdicts(true, &repeat(30)), [Verdict::Duplicate]);
     assert_eq!(verdicts(true, &repeat(100)), [Verdict::Gross]);
+    let repeat_often = |trace: &mut Trace| (30..36).for_each(|at| repeat(at)(trace));
+    assert_eq!(verdicts(true, &repeat_often), [Verdict::Gross; 6]);
 
     assert_eq!(verdicts(true, &|trace| trace.requests.clear()), [Verdict::Harm]);
 }

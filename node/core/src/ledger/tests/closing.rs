@@ -89,19 +89,29 @@ fn a_stale_node_does_not_close_the_incident_again() {
 }
 
 #[test]
-fn while_configurations_differ_a_moved_alert_stays_owed_and_its_incident_open() {
-    let members = [muted(firing(0), MuteCause::Moved), resolved(1)];
-    for has_mixed_configs in [false, true] {
-        let group = GroupState { has_mixed_configs, ..group(2, &members) };
+fn while_configurations_differ_only_mutes_that_all_nodes_share_let_an_incident_close() {
+    use MuteCause::{Inhibited, Moved, Silenced};
+
+    for (cause, closes) in [(Silenced, true), (Inhibited, false), (Moved, false)] {
+        let members = [muted(firing(0), cause), resolved(1)];
+        let group = GroupState { differs_since: Some(moment(0, 0)), ..group(2, &members) };
 
         let mut ledger = half_resolved(&pager());
         ledger.close_muted_incident(&[AlertHash(1)], &group, &pager(), moment(2, 0));
-        assert_eq!(ledger.due(&group, &pager()).is_none(), has_mixed_configs);
+        assert_eq!(ledger.due(&group, &pager()).is_some(), closes, "{cause:?}");
+    }
+}
 
+#[test]
+fn a_node_with_another_configuration_waives_only_debts_from_before_its_reload() {
+    let members = [muted(firing(0), MuteCause::Moved)];
+    for (loaded_at, is_waived) in [(None, true), (Some(0), false), (Some(2), true)] {
+        let differs_since = loaded_at.map(|look| moment(look, 0));
         let mut ledger = Ledger::default();
         ledger.owe(AlertHash(0), moment(1, 0));
-        ledger.flush(&group, &pager(), moment(2, 0));
-        assert_eq!(ledger.owes(AlertHash(0)), has_mixed_configs);
+
+        ledger.flush(&GroupState { differs_since, ..group(3, &members) }, &pager(), moment(3, 0));
+        assert_eq!(ledger.owes(AlertHash(0)), !is_waived, "{loaded_at:?}");
     }
 }
 
