@@ -454,9 +454,14 @@ impl DayModel {
         let is_loud =
             |id: &Id| !muted && !self.is_inhibited(*id, now) && !self.is_silenced(*id, now);
         let firing: BTreeSet<_> = members.iter().copied().filter(fires).filter(is_loud).collect();
+        // Without a live alert, any unmuted resolution closes an open incident.
+        let is_open = !entry.last.is_disjoint(&entry.unresolved);
+        let closers = members.iter().copied().filter(|id| !fires(id) && is_loud(id));
+        let closers = BTreeSet::from_iter(closers.filter(|_| is_open && firing.is_empty()));
         if !route.send_resolved {
             // The incident closes all the same.
-            if firing.is_empty() && entry.unresolved.iter().any(|id| !fires(id) && is_loud(id)) {
+            let has_resolution = entry.unresolved.iter().any(|id| !fires(id) && is_loud(id));
+            if firing.is_empty() && (has_resolution || !closers.is_empty()) {
                 entry.firing.clear();
                 entry.unresolved.clear();
             }
@@ -469,6 +474,9 @@ impl DayModel {
         let mut resolved: BTreeSet<_> = open.iter().copied().filter(ends).collect();
         if firing.is_empty() && !resolved.iter().any(is_loud) && entry.last.iter().any(fires) {
             resolved.clear();
+        }
+        if route.send_resolved && resolved.is_empty() && !closers.is_empty() {
+            resolved = open.iter().copied().filter(ends).chain(closers).collect();
         }
         let has_ended = !members.iter().any(fires);
         let is_quiet = firing.is_empty() && !has_ended;
@@ -497,23 +505,25 @@ impl DayModel {
     }
 
     fn is_silenced(&self, id: Id, now: i64) -> bool {
-        self.silences.values().any(|(label, value, end)| {
+        self.silences.values().filter(|(_, _, end)| now < *end).any(|(label, value, _)| {
             let own = match *label {
                 "alertname" => name(id),
                 "cluster" => cluster(id),
                 "node" => node(id),
                 _ => id.to_string(),
             };
-            now < *end && own == *value
+            own == *value
         })
     }
 
     fn is_inhibited(&self, id: Id, now: i64) -> bool {
-        let place = |id: Id| (id / 20 % 10, id / 200);
+        // Twenty consecutive alerts share their cluster and their node.
+        let first = id / 20 * 20;
+        let mut neighbours = self.alerts.range(first..first + 20);
+
         severity(id) == "warning"
-            && self.alerts.iter().any(|(source, stored)| {
-                severity(*source) == "critical" && now < stored.end && place(*source) == place(id)
-            })
+            && neighbours
+                .any(|(source, stored)| severity(*source) == "critical" && now < stored.end)
     }
 }
 
