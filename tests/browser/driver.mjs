@@ -17,6 +17,7 @@ const { chromium } = require('playwright-core');
 /** What the test was given: at least `base`, the address of the server under test. */
 export const given = JSON.parse(process.argv[2] ?? '{}');
 
+const CHROMIUM = process.env.CHROMIUM ?? '/usr/bin/chromium-headless-shell';
 // Far more than a busy machine needs: it ends what hangs, and measures nothing.
 const DEADLINE_MS = 600_000;
 const ARGUMENTS = [
@@ -27,7 +28,7 @@ const ARGUMENTS = [
 /** Runs one test with a browser and ends the process: 0 when nothing was wrong. */
 export async function test(run) {
   const late = setTimeout(() => fail(new Error(`not finished within ${DEADLINE_MS} ms`)), DEADLINE_MS);
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ARGUMENTS });
+  const browser = await chromium.launch({ executablePath: CHROMIUM, args: ARGUMENTS });
   try {
     await run(new Tester(browser));
   } catch (error) {
