@@ -8,6 +8,7 @@ pub(crate) mod prometheus;
 pub(crate) mod sink;
 pub(crate) mod tocsin;
 
+use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener};
@@ -29,9 +30,12 @@ pub(crate) fn free_port() -> u16 {
         assert!(port < 32_768, "no free port");
 
         let name = SocketAddr::from_abstract_name(format!("tocsin-test-port-{port}"));
-        if let Ok(reservation) = UnixListener::bind_addr(&name.expect("a short name"))
-            && TcpStream::connect(("127.0.0.1", port)).is_err()
-        {
+        let reservation = match UnixListener::bind_addr(&name.expect("a short name")) {
+            Err(error) if error.kind() == ErrorKind::AddrInUse => continue,
+            result => result.expect("each port takes an open file; see `ulimit -n`"),
+        };
+
+        if TcpStream::connect(("127.0.0.1", port)).is_err() {
             RESERVED.lock().expect("not poisoned").push(reservation);
             return port;
         }
