@@ -14,16 +14,16 @@ use crate::sim::trace::{Call, Request, Trace};
 
 /// The least percentage of damaged traces that must fail.
 const RECORD: [(Damage, Faults, usize); 10] = [
-    (Damage::LoseFirstNotification, Faults::None, 0),
-    (Damage::LoseFirstNotification, Faults::Cluster, 0),
-    (Damage::LoseResolution, Faults::None, 0),
-    (Damage::LoseResolution, Faults::Cluster, 0),
-    (Damage::LoseFallback, Faults::Receiver, 0),
-    (Damage::LoseFallback, Faults::Cluster, 0),
-    (Damage::ResolveFalsely, Faults::None, 0),
-    (Damage::ResolveFalsely, Faults::Cluster, 0),
-    (Damage::PageMuted, Faults::None, 0),
-    (Damage::PageMuted, Faults::Cluster, 0),
+    (Damage::LoseFirstNotification, Faults::None, 86),
+    (Damage::LoseFirstNotification, Faults::Cluster, 76),
+    (Damage::LoseResolution, Faults::None, 72),
+    (Damage::LoseResolution, Faults::Cluster, 66),
+    (Damage::LoseFallback, Faults::Receiver, 45),
+    (Damage::LoseFallback, Faults::Cluster, 15),
+    (Damage::ResolveFalsely, Faults::None, 100),
+    (Damage::ResolveFalsely, Faults::Cluster, 96),
+    (Damage::PageMuted, Faults::None, 100),
+    (Damage::PageMuted, Faults::Cluster, 100),
 ];
 /// Each rate rests on so many scenarios, each of which is damaged in up to [`PLACES`] places.
 const SCENARIOS: usize = 6;

@@ -13,7 +13,7 @@ use crate::sim::run::run;
 use crate::sim::scenario::{MINUTE, Scenario};
 
 /// The share of seeds that may have each verdict. docs/dev/simulation.md has the measured shares.
-const BUDGETS: [(Verdict, f64); 2] = [(Verdict::Timing, 0.03), (Verdict::Duplicate, 0.01)];
+const BUDGETS: [(Verdict, f64); 2] = [(Verdict::Timing, 0.005), (Verdict::Duplicate, 0.01)];
 
 #[test]
 fn random_scenarios_keep_the_promises() {
