@@ -3,11 +3,15 @@
 
 mod line;
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use jiff::tz::TimeZone;
+use tocsin_service::clock::local_zone;
+use tocsin_service::log::{self, Priority};
 use tocsin_service::systemd;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -41,6 +45,55 @@ pub(crate) enum Threshold {
     Error,
 }
 
+/// The message of the line that says why a node has ended.
+pub(crate) const EXIT_MESSAGE: &str = "alertmanager exited with error";
+
+/// A panic may end the process at once, so its message gets a moment to be written.
+const PANIC_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Whether standard error is written through [`log::STDERR`].
+static IS_QUEUED: AtomicBool = AtomicBool::new(false);
+
+/// Waits for the queued lines when dropped, also during a panic.
+pub(crate) struct FlushAtExit;
+
+impl Drop for FlushAtExit {
+    fn drop(&mut self) {
+        log::STDERR.flush(log::EXIT_WAIT_MAX);
+    }
+}
+
+/// As [`start`], for a node or balancer: no thread waits for the log's reader. The service starts
+/// the queue's writer.
+pub(crate) fn start_queued(format: Format, threshold: Threshold) -> FlushAtExit {
+    IS_QUEUED.store(true, Relaxed);
+    start(format, threshold);
+
+    std::panic::set_hook(Box::new(|panic| {
+        let thread = std::thread::current();
+        let mut text = format!("thread '{}' {panic}\n", thread.name().unwrap_or("<unnamed>"));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            let _infallible = write!(text, "{backtrace}");
+        }
+
+        write(&text, Priority::Fatal);
+        if !log::STDERR.is_in_trouble() {
+            log::STDERR.flush(PANIC_WAIT_MAX);
+        }
+    }));
+    FlushAtExit
+}
+
+/// Writes whole lines to standard error.
+pub(crate) fn write(lines: &str, priority: Priority) {
+    if IS_QUEUED.load(Relaxed) {
+        log::STDERR.push(lines, priority);
+    } else {
+        let _unwritable = std::io::stderr().lock().write_all(lines.as_bytes());
+    }
+}
+
 /// Starts logging for the whole process; a second call changes nothing.
 pub(crate) fn start(format: Format, threshold: Threshold) {
     let ours = match threshold {
@@ -50,7 +103,7 @@ pub(crate) fn start(format: Format, threshold: Threshold) {
         Threshold::Error => LevelFilter::ERROR,
     };
     let journal = systemd::is_journal(std::io::stderr());
-    let layer = Lines { format, ours, journal, zone: OnceLock::new() };
+    let layer = Lines { format, ours, journal };
     let _already_started = tracing_subscriber::registry().with(layer).try_init();
 }
 
@@ -59,8 +112,6 @@ struct Lines {
     ours: LevelFilter,
     /// The journal takes a severity before each line, for `journalctl -p warning`.
     journal: bool,
-    /// Found when the first line is written: the search reads a hundred directories.
-    zone: OnceLock<TimeZone>,
 }
 
 impl Lines {
@@ -85,19 +136,18 @@ impl<S: Subscriber> Layer<S> for Lines {
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        let mut line = line(event, self.format, self.zone.get_or_init(TimeZone::system));
+        let mut fields = Fields { message: String::new(), rest: Vec::new() };
+        event.record(&mut fields);
+
+        let mut line = line(event.metadata(), &fields, self.format, &local_zone());
         if self.journal {
             line.insert_str(0, severity(*event.metadata().level()));
         }
-        // A closed standard error is no reason to stop alerting.
-        let _unwritable = std::io::stderr().lock().write_all(line.as_bytes());
+        write(&line, fields.priority());
     }
 }
 
-fn line(event: &Event<'_>, format: Format, zone: &TimeZone) -> String {
-    let metadata = event.metadata();
-    let mut fields = Fields { message: String::new(), rest: Vec::new() };
-    event.record(&mut fields);
+fn line(metadata: &Metadata<'_>, fields: &Fields, format: Format, zone: &TimeZone) -> String {
     #[expect(clippy::disallowed_methods, reason = "a log line's time is the machine's")]
     let now = std::time::SystemTime::now();
     let now = jiff::Timestamp::try_from(now).unwrap_or_default().to_zoned_datetime(zone.clone());
@@ -168,6 +218,15 @@ struct LogField {
 }
 
 impl Fields {
+    fn priority(&self) -> Priority {
+        if self.message == EXIT_MESSAGE {
+            return Priority::Fatal;
+        }
+
+        let is_audit = |field: &LogField| field.key == "component" && field.text == "audit";
+        if self.rest.iter().any(is_audit) { Priority::Audit } else { Priority::Ordinary }
+    }
+
     fn put(&mut self, field: &Field, text: String) {
         if field.name() == "message" {
             self.message = text;

@@ -16,6 +16,7 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use tocsin_service::log::Priority;
 use tocsin_service::memory::Allocator;
 
 use cli::{Mode, Refusal};
@@ -51,9 +52,10 @@ fn main() -> ExitCode {
 }
 
 fn lb(flags: tocsin_lb::Flags) -> ExitCode {
-    if flags.serves() {
-        logging::start(logging::Format::default(), logging::Threshold::default());
-    }
+    let _flush = flags
+        .serves()
+        .then(|| logging::start_queued(logging::Format::default(), logging::Threshold::default()));
+
     match tocsin_lb::run(flags) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -65,7 +67,7 @@ fn lb(flags: tocsin_lb::Flags) -> ExitCode {
 
 /// Says something where a log may not be set up yet.
 fn say(text: &str) {
-    let _closed_pipe = std::io::stderr().write_all(text.as_bytes());
+    logging::write(text, Priority::Fatal);
 }
 
 /// Says why there is no run.

@@ -3,13 +3,14 @@
 use std::net::{TcpListener, ToSocketAddrs as _};
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tocsin_node::NodeError;
 use tocsin_node::engine::ReloadError;
 use tocsin_node::options::Options;
-use tocsin_service::clock::SystemClock;
+use tocsin_service::clock::{SystemClock, local_zone};
 use tocsin_service::listen::{is_everywhere, listen, listen_everywhere};
-use tocsin_service::memory;
+use tocsin_service::{host, log, memory};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
@@ -19,7 +20,13 @@ use crate::{causes, fail, logging, say};
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
-    logging::start(flags.log_format, flags.log_level);
+    let _flush = if flags.config_check {
+        logging::start(flags.log_format, flags.log_level);
+        None
+    } else {
+        Some(logging::start_queued(flags.log_format, flags.log_level))
+    };
+
     let features = match flags.features() {
         Ok(features) => features,
         Err(err) => {
@@ -45,7 +52,7 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
     match serve(options) {
         Ok(()) => ExitCode::SUCCESS,
         Err(text) => {
-            error!(err = text, "alertmanager exited with error");
+            error!(err = text, "{}", logging::EXIT_MESSAGE);
             ExitCode::FAILURE
         }
     }
@@ -76,6 +83,10 @@ fn check(options: &Options) -> ExitCode {
 }
 
 fn serve(options: Options) -> Result<(), String> {
+    log::STDERR.start_writer().map_err(|error| format!("cannot start threads: {error}"))?;
+    host::reserve_threads();
+    let _read_before_any_loop_runs = local_zone();
+
     // One thread: two would spend their time on waking each other. What takes long is done apart.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -85,14 +96,19 @@ fn serve(options: Options) -> Result<(), String> {
     raise_descriptors();
     let listeners = listeners(&options)?;
     runtime.spawn(memory::keep_returning());
-    runtime.block_on(async {
+
+    let end = runtime.block_on(async {
         let stop = CancellationToken::new();
         watch_signals(stop.clone()).map_err(|error| format!("cannot watch signals: {error}"))?;
         tocsin_node::run(options, listeners, Arc::new(SystemClock), stop).await.map_err(|error| {
             tell_mistakes(&error);
             causes(&error)
         })
-    })
+    });
+
+    // A page that is being built, or a stuck thread, must not keep the process.
+    runtime.shutdown_timeout(Duration::from_secs(1));
+    end
 }
 
 /// All mistakes of the configuration with the lines they are in; the log has the first and a count.

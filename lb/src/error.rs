@@ -64,6 +64,12 @@ pub enum LbError {
     /// Why the admin token cannot be printed.
     #[error("no token: {0}")]
     NoToken(String),
+    /// A file hangs, or the host allows no thread.
+    #[error("the configuration's files cannot be used")]
+    Host(#[from] tocsin_service::host::HostError),
+    /// The log has its panic.
+    #[error("a worker thread has ended")]
+    WorkerEnded,
     /// A thread, runtime or socket could not be created.
     #[error("cannot start")]
     Start(#[source] std::io::Error),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_cluster::{Cluster, Options, Trust};
-use tocsin_service::host;
+use tocsin_service::host::{Job, Subject, files};
 use tocsin_service::secret::{self, Line};
 use tracing::warn;
 
@@ -41,9 +41,11 @@ pub(crate) fn trust(flags: &Options) -> Result<Trust, String> {
 
 /// Passes the content of the files to the cluster until the task is aborted.
 pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
-    // A pipe can be read only once.
     let file = flags.secret_file.as_ref().or(flags.tls_config.as_ref());
-    if flags.listen.is_empty() || !file.is_some_and(|file| file.is_file()) {
+    let Some(file) = file.filter(|_| !flags.listen.is_empty()) else { return };
+
+    // A pipe can be read only once.
+    if files::job(file, Path::is_file).run().await == Ok(false) {
         return;
     }
 
@@ -53,7 +55,7 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
 
         let flags = flags.clone();
         let cluster = Arc::clone(&cluster);
-        let step = host::spawn_blocking(move || {
+        let step = move || {
             let current = read(&flags);
             match (&previous, &current) {
                 // Two equal readings rule out a half-written file, or a certificate without its
@@ -65,8 +67,10 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
                 _ => {}
             }
             current
-        });
-        previous = step.await.ok();
+        };
+
+        // The file has been read at the start, so its path is no secret.
+        previous = Job::new(Subject::File(file.clone()), files::DEADLINE, step).run().await.ok();
     }
 }
 

@@ -56,6 +56,7 @@ use std::sync::Arc;
 
 use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode};
 use tocsin_service::clock::Clock;
+use tocsin_service::host::Loops;
 use tocsin_service::memory;
 use tocsin_service::systemd::Notifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -110,6 +111,9 @@ pub enum NodeError {
     /// A thread.
     #[error("a thread cannot be started")]
     Thread(#[source] std::io::Error),
+    /// A thread that the node cannot work without; the log has its panic.
+    #[error("the {0} thread has ended")]
+    LoopEnded(&'static str),
     /// A handler for a signal.
     #[error("signals cannot be heard")]
     Signal(#[source] std::io::Error),
@@ -152,9 +156,12 @@ pub async fn run(
     };
     let gate = web::gate(&options).map_err(NodeError::Web)?;
     let access = access::AccessFile::of(&options, gate.clone()).map_err(NodeError::Access)?;
-    let files = engine::watched_files(&options).await;
-    let active =
-        engine::load(&options, parts, deliveries.child_token()).await.map_err(NodeError::Config)?;
+    let load = async {
+        let files = engine::watched_files(&options).await;
+        (files, engine::load(&options, parts, deliveries.child_token()).await)
+    };
+    let Some((files, active)) = stop.run_until_cancelled(load).await else { return Ok(()) };
+    let active = active.map_err(NodeError::Config)?;
     active.log_warnings();
     if options.notify_dry_run {
         warn!(
@@ -178,7 +185,14 @@ pub async fn run(
     };
     let rotating = tokio::spawn(credentials::watch(options.cluster.clone(), Arc::clone(&cluster)));
     let (engine, handle) = Engine::new(options, tables, Arc::clone(&cluster), active, deliveries);
-    let watching = files.map(|files| tokio::spawn(handle.clone().watch_files(files)));
+    let is_watched = !handle.options().config_auto_reload_interval.is_zero();
+    let watching =
+        is_watched.then(|| tokio::spawn(handle.clone().watch_files(files.unwrap_or_default())));
+
+    let loops = Arc::new(Loops::default());
+    loops.supervise(Arc::clone(&system)).map_err(NodeError::Thread)?;
+    let beating = tokio::spawn(loops.beat("HTTP"));
+
     let serving = CancellationToken::new();
     let on_ready = {
         let system = Arc::clone(&system);
@@ -189,6 +203,7 @@ pub async fn run(
         gate,
         access,
         listeners,
+        Arc::clone(&loops),
         serving.clone(),
         on_ready,
     ));
@@ -201,7 +216,7 @@ pub async fn run(
             Err(panic) => Err(NodeError::Web(Box::new(panic))),
         }
     };
-    let end = engine_until(engine, &cluster, stop, web, &system).await;
+    let end = engine_until(engine, &cluster, stop, web, &system, &loops).await;
     reloads.abort();
     answering.abort();
     checking.abort();
@@ -209,6 +224,7 @@ pub async fn run(
     following.abort();
     showing.abort();
     rotating.abort();
+    beating.abort();
     serving.cancel();
     cluster.leave().await;
     if let Some(spans) = handle.spans() {
@@ -223,7 +239,7 @@ pub async fn run(
 pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeError> {
     let external_url = external_url(options, &[])?.into();
     let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
-    let parts = |templates| NotifierEnv::new(templates, clock, external_url, deny);
+    let parts = move |templates| NotifierEnv::new(templates, clock, external_url, deny);
     let active = engine::load(options, parts, CancellationToken::new()).await;
     let active = active.map_err(NodeError::Config)?;
     active.log_warnings();
@@ -239,38 +255,40 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
 /// Bound of sending the last spans when the node stops.
 const SPANS_GRACE: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// Runs the engine on a thread of its own, so that notifications never delay posts.
+/// Runs the engine on a thread of its own, so that notifications never delay posts. The returned
+/// token is cancelled when the thread ends.
 /// # Errors
 /// When there is no thread for it.
 fn on_own_thread(
     engine: Engine,
     stop: CancellationToken,
-    system: Arc<Notifier>,
-) -> Result<impl Future<Output = ()>, NodeError> {
+    loops: &Arc<Loops>,
+) -> Result<CancellationToken, NodeError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(NodeError::Thread)?;
-    let (ended, end) = tokio::sync::oneshot::channel::<()>();
+    let ended = CancellationToken::new();
+    let on_end = ended.clone().drop_guard();
+    let beat = loops.beat("engine");
+
     let work = move || {
+        let _on_end = on_end;
         runtime.spawn(memory::keep_returning());
-        // On the engine's thread, so that the watchdog notices when it hangs.
         runtime.block_on(async {
+            // A busy engine would leave the beat no budget.
             tokio::select! {
+                biased;
+                () = beat => {}
                 () = engine.run(stop) => {}
-                () = feed_watchdog(&system) => {}
             }
         });
-        drop(ended);
     };
     std::thread::Builder::new()
         .name("tocsin-engine".into())
         .spawn(work)
         .map_err(NodeError::Thread)?;
-    Ok(async move {
-        // Nothing is sent: the end of the thread drops the sender.
-        let _ = end.await;
-    })
+    Ok(ended)
 }
 
 /// Updates the status line of `systemctl status`.
@@ -293,38 +311,30 @@ async fn show_status(system: &Notifier, cluster: &Cluster, external_url: &str) {
     }
 }
 
-/// Feeds the watchdog of systemd.
-async fn feed_watchdog(system: &Notifier) {
-    let Some(period) = system.watchdog_period() else { return std::future::pending().await };
-    let mut ticks = tokio::time::interval(period);
-    loop {
-        ticks.tick().await;
-        system.alive();
-    }
-}
-
-/// Runs the engine until `stop` or until the web server fails.
+/// Runs the engine until `stop`, or until any event loop ends.
 async fn engine_until(
     engine: Engine,
     cluster: &Cluster,
     stop: CancellationToken,
     web: impl Future<Output = Result<(), NodeError>>,
-    system: &Arc<Notifier>,
+    system: &Notifier,
+    loops: &Arc<Loops>,
 ) -> Result<(), NodeError> {
     let ending = CancellationToken::new();
-    let running = on_own_thread(engine, ending.clone(), Arc::clone(system))?;
-    tokio::pin!(running, web);
+    let ended = on_own_thread(engine, ending.clone(), loops)?;
     let end = tokio::select! {
         () = stop.cancelled() => Ok(()),
-        () = &mut running => Ok(()),
+        () = ended.cancelled() => Err(NodeError::LoopEnded("engine")),
+        () = cluster.follow_loops(loops) => Err(NodeError::LoopEnded("cluster")),
         refused = cluster.failed() => Err(NodeError::Cluster(refused)),
-        end = &mut web => end,
+        end = web => end,
     };
+
     info!("Shutting down gracefully");
     system.stopping();
     cluster.set_leaving();
     ending.cancel();
-    running.await;
+    ended.run_until_cancelled(loops.until_stuck()).await;
     end
 }
 

@@ -1,10 +1,15 @@
-//! Host names of servers, resolved at the start, when the configuration changes, and before each check. Servers with the same name and port
-//! share out its addresses.
+//! Host names of servers, resolved at the start, when the configuration changes, and at the pace of
+//! the checks. Servers with the same name and port share out its addresses.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
+
+use futures_util::future::join_all;
+use tocsin_service::host;
 
 use crate::backend::{Server, ServerTarget};
 use crate::config::AddressFamily;
@@ -12,48 +17,61 @@ use crate::config::AddressFamily;
 /// Longest wait for all names together: a name server that is silent holds up neither a start nor a reload.
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// Resolves the names of all servers without an address, in parallel. Answers after the timeout are still used.
-pub(crate) fn all<'a>(pools: impl Iterator<Item = &'a [Arc<Server>]>) {
-    let (found, answers) = mpsc::channel::<()>();
-    for pool in pools {
-        let is_missing = |server: &&Arc<Server>| server.target().address.is_none();
-        let names = pool.iter().filter(is_missing).map(|server| server.target().text.clone());
-        let mut names: Vec<_> = names.collect();
-        names.sort();
-        names.dedup();
-        for name in names {
-            let (pool, found) = (pool.to_vec(), found.clone());
-            std::thread::spawn(move || {
-                let addresses: Vec<_> = name.to_socket_addrs().into_iter().flatten().collect();
-                pool.iter().filter(|s| s.target().text == name).for_each(|server| {
-                    take(server, &pool, &addresses);
-                });
-                drop(found);
-            });
+/// The addresses of names, by `HOST:PORT`.
+pub(crate) struct Resolved(BTreeMap<String, Vec<SocketAddr>>);
+
+impl Resolved {
+    /// Resolves the names of the servers that have no address, in parallel.
+    pub(crate) async fn of(servers: impl IntoIterator<Item = &Arc<Server>>) -> Self {
+        let targets = servers.into_iter().map(|server| server.target());
+        let names = targets.filter(|target| target.address.is_none());
+
+        let lookups = Vec::from_iter(names.map(|target| async move {
+            let found = tokio::time::timeout(LIMIT, lookup(&target.text)).await;
+            Some((target.text.clone(), found.ok()?.ok()?))
+        }));
+        Self(join_all(lookups).await.into_iter().flatten().collect())
+    }
+
+    /// Gives an address to each server of `pool` that has none.
+    pub(crate) fn assign(&self, pool: &[Arc<Server>]) {
+        for server in pool {
+            let target = server.target();
+            if let Some(found) = self.0.get(&target.text).filter(|_| target.address.is_none()) {
+                take(server, pool, found);
+            }
         }
     }
-    drop(found);
-    // Nothing is ever sent: the wait ends with the last thread.
-    let _ = answers.recv_timeout(LIMIT);
 }
 
-/// Resolves the name of a server in `pool` again; without an answer it keeps its address.
-pub(crate) async fn again(server: &Server, pool: &[Arc<Server>], limit: Duration) {
+/// The addresses of `HOST:PORT`.
+/// # Errors
+/// The text has another form, or the name does not resolve in time.
+pub(crate) async fn lookup(text: &str) -> io::Result<Vec<SocketAddr>> {
+    let (name, port) = text.rsplit_once(':').ok_or(io::ErrorKind::InvalidInput)?;
+    let port = port.parse().map_err(|_| io::ErrorKind::InvalidInput)?;
+    host::lookup(name.trim_start_matches('[').trim_end_matches(']'), port).await
+}
+
+/// Resolves the name of a server again; without an answer the server keeps its address. `pool` gives
+/// the servers of its backend after the lookup.
+pub(crate) async fn again(server: &Server, pool: impl FnOnce() -> Vec<Arc<Server>>) {
     if !server.is_named() {
         return;
     }
+
     let text = server.target().text.clone();
-    let found = tokio::time::timeout(limit, tokio::net::lookup_host(text)).await;
-    if let Ok(Ok(found)) = found {
-        take(server, pool, &found.collect::<Vec<_>>());
+    // An operator may have moved the server meanwhile.
+    if let Ok(found) = lookup(&text).await
+        && server.target().text == text
+    {
+        take(server, &pool(), &found);
     }
 }
 
-/// Gives a server one of the addresses of its name.
+/// Gives a server one of the addresses of its name. Only the control thread calls this function, so
+/// two servers never choose at the same time.
 fn take(server: &Server, pool: &[Arc<Server>], found: &[SocketAddr]) {
-    // Two servers must not look at the same time which addresses are free.
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _one_at_a_time = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let target = server.target();
     let others = pool.iter().filter(|other| other.id != server.id);
     let others = others.filter(|other| other.target().text == target.text);

@@ -214,20 +214,32 @@ impl Server {
             history: History::default(),
             options,
         };
-        server.load_tls();
         server.publish(&server.lock());
         server
     }
 
-    /// Reads the certificate files for connections to it again.
-    pub(crate) fn load_tls(&self) {
-        let Some(options) = &self.options.tls else { return };
-        match tls::client(options, &self.options.address) {
-            Ok(client) => self.tls.store(Some(Arc::new(client))),
-            Err(error) => {
-                tracing::error!(server = self.name(), error = %error, "TLS cannot be used");
-            }
+    /// Takes the TLS settings that another instance of this server has read.
+    pub(crate) fn adopt_tls(&self, other: &Self) {
+        if let Some(client) = other.tls.load_full() {
+            self.tls.store(Some(client));
         }
+    }
+
+    /// Reads the certificate files for connections to it, so no event loop may call this function.
+    pub(crate) fn load_tls(&self) {
+        if let Err(error) = self.try_load_tls() {
+            tracing::error!(server = self.name(), error = %error, "TLS cannot be used");
+        }
+    }
+
+    /// As [`Server::load_tls`].
+    /// # Errors
+    /// A file cannot be used.
+    pub(crate) fn try_load_tls(&self) -> Result<(), crate::error::TlsError> {
+        if let Some(options) = &self.options.tls {
+            self.tls.store(Some(Arc::new(tls::client(options, &self.options.address)?)));
+        }
+        Ok(())
     }
 
     /// TLS settings of connections to it, if any.

@@ -22,7 +22,6 @@ pub(crate) async fn watch(lb: Arc<Balancer>, server: Arc<Server>, place: u32, co
     loop {
         let _ = tokio::time::timeout(wait, server.check_now.notified()).await;
         let Some(backend) = lb.backend_of(&server) else { return };
-        resolve::again(&server, &backend.servers, backend.options.timeouts.connect).await;
         if !server.wants_checks() {
             wait = server.check.interval;
             continue;
@@ -34,6 +33,20 @@ pub(crate) async fn watch(lb: Arc<Balancer>, server: Arc<Server>, place: u32, co
             lb.server_changed(&backend, &server, &change, "check");
         }
         wait = jittered(server.check_interval(), server.check.spread, &mut jitter);
+    }
+}
+
+/// Follows the name of a server beside its checks, which never wait for a name server.
+pub(crate) async fn follow_name(lb: Arc<Balancer>, server: Arc<Server>) {
+    loop {
+        let before = server.target().address;
+        let pool = || lb.backend_of(&server).map(|backend| backend.servers.clone());
+        resolve::again(&server, || pool().unwrap_or_default()).await;
+
+        if server.target().address != before {
+            server.check_now.notify_one();
+        }
+        tokio::time::sleep(server.check_interval()).await;
     }
 }
 

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_service::health::{self, relay};
+use tocsin_service::host::files;
 
 use super::peer;
 use crate::backend::node::NodeReport;
 use crate::backend::{Backend, Server};
 use crate::findings::Observation;
-use crate::http::viewer;
+use crate::http::viewer::ViewerLogin;
 use crate::state::Balancer;
 
 /// Polls follow the interval of health checks, within these bounds.
@@ -56,10 +57,9 @@ async fn fetch(
 ) -> Result<NodeReport, String> {
     // Read for each request, so that a new password needs no reload.
     if let Some(path) = credentials {
-        let read = tokio::task::spawn_blocking(move || viewer::authorization(&path)).await;
-        let value = read
-            .unwrap_or_else(|error| Err(error.into()))
-            .map_err(|error| format!("the viewer's credentials cannot be read: {error}"))?;
+        let ViewerLogin(value) = files::read(&path).await.map_err(|error| {
+            format!("the viewer's credentials cannot be read: {}", error.source)
+        })?;
         headers += &format!("Authorization: {}\r\n", value.reveal());
     }
 

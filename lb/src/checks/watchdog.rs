@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use tocsin_service::host::{Job, Subject};
+
 use super::ask::Connection;
+use crate::backend::resolve;
 use crate::config::{TlsServer, url};
 use crate::http::tls;
 use crate::log::sink::Severity;
@@ -79,9 +82,14 @@ pub(crate) async fn watch(lb: Arc<Balancer>) {
 /// Posts the reason as JSON and returns the status.
 async fn call(lb: &Balancer, url: &str, reason: &str) -> Option<u16> {
     let (host, path, is_tls) = url::parts(url)?;
-    let address = tokio::net::lookup_host(&host).await.ok()?.next()?;
+    let address = *resolve::lookup(&host).await.ok()?.first()?;
     let client = match is_tls {
-        true => Some(Arc::new(tls::client(&TlsServer::default(), &host).ok()?)),
+        true => {
+            let name = host.clone();
+            let build = move || tls::client(&TlsServer::default(), &name);
+            let job = Job::new(Subject::Files("the watchdog's trust store"), CALL_TIMEOUT, build);
+            Some(Arc::new(job.run().await.ok()?.ok()?))
+        }
         false => None,
     };
     let mut body = Vec::new();

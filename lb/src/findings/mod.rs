@@ -50,6 +50,8 @@ impl Observation {
 
     fn of_process(&self) -> Vec<Finding> {
         let mut findings = refusals::findings("The balancer", &self.refusals, self.now);
+        findings.extend(self.host.findings(OBSERVER));
+        findings.extend(self.stuck_loop.iter().map(|name| health::host::stuck(OBSERVER, name)));
 
         if !self.is_reloaded {
             findings.push(Finding::new(

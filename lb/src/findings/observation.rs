@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
 use tocsin_service::health::Member;
+use tocsin_service::health::host::HostState;
 use tocsin_service::health::refusals::RefusalStreak;
 
 use crate::backend::node::{NodeReport, NodeStatus};
@@ -22,6 +23,8 @@ pub(crate) struct Observation {
     /// The certificates in use.
     pub(super) certificates: Vec<Expiry>,
     pub(super) refusals: Vec<RefusalStreak>,
+    pub(super) host: HostState,
+    pub(super) stuck_loop: Option<String>,
 }
 
 pub(crate) struct ObservedBackend {
@@ -73,6 +76,8 @@ impl Observation {
             is_stats_open: topology.config.stats.iter().any(|stats| stats.admin == AdminMode::Any),
             certificates: topology.certificate_expiries(),
             refusals: lb.alerts.refusals.recent(lb.now()),
+            host: HostState::observe(),
+            stuck_loop: lb.loops.stuck(),
         }
     }
 }

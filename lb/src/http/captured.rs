@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
+use tocsin_service::clock::local_zone;
 
 /// Bytes that are kept of each message.
 pub(crate) const CAPTURE_BYTES_MAX: usize = 1024;
@@ -59,7 +59,7 @@ impl CapturedErrors {
 }
 
 fn date(at: Timestamp) -> String {
-    TimeZone::system().to_datetime(at).strftime("%d/%b/%Y:%H:%M:%S%.3f").to_string()
+    local_zone().to_datetime(at).strftime("%d/%b/%Y:%H:%M:%S%.3f").to_string()
 }
 
 fn describe(out: &mut String, number: u64, event: &Captured) {

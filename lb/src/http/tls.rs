@@ -201,7 +201,11 @@ pub(crate) fn client(options: &TlsServer, address: &str) -> Result<TlsClient, Tl
     let servers = match (&options.ca, options.verify) {
         (_, false) => Servers::any(provider()),
         (Some(ca), true) => Servers::signed_by(Pem::read(ca)?.certificates()?, provider())?,
-        (None, true) => Servers::known_to_system(provider()),
+        (None, true) => {
+            // If this read fails, handshakes have it repeated.
+            tocsin_service::trust::system::load();
+            Servers::known_to_system(provider())
+        }
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(servers));
     let mut expiry = None;

@@ -4,9 +4,20 @@ use std::io;
 use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use tocsin_service::host::files;
 use tocsin_service::secret::{Secret, read_file};
 
 const FILE_MAX_BYTES: usize = 4096;
+
+/// See [`authorization`].
+#[derive(Clone)]
+pub(crate) struct ViewerLogin(pub Secret);
+
+impl files::Content for ViewerLogin {
+    fn read(path: &Path) -> io::Result<Self> {
+        authorization(path).map(Self)
+    }
+}
 
 /// Reads the file and returns the value for `Authorization`.
 /// # Errors

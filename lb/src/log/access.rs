@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use tocsin_service::clock::local_zone;
 
 use crate::config::{Log, LogFormat, LogLevel};
 use crate::log::sink::{LostLines, Severity, Sink, Writer};
@@ -101,7 +102,7 @@ impl AccessLog {
         AccessLog {
             buffers: (0..=workers).map(|_| buffer()).collect(),
             offset_us: AtomicI64::new(now.as_microsecond()),
-            zone: TimeZone::system(),
+            zone: local_zone(),
             lost,
             writer: Mutex::new(Some(writer)),
         }
@@ -471,7 +472,7 @@ mod tests {
         log.flush();
         let writer = log.take_writer().unwrap();
         drop(log);
-        writer.join();
+        writer.join(std::time::Duration::MAX);
         std::fs::read_to_string(file.path()).unwrap()
     }
 
@@ -541,7 +542,7 @@ mod tests {
         let full = log.take_writer().unwrap();
         let (sink, writer) = Sink::open(&[], log.lost()).unwrap();
         log.switch(sink, writer);
-        full.join();
+        full.join(std::time::Duration::MAX);
         assert_eq!(log.dropped(), 3);
         assert_eq!(log.lost().load(Relaxed), 3, "the next sink goes on counting");
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::thread::JoinHandle;
+use std::time::Duration;
 
 use crate::config::{Log, LogLevel, LogPrefix, LogTo};
 use crate::error::LbError;
@@ -117,12 +117,12 @@ pub(crate) type LostLines = Arc<AtomicU64>;
 
 /// Thread that writes the log.
 #[derive(Debug)]
-pub(crate) struct Writer(JoinHandle<()>);
+pub(crate) struct Writer(Receiver<()>);
 
 impl Writer {
-    /// Waits until all lines are written.
-    pub(crate) fn join(self) {
-        let _ = self.0.join();
+    /// Waits until all lines are written, but no longer than `patience`.
+    pub(crate) fn join(self, patience: Duration) {
+        let _disconnected_or_late = self.0.recv_timeout(patience);
     }
 }
 
@@ -145,9 +145,15 @@ impl Sink {
         let (to_writer, lines) = sync_channel(BUFFERS_WAITING_MAX);
         let thread = std::thread::Builder::new().name("access-log".to_owned());
         let counted = lost.clone();
-        let thread = thread.spawn(move || write(lines, outputs, &counted));
+        let (running, ended) = sync_channel(0);
+        let work = move || {
+            write(lines, outputs, &counted);
+            drop(running);
+        };
+        thread.spawn(work).map_err(LbError::Start)?;
+
         let targets = logs.iter().map(LogTarget::new).collect();
-        Ok((Sink { targets, to_writer, lost }, Writer(thread.map_err(LbError::Start)?)))
+        Ok((Sink { targets, to_writer, lost }, Writer(ended)))
     }
 
     pub(crate) fn targets(&self) -> &[LogTarget] {
@@ -251,7 +257,7 @@ fn messages(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
 fn unix(path: &Path) -> io::Result<UnixDatagram> {
     let socket = UnixDatagram::unbound()?;
     socket.connect(path)?;
-    socket.set_write_timeout(Some(std::time::Duration::from_secs(1)))?;
+    socket.set_write_timeout(Some(Duration::from_secs(1)))?;
     Ok(socket)
 }
 
@@ -277,7 +283,7 @@ mod tests {
             assert_eq!(&space[..n], want.as_bytes());
         }
         drop(sink);
-        writer.join();
+        writer.join(std::time::Duration::MAX);
     }
 
     #[test]
@@ -294,7 +300,7 @@ mod tests {
             std::fs::remove_file(&path).unwrap();
         }
         drop(sink);
-        writer.join();
+        writer.join(std::time::Duration::MAX);
     }
 
     #[test]
@@ -304,7 +310,7 @@ mod tests {
         let (sink, writer) = Sink::open(&[full], lost.clone()).unwrap();
         sink.write(0, b"one\ntwo\n".to_vec());
         drop(sink);
-        writer.join();
+        writer.join(std::time::Duration::MAX);
         assert_eq!(lost.load(Relaxed), 2);
         // The system reports a missing server only when the next message is sent.
         let bind = |address: &str| UdpSocket::bind(address).unwrap();

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
+use tocsin_service::host::{Job, Subject};
 use tokio::time::Instant;
 
 /// Least time between two attempts.
@@ -46,8 +47,10 @@ impl Syslog {
         self.tried = Some(Instant::now());
         let (sender, found) = channel();
         self.found = Some(found);
+
         let address = self.address.clone();
-        std::thread::spawn(move || connect(&address).map(|socket| sender.send(socket)));
+        let work = move || connect(&address).map(|socket| sender.send(socket));
+        Job::new(Subject::Name(self.address.clone()), RETRY_EVERY, work).detach();
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, SealFlags};
+use tocsin_service::host::{Job, Subject};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
@@ -71,13 +72,20 @@ async fn attempt(lb: &Arc<Balancer>) -> Result<u32, HandoverError> {
     }
     let (ready, says_ready) = std::io::pipe()?;
     let mut ready = Receiver::from_owned_fd(ready.into())?;
-    let mut child = spawn(lb, says_ready.as_fd())?;
-    drop(says_ready);
+
+    let subject = Subject::File(lb.process.program.clone());
+    let balancer = Arc::clone(lb);
+    let start = Job::new(subject, LIMIT, move || spawn(&balancer, says_ready.as_fd()));
+    let mut child = start.run().await.map_err(std::io::Error::from)??;
+
     let mut byte = [0];
     let waited = tokio::time::timeout(LIMIT, ready.read_exact(&mut byte)).await;
     let why = match waited {
         Ok(Ok(_)) => {
             let pid = child.id().ok_or(HandoverError::Failed("it has ended"))?;
+
+            // The new process outlives this one.
+            std::mem::forget(child);
             return Ok(pid);
         }
         Ok(Err(_)) => "it has ended, its log says why",
@@ -100,6 +108,8 @@ fn spawn(lb: &Balancer, ready: impl AsFd) -> Result<Child, HandoverError> {
     let given = inherit::write(ready.as_raw_fd(), memory.as_raw_fd(), &numbers);
     let mut command = Command::new(&lb.process.program);
     command.args(std::env::args_os().skip(1)).env(inherit::VARIABLE, given).stdin(Stdio::null());
+    // A process that starts after the deadline must not serve.
+    command.kill_on_drop(true);
     for name in ["WATCHDOG_PID", "LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"] {
         command.env_remove(name);
     }

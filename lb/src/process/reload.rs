@@ -1,28 +1,42 @@
 //! A new configuration under running traffic: everything is checked first, then swapped at once. What stays the same keeps its state.
 
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
-use crate::backend::{Backend, Server, resolve};
-use crate::config::{BackendOptions, CheckOptions, Config, LogTo, ServerOptions};
+use tocsin_service::host::{Job, Subject};
+
+use crate::backend::resolve::Resolved;
+use crate::backend::{Backend, Server};
+use crate::config::{BackendOptions, CheckOptions, Config, Flags, LogTo, ServerOptions};
 use crate::error::{LbError, report};
-use crate::log::sink::Sink;
+use crate::log::sink::{Sink, Writer};
 use crate::operate::{page, socket};
 use crate::process::start::{load, raise_descriptors};
+use crate::sockets::Owner;
 use crate::state::proxies::Topology;
+use crate::state::token::Token;
 use crate::state::{Balancer, saved};
+
+/// The time that a reload's files and names may take.
+const DEADLINE: Duration = Duration::from_secs(20);
+
+/// Everything that a new configuration needs from the host. Nothing of it is in effect.
+struct Prepared {
+    topology: Topology,
+    sink: Option<(Sink, Writer)>,
+    admin_socket: Option<socket::BoundSocket>,
+    sockets: Vec<(Owner, TcpListener)>,
+    token: Option<String>,
+}
 
 /// Reads the configuration again and swaps it in. Returns warnings.
 /// # Errors
 /// Why nothing was changed.
-pub(crate) fn reload(lb: &Arc<Balancer>, who: &str) -> Result<Vec<String>, LbError> {
-    let flags = lb.process.flags.as_ref().ok_or(LbError::NoServers)?;
-    let result = load(flags).and_then(|mut config| {
-        if lb.process.is_service {
-            raise_descriptors(&mut config);
-        }
-        swap(lb, config, who)
-    });
+pub(crate) async fn reload(lb: &Arc<Balancer>, who: &str) -> Result<Vec<String>, LbError> {
+    let flags = lb.process.flags.clone().ok_or(LbError::NoServers)?;
+    let result = load_and_swap(lb, flags, who).await;
     lb.process.reloaded.store(result.is_ok(), Relaxed);
     match &result {
         Ok(_) => {
@@ -38,35 +52,90 @@ pub(crate) fn reload(lb: &Arc<Balancer>, who: &str) -> Result<Vec<String>, LbErr
     result
 }
 
-/// Replaces the proxies by those of `config`.
-fn swap(lb: &Arc<Balancer>, config: Config, who: &str) -> Result<Vec<String>, LbError> {
-    let _one_at_a_time = lb.changing();
+async fn load_and_swap(
+    lb: &Arc<Balancer>,
+    flags: Flags,
+    who: &str,
+) -> Result<Vec<String>, LbError> {
+    let subject = Subject::File(flags.config_file.clone().unwrap_or_default());
+    let balancer = Arc::clone(lb);
+    let mut prepared =
+        Job::new(subject, DEADLINE, move || prepare(&balancer, &flags)).run().await??;
+
+    let resolved =
+        Resolved::of(&changed_servers(&lb.topology.load_full(), &prepared.topology)).await;
+
+    // The last step that can be refused: until now the socket that is there was left alone.
+    let placed = match prepared.admin_socket.take() {
+        Some(bound) => Some(bound.place_apart().await?),
+        None => None,
+    };
+
+    let warnings = swap(lb, prepared, &resolved, placed, who)?;
+    lb.save_server_state().await;
+    Ok(warnings)
+}
+
+/// The servers that [`merge`] will not take over with an address.
+fn changed_servers(old: &Topology, fresh: &Topology) -> Vec<Arc<Server>> {
+    let mut changed = Vec::new();
+    for backend in &fresh.backends {
+        let before = old.backends.iter().filter(|one| one.options.name == backend.options.name);
+        let known =
+            before.flat_map(|one| &one.servers).filter(|one| one.target().address.is_some());
+        let is_changed = |server: &&Arc<Server>| {
+            !known.clone().any(|one| one.options == server.options && one.check == server.check)
+        };
+
+        changed.extend(backend.servers.iter().filter(is_changed).cloned());
+    }
+    changed
+}
+
+/// Waits for files and name servers.
+fn prepare(lb: &Balancer, flags: &Flags) -> Result<Prepared, LbError> {
+    let mut config = load(flags)?;
+    if lb.process.is_service {
+        raise_descriptors(&mut config);
+    }
+
     let old = lb.topology.load_full();
     if let Some(what) = needs_handover(&old.config, &config) {
         return Err(LbError::NeedsHandover { what });
     }
-    let sink = if old.config.log == config.log && !has_files(&config) {
-        None
-    } else {
-        Some(Sink::open(&config.log, lb.log.lost())?)
-    };
-    let socket = match (&config.admin_socket, &old.config.admin_socket) {
-        (Some(wanted), before) if before.as_ref() != Some(wanted) => {
-            Some(socket::BoundSocket::new(wanted)?)
-        }
-        _ => None,
-    };
-    let sockets = lb.sockets.bind_new(&config, lb.threads.count)?;
-    lb.admin.renew(config.stats.as_ref())?;
-    // The last that can be refused: until now the socket that is there was left alone.
-    let socket = socket.map(socket::BoundSocket::place).transpose()?;
-    let fresh = Topology::new(config, lb.threads.count);
+
+    let needs_sink = old.config.log != config.log || has_files(&config);
+    let sink = needs_sink.then(|| Sink::open(&config.log, lb.log.lost())).transpose()?;
+    let moved =
+        config.admin_socket.as_ref().filter(|_| config.admin_socket != old.config.admin_socket);
+
+    Ok(Prepared {
+        sink,
+        admin_socket: moved.map(socket::BoundSocket::new).transpose()?,
+        sockets: lb.sockets.bind_new(&config, lb.threads.count)?,
+        token: Token::read_again(config.stats.as_ref())?,
+        topology: Topology::new(config, lb.threads.count),
+    })
+}
+
+/// Replaces the proxies at once.
+fn swap(
+    lb: &Arc<Balancer>,
+    Prepared { topology: fresh, sink, sockets, token, .. }: Prepared,
+    resolved: &Resolved,
+    socket: Option<socket::PlacedSocket>,
+    who: &str,
+) -> Result<Vec<String>, LbError> {
+    if let Some(token) = token {
+        lb.admin.replace(token);
+    }
+
+    let old = lb.topology.load_full();
     let now_ms = lb.clock.now_ms();
     let merged = fresh.backends.iter().map(|b| merge(&old, b, lb.threads.count, now_ms));
     let backends: Vec<_> = merged.collect();
-    let servers = || backends.iter().flat_map(|b| &b.servers);
-    resolve::all(backends.iter().map(|b| &*b.servers));
-    servers().for_each(|s| s.load_tls());
+    backends.iter().for_each(|backend| resolved.assign(&backend.servers));
+
     let frontends = fresh.frontends.iter().map(|front| {
         let before = old.frontends.iter().find(|f| f.options.name == front.options.name);
         let backend = backends.iter().find(|b| b.id == front.backend.id);
@@ -92,7 +161,6 @@ fn swap(lb: &Arc<Balancer>, config: Config, who: &str) -> Result<Vec<String>, Lb
     switch_socket(lb, &old.config, &topology.config, socket);
     lb.admission.freed.notify_waiters();
     lb.changed.notify_one();
-    lb.save_server_state();
     Ok(lb.warn_of_dropped(&old.added_servers(), who))
 }
 
@@ -117,7 +185,7 @@ fn switch_socket(
         None => socket::stop(lb),
     }
     if let Some(gone) = path(old).filter(|p| Some(p) != path(new).as_ref()) {
-        socket::unlink(&gone);
+        socket::unlink_apart(gone).detach();
     }
 }
 
@@ -139,11 +207,9 @@ fn checks<'a>(server: &'a ServerOptions, options: &'a BackendOptions) -> &'a Che
 }
 
 /// A backend with the servers of the old one that are still the same. One that was changed keeps what is known of it.
-fn merge(old: &Topology, fresh: &Backend, workers: usize, now_ms: u64) -> Arc<Backend> {
+fn merge(old: &Topology, fresh: &Arc<Backend>, workers: usize, now_ms: u64) -> Arc<Backend> {
     let before = old.backends.iter().find(|b| b.options.name == fresh.options.name);
-    let Some(before) = before else {
-        return Arc::new(Backend::new(fresh.id, fresh.options.clone(), workers));
-    };
+    let Some(before) = before else { return Arc::clone(fresh) };
     let options: &BackendOptions = &fresh.options;
     let known = |wanted: &ServerOptions| before.servers.iter().find(|s| s.name() == wanted.name);
     // A server keeps its number, wherever it stands now.
@@ -165,6 +231,8 @@ fn merge(old: &Topology, fresh: &Backend, workers: usize, now_ms: u64) -> Arc<Ba
         }
         Arc::new(server)
     });
-    let servers = servers.collect();
+
+    let servers: Vec<_> = servers.collect();
+    servers.iter().zip(&fresh.servers).for_each(|(server, read)| server.adopt_tls(read));
     Arc::new(before.replaced(fresh.id, options.clone(), servers))
 }

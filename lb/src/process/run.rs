@@ -1,15 +1,19 @@
 //! Builds the parts in order, keeps time, and takes them down again: threads, checks, the sweep, drain.
 
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tocsin_service::host;
 use tocsin_service::systemd::Notifier;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
-use crate::backend::{Server, resolve};
+use crate::backend::Server;
+use crate::backend::resolve::Resolved;
 use crate::checks::{peer, probe, watchdog};
 use crate::config::{Config, Flags, Global};
 use crate::error::{LbError, report};
@@ -26,7 +30,7 @@ use crate::process::{daemon, handover, privileges, reload};
 use crate::proxy::{Worker, accept};
 use crate::sockets::inherit::Inherited;
 use crate::sockets::listen::Listeners;
-use crate::sockets::{self, ListeningSocket};
+use crate::sockets::{self, ListeningSocket, Owner};
 use crate::state::command::{Command, Commands, Order};
 use crate::state::process::Process;
 use crate::state::proxies::Topology;
@@ -35,6 +39,8 @@ use crate::state::{Balancer, saved};
 
 /// How often a drain looks whether all clients have gone.
 const DRAIN_LOOK: Duration = Duration::from_millis(20);
+/// The longest wait for workers that were told to end.
+const END_MAX: Duration = Duration::from_secs(5);
 
 /// With what a balancer starts.
 pub(crate) struct Start {
@@ -90,6 +96,10 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
             daemon::detach()?;
         }
         privileges::drop(&config.global)?;
+
+        // Rights can be given up only before the first thread.
+        tocsin_service::log::STDERR.start_writer().map_err(LbError::Start)?;
+        host::reserve_threads();
     }
     let (sink, writer) = Sink::start(&config.log, outputs, Arc::default())?;
     let log = AccessLog::new(sink, writer, workers, started);
@@ -101,41 +111,70 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
     if let Some(known) = &handed_over {
         saved::restore(&lb, known);
     }
-    resolve::all(lb.topology.load().backends.iter().map(|b| &*b.servers));
-    match handed_over {
-        Some(_) => lb.save_server_state(),
-        None => lb.load_server_state(),
-    }
+    control.block_on(async {
+        let backends = lb.topology.load().backends.clone();
+        let resolved = Resolved::of(backends.iter().flat_map(|backend| &backend.servers)).await;
+        backends.iter().for_each(|backend| resolved.assign(&backend.servers));
+
+        match handed_over {
+            Some(_) => lb.save_server_state().await,
+            None => lb.load_server_state().await,
+        }
+    });
+
     // Not earlier, so that a start that hangs can be ended; not later, since clients are served from here on.
     let stops = if is_service { signals::STOP } else { &[] };
     let signals = Signals { reload, hand_over, stop: Watched::new(stops, &control)? };
     let ended = CancellationToken::new();
-    let served = std::thread::scope(|scope| {
-        // The scope waits for its threads, also for those that run when a later one cannot be started.
-        let _ended = ended.clone().drop_guard();
-        let mut threads = Vec::new();
-        let (starts, sockets) = starts(&lb, &ended);
-        lb.sockets.workers(sockets);
-        let stats = lb.sockets.open(owned)?;
-        for start in starts {
-            let runtime = runtime()?;
-            let name = format!("worker-{}", threads.len());
-            let thread = std::thread::Builder::new().name(name);
-            let thread = thread.spawn_scoped(scope, move || runtime.block_on(start));
-            threads.push(thread.map_err(LbError::Start)?);
-        }
+    let threads = TaskTracker::new();
+    let served = start_workers(&lb, owned, &ended, &threads).and_then(|stats| {
+        control.spawn(lb.loops.beat("control"));
         control.spawn(obey(lb.clone(), orders));
-        control.block_on(control_loop(&lb, stats, socket, inherited, signals, &stop));
-        Ok(())
+
+        let serving = control_loop(&lb, stats, socket, inherited, signals, &stop);
+        control.block_on(ended.run_until_cancelled(serving)).ok_or(LbError::WorkerEnded)?
     });
+
+    ended.cancel();
+    threads.close();
+    let _stuck = control.block_on(async { tokio::time::timeout(END_MAX, threads.wait()).await });
+
     lb.log.flush();
     drop(control);
     let writer = lb.log.take_writer();
     drop(lb);
     if let Some(writer) = writer {
-        writer.join();
+        writer.join(tocsin_service::log::EXIT_WAIT_MAX);
     }
     served
+}
+
+/// Returns the sockets of the stats page. The workers serve until `ended`, and the end of any
+/// worker cancels that token.
+fn start_workers(
+    lb: &Arc<Balancer>,
+    listeners: Vec<(Owner, TcpListener)>,
+    ended: &CancellationToken,
+    threads: &TaskTracker,
+) -> Result<Vec<ListeningSocket>, LbError> {
+    let (starts, sockets) = starts(lb, ended);
+    lb.sockets.workers(sockets);
+    let stats = lb.sockets.open(listeners)?;
+
+    for (number, start) in starts.into_iter().enumerate() {
+        let name = format!("worker-{number}");
+        let runtime = runtime()?;
+        runtime.spawn(lb.loops.beat(&name));
+
+        let running = (threads.token(), ended.clone().drop_guard());
+        let work = move || {
+            runtime.block_on(start);
+            drop(runtime);
+            drop(running);
+        };
+        std::thread::Builder::new().name(name).spawn(work).map_err(LbError::Start)?;
+    }
+    Ok(stats)
 }
 
 /// Tells the number of the process, where that is asked for.
@@ -180,7 +219,7 @@ async fn control_loop(
     mut inherited: Inherited,
     mut signals: Signals,
     stop: &CancellationToken,
-) {
+) -> Result<(), LbError> {
     let checks = tokio::spawn(keep_checks(lb.clone()));
     if let Some(placed) = socket {
         socket::serve_on(lb, placed);
@@ -188,6 +227,7 @@ async fn control_loop(
     let is_service = lb.process.is_service;
     let system = if is_service { Notifier::from_environment() } else { Notifier::silent() };
     let system = Arc::new(system);
+    lb.loops.supervise(system.clone()).map_err(LbError::Start)?;
     if is_service {
         tokio::spawn(reload_on_signal(lb.clone(), signals.reload, system.clone()));
         tokio::spawn(hand_over_on_signal(lb.clone(), signals.hand_over));
@@ -198,6 +238,7 @@ async fn control_loop(
     }
     let ticking = tokio::spawn(tick(lb.clone()));
     tokio::spawn(watchdog::watch(lb.clone()));
+    tokio::spawn(lb.clone().retry_saving());
     system.ready();
     inherited.ready();
     announce(&lb.topology.load());
@@ -205,7 +246,6 @@ async fn control_loop(
         () = stop.cancelled() => false,
         kind = signals.stop.next() => kind == SignalKind::quit(),
         () = lb.process.handed_over.cancelled() => false,
-        () = show_life(&system) => false,
     };
     if lb.process.handed_over.is_cancelled() {
         lb.sockets.close(|_| true);
@@ -227,8 +267,9 @@ async fn control_loop(
     let path = lb.topology.load().config.admin_socket.as_ref().map(|s| s.path.clone());
     // The path is the new process's, if there is one.
     if let Some(path) = path.filter(|_| !lb.process.handed_over.is_cancelled()) {
-        socket::unlink(&path);
+        let _hangs = socket::unlink_apart(path).run().await;
     }
+    Ok(())
 }
 
 /// Says where clients are served, and by how many.
@@ -266,7 +307,7 @@ async fn obey(lb: Arc<Balancer>, mut orders: mpsc::Receiver<Order>) {
         // Who asked may have gone.
         match command {
             Command::Reload => {
-                let _ = outcome.send(reload::reload(&lb, &who).map_err(|e| report(&e)));
+                let _ = outcome.send(reload::reload(&lb, &who).await.map_err(|e| report(&e)));
             }
             Command::HandOver => {
                 let lb = lb.clone();
@@ -323,7 +364,9 @@ async fn keep_checks(lb: Arc<Balancer>) {
                 let probing = probe::watch(lb.clone(), server.clone(), n, count);
                 let looking = peer::watch(lb.clone(), server.clone());
                 let reporting = crate::checks::report::watch(lb.clone(), server.clone());
-                let task = tokio::spawn(async { tokio::join!(probing, looking, reporting).0 });
+                let resolving = probe::follow_name(lb.clone(), server.clone());
+                let task =
+                    tokio::spawn(async { tokio::join!(probing, looking, reporting, resolving).0 });
                 checks.push((server, task));
             }
         }
@@ -352,16 +395,6 @@ async fn reload_on_signal(lb: Arc<Balancer>, mut signal: Watched, system: Arc<No
         // The reason is logged where it is found.
         let _ = lb.process.commands.carry_out(Command::Reload, "SIGHUP").await;
         system.ready();
-    }
-}
-
-/// Tells systemd that the process lives, for ever.
-async fn show_life(system: &Notifier) {
-    let Some(period) = system.watchdog_period() else { return std::future::pending().await };
-    let mut beats = tokio::time::interval(period);
-    loop {
-        beats.tick().await;
-        system.alive();
     }
 }
 

@@ -122,6 +122,9 @@ impl Sockets {
             fresh.extend(sockets.into_iter().map(|s| (owner.clone(), s)));
         }
         let held: Vec<_> = bound.iter().filter_map(|b| b.listener.local_addr().ok()).collect();
+
+        // Binding may wait for a name server.
+        drop(bound);
         fresh.extend(listen::bind_all(missing, &held)?);
         Ok(fresh)
     }

@@ -1,13 +1,15 @@
 //! What an operator may change at run time, whoever asks: the socket, the page or the API. Every change is an event.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, MutexGuard};
 
-use crate::backend::{AdminState, Backend, Server, ServerTarget, resolve};
+use tocsin_service::host::{Job, Subject, files};
+
+use crate::backend::resolve::Resolved;
+use crate::backend::{AdminState, Backend, Server, ServerTarget};
 use crate::config::{ServerOptions, is_host_port, is_name};
 use crate::error::report;
-use crate::http::tls;
 use crate::http::watch::Fired;
 use crate::log::sink::Severity;
 use crate::state::Balancer;
@@ -35,6 +37,19 @@ pub(crate) enum Refused {
 
 fn bad(text: &str) -> Refused {
     Refused::Bad(text.to_owned())
+}
+
+async fn read_tls(server: &Arc<Server>) -> Result<(), Refused> {
+    if server.options.tls.is_none() {
+        return Ok(());
+    }
+
+    let subject = Subject::Files("the certificates of an added server");
+    let server = Arc::clone(server);
+    let read = Job::new(subject, files::WRITE_DEADLINE, move || server.try_load_tls()).run().await;
+
+    let read = read.map_err(|error| bad(&format!("The certificates cannot be read: {error}.")))?;
+    read.map_err(|error| Refused::Bad(report(&error)))
 }
 
 /// A server and its backend.
@@ -119,7 +134,7 @@ impl Balancer {
             let text = format!("backend {} has no server available!", backend.options.name);
             self.event(Severity::Emergency, who, text);
         }
-        self.save_server_state();
+        self.mark_unsaved();
         Ok(true)
     }
 
@@ -144,7 +159,7 @@ impl Balancer {
         let old = server.weight();
         server.set_weight(weight);
         backend.refresh(self.clock.now_ms());
-        self.save_server_state();
+        self.mark_unsaved();
         let path = format!("{}/{}", backend.options.name, server.name());
         self.event(
             Severity::Notice,
@@ -296,36 +311,44 @@ impl Balancer {
     }
 
     /// Adds a server in maintenance.
-    pub(crate) fn add_server(
+    pub(crate) async fn add_server(
         &self,
         pool: &str,
         options: ServerOptions,
         who: &str,
     ) -> Result<(), Refused> {
-        let (name, address) = (options.name.as_str(), options.address.as_str());
-        let path = format!("{pool}/{name}");
-        let one_at_a_time = self.changing();
-        let backend = self.backend(pool)?;
-        if backend.servers.iter().any(|s| s.name() == name) {
-            return Err(bad("Already exists a server with the same name in backend."));
-        }
-        if !is_name(name) || !is_host_port(address) || options.weight > 256 {
+        let path = format!("{pool}/{}", options.name);
+        let backend = self.backend_without(pool, &options.name)?;
+        if !is_name(&options.name) || !is_host_port(&options.address) || options.weight > 256 {
             return Err(bad("'server' expects <name> and <addr>[:<port>] as arguments."));
-        }
-        if let Some(settings) = &options.tls {
-            tls::client(settings, address).map_err(|error| Refused::Bad(report(&error)))?;
         }
 
         let options = ServerOptions { disabled: true, ..options };
-        let id = backend.servers.iter().map(|s| s.id).max().unwrap_or(0) + 1;
         let check = backend.options.check.clone();
-        let server = Arc::new(Server::new(id, options, check, self.threads.count));
+        let draft = Arc::new(Server::new(0, options.clone(), check, self.threads.count));
+        read_tls(&draft).await?;
+        let resolved = Resolved::of([&draft]).await;
+
+        // The backend may have changed meanwhile.
+        let backend = self.backend_without(pool, &options.name)?;
+        let id = backend.servers.iter().map(|s| s.id).max().unwrap_or(0) + 1;
+        let server = Server::new(id, options, backend.options.check.clone(), self.threads.count);
+        server.adopt_tls(&draft);
+
         let mut servers = backend.servers.clone();
-        servers.push(server);
-        resolve::all([&*servers].into_iter());
-        self.replace_servers(&backend, servers, &one_at_a_time);
+        servers.push(Arc::new(server));
+        resolved.assign(&servers);
+        self.replace_servers(&backend, servers);
         self.event(Severity::Notice, who, format!("server {path} added"));
         Ok(())
+    }
+
+    fn backend_without(&self, pool: &str, server: &str) -> Result<Arc<Backend>, Refused> {
+        let backend = self.backend(pool)?;
+        if backend.servers.iter().any(|s| s.name() == server) {
+            return Err(bad("Already exists a server with the same name in backend."));
+        }
+        Ok(backend)
     }
 
     /// Logs and returns a warning for each of the earlier [`Topology::added_servers`] that is gone.
@@ -343,7 +366,6 @@ impl Balancer {
 
     /// Removes a server that is in maintenance and idle.
     pub(crate) fn remove_server(&self, path: &str, who: &str) -> Result<(), Refused> {
-        let one_at_a_time = self.changing();
         let (backend, server) = self.server(path)?;
         if server.snapshot(0).admin != AdminState::Maint {
             return Err(bad("Only servers in maintenance mode can be deleted."));
@@ -353,17 +375,12 @@ impl Balancer {
         }
         let others = backend.servers.iter().filter(|s| !Arc::ptr_eq(s, &server));
         let servers = others.cloned().collect();
-        self.replace_servers(&backend, servers, &one_at_a_time);
+        self.replace_servers(&backend, servers);
         self.event(Severity::Notice, who, format!("server {path} removed"));
         Ok(())
     }
 
-    fn replace_servers(
-        &self,
-        backend: &Arc<Backend>,
-        servers: Vec<Arc<Server>>,
-        _one_at_a_time: &MutexGuard<'_, ()>,
-    ) {
+    fn replace_servers(&self, backend: &Arc<Backend>, servers: Vec<Arc<Server>>) {
         let old = self.topology.load_full();
         let pool = Arc::new(backend.replaced(backend.id, backend.options.clone(), servers));
         let swap =

@@ -15,11 +15,12 @@ pub(crate) mod token;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
 use tocsin_service::health::refusals::Refusals;
+use tocsin_service::host::Loops;
 use tokio::sync::Notify;
 
 use crate::backend::stats::Counters;
@@ -38,11 +39,11 @@ use token::Token;
 /// The shared state.
 #[derive(Debug)]
 pub(crate) struct Balancer {
-    /// Frontends and backends.
+    /// Frontends and backends. Only the control thread replaces them, and never awaits meanwhile.
     pub topology: ArcSwap<Topology>,
-    changing: Mutex<()>,
-    /// Held while the server state file is written.
-    saving: Mutex<()>,
+    state_file: state_file::PendingSaves,
+    /// The control thread and the workers.
+    pub loops: Arc<Loops>,
     /// Servers came or went: checks must follow.
     pub changed: Notify,
     pub clock: Clock,
@@ -105,8 +106,8 @@ impl Balancer {
         Balancer {
             admission: Admission::new(topology.config.global.maxconn),
             topology: ArcSwap::from_pointee(topology),
-            changing: Mutex::default(),
-            saving: Mutex::default(),
+            state_file: state_file::PendingSaves::default(),
+            loops: Arc::default(),
             changed: Notify::new(),
             clock: Clock::new(started),
             process,
@@ -150,8 +151,8 @@ impl Balancer {
         Timestamp::now()
     }
 
-    /// Held while the proxies are replaced.
-    pub(crate) fn changing(&self) -> MutexGuard<'_, ()> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Lines that the access log and the program's own log have lost.
+    pub(crate) fn dropped_log_lines(&self) -> u64 {
+        self.log.dropped() + tocsin_service::log::STDERR.dropped()
     }
 }

@@ -187,7 +187,7 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    /// Fresh proxies for `workers` threads. HAProxy numbers its proxies from 2.
+    /// Fresh proxies for `workers` threads. HAProxy numbers its proxies from 2. Reads files.
     pub(crate) fn new(config: Config, workers: usize) -> Self {
         let first_backend = 2 + config.frontends.len();
         let id = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
@@ -195,6 +195,8 @@ impl Topology {
             .zip(&config.backends)
             .map(|(n, options)| Arc::new(Backend::new(id(n), options.clone(), workers)))
             .collect();
+        backends.iter().flat_map(|backend| &backend.servers).for_each(|server| server.load_tls());
+
         let frontends = (2..)
             .zip(&config.frontends)
             .filter_map(|(n, options)| {

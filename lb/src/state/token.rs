@@ -64,22 +64,26 @@ impl Token {
         Ok(given.filter(|t| !t.is_empty()))
     }
 
-    /// Takes the token from its file again, if it is in one.
+    /// Reads the token's file again. `None`: the token stays.
     /// # Errors
     /// [`LbError::File`] when it cannot be read, unless only an earlier user of this process might.
-    pub(crate) fn renew(&self, stats: Option<&StatsOptions>) -> Result<(), LbError> {
-        let Some(path) = stats.and_then(|s| s.token_file.as_deref()) else { return Ok(()) };
+    pub(crate) fn read_again(stats: Option<&StatsOptions>) -> Result<Option<String>, LbError> {
+        let Some(path) = stats.and_then(|s| s.token_file.as_deref()) else { return Ok(None) };
         match read(path) {
             Ok(token) if token.is_empty() => {
                 tracing::warn!(file = %path.display(), "the admin token's file is empty, the old token stays");
+                Ok(None)
             }
-            Ok(token) => self.token.store(Arc::new(token)),
             Err(LbError::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
                 tracing::warn!(file = %path.display(), "the admin token may not be read any more, the old one stays");
+                Ok(None)
             }
-            Err(error) => return Err(error),
+            read => read.map(Some),
         }
-        Ok(())
+    }
+
+    pub(crate) fn replace(&self, token: String) {
+        self.token.store(Arc::new(token));
     }
 
     /// The token itself, for the admin socket.
@@ -146,10 +150,10 @@ mod tests {
         let token = Token::load(Some(&stats)).unwrap();
         assert!(token.is("secret"));
         std::fs::write(file.path(), "other\n").unwrap();
-        token.renew(Some(&stats)).unwrap();
+        token.replace(Token::read_again(Some(&stats)).unwrap().unwrap());
         assert!(token.is("other") && !token.is("secret"));
         drop(file);
-        assert!(token.renew(Some(&stats)).is_err() && token.is("other"));
+        assert!(Token::read_again(Some(&stats)).is_err() && token.is("other"));
         assert_ne!(random().unwrap(), random().unwrap());
     }
 }

@@ -159,6 +159,8 @@ impl State {
 
     /// Merges records under one lock; returns the newer ones.
     pub(crate) fn merge_all(&self, records: Vec<Record>, now_ms: i64) -> Vec<Change> {
+        tocsin_service::host::progress();
+
         let mut inner = lock(&self.inner);
         let mut won = Vec::with_capacity(records.len());
         for record in records {

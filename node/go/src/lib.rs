@@ -5,3 +5,4 @@ pub mod float;
 pub mod json;
 pub mod quote;
 pub mod regex;
+pub mod zone;

@@ -10,8 +10,10 @@ pub trait Clock: Send + Sync + 'static {
     fn now(&self) -> Timestamp;
 }
 
+pub use tocsin_go::zone::local as local_zone;
+
 /// The time zone of that name, as the machine knows it. Names that distributions leave out, such as `Asia/Calcutta`, are known
-/// to the binary.
+/// to the binary. May read files, so no event loop may call it.
 #[must_use]
 pub fn time_zone(name: &str) -> Option<TimeZone> {
     TimeZone::get(name).or_else(|_| TimeZoneDatabase::bundled().get(name)).ok()

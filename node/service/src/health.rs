@@ -3,6 +3,7 @@
 //! Releases exchange this JSON, so fields are only added, each with a default.
 
 mod finding;
+pub mod host;
 pub mod refusals;
 pub mod relay;
 

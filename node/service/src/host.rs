@@ -1,13 +1,32 @@
-//! What a process gets from its host: uptime, randomness, and threads for blocking work.
+//! What a process gets from its host: uptime, randomness, files, name lookups and threads.
 //!
-//! With the feature `sim`, a test can replace all three on its own thread, so that a seed replays.
+//! An event loop never waits for the host. It hands such work to a [`Job`], and long computations
+//! to [`compute`] or [`offload`].
+//!
+//! With the feature `sim`, a test can replace the host on its own thread, so that a seed replays.
 
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+mod compute;
+pub mod files;
+mod job;
+mod lookup;
+mod loops;
+mod pool;
+
 use std::time::Duration;
 
-use tokio::sync::Notify;
-use tokio::task::JoinHandle;
+pub use compute::{Computation, compute, offload};
+pub use job::{HostError, Job, Subject};
+pub use lookup::{Resolver, lookup};
+pub use loops::{Loops, STUCK_AFTER, progress};
+
+/// Starts one permanent thread for each kind of work, so that the process keeps working while the
+/// host allows no new thread.
+pub fn reserve_threads() {
+    for pool in [&pool::FILES, &pool::LOOKUPS, &pool::COMPUTATIONS] {
+        // The pool tries again when it has work.
+        let _refused = pool.submit(Box::new(|| {}));
+    }
+}
 
 /// Monotonic time since boot. It includes the time for which the machine was suspended.
 #[must_use]
@@ -50,62 +69,12 @@ pub fn random_id() -> [u8; 16] {
     (u128::from(random()) << 64 | u128::from(random())).to_be_bytes()
 }
 
-/// Runs blocking work on another thread.
-pub fn spawn_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> JoinHandle<T> {
+/// Whether this thread runs a simulation, whose work must stay on the thread.
+fn is_simulated() -> bool {
     #[cfg(feature = "sim")]
     if crate::sim::uptime().is_some() {
-        return tokio::spawn(async { work() });
+        return true;
     }
 
-    tokio::task::spawn_blocking(work)
-}
-
-/// Runs a future that computes for long between its waits. Each poll runs on a blocking thread, and
-/// no thread is held while the future waits. A panic of `work` continues in the caller.
-pub async fn offload<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
-    let wakeup = Arc::new(Wakeup(Notify::new()));
-    let mut work = Box::pin(work);
-
-    loop {
-        let waker = Waker::from(Arc::clone(&wakeup));
-        let poll = move || (work.as_mut().poll(&mut Context::from_waker(&waker)), work);
-
-        work = match spawn_blocking(poll).await {
-            Ok((Poll::Ready(output), _)) => return output,
-            Ok((Poll::Pending, work)) => work,
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            // The runtime is shutting down, and will drop the caller.
-            Err(_) => std::future::pending().await,
-        };
-        wakeup.0.notified().await;
-    }
-}
-
-struct Wakeup(Notify);
-
-impl Wake for Wakeup {
-    fn wake(self: Arc<Self>) {
-        self.0.notify_one();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn offloaded_work_does_not_block_the_runtime() {
-        let (request, requested) = tokio::sync::oneshot::channel();
-        let (reply, replied) = std::sync::mpsc::channel();
-        tokio::spawn(async move { reply.send(requested.await.unwrap()) });
-
-        let work = async move {
-            tokio::task::yield_now().await;
-            request.send(7).unwrap();
-            replied.recv_timeout(Duration::from_secs(60))
-        };
-        assert_eq!(offload(work).await, Ok(7));
-    }
+    false
 }

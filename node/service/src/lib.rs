@@ -7,6 +7,7 @@ pub mod duration;
 pub mod health;
 pub mod host;
 pub mod listen;
+pub mod log;
 pub mod memory;
 pub mod metrics;
 pub mod mistake;

@@ -10,6 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use crate::certificate::{self, Expiry, SUPPORTED_KEYS};
+use crate::host::files;
 use crate::secret::{self, Secret};
 
 /// A text in PEM form.
@@ -70,6 +71,23 @@ pub enum PemError {
     },
 }
 
+impl From<files::Unreadable> for PemError {
+    fn from(files::Unreadable { shown_path, source }: files::Unreadable) -> Self {
+        Self::File { place: shown_path, source }
+    }
+}
+
+impl files::Content for Pem {
+    fn read(path: &Path) -> std::io::Result<Self> {
+        let bytes = std::fs::read(path)?;
+
+        // Some files have words in other encodings between the blocks.
+        let text = secret::decode(bytes.clone())
+            .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned().into());
+        Ok(Self { text, place: path.display().to_string() })
+    }
+}
+
 impl Pem {
     /// A text that stands in a setting.
     #[must_use]
@@ -77,17 +95,12 @@ impl Pem {
         Self { text: text.into(), place: place.to_owned() }
     }
 
-    /// Reads a file.
+    /// Reads a file on this thread.
     /// # Errors
     /// [`PemError::File`].
     pub fn read(path: &Path) -> Result<Self, PemError> {
-        let bytes = std::fs::read(path)
-            .map_err(|source| PemError::File { place: secret::shown_path(path), source })?;
-
-        // Some files have words in other encodings between the blocks.
-        let text = secret::decode(bytes.clone())
-            .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned().into());
-        Ok(Self { text, place: path.display().to_string() })
+        <Self as files::Content>::read(path)
+            .map_err(|source| PemError::File { place: secret::shown_path(path), source })
     }
 
     /// All certificates, at least one.

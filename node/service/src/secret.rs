@@ -4,6 +4,7 @@ mod file;
 
 use std::fmt;
 
+pub(crate) use file::may_be_misplaced;
 pub use file::{Line, decode, is_misplaced, lines, problem, read_file, shown_path};
 
 /// A secret text. It has no `Display`, prints as `<secret>` when debugged and is read with [`Secret::reveal`] alone.

@@ -8,6 +8,7 @@ mod peers;
 mod refused;
 mod servers;
 mod signature;
+pub mod system;
 #[cfg(test)]
 mod tests;
 
@@ -26,14 +27,6 @@ pub use explain::refusal;
 pub use peers::Peers;
 pub use refused::RefusedHandshakes;
 pub use servers::Servers;
-
-/// The usable certificates in the operating system's store, if any. Costs some milliseconds.
-#[must_use]
-pub fn system_certificates() -> Vec<CertificateDer<'static>> {
-    let mut certificates = rustls_native_certs::load_native_certs().certs;
-    certificates.retain(|certificate| webpki::anchor_from_trusted_cert(certificate).is_ok());
-    certificates
-}
 
 fn roots(certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, rustls::Error> {
     let mut roots = RootCertStore::empty();

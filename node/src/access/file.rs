@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tocsin_service::host::{Job, Subject, files};
 use tocsin_service::mistake::Mistakes;
 use tocsin_service::web::Gate;
 use tokio::time::Instant;
@@ -49,16 +50,14 @@ impl AccessFile {
         }))
     }
 
-    /// The policy for the next request.
-    pub(crate) fn policy(&self) -> Arc<AccessPolicy> {
-        let mut loaded = self.loaded.lock();
-        let version = version(&self.path);
-        if version != loaded.version
-            || loaded.failed_at.is_some_and(|at| at.elapsed() >= RETRY_AFTER)
-        {
-            self.reload(&mut loaded, version);
-        }
-        Arc::clone(&loaded.policy)
+    /// The policy for the next request. While the file hangs, the last good policy stays.
+    pub(crate) async fn policy(self: &Arc<Self>) -> Arc<AccessPolicy> {
+        let file = Arc::clone(self);
+        let subject = Subject::File(self.path.clone());
+        let _reported_as_hung =
+            Job::shared(subject, files::DEADLINE, move || file.reload_if_changed()).run().await;
+
+        Arc::clone(&self.loaded.lock().policy)
     }
 
     /// Whether the last version that was seen is in effect.
@@ -66,22 +65,31 @@ impl AccessFile {
         self.loaded.lock().failed_at.is_none()
     }
 
-    fn reload(&self, loaded: &mut LoadedPolicy, version: FileVersion) {
+    /// Holds no lock while it waits for the file.
+    fn reload_if_changed(&self) {
+        let version = version(&self.path);
+        let has_changed = version != self.loaded.lock().version;
+        let is_due = self.loaded.lock().failed_at.is_some_and(|at| at.elapsed() >= RETRY_AFTER);
+        if !has_changed && !is_due {
+            return;
+        }
+
+        let result = load(&self.path, self.gate.as_deref());
         let file = self.path.display();
-        match load(&self.path, self.gate.as_deref()) {
+        let mut loaded = self.loaded.lock();
+        loaded.version = version;
+        loaded.failed_at = result.is_err().then(Instant::now);
+
+        match result {
             Ok(policy) => {
                 info!(%file, "access file loaded");
                 loaded.policy = Arc::new(policy);
-                loaded.failed_at = None;
             }
-            Err(error) => {
-                if version != loaded.version {
-                    error!(%file, %error, "access file is invalid, the last good one stays in effect");
-                }
-                loaded.failed_at = Some(Instant::now());
+            Err(error) if has_changed => {
+                error!(%file, %error, "access file is invalid, the last good one stays in effect");
             }
+            Err(_) => {}
         }
-        loaded.version = version;
     }
 }
 

@@ -70,8 +70,6 @@ impl Drop for GroupsWriter {
     /// Freeing a million groups takes a second, which the thread that sends them does not have.
     fn drop(&mut self) {
         let found = std::mem::take(&mut self.found);
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn_blocking(|| drop(found));
-        }
+        tocsin_service::host::compute(|| drop(found));
     }
 }

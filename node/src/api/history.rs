@@ -11,7 +11,7 @@ use tocsin_core::log_key::LogKey;
 use tocsin_core::outages::Period;
 use tocsin_core::report::{ReportRow, Tally};
 use tocsin_go::json::{push, push_array, push_labels, push_string};
-use tocsin_service::clock::time_zone;
+use tocsin_service::clock::{local_zone, time_zone};
 use tocsin_service::web::Body;
 
 use super::error::{ApiError, json_response};
@@ -59,7 +59,7 @@ pub(crate) fn period_of(
     now: Timestamp,
 ) -> Result<(Period, TimeZone), String> {
     let zone = match query.last("zone") {
-        "" => TimeZone::system(),
+        "" => local_zone(),
         zone => time_zone(zone).ok_or_else(|| format!("unknown time zone {zone:?}"))?,
     };
     Ok((Period::read(name, (query.last("from"), query.last("to")), now, &zone)?, zone))

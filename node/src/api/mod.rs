@@ -113,7 +113,7 @@ routes! { |app, request, body|
         GET: Viewer => v1::silence(app, id, request.now),
     }
 
-    "/-/healthy": ["-", "healthy"] => { GET | HEAD: Anybody => Ok(ops::healthy()), }
+    "/-/healthy": ["-", "healthy"] => { GET | HEAD: Anybody => Ok(ops::healthy(app)), }
     "/-/ready": ["-", "ready"] => { GET | HEAD: Anybody => Ok(ops::ready(app)), }
     "/-/reload": ["-", "reload"] => { POST: Admin => ops::reload(app, request).await, }
     "/metrics": ["metrics"] => { GET: Viewer => Ok(ops::metrics(app, request)), }

@@ -16,13 +16,22 @@ use super::{
 use crate::app::{App, HttpRequest};
 use crate::version::BUILD;
 
-/// Liveness.
-pub(super) fn healthy() -> Response<Body> {
-    plain_response_ok("OK")
+/// Liveness: every event loop makes progress.
+pub(super) fn healthy(app: &App) -> Response<Body> {
+    stuck(app, "not healthy").unwrap_or_else(|| plain_response_ok("OK"))
+}
+
+fn stuck(app: &App, verdict: &str) -> Option<Response<Body>> {
+    let text = format!("{verdict}: the {} thread is stuck\n", app.loops.stuck()?);
+    Some(plain_response(StatusCode::SERVICE_UNAVAILABLE, text))
 }
 
 /// Readiness: whether the node has what it needs to notify; if not, why. A header tells balancers version, configuration and members.
 pub(super) fn ready(app: &App) -> Response<Body> {
+    if let Some(answer) = stuck(app, "not ready") {
+        return answer;
+    }
+
     let ready = app.engine.cluster().ready();
     let ready = ready.borrow();
     let mut answer = match ready.is_ready() {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use http::Method;
 use jiff::Timestamp;
+use tocsin_service::host::{self, Loops};
 use tocsin_service::web::{BasicLogin, BodyBudget, Gate, Peer};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -21,6 +22,7 @@ pub(crate) struct App {
     pub(crate) engine: Handle,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) health: Health,
+    pub(crate) loops: Arc<Loops>,
     /// Prefix of every path: empty, or `/` and a name.
     pub(crate) prefix: String,
     pub(crate) stalls: Stalls,
@@ -40,7 +42,7 @@ impl App {
 
         let turn = TURN.acquire().await;
         let engine = self.engine.clone();
-        let found = tokio::task::spawn_blocking(move || {
+        let found = host::compute(move || {
             let _turn = turn;
             work(&engine)
         });
@@ -48,7 +50,12 @@ impl App {
     }
 
     /// The prefix is that of the external URL unless given. `stop` ends the streams of events.
-    pub(crate) fn new(engine: Handle, gate: Option<Arc<Gate>>, stop: CancellationToken) -> Self {
+    pub(crate) fn new(
+        engine: Handle,
+        gate: Option<Arc<Gate>>,
+        loops: Arc<Loops>,
+        stop: CancellationToken,
+    ) -> Self {
         let prefix = match &engine.options().web_route_prefix {
             Some(prefix) => prefix.clone(),
             None => url::Url::parse(engine.external_url())
@@ -59,7 +66,8 @@ impl App {
         let registry = Arc::clone(engine.cluster().registry());
         let metrics = Arc::new(Metrics::new(registry, engine.options()));
         Self {
-            health: Health::new(engine.clone(), Arc::clone(&metrics), gate),
+            health: Health::new(engine.clone(), Arc::clone(&metrics), gate, Arc::clone(&loops)),
+            loops,
             metrics,
             prefix,
             stalls: Stalls::default(),

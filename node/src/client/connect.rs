@@ -17,9 +17,13 @@ use hyper_util::client::legacy::{self, Client, ResponseFuture};
 use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::pki_types::ServerName;
+use tocsin_service::host::Resolver;
+use tocsin_service::trust;
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tower_service::Service;
 
+use super::descriptors::{self, Descriptor, DescriptorShare};
 use super::proxy::Proxies;
 use super::tls::{self, Material};
 use super::{BoxError, BuildError, Deny, HEADERS_MAX, Wire, tunnel};
@@ -46,7 +50,9 @@ pub(crate) enum Version {
 /// A pool of connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Connections {
-    client: Client<Dial, Full<Bytes>>,
+    pooled: Client<Dial, Full<Bytes>>,
+    /// Used while descriptors are scarce.
+    unpooled: Client<Dial, Full<Bytes>>,
     proxies: Arc<Proxies>,
 }
 
@@ -79,8 +85,13 @@ impl Connections {
             tls: TlsConnector::from(Arc::new(tls)),
             to_proxy,
             name,
+            uses_system_store: tls::uses_system_store(config),
+            resolver: Resolver::default(),
+            unpooled: None,
         };
-        let client = legacy::Builder::new(TokioExecutor::new())
+
+        let mut builder = legacy::Builder::new(TokioExecutor::new());
+        builder
             .timer(TokioTimer::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
@@ -93,9 +104,12 @@ impl Connections {
             .http1_ignore_invalid_headers_in_responses(true)
             .http1_max_headers(HEADERS_MAX)
             .http2_only(version == Version::Two)
-            .http2_keep_alive_interval(PING_EVERY)
-            .build(dial);
-        Ok(Self { client, proxies })
+            .http2_keep_alive_interval(PING_EVERY);
+
+        let pooled = builder.build(dial.clone());
+        let dial = Dial { unpooled: Some(DescriptorShare::default()), ..dial };
+        let unpooled = builder.pool_max_idle_per_host(0).build(dial);
+        Ok(Self { pooled, unpooled, proxies })
     }
 
     /// Sends a request and returns the answer once its header is read. When a pooled connection proves closed, the request is sent
@@ -114,7 +128,9 @@ impl Connections {
         if let Some(login) = proxy.and_then(Intercept::basic_auth) {
             headers.entry(PROXY_AUTHORIZATION).or_insert(login.clone());
         }
-        self.client.request(request)
+
+        let client = if descriptors::may_pool() { &self.pooled } else { &self.unpooled };
+        client.request(request)
     }
 }
 
@@ -127,6 +143,10 @@ struct Dial {
     to_proxy: TlsConnector,
     /// The name that certificates must have in place of the host.
     name: Option<ServerName<'static>>,
+    uses_system_store: bool,
+    resolver: Resolver,
+    /// For connections that serve one request.
+    unpooled: Option<DescriptorShare>,
 }
 
 /// A proxy that cannot be reached or opens no connection.
@@ -137,16 +157,47 @@ struct ProxyError(#[source] BoxError);
 impl Dial {
     async fn dial(self, to: Uri) -> Result<OpenConnection, BoxError> {
         let (host, port) = address(&to)?;
+        let _descriptor = match &self.unpooled {
+            Some(share) => share.acquire().await,
+            None => Descriptor::pooled(),
+        };
+
         let (wire, is_forwarded) = match self.proxies.intercept(&to) {
-            None => (tcp(&self.deny, host, port).await?, false),
+            None => (self.tcp(&self.deny, host, port).await?, false),
             Some(proxy) => self.through(proxy, &to).await.map_err(ProxyError)?,
         };
         if to.scheme_str() != Some("https") {
-            return Ok(OpenConnection { io: TokioIo::new(wire), is_forwarded, is_http2: false });
+            let io = TokioIo::new(wire);
+            return Ok(OpenConnection { io, is_forwarded, is_http2: false, _descriptor });
         }
-        let encrypted = self.tls.connect(self.name(host)?, wire).await?;
+
+        let encrypted = self.handshake(&self.tls, host, wire).await?;
         let is_http2 = encrypted.get_ref().1.alpn_protocol() == Some(b"h2");
-        Ok(OpenConnection { io: TokioIo::new(Box::new(encrypted)), is_forwarded, is_http2 })
+        let io = TokioIo::new(Box::new(encrypted) as Wire);
+        Ok(OpenConnection { io, is_forwarded, is_http2, _descriptor })
+    }
+
+    async fn tcp(&self, deny: &Deny, host: &str, port: u16) -> Result<Wire, BoxError> {
+        #[cfg(test)]
+        if let Some(dialer) = deny.dialer.clone().filter(|_| host.ends_with(".test")) {
+            let Some(wire) = dialer.dial(host) else { return std::future::pending().await };
+            return Ok(wire?);
+        }
+
+        Ok(Box::new(deny.connect(&self.resolver, host, port, CONNECT_TIMEOUT).await?))
+    }
+
+    async fn handshake(
+        &self,
+        connector: &TlsConnector,
+        host: &str,
+        wire: Wire,
+    ) -> Result<TlsStream<Wire>, BoxError> {
+        if self.uses_system_store {
+            trust::system::prepare().await;
+        }
+
+        Ok(connector.connect(self.name(host)?, wire).await?)
     }
 
     /// Connects through a proxy: by a tunnel to `to`, or to the proxy itself, which forwards requests; the flag is true for the latter.
@@ -154,9 +205,9 @@ impl Dial {
         let at = proxy.uri();
         let (host, port) = address(at)?;
         // Denied networks do not matter: the proxy is configured, and no template can name it.
-        let mut wire = tcp(&Deny::default(), host, port).await?;
+        let mut wire = self.tcp(&Deny::default(), host, port).await?;
         if at.scheme_str() == Some("https") {
-            wire = Box::new(self.to_proxy.connect(self.name(host)?, wire).await?);
+            wire = Box::new(self.handshake(&self.to_proxy, host, wire).await?);
         }
         let scheme = at.scheme_str().unwrap_or_default();
         if scheme.starts_with("http")
@@ -197,7 +248,7 @@ impl Dial {
             return Ok(format!("{}:{port}", to.host().unwrap_or_default()));
         }
 
-        let found = self.deny.lookup(host, port).await?;
+        let found = self.deny.lookup(&self.resolver, host, port).await?;
         Ok(found.first().ok_or("the name has no address")?.to_string())
     }
 
@@ -208,16 +259,6 @@ impl Dial {
             None => Ok(ServerName::try_from(host.to_owned())?),
         }
     }
-}
-
-async fn tcp(deny: &Deny, host: &str, port: u16) -> Result<Wire, BoxError> {
-    #[cfg(test)]
-    if let Some(dialer) = deny.dialer.clone().filter(|_| host.ends_with(".test")) {
-        let Some(wire) = dialer.dial(host) else { return std::future::pending().await };
-        return Ok(wire?);
-    }
-
-    Ok(Box::new(deny.connect(host, port, CONNECT_TIMEOUT).await?))
 }
 
 /// Host and port of a server or a proxy.
@@ -273,6 +314,7 @@ struct OpenConnection {
     /// Whether it ends at a forwarding proxy, whose requests have whole URLs.
     is_forwarded: bool,
     is_http2: bool,
+    _descriptor: Descriptor,
 }
 
 impl Connection for OpenConnection {

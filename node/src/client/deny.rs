@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::select_ok;
 use rustix::net::sockopt;
+use tocsin_service::host::Resolver;
 use tocsin_service::network::Network;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -78,10 +79,15 @@ impl Deny {
     /// Resolves a host to its allowed addresses.
     /// # Errors
     /// When the name does not resolve, or only to denied addresses.
-    pub(crate) async fn lookup(&self, host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
+    pub(crate) async fn lookup(
+        &self,
+        resolver: &Resolver,
+        host: &str,
+        port: u16,
+    ) -> std::io::Result<Vec<SocketAddr>> {
         let mut allowed = Vec::new();
         let mut denied = None;
-        let found = tokio::net::lookup_host((host, port)).await.map_err(|error| {
+        let found = resolver.lookup(host, port).await.map_err(|error| {
             let text = error.to_string();
             let why = text.rsplit(": ").next().unwrap_or(&text).to_lowercase();
             std::io::Error::new(error.kind(), format!("lookup {host}: {why}"))
@@ -106,13 +112,14 @@ impl Deny {
     /// That of an address, or that there is none.
     pub(crate) async fn connect(
         &self,
+        resolver: &Resolver,
         host: &str,
         port: u16,
         limit: Duration,
     ) -> std::io::Result<TcpStream> {
         /// Source: RFC 8305, section 5, and Go's `net.Dialer`.
         const FALLBACK_DELAY: Duration = Duration::from_millis(300);
-        let found = self.lookup(host, port).await?;
+        let found = self.lookup(resolver, host, port).await?;
         let is_first = |address: &SocketAddr| address.is_ipv4() == found[0].is_ipv4();
         let (first, others): (Vec<_>, Vec<_>) = found.iter().copied().partition(is_first);
         if others.is_empty() {
@@ -193,7 +200,9 @@ mod tests {
     async fn a_connection_notices_that_the_other_end_has_gone() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let stream = Deny::default().connect("127.0.0.1", port, Duration::from_secs(5)).await;
+        let stream = Deny::default()
+            .connect(&Resolver::default(), "127.0.0.1", port, Duration::from_secs(5))
+            .await;
         let stream = stream.unwrap();
         assert_eq!(sockopt::tcp_keepidle(&stream).unwrap(), Duration::from_secs(15));
         assert_eq!(sockopt::tcp_user_timeout(&stream).unwrap(), 30_000);
@@ -201,14 +210,19 @@ mod tests {
 
     #[tokio::test]
     async fn a_name_that_does_not_resolve_is_an_error() {
-        let error = Deny::default().lookup("no such host", 80).await.unwrap_err().to_string();
+        let error = Deny::default()
+            .lookup(&Resolver::default(), "no such host", 80)
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(error.starts_with("lookup no such host: "), "{error}");
     }
 
     #[tokio::test]
     async fn a_name_with_denied_addresses_alone_does_not_resolve() {
         let deny = Deny::parse(["127.0.0.0/8", "::1"]).unwrap();
-        let error = deny.lookup("localhost", 80).await.unwrap_err().to_string();
+        let error =
+            deny.lookup(&Resolver::default(), "localhost", 80).await.unwrap_err().to_string();
         assert!(error.contains("denied"), "{error}");
     }
 }

@@ -3,6 +3,7 @@
 use std::error::Error as StdError;
 use std::time::Duration;
 
+use tocsin_service::host::files::Unreadable;
 use tocsin_service::trust::refusal;
 
 /// The cause of an error.
@@ -104,6 +105,12 @@ pub enum SendError {
         /// The cause, such as an error of the template.
         source: Option<BoxError>,
     },
+}
+
+impl From<Unreadable> for SendError {
+    fn from(error: Unreadable) -> Self {
+        Self::network(&error.to_string(), error.source)
+    }
 }
 
 impl SendError {

@@ -3,6 +3,7 @@
 
 mod connect;
 mod deny;
+mod descriptors;
 mod error;
 mod message;
 mod oauth;
@@ -22,13 +23,15 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy;
 use percent_encoding::percent_decode_str;
 use tocsin_service::clock::{Clock, SystemClock};
-use tocsin_service::secret::{read_file, shown_path};
+use tocsin_service::host::files::{self, Unreadable};
+use tocsin_service::secret::Secret;
 use url::{Position, Url};
 
 use crate::config_reader::http::{Auth, HttpConfig, Source};
 use crate::trace::Span;
 pub(crate) use connect::{Connections, Version};
 pub use deny::{BadNetwork, Deny};
+pub(crate) use descriptors::DescriptorShare;
 pub(crate) use error::BoxError;
 pub use error::{BuildError, FailureReason, SendError, report};
 pub(crate) use message::retry_after;
@@ -52,7 +55,8 @@ const REPEATS_MAX: usize = 2;
 pub struct Client {
     config: HttpConfig,
     deny: Arc<Deny>,
-    transport: Mutex<Transport>,
+    /// `None` while a TLS file hangs that has never been read.
+    transport: Mutex<Option<Transport>>,
     tokens: Option<Box<Tokens>>,
 }
 
@@ -72,7 +76,7 @@ impl Client {
         Self::build(config, &Arc::default(), &clock)
     }
 
-    /// Builds a client and reads its TLS files.
+    /// Builds a client and reads its TLS files. No event loop of a node may call this function.
     /// # Errors
     /// As [`Self::new`].
     pub(crate) fn build(
@@ -80,13 +84,16 @@ impl Client {
         deny: &Arc<Deny>,
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, BuildError> {
-        let material = Material::read(&config.tls)?;
-        let connections = connections(config, &material, deny)?;
+        let transport = match Material::read_blocking(&config.tls) {
+            Ok(material) => Some(Transport::new(config, material, deny)?),
+            Err(error) if error.is_transient() => None,
+            Err(error) => return Err(tls::unreadable(error)),
+        };
         let tokens = match &config.auth {
             Auth::OAuth2(oauth) => Some(Box::new(Tokens::build(oauth, deny, clock)?)),
             _ => None,
         };
-        let transport = Mutex::new(Transport { material, connections });
+        let transport = Mutex::new(transport);
         Ok(Self { config: config.clone(), deny: Arc::clone(deny), transport, tokens })
     }
 
@@ -133,7 +140,7 @@ impl Client {
     ) -> Result<(http::Response<Incoming>, Span), SendError> {
         self.deny.check(&request.url).map_err(|error| SendError::invalid_by(what, error))?;
         self.authorize(&mut request).await?;
-        self.add_headers(&mut request)?;
+        self.add_headers(&mut request).await?;
         self.note_proxy_secrets();
 
         let mut may_renew_token = true;
@@ -162,7 +169,8 @@ impl Client {
         request: &mut Request,
         what: &str,
     ) -> Result<(http::Response<Incoming>, Span), SendError> {
-        let connections = self.connections().map_err(|error| SendError::network(what, error))?;
+        let connections =
+            self.connections().await.map_err(|error| SendError::network(what, error))?;
         let mut span = Span::request(&request.method);
         span.inject(&mut request.headers);
         match self.follow(&connections, request).await {
@@ -223,18 +231,22 @@ impl Client {
     }
 
     /// The pool of connections; a new one when a TLS file has changed.
-    fn connections(&self) -> Result<Connections, BuildError> {
-        let current = |transport: &Transport| transport.connections.clone();
-        if !tls::has_files(&self.config.tls) {
-            return Ok(current(&self.transport.lock().unwrap_or_else(PoisonError::into_inner)));
+    async fn connections(&self) -> Result<Connections, BuildError> {
+        let lock = || self.transport.lock().unwrap_or_else(PoisonError::into_inner);
+        if !tls::has_files(&self.config.tls)
+            && let Some(transport) = &*lock()
+        {
+            return Ok(transport.connections.clone());
         }
-        let material = Material::read(&self.config.tls)?;
-        let mut transport = self.transport.lock().unwrap_or_else(PoisonError::into_inner);
-        if transport.material != material {
-            transport.connections = connections(&self.config, &material, &self.deny)?;
-            transport.material = material;
+
+        let material = Box::pin(Material::read(&self.config.tls)).await.map_err(tls::unreadable)?;
+        let mut transport = lock();
+        if let Some(same) = transport.as_ref().filter(|known| known.material == material) {
+            return Ok(same.connections.clone());
         }
-        Ok(current(&transport))
+
+        let changed = Transport::new(&self.config, material, &self.deny)?;
+        Ok(transport.insert(changed).connections.clone())
     }
 
     /// Adds the authorization. One that the receiver has set stays, except with OAuth2.
@@ -252,10 +264,10 @@ impl Client {
             (Some(value), _) => value,
             (None, Auth::None | Auth::OAuth2(_)) => return Ok(()),
             (None, Auth::Basic { username, password }) => {
-                basic(&read_secret(username)?, &read_secret(password)?)
+                basic(&read_secret(username).await?, &read_secret(password).await?)
             }
             (None, Auth::Header { scheme, credentials }) => {
-                format!("{scheme} {}", read_secret(credentials)?)
+                format!("{scheme} {}", read_secret(credentials).await?)
             }
         };
         let value = secret_header(&value)
@@ -275,12 +287,12 @@ impl Client {
         }
     }
 
-    fn add_headers(&self, request: &mut Request) -> Result<(), SendError> {
+    async fn add_headers(&self, request: &mut Request) -> Result<(), SendError> {
         for (name, values) in &self.config.headers {
             let key = HeaderName::from_bytes(name.as_bytes())
                 .map_err(|error| SendError::invalid_by(format!("http header {name}"), error))?;
             for value in values {
-                let value = secret_header(&read_secret(value)?)
+                let value = secret_header(&read_secret(value).await?)
                     .map_err(|error| SendError::invalid_by(format!("http header {name}"), error))?;
                 request.headers.append(key.clone(), value);
             }
@@ -289,14 +301,13 @@ impl Client {
     }
 }
 
-fn connections(
-    config: &HttpConfig,
-    material: &Material,
-    deny: &Arc<Deny>,
-) -> Result<Connections, BuildError> {
-    let proxies = Proxies::read(&config.proxy, &environment)?;
-    let version = if config.enable_http2 { Version::Negotiated } else { Version::One };
-    Connections::build(&config.tls, material, proxies, version, deny)
+impl Transport {
+    fn new(config: &HttpConfig, material: Material, deny: &Arc<Deny>) -> Result<Self, BuildError> {
+        let proxies = Proxies::read(&config.proxy, &environment)?;
+        let version = if config.enable_http2 { Version::Negotiated } else { Version::One };
+        let connections = Connections::build(&config.tls, &material, proxies, version, deny)?;
+        Ok(Self { material, connections })
+    }
 }
 
 /// Whether the server says that it has not processed the request. Source: RFC 9113, section 8.7.
@@ -339,14 +350,17 @@ pub(crate) fn secret_header(text: &str) -> Result<HeaderValue, http::header::Inv
 /// Reads a secret; files are read at each use and trimmed.
 /// # Errors
 /// When the file cannot be read: retryable, because it may come back.
-pub(crate) fn read_secret(source: &Source) -> Result<String, SendError> {
+pub(crate) async fn read_secret(source: &Source) -> Result<String, SendError> {
+    Ok(read_source(source).await?)
+}
+
+/// As [`read_secret`], with the cause of a failure.
+pub(crate) async fn read_source(source: &Source) -> Result<String, Unreadable> {
     let secret = match source {
         Source::None => String::new(),
         Source::Inline(secret) => secret.reveal().to_owned(),
-        Source::File(path) => {
-            let failed = |error| SendError::network(&format!("read {}", shown_path(path)), error);
-            read_file(path).map_err(failed)?.reveal().to_owned()
-        }
+        // Boxed, or every attempt would have room for this future.
+        Source::File(path) => Box::pin(files::read::<Secret>(path)).await?.reveal().to_owned(),
     };
 
     scrub::note(&secret);

@@ -91,8 +91,8 @@ impl Tokens {
     /// Retryable whatever the token server answers: it may recover during the flush.
     pub(crate) async fn authorization(&self) -> Result<HeaderValue, SendError> {
         let secret = match self.config.grant_type.as_str() {
-            JWT_GRANT => self.signing_key(),
-            _ => read_secret(&self.config.client_secret),
+            JWT_GRANT => self.signing_key().await,
+            _ => read_secret(&self.config.client_secret).await,
         };
         let secret = secret.map_err(|error| retryable(&error))?;
 
@@ -224,10 +224,10 @@ impl Tokens {
         answer.map_err(|error| error.prefixed("oauth2 token"))
     }
 
-    fn signing_key(&self) -> Result<String, SendError> {
+    async fn signing_key(&self) -> Result<String, SendError> {
         match &self.config.key {
             Source::None => Err(SendError::invalid("oauth2: the JWT grant needs a private key")),
-            key => read_secret(key),
+            key => read_secret(key).await,
         }
     }
 

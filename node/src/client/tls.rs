@@ -7,6 +7,7 @@ use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, SupportedProtocolVersion};
 
+use tocsin_service::host::files::{self, Unreadable};
 use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::trust::Servers;
 
@@ -25,7 +26,28 @@ impl Material {
     /// Reads the files of `config`.
     /// # Errors
     /// On a file that cannot be read.
-    pub(crate) fn read(config: &TlsConfig) -> Result<Self, BuildError> {
+    pub(crate) async fn read(config: &TlsConfig) -> Result<Self, Unreadable> {
+        let pem = async |source: &Source, key| match source {
+            Source::File(path) => files::read(path).await.map(Some),
+            other => Ok(inline(other, key)),
+        };
+
+        Ok(Self {
+            ca: pem(&config.ca, "ca").await?,
+            cert: pem(&config.cert, "cert").await?,
+            key: pem(&config.key, "key").await?,
+        })
+    }
+
+    /// As [`Material::read`], for threads without an event loop.
+    /// # Errors
+    /// As [`Material::read`].
+    pub(crate) fn read_blocking(config: &TlsConfig) -> Result<Self, Unreadable> {
+        let pem = |source: &Source, key| match source {
+            Source::File(path) => files::read_blocking(path).map(Some),
+            other => Ok(inline(other, key)),
+        };
+
         Ok(Self {
             ca: pem(&config.ca, "ca")?,
             cert: pem(&config.cert, "cert")?,
@@ -34,17 +56,23 @@ impl Material {
     }
 }
 
+/// Whether a handshake needs [`tocsin_service::trust::system`].
+pub(crate) fn uses_system_store(config: &TlsConfig) -> bool {
+    config.ca.is_none() && !config.insecure_skip_verify
+}
+
 /// Whether the settings name files, which may change.
 pub(crate) fn has_files(config: &TlsConfig) -> bool {
     [&config.ca, &config.cert, &config.key].into_iter().any(|s| matches!(s, Source::File(_)))
 }
 
-fn pem(source: &Source, key: &str) -> Result<Option<Pem>, BuildError> {
-    match source {
-        Source::None => Ok(None),
-        Source::Inline(secret) => Ok(Some(Pem::new(secret.reveal(), key))),
-        Source::File(path) => Pem::read(path).map(Some).map_err(unusable),
-    }
+fn inline(source: &Source, key: &str) -> Option<Pem> {
+    let Source::Inline(secret) = source else { return None };
+    Some(Pem::new(secret.reveal(), key))
+}
+
+pub(crate) fn unreadable(error: Unreadable) -> BuildError {
+    unusable(error.into())
 }
 
 fn unusable(error: PemError) -> BuildError {

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::hash::Hash as _;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use tocsin_service::host::{Subject, files};
 use tocsin_service::secret::{self, is_misplaced, shown_path};
 use tocsin_service::yaml::{Field, Section, Value};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -17,6 +19,11 @@ use crate::config_reader::source::rebase;
 use crate::glob;
 use crate::notify::receiver::Receiver;
 use crate::options::Options;
+
+/// The subject of jobs that load the configuration.
+pub(crate) const LOADING: Subject = Subject::Files("the configuration");
+/// The time that a load may take in a running node.
+pub(crate) const LOAD_DEADLINE: Duration = Duration::from_secs(60);
 
 /// Changes further on in a file are not noticed.
 const HASHED_MAX_BYTES: u64 = 64 << 20;
@@ -46,20 +53,31 @@ pub(crate) fn files_hash(options: &Options) -> u64 {
     paths.extend(options.teams.all_files());
     paths.sort();
     paths.dedup();
+    files::probe(paths.iter().map(PathBuf::as_path));
+
     let mut hash = Xxh3::new();
     for path in paths {
+        let ContentHash(content) = files::read_blocking(&path).unwrap_or_default();
         hash.update(path.as_os_str().as_encoded_bytes());
-        hash.update(&content_hash(&path).unwrap_or_default().to_le_bytes());
+        hash.update(&content.to_le_bytes());
     }
     hash.digest()
 }
 
-/// Only of regular files: a pipe may never end.
-fn content_hash(path: &Path) -> Option<u64> {
-    let opened = path.is_file().then(|| std::fs::File::open(path))?.ok()?;
-    let mut bytes = Vec::new();
-    opened.take(HASHED_MAX_BYTES).read_to_end(&mut bytes).ok()?;
-    Some(xxh3_64(&bytes))
+/// Only of a regular file: a pipe may never end.
+#[derive(Clone, Default)]
+struct ContentHash(u64);
+
+impl files::Content for ContentHash {
+    fn read(path: &Path) -> io::Result<Self> {
+        if !path.is_file() {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+
+        let mut bytes = Vec::new();
+        std::fs::File::open(path)?.take(HASHED_MAX_BYTES).read_to_end(&mut bytes)?;
+        Ok(Self(xxh3_64(&bytes)))
+    }
 }
 
 /// The files that the configuration on disk names, also if it is not in effect: one of them may be the reason.
@@ -77,7 +95,7 @@ fn named_by(options: &Options) -> Option<Vec<PathBuf>> {
     Some(parse(&text, &name, options.features).ok()?.read(read).ok()?.value)
 }
 
-/// Changes whenever a file that `config` depends on is written, replaced or given other rights.
+/// Changes whenever a file that `config` consists of is written, replaced or given other rights.
 /// Reads no file.
 pub(crate) fn files_version(options: &Options, config: &Config) -> u64 {
     let mut paths = vec![options.config_file.clone()];
@@ -85,7 +103,15 @@ pub(crate) fn files_version(options: &Options, config: &Config) -> u64 {
     paths.extend(glob::expand(&options.silences_files).unwrap_or_default());
     paths.extend(glob::expand(&config.templates).unwrap_or_default());
     paths.extend(options.teams.all_files());
-    paths.extend(config.receiver_files.iter().map(|file| file.path.clone()));
+    version_of(paths)
+}
+
+/// As [`files_version`], for the files that receivers read.
+pub(crate) fn receiver_files_version(_: &Options, config: &Config) -> u64 {
+    version_of(config.receiver_files.iter().map(|file| file.path.clone()).collect())
+}
+
+fn version_of(mut paths: Vec<PathBuf>) -> u64 {
     paths.sort();
     paths.dedup();
 
@@ -169,9 +195,14 @@ pub(super) fn names_digest(root: &Section<'_>) -> u64 {
 
 /// Files of secrets are read at every use, so they may appear later.
 pub(super) fn warn_of_unusable(root: &Section<'_>, directory: &Path) {
+    let mut paths = Vec::new();
+    each_named(root, |_, name| paths.extend(places(name, directory)));
+    files::probe(paths.iter().map(PathBuf::as_path));
+
     each_secret(root, |field, name| {
         let [here, beside] = places(name, directory);
-        let path = if here.exists() { here } else { beside };
+        let path =
+            if files::job(&here, Path::exists).run_blocking() == Ok(true) { here } else { beside };
 
         warn_if_unusable(field, name, &path);
     });

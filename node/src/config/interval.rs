@@ -9,7 +9,7 @@ use tocsin_core::interval::{
     BadInterval, DayRange, MonthRange, NamedInterval, TimeInterval, TimeRange, WeekdayRange,
     YearRange, zone,
 };
-use tocsin_service::clock::time_zone;
+use tocsin_service::clock::{local_zone, time_zone};
 use tocsin_service::yaml::{Field, Value};
 
 use crate::config_reader::Block;
@@ -147,7 +147,7 @@ fn location(block: &mut Block<'_>) -> Option<TimeZone> {
     let field = block.given("location")?;
     let name = field.text()?;
     let find = |name: &str| match name {
-        "Local" => Some(TimeZone::system()),
+        "Local" => Some(local_zone()),
         name => time_zone(name),
     };
     match zone(&name, find) {

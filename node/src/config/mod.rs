@@ -34,7 +34,9 @@ use tocsin_service::yaml::Expanded;
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
 pub use files::FREE_NAMES;
-pub(crate) use files::{ReceiverFile, files_hash, files_version};
+pub(crate) use files::{
+    LOAD_DEADLINE, LOADING, ReceiverFile, files_hash, files_version, receiver_files_version,
+};
 #[doc(hidden)]
 pub use load::secret_keys;
 pub use load::{check, expand, load, load_shown, load_unshown};

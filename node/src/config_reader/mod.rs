@@ -13,12 +13,13 @@ mod warning;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tocsin_core::matcher::Mode;
 use tocsin_go::duration::format_go_duration;
 use tocsin_service::duration::format_duration;
+use tocsin_service::host::files;
 use tocsin_service::secret::{HIDDEN, Secret};
 use tocsin_service::yaml::{Field, Section, Value};
 use tocsin_template::{TemplateError, Templates};
@@ -73,8 +74,14 @@ impl Rules {
     pub(crate) fn resolve(&self, directory: Option<&PathBuf>, name: &str) -> PathBuf {
         let Some(directory) = directory else { return name.into() };
         let path = rebase(directory, name);
-        let above = directory.parent().filter(|_| self.searches_parent && !path.exists());
-        above.map(|above| rebase(above, name)).filter(|path| path.exists()).unwrap_or(path)
+
+        let exists = |path: &Path| files::job(path, Path::exists).run_blocking();
+        let above =
+            directory.parent().filter(|_| self.searches_parent && exists(&path) == Ok(false));
+        above
+            .map(|above| rebase(above, name))
+            .filter(|path| exists(path) == Ok(true))
+            .unwrap_or(path)
     }
 
     /// Checks a template's syntax and the functions that it calls.

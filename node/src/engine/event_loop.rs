@@ -11,6 +11,7 @@ use tocsin_cluster::{Cluster, TurnChange};
 use tocsin_core::group::{Batch, GroupId, Occasion};
 use tocsin_core::notification::Urgency;
 use tocsin_core::time;
+use tocsin_service::host;
 use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -40,6 +41,8 @@ const FLUSHES_MAX: usize = 16;
 const PEER_DELAY: Duration = Duration::from_millis(100);
 /// How long requests already written may take when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(11);
+/// How long a stop waits for the files that Alertmanager reads.
+const LAST_SNAPSHOT_MAX: Duration = Duration::from_secs(10);
 /// The period of [`LoopEvent::Upkeep`].
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 
@@ -95,7 +98,8 @@ struct Ticks {
 }
 
 impl Engine {
-    /// An engine over filled tables. It notifies nobody before [`Engine::run`].
+    /// An engine over filled tables. It imports Alertmanager's files, and notifies nobody before
+    /// [`Engine::run`].
     pub(crate) fn new(
         options: Options,
         tables: Tables,
@@ -103,6 +107,8 @@ impl Engine {
         active: ActiveConfig,
         stop: CancellationToken,
     ) -> (Self, Handle) {
+        snapshot::import(&options.storage_path, &cluster, &tables.silences);
+
         let (sender, inbox) = mpsc::channel(1);
         let shared = Arc::new(Shared::new(options, tables, cluster, active, sender, stop));
         let handle = Handle::new(Arc::clone(&shared));
@@ -127,9 +133,6 @@ impl Engine {
     pub async fn run(mut self, stop: CancellationToken) {
         let shared = Arc::clone(&self.shared);
         shared.recorder.record(event_data::startup);
-        let Shared { tables, options, cluster, .. } = &*shared;
-        let silences = &tables.silences;
-        snapshot::import(&options.storage_path, cluster, silences);
         if self.wait_ready(&stop).await {
             self.update_listed();
             self.make_groups();
@@ -138,8 +141,13 @@ impl Engine {
         }
         shared.stop.cancel();
         self.drain().await;
-        // A panic in there was logged, and the state is on disk anyway.
-        let _ = shared.snapshot().await;
+        // The write-ahead log has the state anyway.
+        if !matches!(
+            tokio::time::timeout(LAST_SNAPSHOT_MAX, shared.snapshot().run()).await,
+            Ok(Ok(()))
+        ) {
+            warn!("snapshot for Alertmanager is not written, the disk does not respond");
+        }
         shared.recorder.record(|| EventData::AlertmanagerShutdownEvent {});
         shared.recorder.close().await;
     }
@@ -290,6 +298,8 @@ impl Engine {
     }
 
     fn apply(&mut self, event: LoopEvent) {
+        host::progress();
+
         match event {
             LoopEvent::AlertsChanged => {
                 // The first alert of a post wakes the loop, which would then take turns with the post at the lock for each further one.
@@ -321,7 +331,7 @@ impl Engine {
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
             }
             LoopEvent::Maintenance => self.shared.sweep(),
-            LoopEvent::Snapshot => drop(self.shared.snapshot()),
+            LoopEvent::Snapshot => self.shared.snapshot().detach(),
         }
     }
 
@@ -388,6 +398,8 @@ impl Engine {
     }
 
     fn begin_flush(&mut self, batch: Batch, active: &Arc<ActiveConfig>) {
+        host::progress();
+
         let Batch { id: group, occasion, .. } = batch;
         let Some(mut flush) = Flush::new(Arc::clone(&self.shared), Arc::clone(active), batch)
         else {

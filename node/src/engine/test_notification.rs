@@ -1,5 +1,6 @@
 //! Test notifications, which show whether a receiver can be reached.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -7,6 +8,7 @@ use tocsin_core::fallback::is_fallback;
 use tocsin_core::history::{Attempt, Outcome};
 use tocsin_core::label::Labels;
 use tocsin_core::nflog::{Reason, integration_name};
+use tocsin_service::host;
 
 use super::active::integration::ActiveIntegration;
 use super::state::Shared;
@@ -53,7 +55,10 @@ async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) ->
     let key = format!("test:{}", integration.name);
     let context = Context::new(key.into(), labels.into(), Kv::default());
     let batch = Batch { alerts: vec![alert], reason: "unknown", ..Batch::default() };
-    let sent = tokio::time::timeout(TIMEOUT, integration.notifier.deliver(&context, batch)).await;
+
+    let notifier = Arc::clone(&integration.notifier);
+    let send = host::offload(async move { notifier.deliver(&context, batch).await });
+    let sent = tokio::time::timeout(TIMEOUT, send).await;
     let error = match sent {
         Ok(Ok(sent)) if sent.missed || sent.postponed.is_some() => {
             Some("some recipients have not got it; the log says why".to_owned())

@@ -20,6 +20,16 @@ pub(super) struct EventCounts {
 }
 
 impl EventCounts {
+    /// Counts an event that an output has taken, with its size, or has lost.
+    pub(super) fn record(&self, kind: &str, output: &str, bytes: Option<usize>) {
+        let result = if bytes.is_some() { "success" } else { "error" };
+        self.recorded.with(&[kind, output, result]).inc();
+
+        if let Some(bytes) = bytes {
+            self.bytes.with(&[kind, output]).add(bytes as u64);
+        }
+    }
+
     /// Shows also how many events wait in `queue`.
     pub(super) fn new<T: Send + 'static>(registry: &Registry, queue: &Sender<T>) -> Self {
         let queued = registry.gauge(

@@ -17,6 +17,7 @@ use rskafka::record::Record;
 use rskafka::{BackoffConfig, BackoffError, ConnectionError};
 use rustls::ClientConfig;
 use tocsin_service::clock::{Clock, SystemClock};
+use tocsin_service::{host, trust};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -193,7 +194,9 @@ impl KafkaWriter {
             .client_id(self.config.client_id.as_str())
             .backoff_config(backoff);
         // Read for each connection, because certificates are renewed.
-        if let Some(tls) = client_tls(&self.config).map_err(KafkaError::Tls)? {
+        let config = self.config.clone();
+        let tls = host::compute(move || client_tls(&config)).await.map_err(|_| KafkaError::Slow)?;
+        if let Some(tls) = tls.map_err(KafkaError::Tls)? {
             client = client.tls_config(tls);
         }
         let client = client.build().await?;
@@ -331,9 +334,15 @@ fn plain(text: &str) -> String {
     parts.fold(first, |text, part| text + part.split_once(')').map_or("", |(_, rest)| rest))
 }
 
+/// Waits for files.
 fn client_tls(config: &config::Kafka) -> Result<Option<Arc<ClientConfig>>, BuildError> {
     let Some(config) = &config.tls else { return Ok(None) };
-    tls::client_config(config, &tls::Material::read(config)?).map(|tls| Some(Arc::new(tls)))
+    if tls::uses_system_store(config) {
+        trust::system::load();
+    }
+
+    let material = tls::Material::read_blocking(config).map_err(tls::unreadable)?;
+    tls::client_config(config, &material).map(|tls| Some(Arc::new(tls)))
 }
 
 fn compression(config: &config::Kafka) -> Compression {

@@ -4,6 +4,7 @@
 //! events are dropped and counted.
 
 mod counts;
+mod file;
 mod json;
 #[cfg(feature = "kafka")]
 mod kafka;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tocsin_cluster::Cluster;
 use tocsin_service::clock::Clock;
+use tocsin_service::host;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::{error, info};
 
@@ -85,7 +87,7 @@ impl Recorder {
                 return Self(None);
             }
         };
-        let seed = tocsin_service::host::random();
+        let seed = host::random();
         Self(Some(Active {
             events,
             wanted,
@@ -173,7 +175,7 @@ impl WriterThread {
                 biased;
                 // First, so that events after a reload go to the new outputs.
                 changed = self.wants.changed() => match changed {
-                    Ok(()) => self.change_outputs(),
+                    Ok(()) => self.change_outputs().await,
                     Err(_) => break,
                 },
                 event = self.queue.recv() => match event {
@@ -190,13 +192,16 @@ impl WriterThread {
         self.outputs.close(Duration::ZERO).await;
     }
 
-    fn change_outputs(&mut self) {
+    async fn change_outputs(&mut self) {
         let wanted = self.wants.borrow_and_update().clone();
         let Some(Wanted { config, parts }) = wanted else {
             self.outputs.replace(Outputs::default());
             return;
         };
-        let (outputs, failed) = Outputs::build(&config, &parts, &self.counts);
+
+        let counts = Arc::clone(&self.counts);
+        let built = host::compute(move || Outputs::build(&config, &parts, &counts)).await;
+        let (outputs, failed) = built.unwrap_or_else(|_| (Outputs::default(), true));
         if failed && !self.outputs.is_empty() {
             error!(component = "eventrecorder", "outputs cannot be replaced, the old ones stay");
             outputs.discard();
@@ -215,16 +220,7 @@ impl WriterThread {
                 EventFormat::V2 => &mut second,
             };
             let line = line.get_or_insert_with(|| Bytes::from(event.line(output.format)));
-            let written = output.write(line);
-            let result = if written.is_ok() { "success" } else { "error" };
-            let name = &output.name;
-            self.counts.recorded.with(&[kind, name, result]).inc();
-            match written {
-                Ok(bytes) => self.counts.bytes.with(&[kind, name]).add(bytes as u64),
-                Err(failure) => {
-                    error!(component = "eventrecorder", event_type = kind, output = %name, error = %failure, "event cannot be written");
-                }
-            }
+            output.write(line, kind, &self.counts);
         }
     }
 }

@@ -1,9 +1,5 @@
 //! Outputs of events: files, standard output, webhooks, Kafka.
 
-use std::fs::File;
-use std::io::Write;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +8,7 @@ use futures_util::future::join_all;
 use tracing::error;
 
 use super::counts::EventCounts;
+use super::file::FileOutput;
 use super::json::EventFormat;
 #[cfg(feature = "kafka")]
 use super::kafka::KafkaOutput;
@@ -35,15 +32,14 @@ pub(super) struct Output {
 }
 
 enum OutputTarget {
-    Stdout,
-    File(LineFile),
+    File(FileOutput),
     Webhook(WebhookOutput),
     #[cfg(feature = "kafka")]
     Kafka(KafkaOutput),
 }
 
 impl Outputs {
-    /// Opens all outputs; returns also whether some failed, which is logged.
+    /// Opens all outputs; returns also whether some failed, which is logged. Waits for files.
     pub(super) fn build(
         config: &EventRecorder,
         parts: &NotifierEnv,
@@ -54,7 +50,7 @@ impl Outputs {
         for output in &config.files {
             let path = &output.target;
             let name = output.label(|| format!("file:{}", path.display()));
-            match LineFile::open(path) {
+            match FileOutput::open(path) {
                 Ok(file) => outputs.push(Output::new(output, &name, OutputTarget::File(file))),
                 Err(failure) => {
                     failed = true;
@@ -64,7 +60,7 @@ impl Outputs {
         }
         for output in &config.stdout {
             let name = output.label(|| "stdout".to_owned());
-            outputs.push(Output::new(output, &name, OutputTarget::Stdout));
+            outputs.push(Output::new(output, &name, OutputTarget::File(FileOutput::stdout())));
         }
         for output in &config.webhooks {
             match WebhookOutput::start(output, parts, Arc::clone(counts)) {
@@ -130,18 +126,18 @@ impl Output {
         Self { name: Arc::clone(name), format, target }
     }
 
-    /// Writes a line, given with its end; returns the number of bytes.
-    /// # Errors
-    /// When a file or standard output cannot be written.
-    pub(super) fn write(&mut self, line: &Bytes) -> std::io::Result<usize> {
-        match &mut self.target {
-            OutputTarget::Stdout => std::io::stdout().lock().write_all(line)?,
-            OutputTarget::File(file) => file.write(line)?,
-            OutputTarget::Webhook(webhook) => webhook.queue(line.slice(..line.len() - 1)),
+    /// Queues a line, given with its end.
+    pub(super) fn write(&mut self, line: &Bytes, kind: &'static str, counts: &Arc<EventCounts>) {
+        let bytes = match &mut self.target {
+            OutputTarget::File(file) => return file.queue(line, kind, &self.name, counts),
+            OutputTarget::Webhook(webhook) => {
+                webhook.queue(line.slice(..line.len() - 1));
+                line.len()
+            }
             #[cfg(feature = "kafka")]
-            OutputTarget::Kafka(kafka) => return Ok(kafka.queue(&line.slice(..line.len() - 1))),
-        }
-        Ok(line.len())
+            OutputTarget::Kafka(kafka) => kafka.queue(&line.slice(..line.len() - 1)),
+        };
+        counts.record(kind, &self.name, Some(bytes));
     }
 
     #[cfg_attr(
@@ -150,40 +146,10 @@ impl Output {
     )]
     async fn close(self, patience: Duration) {
         match self.target {
-            OutputTarget::Stdout | OutputTarget::File(_) => {}
+            OutputTarget::File(file) => file.close().await,
             OutputTarget::Webhook(webhook) => webhook.close().await,
             #[cfg(feature = "kafka")]
             OutputTarget::Kafka(kafka) => kafka.close(patience).await,
         }
     }
-}
-
-/// A file to which lines are appended. It is opened anew when its path has another file or none, as after a rotation.
-pub(super) struct LineFile {
-    path: PathBuf,
-    file: File,
-}
-
-impl LineFile {
-    fn open(path: &Path) -> std::io::Result<Self> {
-        Ok(Self { path: path.to_owned(), file: append(path)? })
-    }
-
-    fn write(&mut self, line: &[u8]) -> std::io::Result<()> {
-        if !self.is_in_place() {
-            self.file = append(&self.path)?;
-        }
-        // One call for each line, because other programs may read the file meanwhile.
-        self.file.write_all(line)
-    }
-
-    fn is_in_place(&self) -> bool {
-        let here = std::fs::metadata(&self.path).map(|found| (found.dev(), found.ino()));
-        let ours = self.file.metadata().map(|found| (found.dev(), found.ino()));
-        matches!((here, ours), (Ok(here), Ok(ours)) if here == ours)
-    }
-}
-
-fn append(path: &Path) -> std::io::Result<File> {
-    File::options().append(true).create(true).open(path)
 }

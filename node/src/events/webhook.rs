@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::Method;
 use tocsin_service::clock::{Clock, SystemClock};
+use tocsin_service::host::files;
+use tocsin_service::secret::Secret;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -14,8 +16,9 @@ use tracing::{error, warn};
 use url::Url;
 
 use super::counts::EventCounts;
-use crate::client::{BuildError, Client, Request, read_secret, report, scrub};
+use crate::client::{BuildError, Client, Request, report, scrub};
 use crate::config::{self, BatchBounds, EventOutput};
+use crate::config_reader::http::Source;
 use crate::notify::NotifierEnv;
 
 /// Most events in the queue; further ones are dropped.
@@ -51,8 +54,13 @@ impl WebhookOutput {
         counts: Arc<EventCounts>,
     ) -> Result<(Arc<str>, Self), BuildError> {
         let config = &output.target;
-        let url = read_secret(&config.url).map_err(|e| BuildError::new("URL of events", e))?;
-        let url = Url::parse(&url).map_err(|e| BuildError::new("URL of events", e))?;
+        let url = match &config.url {
+            Source::None => Ok(Secret::default()),
+            Source::Inline(url) => Ok(url.clone()),
+            Source::File(path) => files::read_blocking(path),
+        };
+        let url = url.map_err(|e| BuildError::new("URL of events", e))?;
+        let url = Url::parse(url.reveal()).map_err(|e| BuildError::new("URL of events", e))?;
         // Without the path, which may hold a secret.
         let name = output.label(|| format!("webhook:{}", url.origin().ascii_serialization()));
         // Retries and tokens need real time, whatever clock the alerts have.

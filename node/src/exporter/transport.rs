@@ -12,7 +12,7 @@ use prost::Message as _;
 use tracing::warn;
 
 use super::environment::{self, Variables};
-use crate::client::tls::Material;
+use crate::client::tls::{self, Material};
 use crate::client::{
     BoxError, BuildError, Connections, Proxies, Version, retry_after, secret_header,
 };
@@ -152,7 +152,7 @@ fn connections(
     is_grpc: bool,
     env: Variables<'_>,
 ) -> Result<Connections, BuildError> {
-    let material = Material::read(&config.tls)?;
+    let material = Material::read_blocking(&config.tls).map_err(tls::unreadable)?;
     let proxies = ProxyConfig { from_environment: true, ..ProxyConfig::default() };
     let proxies = Proxies::read(&proxies, env)?;
     let (proxies, version) =

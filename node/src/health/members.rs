@@ -85,7 +85,7 @@ pub(super) fn findings(nodes: &[Node]) -> Vec<Finding> {
     let live = Vec::from_iter(nodes.iter().filter(|node| node.member.state == MemberState::Live));
     let mut findings = differing_flags(&live);
 
-    for check in [starting, storage, clock, reload, unknown] {
+    for check in [starting, stuck, storage, clock, reload, unknown] {
         findings.extend(live.iter().copied().filter_map(check));
     }
     for compare in [versions, configurations, secrets, secret_files, silence_files] {
@@ -95,7 +95,7 @@ pub(super) fn findings(nodes: &[Node]) -> Vec<Finding> {
 }
 
 fn starting(Node { name, member, .. }: &Node) -> Option<Finding> {
-    (!member.ready && !member.leaving).then(|| {
+    (!member.ready && !member.leaving && member.stuck_loop.is_none()).then(|| {
         Finding::new(
             Code::NodeStarting,
             name,
@@ -106,14 +106,18 @@ fn starting(Node { name, member, .. }: &Node) -> Option<Finding> {
     })
 }
 
+fn stuck(Node { name, member, .. }: &Node) -> Option<Finding> {
+    Some(tocsin_service::health::host::stuck(name, member.stuck_loop.as_ref()?))
+}
+
 fn storage(Node { name, member, .. }: &Node) -> Option<Finding> {
     (!member.disk_ok).then(|| {
         Finding::new(
             Code::StorageFailed,
             name,
             &format!("Node {name} cannot write to its disk."),
-            "The disk is full, read-only or broken. New alerts and silences are kept in memory \
-             and on its peers only.",
+            "The disk is full, read-only, broken or does not respond. New alerts and silences are \
+             kept in memory and on its peers only.",
             "Free space or repair the disk. The node's log has the error.",
         )
     })

@@ -18,8 +18,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tocsin_cluster::{ClusterFacts, MemberState, View};
 use tocsin_service::certificate::Expiry;
+use tocsin_service::health::host::{self, HostState};
 use tocsin_service::health::refusals::{self, Refusals};
 use tocsin_service::health::{Code, Finding, Process, Report, merge};
+use tocsin_service::host::Loops;
 use tocsin_service::web::Gate;
 use tokio::time::Instant;
 
@@ -53,6 +55,7 @@ pub(crate) struct Health {
     metrics: Arc<Metrics>,
     /// TLS and users of `web.yml`.
     gate: Option<Arc<Gate>>,
+    loops: Arc<Loops>,
     flags: BTreeMap<String, String>,
     /// The findings of each balancer, and when they arrived.
     balancers: Mutex<BTreeMap<IpAddr, (Instant, Vec<Finding>)>>,
@@ -69,12 +72,18 @@ struct CachedBacklog {
 }
 
 impl Health {
-    pub(crate) fn new(engine: Handle, metrics: Arc<Metrics>, gate: Option<Arc<Gate>>) -> Self {
+    pub(crate) fn new(
+        engine: Handle,
+        metrics: Arc<Metrics>,
+        gate: Option<Arc<Gate>>,
+        loops: Arc<Loops>,
+    ) -> Self {
         let flags = flags::all(engine.options(), engine.external_url());
         Self {
             engine,
             metrics,
             gate,
+            loops,
             flags,
             balancers: Mutex::default(),
             backlog: Mutex::default(),
@@ -222,6 +231,8 @@ impl Health {
             own.retain(|finding| !finding.is(Code::ConfigInvalid));
         }
         own.extend(self.connection_findings(view, facts));
+        own.extend(HostState::observe().findings(&name));
+        own.extend(self.loops.stuck().map(|event_loop| host::stuck(&name, &event_loop)));
 
         let mut balancers = self.balancers.lock();
         balancers.retain(|_, (arrived_at, _)| arrived_at.elapsed() < BALANCER_KEEP);

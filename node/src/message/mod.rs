@@ -1,5 +1,6 @@
 //! Texts of notifications: the templates and their data.
 
+mod budget;
 mod chat;
 pub(crate) mod cut;
 mod data;
@@ -11,6 +12,7 @@ mod readable;
 mod severity;
 mod text;
 
+pub(crate) use budget::RenderBudget;
 pub(crate) use chat::ChatMarkup;
 pub(crate) use data::{ALREADY_RESOLVED, NO_TIME};
 pub use data::{Alert, AlertStatus, Data, FALLBACK_ANNOTATION, Group};

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use jiff::tz::{Offset, TimeZone};
 use tocsin_core::time::OffsetTime;
+use tocsin_service::clock::local_zone;
 use tocsin_template::{CallError, Kind, Object, Signature, Time, Type, Value};
 
 use super::{Alert, AlertStatus, Data, Kv};
@@ -444,7 +445,7 @@ impl Object for Strings {
 
 /// A time as it was posted; `None` is Go's zero time.
 fn time(posted: Option<OffsetTime>) -> Value {
-    let time = |posted: OffsetTime| Time::new(posted.at, zone(posted, TimeZone::system()));
+    let time = |posted: OffsetTime| Time::new(posted.at, zone(posted, local_zone()));
     Value::Time(posted.map_or_else(Time::zero, time))
 }
 

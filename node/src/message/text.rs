@@ -6,12 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use tocsin_service::clock::local_zone;
 use tocsin_template::{Function, Functions, Limits, Type, Value, standard};
 use tracing::warn;
 
 use super::cut::TextLimit;
 use super::object::{data_of, dot};
-use super::{ChatMarkup, Data, Kv, Readable};
+use super::{ChatMarkup, Data, Kv, Readable, RenderBudget};
 use crate::glob;
 
 /// The built-in templates; files may define the same names anew.
@@ -33,7 +34,10 @@ type ReadablePart = fn(&Readable) -> String;
 
 /// Named templates: the built-in ones and those of files.
 #[derive(Clone, Debug)]
-pub struct Templates(tocsin_template::Templates);
+pub struct Templates {
+    named: tocsin_template::Templates,
+    budget: Option<Arc<RenderBudget>>,
+}
 
 /// A template that cannot be loaded or rendered; the text is Go's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +71,7 @@ pub(crate) fn function_names() -> impl Iterator<Item = &'static str> {
 fn readable(part: ReadablePart, now: Timestamp) -> Function {
     Function::new(&[Type::Any], move |arguments: &[Value]| {
         let data = data_of(&arguments[0]).ok_or("expected the data of a notification")?;
-        Ok(Value::from(part(&Readable::new(data, now, &TimeZone::system()))))
+        Ok(Value::from(part(&Readable::new(data, now, &local_zone()))))
     })
 }
 
@@ -100,12 +104,18 @@ impl Templates {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             templates.add(&name, &text)?;
         }
-        Ok(Self(templates))
+        Ok(Self { named: templates, budget: None })
+    }
+
+    /// The same templates for an event loop.
+    pub(crate) fn within(&self, budget: &Arc<RenderBudget>) -> Self {
+        let named = self.named.clone().with_budget(Arc::clone(budget) as _);
+        Self { named, budget: Some(Arc::clone(budget)) }
     }
 
     /// Adds the text of a file.
     pub(crate) fn add(&mut self, path: &str, text: &str) -> Result<(), TemplateError> {
-        Ok(self.0.add(path, text)?)
+        Ok(self.named.add(path, text)?)
     }
 
     /// The names that a file defines.
@@ -116,7 +126,7 @@ impl Templates {
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.0.source(name).is_some()
+        self.named.source(name).is_some()
     }
 
     /// A function of a helper's name and the dot. It returns the dot with the markup of alerts
@@ -136,17 +146,17 @@ impl Templates {
     /// # Errors
     /// With Go's text.
     pub fn check(&self, text: &str) -> Result<(), TemplateError> {
-        Ok(self.0.check(text)?)
+        Ok(self.named.check(text)?)
     }
 
     /// See [`tocsin_template::Templates::flaw`].
     pub(crate) fn flaw(&self, text: &str) -> Option<tocsin_template::Flaw> {
-        self.0.flaw(text)
+        self.named.flaw(text)
     }
 
     /// Whether no file replaces the built-in template of that name.
     pub(crate) fn is_built_in(&self, name: &str) -> bool {
-        BUILT_IN.iter().any(|(_, text)| self.0.source(name) == Some(text))
+        BUILT_IN.iter().any(|(_, text)| self.named.source(name) == Some(text))
     }
 
     /// Renders a text of the configuration.
@@ -174,7 +184,7 @@ impl Templates {
         let mut limits = Limits::of_items(data.alerts.len());
         limits.output_bytes = limits.output_bytes.min(max_bytes);
 
-        let templates = self.0.clone().with_limits(limits);
+        let templates = self.named.clone().with_limits(limits);
         Rendering { templates, dot: dot(data), functions: functions(self, data, now) }
     }
 
@@ -251,11 +261,23 @@ fn functions(templates: &Templates, data: &Data, now: Timestamp) -> Functions {
 }
 
 fn functions_with(templates: &Templates, route_labels: Function, now: Timestamp) -> Functions {
-    let mut functions = standard(now, &TimeZone::system());
+    let mut functions = standard(now, &local_zone());
     functions.insert(ROUTE_LABELS, route_labels);
     functions.extend(ESCAPERS.map(|(name, markup)| (name, templates.escaper(markup))));
     functions.extend(READABLE.map(|(name, part)| (name, readable(part, now))));
+
+    if let Some(budget) = templates.budget.clone() {
+        functions.insert("tz", without_files(budget));
+    }
     functions
+}
+
+/// Stands in for `tz` on an event loop, because a time zone is read from a file.
+fn without_files(budget: Arc<RenderBudget>) -> Function {
+    Function::new(&[Type::Any, Type::Any], move |_: &[Value]| {
+        budget.spend_all();
+        Err("template is interrupted".to_owned())
+    })
 }
 
 /// Labels of a route while they are rendered.
@@ -289,7 +311,7 @@ impl RouteLabels {
         };
         let functions =
             functions_with(&self.templates, Function::new(&[Type::Text], get), self.now);
-        let rendered = self.templates.0.text(template, &dot(&self.data), &functions);
+        let rendered = self.templates.named.text(template, &dot(&self.data), &functions);
         let mut state = self.state();
         state.open.pop();
         let text = rendered?;

@@ -3,7 +3,8 @@
 use std::{fs, sync::Arc};
 
 use jiff::Timestamp;
-use tocsin_service::metrics::{FloatCounter, Gauge, Registry};
+use tocsin_service::log;
+use tocsin_service::metrics::{Counter, FloatCounter, Gauge, Registry};
 
 use super::float;
 
@@ -15,6 +16,7 @@ pub(super) struct ProcessMetrics {
     descriptors: Arc<Gauge>,
     descriptors_max: Arc<Gauge>,
     start: Arc<Gauge>,
+    dropped_log_lines: Arc<Counter>,
 }
 
 impl ProcessMetrics {
@@ -39,11 +41,17 @@ impl ProcessMetrics {
                 "process_start_time_seconds",
                 "Start time of the process since unix epoch in seconds.",
             ),
+            dropped_log_lines: registry.counter(
+                "tocsin_log_lines_dropped_total",
+                "Log lines that were lost because standard error was blocked or failed.",
+            ),
         }
     }
 
     /// Values that cannot be read keep the last one.
     pub(super) fn show(&self, started_at: Timestamp) {
+        self.dropped_log_lines.add(log::STDERR.dropped() - self.dropped_log_lines.get());
+
         #[expect(clippy::cast_precision_loss, reason = "milliseconds fit for 285,000 years")]
         self.start.set(started_at.as_millisecond() as f64 / 1000.0);
         if let Some(stat) = fs::read_to_string("/proc/self/stat").ok().and_then(|text| stat(&text))

@@ -19,7 +19,9 @@ use tocsin_core::message_id::group_sum;
 use tocsin_core::nflog::DataValue;
 use tocsin_core::notification::Pace;
 use tocsin_service::clock::Clock;
+use tocsin_service::host::files;
 use tocsin_service::yaml::Expanded;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tracing::warn;
 use url::Url;
@@ -38,7 +40,7 @@ pub use support::warning::{SendWarning as Warning, WarningKind};
 pub(crate) use tests::testing;
 
 use crate::client::{
-    BuildError, Client, Deny, FailureReason, SendError, read_secret, report, scrub,
+    BuildError, Client, Deny, FailureReason, SendError, read_source, report, scrub,
 };
 use crate::config_reader::http::{HttpConfig, Source};
 use crate::message::{Alert, ChatMarkup, Dialect, Kv, Situation, Templates};
@@ -46,6 +48,7 @@ use crate::options::Style;
 use receivers::Sender;
 use support::call::Call;
 use support::preview::Previewer;
+use support::render_place::RenderPlace;
 use support::style::{Part, Wording};
 
 /// Implemented by the `Sender` in each receiver's file, which also has the `Config` and a function `check` that reads it.
@@ -298,6 +301,8 @@ pub struct Notifier {
     sender: Sender,
     /// In a dry run: the settings whose texts are rendered instead of sending.
     dry_run: Option<Integration>,
+    /// See [`Notifier::rendering_turn`].
+    rendering: Arc<Semaphore>,
     parts: NotifierEnv,
 }
 
@@ -308,7 +313,7 @@ impl fmt::Debug for Notifier {
 }
 
 impl Notifier {
-    /// Builds the integration and reads the files of its certificates.
+    /// Builds the integration and reads the files of its certificates. No event loop may call it.
     /// # Errors
     /// On a file that cannot be read or used: the configuration must not be loaded.
     pub fn build(
@@ -330,6 +335,7 @@ impl Notifier {
             wording: integration.wording.clone(),
             sender,
             dry_run: parts.is_dry_run.then(|| integration.clone()),
+            rendering: Arc::new(Semaphore::new(1)),
             parts: parts.clone(),
         })
     }
@@ -388,14 +394,40 @@ impl Notifier {
         self.sender.timeout()
     }
 
-    /// Makes one attempt. The caller bounds it by a timeout.
+    /// Makes one attempt. The caller bounds it by a timeout. Templates may take long, so an event
+    /// loop offloads this future; the integration's messages are rendered one at a time.
     /// # Errors
     /// [`SendError`] says whether another attempt may succeed, and the reason for the metric.
     pub async fn send(&self, context: &Context, batch: Batch) -> Result<Sent, SendError> {
         let Some(settings) = &self.dry_run else { return self.deliver(context, batch).await };
 
+        let _turn = self.rendering_turn().await;
         let texts = settings.render(&self.receiver, context, &batch, &self.parts, &|_| false);
         self.with_warnings(context, Ok(Sent::default()), texts.warnings)
+    }
+
+    /// As [`Notifier::send`], on an event loop.
+    /// # Errors
+    /// Returns the batch, unsent, if its templates take too long.
+    pub(crate) async fn send_if_cheap(
+        &self,
+        context: &Context,
+        mut batch: Batch,
+    ) -> Result<Result<Sent, SendError>, Batch> {
+        if self.dry_run.is_some() {
+            return Err(batch);
+        }
+
+        let place = Arc::new(RenderPlace::inline());
+        let alerts = std::mem::take(&mut batch.alerts);
+        let call = self.call(context, &batch, alerts).rendered_at(&place);
+        let alerts = Arc::clone(&call.data.alerts);
+
+        let result = self.attempt(call).await;
+        if place.is_interrupted() {
+            return Err(Batch { alerts: alerts.to_vec(), ..batch });
+        }
+        Ok(result)
     }
 
     /// As [`Notifier::send`], but also in a dry run.
@@ -406,8 +438,18 @@ impl Notifier {
         context: &Context,
         mut batch: Batch,
     ) -> Result<Sent, SendError> {
+        let place = Arc::new(RenderPlace::InTurn(self.rendering_turn().await.into()));
         let alerts = std::mem::take(&mut batch.alerts);
-        let call = self.call(context, &batch, alerts);
+        self.attempt(self.call(context, &batch, alerts).rendered_at(&place)).await
+    }
+
+    /// Waits until no other thread renders for this integration.
+    pub(crate) async fn rendering_turn(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.rendering).acquire_owned().await.ok()
+    }
+
+    async fn attempt(&self, call: Call<'_>) -> Result<Sent, SendError> {
+        let context = call.context;
         let warnings = Arc::clone(&call.warnings);
 
         let result = self.request(context, self.sender.send(call)).await;
@@ -499,12 +541,25 @@ fn parse_url(text: &str) -> Result<Url, SendError> {
     Url::parse(text).map_err(|error| SendError::invalid_by("parse URL <redacted>", error))
 }
 
-/// Reads a secret. Unlike those of `http_config`, an unreadable file ends the attempts of this flush.
-fn secret(source: &Source) -> Result<String, SendError> {
-    read_secret(source).map_err(|error| match error {
-        SendError::Unavailable { what, source, .. } => SendError::Invalid { what, source },
-        other => other,
+/// Reads a secret. Unlike those of `http_config`, an unreadable file ends the attempts of this
+/// flush, unless the host is at fault.
+async fn secret(source: &Source) -> Result<String, SendError> {
+    read_source(source).await.map_err(|error| match error.is_transient() {
+        true => error.into(),
+        false => SendError::invalid_by(error.to_string(), error.source),
     })
+}
+
+/// A secret that is read when the configuration is loaded. A file that hangs at that time is read
+/// for each attempt instead.
+fn read_once(source: &Source, key: &str) -> Result<Source, BuildError> {
+    let Source::File(path) = source else { return Ok(source.clone()) };
+
+    match files::read_blocking(path) {
+        Ok(secret) => Ok(Source::Inline(secret)),
+        Err(error) if error.is_transient() => Ok(source.clone()),
+        Err(error) => Err(BuildError::new(key, error)),
+    }
 }
 
 /// Bounds an attempt by the configured timeout. As an `async fn` it would hold `work`, which is large, twice.

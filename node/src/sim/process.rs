@@ -52,8 +52,8 @@ impl Process {
         let kill = CancellationToken::new();
         let deliveries = kill.child_token();
         let deny = Deny::simulated(Arc::clone(&host.receivers));
-        let parts =
-            |templates| NotifierEnv::new(templates, Arc::clone(&clock), "http://am".into(), deny);
+        let agreed = Arc::clone(&clock);
+        let parts = |templates| NotifierEnv::new(templates, agreed, "http://am".into(), deny);
         let active = engine::load(&options, parts, deliveries.child_token()).await.unwrap();
 
         let tables = Tables::new(&clock);

@@ -18,31 +18,35 @@ use crate::ui;
 const FORWARDED_MAX_BYTES: usize = 256;
 
 pub(super) struct AccessGuard {
-    file: Option<AccessFile>,
+    file: Option<Arc<AccessFile>>,
     throttle: LogThrottle,
 }
 
 impl AccessGuard {
     pub(super) fn new(file: Option<AccessFile>) -> Self {
-        Self { file, throttle: LogThrottle::default() }
+        Self { file: file.map(Arc::new), throttle: LogThrottle::default() }
     }
 
     /// Reads the access file if it has changed, and returns the policy in effect.
-    pub(super) fn refresh(&self, app: &App) -> Option<Arc<AccessPolicy>> {
-        let policy = self.file.as_ref().map(AccessFile::policy);
-        let is_current = self.file.as_ref().is_none_or(AccessFile::is_current);
+    pub(super) async fn refresh(&self, app: &App) -> Option<Arc<AccessPolicy>> {
+        let policy = match &self.file {
+            Some(file) => Some(Box::pin(file.policy()).await),
+            None => None,
+        };
+
+        let is_current = self.file.as_deref().is_none_or(AccessFile::is_current);
         app.metrics.access_file_current.set(f64::from(is_current));
         policy
     }
 
     /// The actor of a request. After a failed login, the actor has no rights.
-    pub(super) fn identify(
+    pub(super) async fn identify(
         &self,
         app: &App,
         head: &request::Parts,
         peer: &Peer,
     ) -> (Actor, Option<LoginFailure>) {
-        let policy = self.refresh(app);
+        let policy = self.refresh(app).await;
         let basic = head.extensions.get().unwrap_or(&BasicLogin::NoUsers);
         let (mut actor, failure) = match authenticate(policy.as_deref(), basic, &head.headers) {
             Ok(actor) => (actor, None),

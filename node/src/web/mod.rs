@@ -19,6 +19,7 @@ use tocsin_core::rights::Role;
 use tocsin_go::duration::format_go_duration;
 use tocsin_go::quote::quoted;
 use tocsin_service::{
+    host::Loops,
     throttle::LogThrottle,
     web::{self, Body, Gate, Peer},
     wire::{self, ClusterSeen},
@@ -133,7 +134,7 @@ async fn answer(web: &Web, incoming: Request<Incoming>, peer: &Peer) -> Response
         return Response::new(Body::empty());
     }
 
-    let (actor, failure) = web.guard.identify(app, &head, peer);
+    let (actor, failure) = web.guard.identify(app, &head, peer).await;
     if let Some(refusal) = web.guard.refuse_any_path(&actor)
         && !origin::is_allowed_preflight(web, &head)
     {
@@ -396,6 +397,7 @@ pub(crate) async fn serve(
     gate: Option<Arc<Gate>>,
     access: Option<AccessFile>,
     listeners: Vec<std::net::TcpListener>,
+    loops: Arc<Loops>,
     stop: CancellationToken,
     on_ready: impl FnOnce(),
 ) -> Result<(), WebError> {
@@ -403,20 +405,24 @@ pub(crate) async fn serve(
     let listeners =
         listeners.into_iter().map(|listener| listen(listener, gate.as_deref(), access.is_some()));
     let listeners = listeners.collect::<Result<_, _>>()?;
-    let web = Web::new(App::new(engine, gate.clone(), stop.clone()), access);
+    let web = Web::new(App::new(engine, gate.clone(), loops, stop.clone()), access);
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
+    let publishing = tokio::spawn(publish_health(web.clone(), gate.clone()));
     let settings = web::Settings { gate, handshakes, ..web::Settings::default() };
     on_ready();
-    let publishing = tokio::spawn(publish_health(web.clone()));
     web::serve(listeners, settings, web, stop).await;
     publishing.abort();
     Ok(())
 }
 
 /// Keeps the peers informed of this node's findings, also while no request arrives.
-async fn publish_health(web: Web) {
+async fn publish_health(web: Web, gate: Option<Arc<Gate>>) {
     loop {
-        web.guard.refresh(&web.app);
+        if let Some(gate) = &gate {
+            gate.refresh().await;
+        }
+        web.guard.refresh(&web.app).await;
+
         web.app.health.publish();
         tokio::time::sleep(crate::health::PUBLISH_EVERY).await;
     }

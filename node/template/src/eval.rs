@@ -58,6 +58,17 @@ impl Limits {
     }
 }
 
+/// A limit that the caller keeps across renderings, such as time.
+pub trait Budget: std::fmt::Debug + Send + Sync {
+    /// A rendering begins.
+    fn begin(&self);
+
+    /// Asked every few steps. The rendering fails on `false`.
+    fn allows_more(&self) -> bool;
+}
+
+const STEPS_PER_BUDGET_CHECK: u64 = 32;
+
 /// Finds templates by name.
 pub(crate) trait Lookup {
     fn template(&self, name: &str) -> Option<&Template>;
@@ -76,12 +87,16 @@ pub(crate) fn run<'t>(
     lookup: &'t dyn Lookup,
     functions: &'t Functions,
     limits: &Limits,
+    budget: Option<&'t dyn Budget>,
     sink: Sink,
 ) -> Result<Sink, TemplateError> {
+    budget.inspect(|budget| budget.begin());
+
     let mut exec = Exec {
         lookup,
         functions,
         limits: *limits,
+        budget,
         sink,
         frames: Vec::new(),
         scopes: Vec::new(),
@@ -99,6 +114,7 @@ pub(crate) struct Exec<'t> {
     pub(crate) functions: &'t Functions,
     /// What may still be used.
     pub(crate) limits: Limits,
+    budget: Option<&'t dyn Budget>,
     pub(crate) sink: Sink,
     pub(crate) frames: Vec<Frame<'t>>,
     pub(crate) scopes: Vec<Scope>,
@@ -225,13 +241,16 @@ impl<'t> Exec<'t> {
     }
 
     pub(crate) fn spend_step(&mut self) -> Eval<()> {
-        match self.limits.steps.checked_sub(1) {
-            Some(rest) => {
-                self.limits.steps = rest;
-                Ok(())
-            }
-            None => self.fail("template takes too many steps"),
+        let Some(rest) = self.limits.steps.checked_sub(1) else {
+            return self.fail("template takes too many steps");
+        };
+        self.limits.steps = rest;
+
+        let is_due = rest.is_multiple_of(STEPS_PER_BUDGET_CHECK);
+        if is_due && self.budget.is_some_and(|budget| !budget.allows_more()) {
+            return self.fail("template is interrupted");
         }
+        Ok(())
     }
 
     /// Counts what a function made.

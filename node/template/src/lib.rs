@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 pub use builtin::{html_escaped, index, query_escaped};
 pub use call::{Body, Function, Functions, Signature, Type};
-pub use eval::Limits;
+pub use eval::{Budget, Limits};
 pub use funcs::standard;
 pub use lint::{Flaw, FlawKind};
 pub use time::{Duration, Time, parse_time};
@@ -69,6 +69,7 @@ pub struct Templates {
     named: Arc<parse::ByName>,
     known: Arc<BTreeSet<&'static str>>,
     limits: Limits,
+    budget: Option<Arc<dyn Budget>>,
 }
 
 impl Templates {
@@ -76,13 +77,19 @@ impl Templates {
     #[must_use]
     pub fn new(functions: impl IntoIterator<Item = &'static str>) -> Self {
         let known = Arc::new(functions.into_iter().collect());
-        Self { named: Arc::default(), known, limits: Limits::default() }
+        Self { named: Arc::default(), known, limits: Limits::default(), budget: None }
     }
 
     /// The same set with other limits.
     #[must_use]
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
+    }
+
+    /// The same set, whose renderings fail once the budget is spent.
+    #[must_use]
+    pub fn with_budget(self, budget: Arc<dyn Budget>) -> Self {
+        Self { budget: Some(budget), ..self }
     }
 
     /// Adds what `text` defines, and the text itself as `name`. The last definition of a name wins, but one of nothing
@@ -180,7 +187,8 @@ impl Templates {
         } else {
             Sink::Text(String::new())
         };
-        match eval::run(main, data, &visible, functions, &self.limits, sink)? {
+        let budget = self.budget.as_deref();
+        match eval::run(main, data, &visible, functions, &self.limits, budget, sink)? {
             Sink::Text(text) => Ok(text),
             Sink::Html(page) => page.finish(),
         }

@@ -98,7 +98,7 @@ fn time_part(time: &Time, name: &str) -> Value {
     let civil = time.civil();
     match name {
         "UTC" => Value::Time(time.in_zone(TimeZone::UTC)),
-        "Local" => Value::Time(time.in_zone(TimeZone::system())),
+        "Local" => Value::Time(time.in_zone(tocsin_go::zone::local())),
         "Location" => Value::Location(time.zone().clone()),
         "IsZero" => Value::Bool(time.is_zero()),
         "IsDST" => Value::Bool(time.zone().to_offset_info(time.moment()).dst().is_dst()),

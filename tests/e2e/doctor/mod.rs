@@ -2,8 +2,10 @@
 
 mod balancer;
 mod delivery;
+mod event_loops;
 mod files;
 mod firewall;
+mod host;
 mod network;
 mod nodes;
 mod senders;

@@ -6,6 +6,7 @@ pub(crate) mod http;
 pub(crate) mod pod;
 pub(crate) mod prometheus;
 pub(crate) mod sink;
+pub(crate) mod strace;
 pub(crate) mod tocsin;
 
 use std::io::ErrorKind;

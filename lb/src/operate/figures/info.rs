@@ -163,7 +163,7 @@ fn values(lb: &Balancer) -> HashMap<&'static str, String> {
         ("Stopping", number(u64::from(lb.process.draining.is_cancelled()))),
         ("Jobs", number(u64::from(lb.clients()) + lb.sockets.count() as u64)),
         ("Listeners", number(lb.sockets.count() as u64)),
-        ("DroppedLogs", number(lb.log.dropped())),
+        ("DroppedLogs", number(lb.dropped_log_lines())),
         ("TotalBytesOut", number(bytes_out)),
         ("BytesOutRate", number(load.bytes_per_s())),
         ("Build info", version(lb)),

@@ -51,7 +51,7 @@ fn status(lb: &Balancer) -> Value {
         "threads": lb.threads.count,
         "connections": lb.clients(),
         "draining": lb.process.draining.is_cancelled(),
-        "log_lines_dropped": lb.log.dropped(),
+        "log_lines_dropped": lb.dropped_log_lines(),
         "config_last_reload_successful": lb.process.reloaded.load(std::sync::atomic::Ordering::Relaxed),
         "frontends": frontends.collect::<Vec<_>>(),
         "backends": topology.backends.iter().map(|b| backend(b, now_ms)).collect::<Vec<_>>(),
@@ -129,7 +129,7 @@ pub(super) async fn write(
             outcome(patch(lb, &format!("{backend}/{server}"), body, &credentials.who()))
         }
         ("POST", ["backends", backend, "servers"]) => {
-            outcome(add(lb, backend, body, &credentials.who()))
+            outcome(add(lb, backend, body, &credentials.who()).await)
         }
         ("DELETE", ["backends", backend, "servers", server]) => {
             outcome(lb.remove_server(&format!("{backend}/{server}"), &credentials.who()))
@@ -211,7 +211,7 @@ fn patch(lb: &Balancer, path: &str, body: &str, who: &str) -> Result<(), Refused
 }
 
 /// `{name, address, weight, maxconn, check, backup}`, nothing else; name and address are needed.
-fn add(lb: &Balancer, backend: &str, body: &str, who: &str) -> Result<(), Refused> {
+async fn add(lb: &Balancer, backend: &str, body: &str, who: &str) -> Result<(), Refused> {
     // Errors of serde name the type: `expected struct Given`.
     #[derive(serde::Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -232,5 +232,5 @@ fn add(lb: &Balancer, backend: &str, body: &str, who: &str) -> Result<(), Refuse
         backup: given.backup.unwrap_or(default.backup),
         ..default
     };
-    lb.add_server(backend, options, who)
+    lb.add_server(backend, options, who).await
 }

@@ -1,6 +1,7 @@
 //! What the stats listener answers to which request.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use pingora_core::protocols::http::v1::server::HttpSession;
 
@@ -21,7 +22,7 @@ use crate::state::Balancer;
 
 /// Reads the rest of a request to the address `bind`, whose header is in `raw`, and answers it.
 pub(super) async fn answer(
-    lb: &Balancer,
+    lb: &Arc<Balancer>,
     bind: &str,
     client: SocketAddr,
     head: &Head,
@@ -61,7 +62,12 @@ pub(super) async fn answer(
     {
         return password_needed(&users);
     }
-    route(lb, &options, &request, &credentials, &body).await
+
+    let answer = route(lb, &options, &request, &credentials, &body).await;
+    if !matches!(request.method, "GET" | "HEAD") {
+        lb.save_changes().await;
+    }
+    answer
 }
 
 /// The answer to a request that needs no password.
@@ -72,11 +78,9 @@ fn public(
 ) -> Option<StatsAnswer> {
     Some(match request.path {
         // For any method, as HAProxy's `monitor-uri`: its checks send OPTIONS.
-        path if options.health_alias.iter().any(|alias| alias == path) => {
-            StatsAnswer::text(200, "OK")
-        }
+        path if options.health_alias.iter().any(|alias| alias == path) => healthy(lb),
         _ if !matches!(request.method, "GET" | "HEAD") => return None,
-        "/-/healthy" => StatsAnswer::text(200, "OK"),
+        "/-/healthy" => healthy(lb),
         "/-/ready" => ready(lb),
         path if options.public_metrics && is_metrics(options, path) => {
             metrics(lb, options, request.query)
@@ -132,13 +136,20 @@ async fn route(
     }
 }
 
+fn healthy(lb: &Balancer) -> StatsAnswer {
+    match lb.loops.stuck() {
+        Some(name) => StatsAnswer::text(503, &format!("the {name} thread is stuck")),
+        None => StatsAnswer::text(200, "OK"),
+    }
+}
+
 fn ready(lb: &Balancer) -> StatsAnswer {
     let topology = lb.topology.load();
     let usable = topology.backends.iter().all(|b| b.usable().any(|s| s.weight() > 0));
     match (lb.process.draining.is_cancelled(), usable) {
         (true, _) => StatsAnswer::text(503, "draining"),
         (false, false) => StatsAnswer::text(503, "a backend has no usable server"),
-        (false, true) => StatsAnswer::text(200, "OK"),
+        (false, true) => healthy(lb),
     }
 }
 

@@ -4,6 +4,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 
+use tocsin_service::host::{Job, Subject, files};
+
 use crate::config::AdminSocket;
 use crate::error::LbError;
 use crate::sockets::identity;
@@ -55,12 +57,25 @@ impl BoundSocket {
             Err(source) => Err(LbError::File { path: options.path, source }),
         }
     }
+
+    /// As [`BoundSocket::place`], for an event loop.
+    /// # Errors
+    /// Also when the directory hangs.
+    pub(crate) async fn place_apart(self) -> Result<PlacedSocket, LbError> {
+        let subject = Subject::File(self.options.path.clone());
+        Job::new(subject, files::DEADLINE, move || self.place()).run().await?
+    }
 }
 
 /// A socket at its configured path.
 pub(crate) type PlacedSocket = (UnixListener, AdminSocket);
 
+/// Removes the file of a socket, off the event loop.
+pub(crate) fn unlink_apart(path: PathBuf) -> Job<()> {
+    Job::new(Subject::File(path.clone()), files::DEADLINE, move || unlink(&path))
+}
+
 /// Removes the file of a socket, if there is one.
-pub(crate) fn unlink(path: &Path) {
+fn unlink(path: &Path) {
     let _ = std::fs::remove_file(path);
 }

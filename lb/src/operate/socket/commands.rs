@@ -111,7 +111,9 @@ pub(super) async fn execute(lb: &Balancer, session: &mut AdminSession, words: &[
         ["show", rest @ ..] => Ok(show::show(lb, session.level, rest)),
         ["set" | "get" | "enable" | "disable", ..] => change(lb, session, words),
         ["shutdown", rest @ ..] => shutdown(lb, &session.who, rest),
-        ["add", "server", path, address, rest @ ..] => add(lb, &session.who, path, address, rest),
+        ["add", "server", path, address, rest @ ..] => {
+            add(lb, &session.who, path, address, rest).await
+        }
         ["del", "server", path] => {
             lb.remove_server(path, &session.who).map(|()| "Server deleted.".to_owned())
         }
@@ -252,7 +254,7 @@ pub(super) fn session_id(text: &str) -> Option<u64> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).ok()
 }
 
-fn add(
+async fn add(
     lb: &Balancer,
     who: &str,
     path: &str,
@@ -298,7 +300,7 @@ fn add(
 
     options.tls = is_tls.then_some(tls);
     options.health = Some(health);
-    lb.add_server(backend, options, who)?;
+    lb.add_server(backend, options, who).await?;
     Ok("New server registered.".to_owned())
 }
 

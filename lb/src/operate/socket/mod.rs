@@ -14,7 +14,7 @@ use tokio::task::AbortHandle;
 use crate::config::{AdminSocket, Level};
 use crate::state::Balancer;
 
-pub(crate) use bind::{BoundSocket, PlacedSocket, unlink};
+pub(crate) use bind::{BoundSocket, PlacedSocket, unlink_apart};
 
 /// Longest line of commands, in bytes.
 const LINE_MAX: u64 = 16 << 10;
@@ -63,7 +63,11 @@ struct AdminSession {
     who: String,
 }
 
-async fn serve(lb: &Balancer, stream: UnixStream, options: &AdminSocket) -> std::io::Result<()> {
+async fn serve(
+    lb: &Arc<Balancer>,
+    stream: UnixStream,
+    options: &AdminSocket,
+) -> std::io::Result<()> {
     let who = match stream.peer_cred() {
         Ok(peer) => format!("socket uid {}", peer.uid()),
         Err(_) => "socket".to_owned(),
@@ -95,6 +99,8 @@ async fn serve(lb: &Balancer, stream: UnixStream, options: &AdminSocket) -> std:
             }
             answer.push('\n');
         }
+        lb.save_changes().await;
+
         if session.prompt && !session.quit {
             answer.push_str("> ");
         }

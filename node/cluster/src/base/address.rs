@@ -4,7 +4,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use tokio::net::lookup_host;
+use tocsin_service::host;
 use tokio::time::timeout;
 
 /// Host and port of `host:port`; the host may be empty.
@@ -32,8 +32,8 @@ pub(crate) async fn resolve_host(
     port: u16,
     bound: Duration,
 ) -> io::Result<Vec<SocketAddr>> {
-    let found = timeout(bound, lookup_host((host, port))).await;
-    Ok(found.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??.collect())
+    let found = timeout(bound, host::lookup(host, port)).await;
+    found.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
 }
 
 /// The local address on the way to a peer. Peers of a family that is not listened to do not count, and loopback ones only without

@@ -54,6 +54,8 @@ pub(crate) struct Core {
     pub(crate) clock_checked: watch::Sender<bool>,
     /// Count of the ticks that detect stalls.
     pub(crate) ticks: watch::Sender<u64>,
+    /// The ingest gap of the previous run.
+    pub(crate) stored_ingest_gap: IngestGap,
     pub(crate) started_at: Duration,
     /// Raised at each change of this node's status, which is then sent at once.
     pub(crate) status_changed: watch::Sender<u64>,
@@ -342,7 +344,7 @@ impl Core {
     /// Publishes the ingest gap and stores it for the next start.
     fn set_ingest_gap(&self, ingest_gap: IngestGap) {
         self.set_status(|status| status.ingest_gap = ingest_gap);
-        if let Some(storage) = self.options.storage.clone() {
+        if let Some(storage) = &self.options.storage {
             ingest_gap.keep(storage);
         }
     }
@@ -362,8 +364,8 @@ impl Core {
         let start_ms = now_ms.saturating_sub(ms(mono::now().saturating_sub(self.started_at)));
         let until_ms = now_ms.saturating_add(ms(self.options.expiry_hold));
         let mut ingest_gap = IngestGap::before(start_ms, until_ms);
-        if let Some(storage) = self.options.storage.clone().filter(|_| cold) {
-            ingest_gap = ingest_gap.after(IngestGap::read(&storage).unwrap_or_default());
+        if let Some(storage) = self.options.storage.as_ref().filter(|_| cold) {
+            ingest_gap = ingest_gap.after(self.stored_ingest_gap);
             ingest_gap.keep(storage);
         }
         self.set_status(|status| {

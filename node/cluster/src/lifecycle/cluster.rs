@@ -1,13 +1,15 @@
 //! The handle that the rest of the node uses: records, members, claims.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tocsin_service::host::{Job, Loops, Subject};
 use tocsin_service::metrics::Registry;
 use tokio::sync::{broadcast, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tracing::warn;
+use tracing::{error, warn};
 
 use crate::base::clocks::Clocks;
 use crate::base::error::ClusterError;
@@ -25,6 +27,11 @@ use crate::store::Lock;
 use crate::wire::network::Tcp;
 use crate::writes::claim::{Claim, ClaimRequest, TurnChange};
 use crate::writes::wait::{DegradedReason, Durability, Outcome};
+
+/// Longer than the announcement's own timeouts.
+const ANNOUNCEMENT_MAX: Duration = Duration::from_secs(8);
+/// A stop waits this long for the disk.
+const CLOSE_MAX: Duration = Duration::from_secs(8);
 
 /// This node in its cluster. Dropping it stops its thread at once; [`Cluster::leave`] informs the peers before.
 pub struct Cluster {
@@ -228,11 +235,36 @@ impl Cluster {
     /// Waits until peers have all records (at most 5 s), announces the end, writes the log, stops.
     pub async fn leave(&self) {
         self.set_leaving();
-        self.core.announce_leave().await;
+        // The cluster's thread may be stuck.
+        let _announced = tokio::time::timeout(ANNOUNCEMENT_MAX, self.core.announce_leave()).await;
         self.core.stop.cancel();
         let store = Arc::clone(&self.core.store);
+        let subject =
+            Subject::File(self.core.options.storage.clone().unwrap_or_default().join("tocsin"));
+
         // The log's thread writes what is queued and ends.
-        let _ = tocsin_service::host::spawn_blocking(move || store.close()).await;
+        if let Err(error) = Job::new(subject, CLOSE_MAX, move || store.close()).run().await {
+            error!(%error, "storage is not closed, the last changes may be missing on disk");
+        }
+    }
+
+    /// Adds the cluster's thread to `loops`, and has peers stop waiting for this node while any
+    /// loop is stuck. Returns when the cluster's thread has ended.
+    pub async fn follow_loops(&self, loops: &Arc<Loops>) {
+        let Some(runtime) = self.core.net.runtime.get() else { return };
+        let core = Arc::clone(&self.core);
+        let loops = Arc::clone(loops);
+
+        let publish = runtime.spawn(async move {
+            let mut beat = pin!(loops.beat("cluster"));
+            while tokio::time::timeout(Duration::from_secs(1), &mut beat).await.is_err() {
+                let stuck_loop = loops.stuck();
+                if stuck_loop != core.status().stuck_loop {
+                    core.set_status(|status| status.stuck_loop = stuck_loop);
+                }
+            }
+        });
+        let _ends_with_its_runtime = publish.await;
     }
 
     /// Where this node's metrics are registered; users of the cluster add their own.

@@ -54,8 +54,7 @@ pub(crate) async fn run(core: &Arc<Core>, started: oneshot::Sender<Result<(), Cl
     } else {
         None
     };
-    let stored = stored_peers::load(core);
-    lock(&core.members).stored.clone_from(&stored);
+    let stored = lock(&core.members).stored.clone();
     let nobody = core.options.peers.is_empty() && stored.is_empty();
     if !network || nobody || core.options.settle_timeout.is_zero() {
         core.clock_checked.send_replace(true);

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::cluster::Cluster;
+use super::stored_peers;
 use crate::base::clocks::Clocks;
 use crate::base::error::{ClusterError, StoreError};
 use crate::base::hlc::hlc_ms;
@@ -21,6 +22,7 @@ use crate::base::options::{Options, Trust};
 use crate::base::record::{Kind, Record};
 use crate::core::Core;
 use crate::core::net::Net;
+use crate::members::ingest_gap::IngestGap;
 use crate::members::member::Members;
 use crate::members::metrics::Counts;
 use crate::members::view::{Member, Ready};
@@ -127,7 +129,9 @@ impl Cluster {
             None => open_store(dir.as_deref(), &options, &state, &clocks.agreed, store_counts)?,
         };
         let (unreachable, forget) = (options.unreachable_after(), options.reconnect_timeout);
-        let members = Members::new(me, has_network, unreachable, forget);
+        let mut members = Members::new(me, has_network, unreachable, forget);
+        members.stored = stored_peers::load(&options, &identity);
+        let stored_ingest_gap = options.storage.as_deref().and_then(IngestGap::read);
         let stop = stop.child_token();
         let core = Arc::new_cyclic(|core: &Weak<Core>| {
             let core = core.clone();
@@ -153,6 +157,7 @@ impl Cluster {
                 caught_up: watch::Sender::new(true),
                 clock_checked: watch::Sender::new(false),
                 ticks: watch::Sender::new(0),
+                stored_ingest_gap: stored_ingest_gap.unwrap_or_default(),
                 started_at: mono::now(),
                 status_changed: watch::Sender::new(0),
                 claims: Arc::new(Claims::new(Box::new(on_release))),

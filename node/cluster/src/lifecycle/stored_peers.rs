@@ -4,25 +4,28 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use tocsin_service::host::{Job, Subject, files};
+
 use crate::base::lock::lock;
 use crate::base::mono;
+use crate::base::options::Options;
 use crate::core::Core;
 use crate::members::member::Members;
 use crate::members::view::MemberState;
-use crate::store::PEERS_FILE;
+use crate::store::{Identity, PEERS_FILE};
 
-fn file(core: &Core) -> Option<PathBuf> {
-    core.options.storage.as_deref().map(|path| path.join("tocsin").join(PEERS_FILE))
+fn file(options: &Options) -> Option<PathBuf> {
+    options.storage.as_deref().map(|path| path.join("tocsin").join(PEERS_FILE))
 }
 
 /// The members that the previous run stored, unless it ran under another name.
-pub(super) fn load(core: &Core) -> Vec<(String, SocketAddr)> {
-    let path = file(core).filter(|_| !core.identity.is_renamed);
+pub(super) fn load(options: &Options, identity: &Identity) -> Vec<(String, SocketAddr)> {
+    let path = file(options).filter(|_| !identity.is_renamed);
     let text = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
 
     let read = |line: &str| {
         let (address, id) = line.split_once(' ')?;
-        Some((id.to_owned(), address.parse().ok()?)).filter(|(id, _)| *id != core.identity.id)
+        Some((id.to_owned(), address.parse().ok()?)).filter(|(id, _)| *id != identity.id)
     };
     text.lines().filter_map(read).collect()
 }
@@ -43,13 +46,19 @@ pub(super) async fn keep(core: &Core) {
         };
 
         if written.as_ref() != Some(&text)
-            && let Some(path) = file(core)
+            && let Some(path) = file(&core.options)
         {
-            written = Some(text.clone());
-            // On another thread: a hanging disk must not delay heartbeats. Without the file the
-            // next start knows only configured peers.
-            let replace = move || crate::store::replace(&path, text.as_bytes());
-            let _ = tocsin_service::host::spawn_blocking(replace).await;
+            // Without the file the next start knows only configured peers.
+            let subject = Subject::File(path.clone());
+            let replace = move || {
+                let _unwritable = crate::store::replace(&path, text.as_bytes());
+                text
+            };
+
+            written = Job::new(subject, files::WRITE_DEADLINE, replace).run().await.ok();
+            if written.is_none() {
+                view.mark_changed();
+            }
         }
 
         tokio::select! {

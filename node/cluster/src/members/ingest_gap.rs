@@ -4,6 +4,8 @@
 
 use std::path::{Path, PathBuf};
 
+use tocsin_service::host::{Job, Subject, files};
+
 /// Largest expected difference between the clocks of nodes, in milliseconds.
 const CLOCKS_DIFFER_MS: i64 = 60_000;
 
@@ -61,11 +63,13 @@ impl IngestGap {
 
     /// Stores it on another thread, since the disk may hang. Without the file the next start knows
     /// only its own ingest gap.
-    pub(crate) fn keep(self, storage: PathBuf) {
+    pub(crate) fn keep(self, storage: &Path) {
         let text = format!("{} {}\n", self.grace_until_ms, self.first_start_ms);
-        tocsin_service::host::spawn_blocking(move || {
-            crate::store::replace(&file(&storage), text.as_bytes())
-        });
+        let path = file(storage);
+        let subject = Subject::File(path.clone());
+
+        let replace = move || crate::store::replace(&path, text.as_bytes());
+        Job::new(subject, files::WRITE_DEADLINE, replace).detach();
     }
 }
 
@@ -100,7 +104,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("tocsin")).unwrap();
         let ingest_gap = IngestGap::before(-3, 5);
-        ingest_gap.keep(folder.path().into());
+        ingest_gap.keep(folder.path());
         while IngestGap::read(folder.path()) != Some(ingest_gap) {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }

@@ -32,6 +32,8 @@ pub(crate) struct Status {
     pub(crate) credentials: Option<CredentialDigests>,
     pub(crate) config: Option<ConfigHash>,
     pub(crate) disk_failed: bool,
+    /// While an event loop is stuck, the node does not count as ready.
+    pub(crate) stuck_loop: Option<String>,
     pub(crate) ingest_gap: IngestGap,
     pub(crate) clock_offset_ms: i64,
     /// How many live, ready members the node sees. Older releases say 0.
@@ -493,7 +495,8 @@ impl Peer {
 
 impl Member {
     fn apply(&mut self, status: &Status) {
-        self.ready = status.ready;
+        self.ready = status.ready && status.stuck_loop.is_none();
+        self.stuck_loop.clone_from(&status.stuck_loop);
         self.leaving = status.leaving;
         self.config = status.config;
         self.disk_ok = !status.disk_failed;

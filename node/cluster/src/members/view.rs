@@ -59,6 +59,8 @@ pub struct Member {
     pub is_heard: bool,
     /// Whether it is ready and may notify.
     pub ready: bool,
+    /// The name of its event loop that is stuck, if any.
+    pub stuck_loop: Option<String>,
     /// Whether it is about to leave.
     pub leaving: bool,
     /// Its version, empty when not known.
@@ -88,6 +90,7 @@ impl Member {
             is_one_way: false,
             is_heard: false,
             ready: false,
+            stuck_loop: None,
             leaving: false,
             version: String::new(),
             config: None,

@@ -12,6 +12,7 @@ use rustix::fs::{AtFlags, StatxFlags};
 use tocsin_service::memory;
 use tracing::{debug, error, info, warn};
 
+use super::activity::DiskActivity;
 use super::load::{self, Found};
 use super::segment::{self, MAGIC};
 use super::short::ShortWriter;
@@ -57,6 +58,7 @@ struct Shared {
     wake: Condvar,
     facts: Mutex<StoreFacts>,
     counts: StoreCounts,
+    activity: DiskActivity,
 }
 
 #[derive(Default)]
@@ -122,6 +124,7 @@ impl Log {
             wake: Condvar::new(),
             facts: Mutex::new(facts),
             counts,
+            activity: DiskActivity::default(),
         });
         let writer = LogWriter::new(Arc::clone(&shared), source, segment, found);
         let thread = std::thread::Builder::new()
@@ -138,7 +141,12 @@ impl Log {
 }
 
 impl Store for Log {
-    fn append(&self, changes: Vec<Change>, notice: Option<Notice>) {
+    fn append(&self, changes: Vec<Change>, mut notice: Option<Notice>) {
+        // The records are queued all the same, and written once the disk returns.
+        if let Some(notice) = notice.take_if(|_| self.shared.activity.is_hung()) {
+            (notice.call)(false);
+        }
+
         let size: usize = changes.iter().map(|change| change.record.size()).sum();
         let mut queue = lock(&self.shared.queue);
         if queue.closed || QUEUE_BYTES < queue.bytes + size {
@@ -157,7 +165,9 @@ impl Store for Log {
     }
 
     fn facts(&self) -> StoreFacts {
-        lock(&self.shared.facts).clone()
+        let mut facts = lock(&self.shared.facts).clone();
+        facts.healthy &= !self.shared.activity.is_hung();
+        facts
     }
 
     fn close(&self) {
@@ -333,13 +343,16 @@ impl LogWriter {
 
     fn run(mut self) {
         loop {
+            self.shared.activity.end();
             let round = self.take();
+            self.shared.activity.begin();
+
             let closed = round.closed;
             self.commit(round);
             self.sync_rest(closed);
             if closed {
                 self.segment.iter().for_each(Segment::finish);
-                return;
+                return self.shared.activity.end();
             }
             self.compact();
             if self.written_at.take_if(|at| *at + memory::RETURN_AFTER <= mono::now()).is_some() {
@@ -457,7 +470,9 @@ impl LogWriter {
         }
         let begun = mono::now();
         if let Some(segment) = &self.segment {
+            self.shared.activity.begin();
             segment.file.sync_data()?;
+            self.shared.activity.begin();
             if segment.is_removed()? {
                 return Err(io::Error::new(io::ErrorKind::NotFound, "its files were removed"));
             }
@@ -884,6 +899,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let found = load::load(dir.path(), &mut |_| {}).unwrap();
         let shared = Arc::new(Shared {
+            activity: DiskActivity::default(),
             dir: dir.path().to_owned(),
             sync: SyncMode::Group,
             queue: Mutex::default(),

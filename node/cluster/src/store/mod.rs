@@ -1,5 +1,6 @@
 //! Storage for restarts: all records are in memory, and the disk is read only at start.
 
+mod activity;
 pub mod backup;
 mod dir;
 mod load;

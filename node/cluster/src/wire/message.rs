@@ -39,6 +39,8 @@ pub(crate) struct WireStatus {
     hold_first_start_ms: i64,
     #[prost(uint64, tag = "11")]
     ready_members: u64,
+    #[prost(string, optional, tag = "12")]
+    stuck_loop: Option<String>,
     #[prost(message, optional, tag = "40")]
     credentials: Option<CredentialDigests>,
 }
@@ -400,7 +402,9 @@ impl From<&Status> for WireStatus {
     fn from(status: &Status) -> Self {
         Self {
             version: status.version,
-            ready: status.ready,
+            // Older releases know no `stuck_loop`.
+            ready: status.ready && status.stuck_loop.is_none(),
+            stuck_loop: status.stuck_loop.clone(),
             leaving: status.leaving,
             credentials: status.credentials.clone(),
             config: status.config.map(|config| config.hash),
@@ -421,6 +425,7 @@ impl From<WireStatus> for Status {
         Self {
             version: wire.version,
             ready: wire.ready,
+            stuck_loop: wire.stuck_loop.map(|name| name.chars().take(32).collect()),
             leaving: wire.leaving,
             credentials: wire.credentials,
             config: wire.config.map(|hash| ConfigHash { hash, loaded_hlc }),

@@ -122,7 +122,7 @@ impl Tls {
             (false, false) => {
                 signed_by(pem(&given.client_ca).certificates().map_err(trust_error)?)?
             }
-            (false, true) if trust::system_certificates().is_empty() => {
+            (false, true) if !trust::system::load() => {
                 let why = "tls_client_config has no ca and the system has none either";
                 return Err(trust_error(why));
             }

@@ -86,6 +86,9 @@ codes! {
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
     DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
+    FileHangs = "file_hangs", Warning, "Access to a file does not return.";
+    LogStalled = "log_stalled", Warning, "Log lines cannot be written.";
+    LoopStuck = "loop_stuck", Error, "An event loop of a node or balancer makes no progress.";
     StatusUnknown = "status_unknown", Unknown, "A report is missing.";
 }
 

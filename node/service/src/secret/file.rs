@@ -7,6 +7,7 @@ use std::path::Path;
 use rustix::fs::{Access, access};
 
 use super::{HIDDEN, Secret};
+use crate::host::files;
 use crate::yaml;
 
 const FILE_MAX_BYTES: usize = 1 << 20;
@@ -56,15 +57,18 @@ pub fn lines(text: &Secret) -> impl Iterator<Item = Line> {
     })
 }
 
+impl files::Content for Secret {
+    fn read(path: &Path) -> io::Result<Self> {
+        read_file(path)
+    }
+}
+
 /// Why the file would not yield a secret now, as the rest of a sentence. Never reads a pipe.
+/// Waits for the file, so no event loop may call it.
 #[must_use]
 pub fn problem(path: &Path) -> Option<String> {
-    let is_empty = path.metadata().and_then(|file| {
-        if file.is_file() || file.is_dir() {
-            return Ok(read_file(path)?.is_empty());
-        }
-        access(path, Access::READ_OK)?;
-        Ok(false)
+    let is_empty = files::job(path, is_empty).run_blocking().unwrap_or_else(|error| {
+        files::last_good(path).map(|secret: Secret| secret.is_empty()).ok_or(error.into())
     });
 
     match is_empty {
@@ -75,6 +79,16 @@ pub fn problem(path: &Path) -> Option<String> {
     }
 }
 
+fn is_empty(path: &Path) -> io::Result<bool> {
+    let file = path.metadata()?;
+    if file.is_file() || file.is_dir() {
+        return Ok(files::read_here::<Secret>(path)?.is_empty());
+    }
+
+    access(path, Access::READ_OK)?;
+    Ok(false)
+}
+
 /// The path of a secret's file for messages, unless it [`is_misplaced`].
 #[must_use]
 pub fn shown_path(path: &Path) -> String {
@@ -82,14 +96,23 @@ pub fn shown_path(path: &Path) -> String {
 }
 
 /// Whether a path may be the secret itself: the part of the path that does not exist is unlike the
-/// names that people give to files.
+/// names that people give to files. May wait for the file system, so no event loop may call it.
 #[must_use]
 pub fn is_misplaced(path: &Path) -> bool {
-    let is_odd = |path: &Path| {
-        path.file_name().is_some_and(|name| !name.to_str().is_some_and(is_ordinary_name))
-    };
+    let exists = |path: &Path| files::job(path, |path| path.symlink_metadata().is_ok());
 
-    path.ancestors().any(|path| is_odd(path) && path.symlink_metadata().is_err())
+    odd_parts(path).any(|part| exists(part).run_blocking() != Ok(true))
+}
+
+/// As [`is_misplaced`] for a path that cannot be examined.
+pub(crate) fn may_be_misplaced(path: &Path) -> bool {
+    odd_parts(path).next().is_some()
+}
+
+fn odd_parts(path: &Path) -> impl Iterator<Item = &Path> {
+    path.ancestors().filter(|part| {
+        part.file_name().is_some_and(|name| !name.to_str().is_some_and(is_ordinary_name))
+    })
 }
 
 fn is_ordinary_name(name: &str) -> bool {

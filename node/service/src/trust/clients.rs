@@ -12,7 +12,7 @@ use x509_parser::prelude::X509Certificate;
 
 use super::explain::{REISSUE_AS_V3, Side};
 use super::issuers::PresentedChain;
-use super::{client_verifier, signature, system_certificates, verify_validity};
+use super::{client_verifier, signature, system, verify_validity};
 use crate::certificate;
 
 /// The clients that a TLS server trusts. Each must prove that it has the key of its certificate.
@@ -57,7 +57,7 @@ impl Clients {
     /// # Errors
     /// If the system trusts no CA.
     pub fn known_to_system(provider: Arc<CryptoProvider>) -> Result<Self, rustls::Error> {
-        Ok(Self { accepts_v1: false, ..Self::signed_by(system_certificates(), provider)? })
+        Ok(Self { accepts_v1: false, ..Self::signed_by(system::certificates(), provider)? })
     }
 
     /// Sets whether a client without a certificate is refused, which is the default.

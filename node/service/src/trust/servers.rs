@@ -1,6 +1,6 @@
 //! Verifies the certificates of servers.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -11,7 +11,7 @@ use rustls::{DigitallySignedStruct, SignatureScheme};
 
 use super::explain::Side;
 use super::issuers::PresentedChain;
-use super::{roots, signature, system_certificates, unusable, verify_validity};
+use super::{roots, signature, system, unusable, verify_validity};
 
 /// The servers that a TLS client trusts. Each must prove that it has the key of its certificate.
 #[derive(Debug)]
@@ -33,28 +33,19 @@ enum Trusted {
 /// Trusts what the certificates have signed, and each certificate itself: `openssl req -x509`
 /// makes certificates that are both a CA's and a server's, and OpenSSL and Go accept them.
 #[derive(Debug)]
-struct TrustStore {
+pub(super) struct TrustStore {
     certificates: Vec<CertificateDer<'static>>,
     webpki: Arc<WebPkiServerVerifier>,
 }
 
 impl TrustStore {
-    fn new(
+    pub(super) fn new(
         certificates: Vec<CertificateDer<'static>>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<Self, rustls::Error> {
         let roots = Arc::new(roots(&certificates)?);
         let builder = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(provider));
         Ok(Self { certificates, webpki: builder.build().map_err(unusable)? })
-    }
-
-    fn system(provider: &Arc<CryptoProvider>) -> Result<&'static Self, rustls::Error> {
-        static SYSTEM: OnceLock<Option<TrustStore>> = OnceLock::new();
-
-        let store = SYSTEM.get_or_init(|| Self::new(system_certificates(), provider).ok());
-        store.as_ref().ok_or_else(|| {
-            rustls::Error::General("this system has no trusted certificates".to_owned())
-        })
     }
 }
 
@@ -76,8 +67,8 @@ impl Servers {
         Ok(Self { trusted, ..Self::any(provider) })
     }
 
-    /// Servers that the operating system trusts. Its store is read at the first handshake: that
-    /// takes longer than all the rest of a start, and many clients never use TLS.
+    /// Servers that the operating system trusts. Call [`system::load`] or [`system::prepare`] before
+    /// a handshake. Reading takes longer than all the rest of a start, and many clients never use TLS.
     #[must_use]
     pub fn known_to_system(provider: Arc<CryptoProvider>) -> Self {
         Self { trusted: Trusted::KnownToSystem, ..Self::any(provider) }
@@ -107,10 +98,14 @@ impl ServerCertVerifier for Servers {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let name = self.name.as_ref().unwrap_or(dialled);
+        let system_store;
         let (store, may_be_listed) = match &self.trusted {
             Trusted::Any => return Ok(ServerCertVerified::assertion()),
             Trusted::SignedBy(store) => (store, true),
-            Trusted::KnownToSystem => (TrustStore::system(&self.provider)?, !self.is_strict),
+            Trusted::KnownToSystem => {
+                system_store = system::store()?;
+                (&*system_store, !self.is_strict)
+            }
         };
 
         let verify = |store: &TrustStore| {

@@ -73,6 +73,10 @@ impl<H: Handler> Server<H> {
         let socket = Arc::clone(&stream.for_handlers);
         let peer = |encrypted| Peer { address, encrypted, socket: Arc::clone(&socket) };
         let gate = self.settings.gate.as_deref();
+        if let Some(gate) = gate {
+            gate.refresh().await;
+        }
+
         let Some(config) = gate.and_then(super::Gate::tls) else {
             return self.http1(stream, peer(false), activity).await;
         };

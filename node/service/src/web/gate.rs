@@ -21,6 +21,7 @@ use super::{
     users::{Passwords, credentials},
 };
 use crate::certificate::Expiry;
+use crate::host::{Job, Subject, files};
 use crate::mistake::Mistakes;
 
 /// From a failed reading to the next.
@@ -29,7 +30,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Stands before the handler of a web server.
 pub struct Gate {
     path: PathBuf,
-    current: Mutex<Arc<Loaded>>,
+    current: Arc<Mutex<Arc<Loaded>>>,
     passwords: Passwords,
     bucket: Option<Mutex<Bucket>>,
 }
@@ -71,7 +72,7 @@ impl Gate {
         let bucket = loaded.settings.rate_limit.map(|limit| Mutex::new(Bucket::new(limit)));
         Ok(Self {
             path: path.to_owned(),
-            current: Mutex::new(Arc::new(loaded)),
+            current: Arc::new(Mutex::new(Arc::new(loaded))),
             passwords: Passwords::default(),
             bucket,
         })
@@ -120,6 +121,8 @@ impl Gate {
         if self.bucket.as_ref().is_some_and(|bucket| !lock(bucket).take(now)) {
             return Err(Box::new(refusal(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests\n")));
         }
+
+        self.refresh().await;
         let loaded = self.current();
         let headers: HeaderMap = loaded.settings.headers.iter().cloned().collect();
         let settings = &loaded.settings;
@@ -153,27 +156,46 @@ impl Gate {
     }
 
     fn current(&self) -> Arc<Loaded> {
-        let mut current = lock(&self.current);
-        let stamps = stamps(&current.settings.files);
-        let is_due = current.failed.as_ref().is_some_and(|(at, _)| RETRY_AFTER <= at.elapsed());
-        if stamps == current.stamps && !is_due {
-            return Arc::clone(&current);
-        }
-        match reload(&self.path, &current.settings) {
-            Ok(loaded) => *current = Arc::new(loaded),
-            Err(error) => {
-                let cause = std::error::Error::source(&error).map(ToString::to_string);
-                let why = format!("{error} {cause:?}");
-                if current.failed.as_ref().is_none_or(|(_, known)| *known != why) {
-                    warn!(file = %self.path.display(), %error, cause, "web configuration is not read again");
-                }
-                let (settings, tls) = (current.settings.clone(), current.tls.clone());
-                let failed = Some((Instant::now(), why));
-                *current = Arc::new(Loaded { settings, tls, stamps, failed });
-            }
-        }
-        Arc::clone(&current)
+        Arc::clone(&lock(&self.current))
     }
+
+    /// Reads the files again if one has changed. While a file hangs, the last good state stays.
+    pub async fn refresh(&self) {
+        let path = self.path.clone();
+        let current = Arc::clone(&self.current);
+        let check = move || {
+            let previous = Arc::clone(&lock(&current));
+            if let Some(loaded) = load_if_changed(&path, &previous) {
+                *lock(&current) = Arc::new(loaded);
+            }
+        };
+
+        let _reported_as_hung =
+            Job::shared(Subject::File(self.path.clone()), files::DEADLINE, check).run().await;
+    }
+}
+
+fn load_if_changed(path: &Path, previous: &Loaded) -> Option<Loaded> {
+    let stamps = stamps(&previous.settings.files);
+    let is_due = previous.failed.as_ref().is_some_and(|(at, _)| RETRY_AFTER <= at.elapsed());
+    if stamps == previous.stamps && !is_due {
+        return None;
+    }
+
+    Some(reload(path, &previous.settings).unwrap_or_else(|error| {
+        let cause = std::error::Error::source(&error).map(ToString::to_string);
+        let why = format!("{error} {cause:?}");
+        if previous.failed.as_ref().is_none_or(|(_, known)| *known != why) {
+            warn!(file = %path.display(), %error, cause, "web configuration is not read again");
+        }
+
+        Loaded {
+            settings: previous.settings.clone(),
+            tls: previous.tls.clone(),
+            stamps,
+            failed: Some((Instant::now(), why)),
+        }
+    }))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

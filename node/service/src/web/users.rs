@@ -113,7 +113,7 @@ impl Passwords {
         }
         let Ok(place) = Arc::clone(&self.room).acquire_owned().await else { return false };
         let (password, hash) = (password.to_owned(), hash.to_owned());
-        let check = tokio::task::spawn_blocking(move || {
+        let check = crate::host::compute(move || {
             let result = bcrypt::verify(password, &hash).unwrap_or(false);
             drop(place);
             result

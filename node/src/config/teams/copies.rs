@@ -3,17 +3,19 @@
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tracing::{error, warn};
 
 use super::Version;
 
-const FILE: &str = "teams.json";
+pub(crate) fn path(storage: &Path) -> PathBuf {
+    storage.join("teams.json")
+}
 
 /// Empty if there is no usable file.
 pub(crate) fn read(storage: &Path) -> Vec<Version> {
-    let path = storage.join(FILE);
+    let path = path(storage);
     // The parser's message could quote a secret.
     let parse = |bytes: Vec<u8>| {
         serde_json::from_slice(&bytes).map_err(|_| io::ErrorKind::InvalidData.into())
@@ -28,7 +30,7 @@ pub(crate) fn read(storage: &Path) -> Vec<Version> {
 }
 
 pub(crate) fn write(storage: &Path, versions: &[Version]) {
-    let path = storage.join(FILE);
+    let path = path(storage);
     if let Err(error) = replace(&path, versions) {
         error!(file = %path.display(), %error, "last valid versions of the teams' files cannot be stored");
     }

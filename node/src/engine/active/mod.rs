@@ -22,7 +22,7 @@ use crate::config_reader::Warning;
 use crate::engine::active::integration::{ActiveIntegration, ambiguous_destinations};
 use crate::engine::tables::ledger::Addressee;
 use crate::exporter;
-use crate::message::{self, Kv};
+use crate::message::{self, Kv, TemplateError, Templates};
 use crate::notify::NotifierEnv;
 use crate::options::Options;
 use crate::trace::Sink;
@@ -173,9 +173,42 @@ impl ActiveConfig {
         group_labels: &Labels,
         alerts: &[message::Alert],
     ) -> Kv {
-        if route.labels.is_empty() {
-            return Kv::default();
+        let (rendered, failures) =
+            self.render_route_labels(&self.parts.templates, route, group_labels, alerts);
+        warn_of_labels(route, failures);
+        rendered
+    }
+
+    /// As [`Self::route_labels`], on an event loop; `None` if the templates take too long.
+    pub(in crate::engine) fn route_labels_if_cheap(
+        &self,
+        route: &Route,
+        group_labels: &Labels,
+        alerts: &[message::Alert],
+    ) -> Option<Kv> {
+        let budget = Arc::default();
+        let templates = self.parts.templates.within(&budget);
+        let (rendered, failures) =
+            self.render_route_labels(&templates, route, group_labels, alerts);
+        if budget.is_spent() {
+            return None;
         }
+
+        warn_of_labels(route, failures);
+        Some(rendered)
+    }
+
+    fn render_route_labels(
+        &self,
+        templates: &Templates,
+        route: &Route,
+        group_labels: &Labels,
+        alerts: &[message::Alert],
+    ) -> (Kv, Vec<(String, TemplateError)>) {
+        if route.labels.is_empty() {
+            return Default::default();
+        }
+
         let group = message::Group {
             receiver: route.receiver.as_ref().to_owned(),
             labels: group_labels.iter().collect(),
@@ -183,12 +216,7 @@ impl ActiveConfig {
             ..message::Group::default()
         };
         let data = message::Data::new(&group, alerts.to_vec(), "unknown");
-        let now = self.parts.clock.now();
-        let (rendered, failures) = self.parts.templates.route_labels(&route.labels, &data, now);
-        for (label, failure) in failures {
-            warn!(route = %route.id, label, error = %report(&failure), "route label cannot be rendered, left out");
-        }
-        rendered
+        templates.route_labels(&route.labels, &data, self.parts.clock.now())
     }
 
     /// The exporter of spans, if tracing is configured.
@@ -198,6 +226,12 @@ impl ActiveConfig {
 
     pub(in crate::engine) fn parts(&self) -> &NotifierEnv {
         &self.parts
+    }
+}
+
+fn warn_of_labels(route: &Route, failures: Vec<(String, TemplateError)>) {
+    for (label, failure) in failures {
+        warn!(route = %route.id, label, error = %report(&failure), "route label cannot be rendered, left out");
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tocsin_cluster::Release;
+use tocsin_core::label::Labels;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::Reason;
 use tocsin_core::notification::{Content, GroupState, Policy, Scope, Urgency};
@@ -21,7 +22,7 @@ use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
 use crate::engine::state::event_data;
 use crate::events::{self, EventData, NotifiedAlert};
-use crate::message::Situation;
+use crate::message::{Alert, Kv, Situation};
 use crate::notify::{self, Context, Sent};
 use crate::trace::{Kind, Span};
 
@@ -270,7 +271,10 @@ impl AttemptTask {
             situation: self.situation(attempt),
         };
         let series = self.series.take().filter(|series| series.key_suffix == attempt.key_suffix);
-        let series = series.unwrap_or_else(|| self.begin_series(&batch, &attempt.key_suffix));
+        let series = match series {
+            Some(series) => series,
+            None => self.begin_series(&batch, &attempt.key_suffix).await,
+        };
         let integration = self.integration();
         let mut span = series
             .span
@@ -279,8 +283,7 @@ impl AttemptTask {
             .with("alerting.alerts.count", batch.alerts.len())
             .telling(integration.kind);
 
-        let request = span.scope(self.request(&series, batch));
-        let request = if is_large { host::offload(request).boxed() } else { request.boxed() };
+        let request = self.request(&series.context, &span, batch, is_large).boxed();
 
         let began = Instant::now();
         let result = tokio::select! {
@@ -311,15 +314,25 @@ impl AttemptTask {
         }
     }
 
-    fn request(
+    /// Renders on the engine's thread, unless the group is large or the templates take long.
+    async fn request(
         &self,
-        series: &Series,
-        batch: notify::Batch,
-    ) -> impl Future<Output = Result<Sent, SendError>> + use<> {
-        let flush = Arc::clone(&self.flush);
-        let context = Arc::clone(&series.context);
-        let index = self.index;
-        async move { flush.integrations()[index].notifier.send(&context, batch).await }
+        context: &Arc<Context>,
+        span: &Span,
+        mut batch: notify::Batch,
+        is_large: bool,
+    ) -> Result<Sent, SendError> {
+        let notifier = Arc::clone(&self.integration().notifier);
+        if !is_large {
+            batch = match span.scope(notifier.send_if_cheap(context, batch)).await {
+                Ok(result) => return result,
+                Err(unsent) => unsent,
+            };
+        }
+
+        let context = Arc::clone(context);
+        let send = span.scope(async move { notifier.send(&context, batch).await });
+        host::offload(send).boxed().await
     }
 
     /// Waits until the request has to be given up.
@@ -343,8 +356,8 @@ impl AttemptTask {
         }
     }
 
-    fn begin_series(&self, message: &notify::Batch, key_suffix: &str) -> Box<Series> {
-        let Flush { shared, active, route, batch, span, .. } = &*self.flush;
+    async fn begin_series(&self, message: &notify::Batch, key_suffix: &str) -> Box<Series> {
+        let Flush { shared, route, batch, span, .. } = &*self.flush;
         let kind = self.integration().kind;
         self.flush.metrics(self.integration()).begun();
         if let Some(why) = self.takeover {
@@ -352,7 +365,7 @@ impl AttemptTask {
         }
 
         let labels = self.flush.labels();
-        let route_labels = active.route_labels(route, &labels, &message.alerts);
+        let route_labels = self.route_labels(&labels, &message.alerts).await;
         let mut context = Context::new(Arc::clone(&batch.key), labels, route_labels);
         if self.integration().is_fallback() {
             context = context.into_fallback(&route.receiver, key_suffix);
@@ -368,6 +381,23 @@ impl AttemptTask {
                 .with("alerting.label.values", [kind, &route.receiver].as_slice())
                 .with("alerting.alerts.count", batch.members.len()),
         })
+    }
+
+    async fn route_labels(&self, labels: &Arc<Labels>, alerts: &[Alert]) -> Kv {
+        let Flush { active, route, .. } = &*self.flush;
+        if let Some(rendered) = active.route_labels_if_cheap(route, labels, alerts) {
+            return rendered;
+        }
+
+        let turn = self.integration().notifier.rendering_turn().await;
+        let flush = Arc::clone(&self.flush);
+        let labels = Arc::clone(labels);
+        let alerts = alerts.to_vec();
+        let render = async move {
+            let _turn = turn;
+            flush.active.route_labels(&flush.route, &labels, &alerts)
+        };
+        host::offload(render).await
     }
 
     fn event(&self, alerts: Vec<NotifiedAlert>, reason: Reason) -> EventData {

@@ -5,7 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_core::fallback::is_fallback;
-use tocsin_service::{host, secret};
+use tocsin_service::host::files::{self, Unreadable};
+use tocsin_service::host::{self, Job, Subject};
+use tocsin_service::pem::Pem;
+use tocsin_service::secret;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::this_node::{self, Reloader};
@@ -13,6 +17,8 @@ use crate::config::{self, Config, ReceiverFile};
 use crate::options::Options;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Covers many files, some of which may have to reach their own deadline.
+pub(super) const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 /// Also without a visible change, since a read can fail for other reasons.
 const READ_EVERY: Duration = Duration::from_secs(60);
 
@@ -30,70 +36,147 @@ pub(crate) struct FileProblems {
     pub(crate) scarce_disk_bytes: Option<u64>,
 }
 
+/// Why files are read.
+enum Occasion {
+    Start,
+    Change,
+    Time,
+}
+
+/// Decides from the versions of files when they are read.
+#[derive(Default)]
+struct Changes {
+    previous: Option<u64>,
+    /// The version at the last read, and its time.
+    read: Option<(Option<u64>, Instant)>,
+}
+
+impl Changes {
+    fn observe(&mut self, version: Option<u64>) -> Option<Occasion> {
+        // Files that have changed since the last look may be half written.
+        let is_settled = std::mem::replace(&mut self.previous, version) == version;
+        let occasion = match self.read {
+            None => Occasion::Start,
+            Some((read, at)) if read != version && (is_settled || at.elapsed() >= READ_EVERY) => {
+                Occasion::Change
+            }
+            Some((_, at)) if at.elapsed() >= READ_EVERY => Occasion::Time,
+            Some(_) => return None,
+        };
+
+        self.read = Some((version, Instant::now()));
+        Some(occasion)
+    }
+}
+
 /// See [`crate::engine::Handle::check_files`].
 pub(in crate::engine) async fn watch(reloader: &Reloader) {
-    let shared = &reloader.shared;
     this_node::keep_first_team_copies(reloader).await;
 
+    // Apart, so that a hung file system stops only the checks that need it.
+    let (sender, receiver) = watch::channel(0);
+    tokio::join!(
+        watch_configuration(reloader, receiver),
+        watch_receiver_files(reloader, sender),
+        watch_disk(reloader),
+    );
+}
+
+/// A load also reads some files of receivers, so their version counts too.
+async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Receiver<u64>) {
+    let shared = &reloader.shared;
+    let subject = || Subject::File(shared.options.config_file.clone());
+
     // A pipe can be read only once.
-    let can_read_again = shared.options.config_file.is_file();
+    let is_file = |options: &Options, _: &Config| options.config_file.is_file();
+    if look(reloader, subject(), is_file).await == Some(false) {
+        return;
+    }
+    let _first_look = receiver_files.changed().await;
 
-    let mut previous = None;
-    let mut checked = None;
-    let mut read_at = Instant::now();
+    let mut changes = Changes::default();
     loop {
-        let version = blocking(reloader, config::files_version).await;
-        let free = blocking(reloader, |options, _| scarce_bytes(&options.storage_path)).await;
-        reloader.problems.lock().scarce_disk_bytes = free.flatten();
+        let version = look(reloader, subject(), config::files_version).await;
+        let version = version.map(|own| own ^ *receiver_files.borrow());
+        let has_mistakes = !reloader.problems.lock().config_mistakes.is_empty();
 
-        // Files that have changed since the last look may be half written.
-        let is_first = checked.is_none();
-        let has_changed = version != checked;
-        if is_first || (has_changed && version == previous) || read_at.elapsed() >= READ_EVERY {
-            let mut problems = reloader.problems.lock().clone();
-            problems.receiver_files = blocking(reloader, unusable_files).await.unwrap_or_default();
-
-            if can_read_again && !is_first && (has_changed || !problems.config_mistakes.is_empty())
-            {
-                let error = this_node::load_again(shared, Vec::new()).await.err();
-                problems.config_mistakes = error.map(|error| error.lines()).unwrap_or_default();
-            }
-
-            *reloader.problems.lock() = problems;
-            checked = version;
-            read_at = Instant::now();
+        let is_due = match changes.observe(version) {
+            Some(Occasion::Change) => version.is_some(),
+            Some(Occasion::Time) => version.is_some() && has_mistakes,
+            Some(Occasion::Start) | None => false,
+        };
+        if is_due {
+            let error = this_node::load_again(shared, Vec::new()).await.err();
+            let mistakes = error.map(|error| error.lines()).unwrap_or_default();
+            reloader.problems.lock().config_mistakes = mistakes;
         }
 
-        previous = version;
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 
-/// Runs on another thread, because a file system may hang.
-async fn blocking<T: Send + 'static>(
+async fn watch_receiver_files(reloader: &Reloader, last_version: watch::Sender<u64>) {
+    let mut changes = Changes::default();
+    loop {
+        // One job for all files is cheap. If one of them hangs, each file gets its own job.
+        let subject = Subject::Files("the files of receivers");
+        let version = look(reloader, subject, config::receiver_files_version).await;
+        last_version.send_modify(|last| *last = version.unwrap_or(*last));
+
+        if changes.observe(version).is_some() || version.is_none() {
+            let config = Arc::clone(&reloader.shared.active.load().config);
+            let unusable = host::compute(move || unusable_files(&config)).await;
+            reloader.problems.lock().receiver_files = unusable.unwrap_or_default();
+        }
+
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+async fn watch_disk(reloader: &Reloader) {
+    loop {
+        let subject = Subject::File(reloader.shared.options.storage_path.clone());
+        let free = look(reloader, subject, |options, _| scarce_bytes(&options.storage_path)).await;
+        reloader.problems.lock().scarce_disk_bytes = free.flatten();
+
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// `None` while a file hangs.
+async fn look<T: Send + 'static>(
     reloader: &Reloader,
+    subject: Subject,
     work: fn(&Options, &Config) -> T,
 ) -> Option<T> {
     let shared = Arc::clone(&reloader.shared);
-    host::spawn_blocking(move || work(&shared.options, &shared.active.load_full().config))
-        .await
-        .ok()
+    let work = move || {
+        let config = Arc::clone(&shared.active.load().config);
+        work(&shared.options, &config)
+    };
+    Job::new(subject, LOOK_DEADLINE, work).run().await.ok()
 }
 
-fn unusable_files(_: &Options, config: &Config) -> Vec<String> {
+/// Waits for files. Reading them also renews the contents that stand in for a hung file.
+fn unusable_files(config: &Config) -> Vec<String> {
     let is_needed = |file: &&ReceiverFile| {
-        let is_fallback = is_fallback(&config.fallbacks, &file.receiver);
-        !file.is_tls && (is_fallback || config.routes.leads_to(&file.receiver))
+        is_fallback(&config.fallbacks, &file.receiver) || config.routes.leads_to(&file.receiver)
     };
+    let needed = config.receiver_files.iter().filter(is_needed);
+    files::probe(needed.clone().map(|file| file.path.as_path()));
 
-    let describe = |ReceiverFile { receiver, key, path, .. }: &ReceiverFile| {
-        let problem = secret::problem(path)?;
+    let describe = |ReceiverFile { receiver, key, path, is_tls }: &ReceiverFile| {
+        let problem = if *is_tls { hung_tls_file(path) } else { secret::problem(path) }?;
         let path = config.expanded.without_values(secret::shown_path(path), None);
         Some(format!("The {key} {path} of receiver {receiver} {problem}"))
     };
-    this_node::bounded(
-        config.receiver_files.iter().filter(is_needed).filter_map(describe).collect(),
-    )
+    this_node::bounded(needed.filter_map(describe).collect())
+}
+
+/// Any other problem of such a file keeps the configuration from loading, and is reported as that.
+fn hung_tls_file(path: &Path) -> Option<String> {
+    let error = files::read_blocking::<Pem>(path).err().filter(Unreadable::is_transient)?;
+    Some(format!("cannot be read: {}", error.source))
 }
 
 fn scarce_bytes(storage: &Path) -> Option<u64> {

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tocsin_service::host::{self, HostError, Job, Subject, files};
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tokio::sync::{Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -14,7 +16,7 @@ use super::team_notes;
 use super::watcher::watched_files;
 use crate::client::{BuildError, report};
 use crate::config::teams::{Earlier, copies, load_with};
-use crate::config::{self, Config};
+use crate::config::{self, Config, LOAD_DEADLINE, LOADING};
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
 use crate::message::Templates;
@@ -58,6 +60,9 @@ pub enum ReloadError {
     /// Integrations, each with its name, or tracing.
     #[error("{}", .0.iter().map(|error| report(error)).collect::<Vec<_>>().join("; "))]
     Build(Vec<BuildError>),
+    /// A file hangs, or the host allows no thread.
+    #[error("the configuration's files cannot be read: {0}")]
+    Host(#[from] HostError),
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
@@ -69,7 +74,7 @@ impl ReloadError {
         bounded(match self {
             Self::Config(mistakes) => mistakes.iter().map(Mistake::headline).collect(),
             Self::Build(errors) => errors.iter().map(|error| report(error)).collect(),
-            Self::Templates(_) | Self::Stopping => vec![self.to_string()],
+            Self::Templates(_) | Self::Host(_) | Self::Stopping => vec![self.to_string()],
         })
     }
 }
@@ -83,56 +88,52 @@ pub(super) fn bounded(mut lines: Vec<String>) -> Vec<String> {
     lines.iter().map(|line| line.chars().take(LINE_MAX_CHARS).collect()).collect()
 }
 
-/// Reads the configuration and builds its integrations.
+/// Reads the configuration and builds its integrations, however long its files take.
 /// # Errors
 /// [`ReloadError`].
 pub(crate) async fn load(
     options: &Options,
-    parts: impl FnOnce(Arc<Templates>) -> NotifierEnv,
+    parts: impl FnOnce(Arc<Templates>) -> NotifierEnv + Send + 'static,
     stop: CancellationToken,
 ) -> Result<ActiveConfig, ReloadError> {
-    let has_teams = !options.teams.patterns.is_empty();
-    let copies = if has_teams { copies::read(&options.storage_path) } else { Vec::new() };
-    load_after(Earlier::Copies(copies), options, parts, stop).await
+    let options = options.clone();
+    let load = move || {
+        let has_teams = !options.teams.patterns.is_empty();
+        let copies = if has_teams { copies::read(&options.storage_path) } else { Vec::new() };
+        load_after(&Earlier::Copies(copies), &options, parts, stop)
+    };
+    Job::new(LOADING, Duration::MAX, load).run().await?
 }
 
-async fn load_after(
-    earlier: Earlier,
+/// Waits for files.
+fn load_after(
+    earlier: &Earlier,
     options: &Options,
     parts: impl FnOnce(Arc<Templates>) -> NotifierEnv,
     stop: CancellationToken,
 ) -> Result<ActiveConfig, ReloadError> {
-    let flags = options.clone();
-    let read = move || {
-        let mut config = load_with(&flags.config_file, &flags.teams, flags.features, &earlier)
-            .map_err(ReloadError::Config)?;
-        config.fallbacks.splice(..0, flags.notify_fallbacks.iter().cloned());
-        config::add_silences(&mut config, &flags).map_err(ReloadError::Config)?;
-        if flags.notify_dry_run {
-            config.event_recorder = None;
-            config.tracing = None;
-        }
-        Arc::make_mut(&mut config.routes)
-            .set_escalation_receivers(&flags.notify_escalation_receivers);
-        let templates = templates(&config);
-        if let Ok(templates) = &templates {
-            config.warnings.extend(config.try_out(templates));
-        }
-        Ok::<_, ReloadError>((Arc::new(config), Arc::new(templates?)))
-    };
-    let read = tocsin_service::host::spawn_blocking(read).await;
-    let (config, templates) = read.map_err(|_| ReloadError::Stopping)??;
+    let mut config = load_with(&options.config_file, &options.teams, options.features, earlier)
+        .map_err(ReloadError::Config)?;
+    config.fallbacks.splice(..0, options.notify_fallbacks.iter().cloned());
+    config::add_silences(&mut config, options).map_err(ReloadError::Config)?;
+    if options.notify_dry_run {
+        config.event_recorder = None;
+        config.tracing = None;
+    }
+    Arc::make_mut(&mut config.routes)
+        .set_escalation_receivers(&options.notify_escalation_receivers);
+
+    let templates = templates(&config)?;
+    config.warnings.extend(config.try_out(&templates));
+
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
-    let smtp_accounts =
-        Arc::new(accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default());
-    let variables = Arc::clone(&config.expanded);
-    ActiveConfig::build(
-        config,
-        options,
-        NotifierEnv { smtp_accounts, variables, ..parts(templates) },
-        stop,
-    )
-    .map_err(ReloadError::Build)
+    let accounts = accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default();
+    let parts = NotifierEnv {
+        smtp_accounts: Arc::new(accounts),
+        variables: Arc::clone(&config.expanded),
+        ..parts(Arc::new(templates))
+    };
+    ActiveConfig::build(Arc::new(config), options, parts, stop).map_err(ReloadError::Build)
 }
 
 fn templates(config: &Config) -> Result<Templates, ReloadError> {
@@ -188,13 +189,17 @@ fn record_failure(shared: &Shared, failure: &ReloadError) {
 }
 
 pub(in crate::engine) async fn load_again(
-    shared: &Shared,
+    shared: &Arc<Shared>,
     held: Vec<String>,
 ) -> Result<ActiveConfig, ReloadError> {
-    let old = shared.active.load_full();
-    let earlier = Earlier::InUse { versions: old.config.teams.in_use.clone(), held };
-    let parts = |templates| NotifierEnv { templates, ..old.parts().clone() };
-    load_after(earlier, &shared.options, parts, shared.stop.child_token()).await
+    let shared = Arc::clone(shared);
+    let load = move || {
+        let old = shared.active.load_full();
+        let earlier = Earlier::InUse { versions: old.config.teams.in_use.clone(), held };
+        let parts = |templates| NotifierEnv { templates, ..old.parts().clone() };
+        load_after(&earlier, &shared.options, parts, shared.stop.child_token())
+    };
+    Job::new(LOADING, LOAD_DEADLINE, load).run().await?
 }
 
 async fn load_with_notes(
@@ -205,8 +210,7 @@ async fn load_with_notes(
 
     if !shared.options.teams.patterns.is_empty() {
         let (shared, config) = (Arc::clone(shared), Arc::clone(&active.config));
-        let notes =
-            tocsin_service::host::spawn_blocking(move || team_notes::find(&shared, &config));
+        let notes = host::compute(move || team_notes::find(&shared, &config));
         active.team_notes = notes.await.unwrap_or_default();
     }
     Ok(active)
@@ -215,12 +219,13 @@ async fn load_with_notes(
 /// Stores the teams' versions in use for the next start.
 async fn keep_team_copies(shared: &Arc<Shared>) {
     if !shared.options.teams.patterns.is_empty() {
+        let subject = Subject::File(copies::path(&shared.options.storage_path));
         let shared = Arc::clone(shared);
         let write = move || {
             copies::write(&shared.options.storage_path, &shared.active.load().config.teams.in_use);
         };
-        // The writer logs its errors.
-        let _ = tocsin_service::host::spawn_blocking(write).await;
+        // The writer logs its errors, and a hung disk is a finding.
+        let _ = Job::new(subject, files::WRITE_DEADLINE, write).run().await;
     }
 }
 

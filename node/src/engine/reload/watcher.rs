@@ -2,6 +2,9 @@
 
 use std::sync::atomic::Ordering;
 
+use tocsin_service::host::{Job, Subject};
+
+use super::file_check::LOOK_DEADLINE;
 use super::this_node::{self, Reloader};
 use crate::config;
 use crate::options::Options;
@@ -22,13 +25,15 @@ pub(in crate::engine) async fn watch(reloader: &Reloader, at_start: u64) {
     }
 }
 
-/// The hash of the configuration's files; `None` unless they are watched.
+/// The hash of the configuration's files; `None` unless they are watched and respond.
 pub(crate) async fn watched_files(options: &Options) -> Option<u64> {
     if options.config_auto_reload_interval.is_zero() {
         return None;
     }
+
+    let subject = Subject::File(options.config_file.clone());
     let options = options.clone();
-    tocsin_service::host::spawn_blocking(move || config::files_hash(&options)).await.ok()
+    Job::new(subject, LOOK_DEADLINE, move || config::files_hash(&options)).run().await.ok()
 }
 
 /// Files that differ from the last look may be half written; those of the last reload are in effect or were reported.

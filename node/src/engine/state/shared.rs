@@ -1,6 +1,7 @@
 //! What all parts of the engine share: the tables, the configuration in effect, the groups.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
@@ -12,8 +13,8 @@ use tocsin_core::nflog::{self};
 use tocsin_core::route::Route;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
+use tocsin_service::host::{Job, Subject};
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, warn};
@@ -156,10 +157,13 @@ impl Shared {
         nflog::expires_at(self.clock.now(), retention, repeat, group)
     }
 
-    /// Writes the files that Alertmanager reads, on a thread of its own.
-    pub(in crate::engine) fn snapshot(self: &Arc<Self>) -> JoinHandle<()> {
+    /// Writes the files that Alertmanager reads.
+    pub(in crate::engine) fn snapshot(self: &Arc<Self>) -> Job<()> {
+        /// Encoding a large state on a small share of a core takes long.
+        const DEADLINE: Duration = Duration::from_secs(120);
+
         let shared = Arc::clone(self);
-        tocsin_service::host::spawn_blocking(move || {
+        Job::new(Subject::File(self.options.storage_path.join("nflog")), DEADLINE, move || {
             // Whoever read a dry run's log would skip the notifications in it.
             if shared.options.notify_dry_run {
                 return;

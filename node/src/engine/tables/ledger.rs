@@ -12,6 +12,7 @@ use tocsin_core::group::GroupKeys;
 use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::nflog::EntryKey;
+use tocsin_service::host;
 use tokio::sync::Notify;
 
 use super::{body, ledger_body};
@@ -65,6 +66,9 @@ pub(in crate::engine) struct StoredLedger {
 
 impl StoredLedger {
     pub(in crate::engine) fn decode(&self) -> Ledger {
+        // A start, a reload and a sweep read every ledger.
+        host::progress();
+
         // The body was checked when it was stored.
         ledger_body::decode(&self.body).unwrap_or_default()
     }
@@ -90,6 +94,7 @@ impl LedgerTable {
     }
 
     pub(in crate::engine) fn of_group(&self, group_key: &str) -> Vec<StoredLedger> {
+        host::progress();
         self.inner.lock().by_group.get(group_key).cloned().unwrap_or_default()
     }
 

@@ -42,7 +42,15 @@ impl Site {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let stop = CancellationToken::new();
-        let serve = crate::web::serve(node.handle.clone(), None, None, vec![listener], stop, || {});
+        let serve = crate::web::serve(
+            node.handle.clone(),
+            None,
+            None,
+            vec![listener],
+            Default::default(),
+            stop,
+            || {},
+        );
         Self { world, node, port, _api: AbortOnDropHandle::new(tokio::spawn(serve)) }
     }
 

@@ -66,6 +66,7 @@ pub(super) struct World {
 impl World {
     pub(super) async fn new() -> Self {
         let (still, end) = mpsc::channel::<()>();
+        #[expect(clippy::disallowed_methods, reason = "only tokio's own pool stops its clock")]
         tokio::task::spawn_blocking(move || end.recv());
         let now_ns = i64::try_from(epoch().as_nanosecond()).unwrap();
         let clock = Arc::new(Steps { now_ns: AtomicI64::new(now_ns) });
@@ -247,11 +248,8 @@ impl World {
 }
 
 /// A moment of real time, in which the test's clock stands still.
+#[expect(clippy::disallowed_methods, reason = "other threads need real time")]
 pub(super) async fn pause() {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "other threads need real time, and the clock stands still"
-    )]
     let sleep = || std::thread::sleep(Duration::from_micros(500));
     tokio::task::spawn_blocking(sleep).await.unwrap();
 }

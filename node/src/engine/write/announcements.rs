@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
 use tocsin_core::label::{AlertHash, Fingerprint, Labels, Lookup as _};
 use tocsin_core::route::{Route, RouteIndex};
 use tocsin_core::silence::Silence;
+use tocsin_service::clock::local_zone;
 use tocsin_service::host;
 use tracing::warn;
 
@@ -72,17 +72,25 @@ async fn send_collected(shared: Arc<Shared>) {
     tokio::time::sleep(COLLECT_FOR).await;
 
     let reader = Arc::clone(&shared);
-    let actions = host::spawn_blocking(move || {
+    let actions = host::compute(move || {
         let active = reader.active.load_full();
         let with_lines = |action| (lines(&reader, &active, &action), action);
         Vec::from_iter(reader.owner_actions.take().into_iter().map(with_lines))
     });
 
     let actions = actions.await.unwrap_or_default();
-    let sends = actions
-        .iter()
-        .flat_map(|(lines, action)| lines.iter().map(|line| line.send(&shared, action)));
-    join_all(sends).await;
+    if actions.iter().all(|(lines, _)| lines.is_empty()) {
+        return;
+    }
+
+    // A line renders the templates of its destination.
+    let send = async move {
+        let sends = actions
+            .iter()
+            .flat_map(|(lines, action)| lines.iter().map(|line| line.send(&shared, action)));
+        join_all(sends).await;
+    };
+    host::offload(send).await;
 }
 
 fn lines(shared: &Shared, active: &ActiveConfig, action: &Action) -> Vec<Line> {
@@ -151,7 +159,7 @@ impl Line {
         let owners = listed(action.owners.iter().map(|owner| &**owner), NAMES_MAX);
         let count = self.alerts.len();
         let alerts = format!("{count} alert{}", if count == 1 { "" } else { "s" });
-        let until = time_of_day(action.until, now, &TimeZone::system());
+        let until = time_of_day(action.until, now, &local_zone());
 
         let text = match action {
             Action { is_withdrawal: true, .. } => {

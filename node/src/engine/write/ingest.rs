@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
 use tocsin_cluster::{Durability, Writer};
 use tocsin_core::alert::{Alert, AlertInput, IntakeRules};
 use tocsin_core::firing_period::{self, Continuity, Gap};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
+use tocsin_service::clock::local_zone;
 use tracing::warn;
 
 use super::admission::{Admission, Admitted};
@@ -48,7 +48,7 @@ pub(in crate::engine) async fn post(
         resolve_timeout: active.config.resolve_timeout,
         names: shared.matcher_mode().names(),
         size_max: RECORD_MAX_BYTES,
-        offset: TimeZone::system().to_offset(now).into(),
+        offset: local_zone().to_offset(now).into(),
     };
     let mut posted = Posted::default();
     let mut accepted = Vec::with_capacity(inputs.len());

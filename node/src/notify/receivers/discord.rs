@@ -129,7 +129,7 @@ impl Sender {
         let username = call.cut_value("username", &config.username, USERNAME_MAX);
         let message = DiscordMessage { content, embeds, username, avatar_url: self.avatar() };
 
-        let mut url = parse_url(&secret(&config.webhook_url)?)?;
+        let mut url = parse_url(&secret(&config.webhook_url).await?)?;
         // Without `wait`, Discord answers 204 even if it fails to save the message.
         if !url.query_pairs().any(|(name, _)| name == "wait") {
             url.query_pairs_mut().append_pair("wait", "true");

@@ -7,7 +7,6 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::Value;
 use tocsin_core::notification::Pace;
-use tocsin_service::secret::Secret;
 use tracing::error;
 
 use super::webhook::Document;
@@ -22,8 +21,8 @@ use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::{
-    BuildError, NotifierEnv, Notify, SendError, Sent, WarningKind, parse_url, secret, some_time,
-    within,
+    BuildError, NotifierEnv, Notify, SendError, Sent, WarningKind, parse_url, read_once, secret,
+    some_time, within,
 };
 
 /// Settings of an incident.io integration.
@@ -92,11 +91,9 @@ impl Notify for Sender {
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let mut http = config.http.clone();
         if !config.alert_source_token.is_none() {
-            let token = secret(&config.alert_source_token)
-                .map_err(|error| BuildError::new("alert_source_token_file", error))?;
             http.auth = Auth::Header {
                 scheme: "Bearer".to_owned(),
-                credentials: Source::Inline(Secret::new(token)),
+                credentials: read_once(&config.alert_source_token, "alert_source_token_file")?,
             };
         }
         Ok(Self { config: config.clone(), client: parts.client(&http)? })
@@ -126,7 +123,7 @@ impl Notify for Sender {
         if body.len() > DOCUMENT_MAX_BYTES {
             error!(group_key = %call.context.group_key, bytes = body.len(), "document with one alert too large, sent as it is");
         }
-        let url = parse_url(&secret(&self.config.url)?)?;
+        let url = parse_url(&secret(&self.config.url).await?)?;
         call.check_wait(&self.client, &url)?;
         let request = Request::json(Method::POST, url, body);
         let answer = within(self.timeout(), "incidentio", call.send(&self.client, request)).await?;

@@ -451,6 +451,7 @@ impl Sender {
         url: Url,
         body: &Value,
     ) -> Result<Vec<u8>, SendError> {
+        call.commit()?;
         self.request(call, method, url, json::body(body)?).await
     }
 
@@ -463,7 +464,7 @@ impl Sender {
     ) -> Result<Vec<u8>, SendError> {
         let request = Request::json(method, url, body)
             .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
-        let answer = call.send(&self.client, request).await?;
+        let answer = call.query(&self.client, request).await?;
 
         check_login(&answer)?;
         answer.check()?;

@@ -270,7 +270,7 @@ impl Notify for Sender {
 
 impl Sender {
     async fn post(&self, call: &Call<'_>, message: MattermostMessage) -> Result<Sent, SendError> {
-        let url = secret(&self.config.webhook_url)?;
+        let url = secret(&self.config.webhook_url).await?;
         if url.is_empty() {
             return Err(SendError::invalid("the webhook's URL is empty"));
         }

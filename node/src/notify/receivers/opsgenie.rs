@@ -182,7 +182,7 @@ impl Notify for Sender {
 
     /// Creates, updates or closes the alert of the group; stops at the first failure.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let key = call.secret(&self.config.api_key)?;
+        let key = call.secret(&self.config.api_key).await?;
         let authorization = format!("GenieKey {}", key.trim());
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
         for (method, path, body) in self.requests(&call)? {
@@ -207,7 +207,7 @@ impl Sender {
     fn requests(&self, call: &Call<'_>) -> Result<Vec<(Method, String, Vec<u8>)>, SendError> {
         let alias = call.hash();
         let one = |path: String, name: &str, text: &str| {
-            Ok((Method::PUT, path, json::body(&json!({ name: text }))?))
+            json::body(&json!({ name: text })).map(|body| (Method::PUT, path, body))
         };
         if !call.fires() {
             let mut body = json!({"source": self.source(call)});

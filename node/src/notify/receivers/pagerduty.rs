@@ -275,7 +275,7 @@ impl Sender {
                 "",
                 V1_DESCRIPTION_MAX,
             ),
-            service_key: key(call, &config.service_key, "service key")?,
+            service_key: key(call, &config.service_key, "service key").await?,
             incident_key: call.hash(),
             event_type: action(fires),
             event_action: "",
@@ -320,7 +320,7 @@ impl Sender {
         };
         let source = Some(value("source", &config.source)).filter(|source| !is_blank(source));
         let mut event = EventV2 {
-            routing_key: key(call, &config.routing_key, "routing key")?,
+            routing_key: key(call, &config.routing_key, "routing key").await?,
             dedup_key: call.hash(),
             event_action: action(call.fires()),
             payload: Payload {
@@ -384,8 +384,8 @@ fn severity(call: &Call<'_>, template: &str) -> &'static str {
     known(&call.optional("severity", template)).or_else(highest).unwrap_or(SEVERITY_DEFAULT)
 }
 
-fn key(call: &Call<'_>, source: &Source, what: &str) -> Result<String, SendError> {
-    let key = call.secret(source)?;
+async fn key(call: &Call<'_>, source: &Source, what: &str) -> Result<String, SendError> {
+    let key = call.secret(source).await?;
     if key.is_empty() {
         return Err(SendError::invalid(format!("the {what} is empty")));
     }

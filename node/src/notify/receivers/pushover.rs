@@ -132,7 +132,7 @@ impl Notify for Sender {
     /// Posts all parameters in the query, or as a form if they are too long for that.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let mut url = self.url.clone();
-        let parameters = self.parameters(&call)?;
+        let parameters = self.parameters(&call).await?;
         call.check_wait(&self.client, (URL, parameters.get("token")))?;
         url.query_pairs_mut().extend_pairs(parameters);
         let request = match url.query().filter(|query| QUERY_MAX_BYTES < query.len()) {
@@ -158,7 +158,10 @@ impl Notify for Sender {
 }
 
 impl Sender {
-    fn parameters(&self, call: &Call<'_>) -> Result<BTreeMap<&'static str, String>, SendError> {
+    async fn parameters(
+        &self,
+        call: &Call<'_>,
+    ) -> Result<BTreeMap<&'static str, String>, SendError> {
         let config = &self.config;
         let format = if config.html { TextFormat::InlineHtml } else { TextFormat::Plain };
         let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
@@ -178,8 +181,8 @@ impl Sender {
             if priority == "2" && call.is_catch_up() { "0".to_owned() } else { priority };
 
         let mut parameters = BTreeMap::from([
-            ("token", call.secret(&config.token)?),
-            ("user", call.secret(&config.user_key)?),
+            ("token", call.secret(&config.token).await?),
+            ("user", call.secret(&config.user_key).await?),
             ("title", title),
             ("message", message.to_owned()),
             ("url", call.cut_value("url", &call.optional("url", &config.url), LINK_MAX)),
@@ -236,7 +239,8 @@ pub(super) mod tests {
         let wording = Default::default();
         let call =
             Call::new(("all", "pushover"), &wording, &context, batch, batch.alerts.clone(), &parts);
-        let parameters = sender.parameters(&call).unwrap();
+        let parameters =
+            futures_util::FutureExt::now_or_never(sender.parameters(&call)).unwrap().unwrap();
         url::form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).finish()
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use http::Method;
 use http::header::HeaderName;
 use serde::{Deserialize, Serialize};
-use tocsin_service::secret::Secret;
 use url::Url;
 
 use crate::client::{Answer, Client, Request};
@@ -20,7 +19,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{
-    BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url, secret,
+    BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url, read_once, secret,
 };
 
 /// Settings of a Rocket.Chat integration.
@@ -133,8 +132,8 @@ const USER: HeaderName = HeaderName::from_static("x-user-id");
 pub(crate) struct Sender {
     config: Config,
     client: Client,
-    token: Secret,
-    user: Secret,
+    token: Source,
+    user: Source,
 }
 
 #[derive(Serialize)]
@@ -209,14 +208,11 @@ impl Notify for Sender {
 
     /// The token and the user's id are read once.
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
-        let read = |source: &Source, what: &str| {
-            secret(source).map(Secret::new).map_err(|error| BuildError::new(what, error))
-        };
         Ok(Self {
             config: config.clone(),
             client: parts.client(&config.http)?,
-            token: read(&config.token, "token_file")?,
-            user: read(&config.token_id, "token_id_file")?,
+            token: read_once(&config.token, "token_file")?,
+            user: read_once(&config.token_id, "token_id_file")?,
         })
     }
 
@@ -246,10 +242,13 @@ impl Sender {
         let channel = format!("channel {:?}", message.channel);
         let base = self.config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/api/v1/chat.postMessage"))?;
-        call.check_wait(&self.client, (&url, self.user.reveal()))?;
+        let token = secret(&self.token).await?;
+        let user = secret(&self.user).await?;
+
+        call.check_wait(&self.client, (&url, &user))?;
         let request = Request::json(Method::POST, url, json::body(&message)?)
-            .secret(TOKEN, self.token.reveal())?
-            .secret(USER, self.user.reveal())?;
+            .secret(TOKEN, &token)?
+            .secret(USER, &user)?;
         let answer =
             call.send(&self.client, request).await.map_err(|error| error.prefixed(&channel))?;
         read_reply(&answer).map_err(|error| error.after(asked_wait(&answer)).prefixed(&channel))?;

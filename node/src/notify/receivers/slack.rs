@@ -385,7 +385,7 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let message = self.message(&call)?;
         let channel = format!("channel {:?}", message.channel);
-        let url = parse_url(&secret(&self.config.api_url)?)?;
+        let url = parse_url(&secret(&self.config.api_url).await?)?;
         call.check_wait(&self.client, (&url, &message.channel))?;
         let work = async {
             if self.config.update_message || self.config.post_updates_to_thread {
@@ -404,7 +404,7 @@ impl Notify for Sender {
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
         let mut message = self.plain_message(&call, line)?;
-        let url = parse_url(&secret(&self.config.api_url)?)?;
+        let url = parse_url(&secret(&self.config.api_url).await?)?;
         call.check_wait(&self.client, (&url, &message.channel))?;
 
         let thread = first_message(&call.batch.receiver_data);

@@ -158,10 +158,10 @@ impl Notify for Sender {
 
     /// Every answer but success is retried; a text whose markup is refused goes again at once, without it.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let url = self.url(&call)?;
+        let chat = self.chat(&call).await?;
         let (text, mode) = self.text(&call);
         let post = async {
-            match self.post(&call, &url, self.message(&call, &text, mode)?).await {
+            match self.post(&call, &chat, self.message(&call, &text, mode)).await {
                 Err(error) if mode != ParseMode::Plain && is_bad_markup(&error) => {
                     let error = call.parts.scrub(&error.to_string());
                     warn!(group_key = %call.context.group_key, %error, "markup refused, sent as plain text");
@@ -171,7 +171,7 @@ impl Notify for Sender {
                     } else {
                         text
                     };
-                    self.post(&call, &url, self.message(&call, &text, ParseMode::Plain)?).await
+                    self.post(&call, &chat, self.message(&call, &text, ParseMode::Plain)).await
                 }
                 result => result,
             }
@@ -180,19 +180,26 @@ impl Notify for Sender {
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
-        self.post(&call, &self.url(&call)?, self.request(line, ParseMode::Plain)?).await
+        self.post(&call, &self.chat(&call).await?, self.request(line, ParseMode::Plain)).await
     }
 }
 
+struct Chat {
+    /// Holds the bot's token.
+    url: Url,
+    id: String,
+}
+
 impl Sender {
-    /// The address for messages, unless the service has asked to wait.
-    fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
-        let token = read_secret(&self.config.bot_token)?;
+    /// Where messages go, unless the service has asked to wait.
+    async fn chat(&self, call: &Call<'_>) -> Result<Chat, SendError> {
+        let token = read_secret(&self.config.bot_token).await?;
         let base = self.config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/bot{token}/sendMessage"))?;
+        let id = self.chat_id().await?;
 
-        call.check_wait(&self.client, (&url, self.chat_id()?))?;
-        Ok(url)
+        call.check_wait(&self.client, (&url, &id))?;
+        Ok(Chat { url, id })
     }
 
     fn text(&self, call: &Call<'_>) -> (String, ParseMode) {
@@ -212,10 +219,11 @@ impl Sender {
     async fn post(
         &self,
         call: &Call<'_>,
-        url: &Url,
+        chat: &Chat,
         mut message: BTreeMap<&'static str, String>,
     ) -> Result<Sent, SendError> {
-        let request = |body| Request::json(Method::POST, url.clone(), body);
+        message.insert("chat_id", chat.id.clone());
+        let request = |body| Request::json(Method::POST, chat.url.clone(), body);
         let mut answer = call.send(&self.client, request(json::body(&message)?)).await?;
 
         if let Ok(TelegramReply { ok: false, parameters, .. }) = json::read(&answer.body)
@@ -270,7 +278,7 @@ impl Sender {
         call: &Call<'_>,
         text: &str,
         mode: ParseMode,
-    ) -> Result<BTreeMap<&'static str, String>, SendError> {
+    ) -> BTreeMap<&'static str, String> {
         if is_blank(text) {
             let headline = call.replaced("message", MESSAGE_MAX.cut(&call.headline(), ""));
             let headline = if is_blank(&headline) { "-" } else { &headline };
@@ -286,17 +294,10 @@ impl Sender {
         self.request(call.with_footer(text, footer, MESSAGE_MAX, cut), mode)
     }
 
-    fn request(
-        &self,
-        text: String,
-        mode: ParseMode,
-    ) -> Result<BTreeMap<&'static str, String>, SendError> {
+    fn request(&self, text: String, mode: ParseMode) -> BTreeMap<&'static str, String> {
         let config = &self.config;
-        let mut message = BTreeMap::from([
-            ("chat_id", self.chat_id()?),
-            ("disable_web_page_preview", "true".to_owned()),
-            ("text", text),
-        ]);
+        let mut message =
+            BTreeMap::from([("disable_web_page_preview", "true".to_owned()), ("text", text)]);
         if config.disable_notifications {
             message.insert("disable_notification", "true".to_owned());
         }
@@ -306,11 +307,11 @@ impl Sender {
         if mode != ParseMode::Plain {
             message.insert("parse_mode", config.parse_mode.clone());
         }
-        Ok(message)
+        message
     }
 
-    fn chat_id(&self) -> Result<String, SendError> {
-        let text = read_secret(&self.config.chat_id)?;
+    async fn chat_id(&self) -> Result<String, SendError> {
+        let text = read_secret(&self.config.chat_id).await?;
         let number = text
             .parse::<i64>()
             .map_err(|error| SendError::network("telegram: the chat id is not a number", error))?;

@@ -113,7 +113,7 @@ impl Notify for Sender {
     }
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let url = self.url(&call)?;
+        let url = self.url(&call).await?;
         call.check_wait(&self.client, &url)?;
         let request = Request::json(Method::POST, url, json::body(&self.message(&call))?);
         let answer = call.send(&self.client, request).await?;
@@ -129,8 +129,8 @@ impl Notify for Sender {
 
 impl Sender {
     /// The URL, which no error shows because it holds the key.
-    fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
-        let key = secret(&self.config.api_key)?;
+    async fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
+        let key = secret(&self.config.api_key).await?;
         let routing_key = call.exact(&self.config.routing_key)?;
         let mut url = self.config.api_url.clone();
         url.path_segments_mut()

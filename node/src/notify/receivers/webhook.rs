@@ -129,7 +129,7 @@ impl Notify for Sender {
     /// Posts the document or the configured payload.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let (call, dropped) = call.first(self.config.max_alerts);
-        let template = secret(&self.config.url)?;
+        let template = secret(&self.config.url).await?;
         let url = call.exact(&template)?;
         scrub::note(&url);
         if url.is_empty() {

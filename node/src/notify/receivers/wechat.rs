@@ -228,10 +228,12 @@ impl Sender {
         {
             return Ok(token.clone());
         }
+
+        let secret = call.secret(&self.config.api_secret).await?;
         let mut url = self.url("gettoken");
         url.query_pairs_mut()
             .append_pair("corpid", &call.exact(&self.config.corp_id)?)
-            .append_pair("corpsecret", &call.secret(&self.config.api_secret)?);
+            .append_pair("corpsecret", &secret);
         let answer = call.send(&self.client, Request::new(Method::GET, url)).await?;
         if answer.status == 429 {
             return Err(answer.failure(""));

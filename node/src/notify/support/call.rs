@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::built_in::{headline, names};
+use super::render_place::RenderPlace;
 use super::style::Wording;
 use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
@@ -34,6 +35,7 @@ pub(crate) struct Call<'a> {
     pub(super) readable: OnceLock<Readable>,
     /// Made for the first template.
     rendering: OnceLock<Rendering>,
+    pub(super) place: Arc<RenderPlace>,
     receiver: &'a str,
     integration: &'a str,
 }
@@ -72,6 +74,7 @@ impl<'a> Call<'a> {
             wording,
             readable: OnceLock::new(),
             rendering,
+            place: Arc::default(),
             receiver,
             integration,
         }
@@ -96,7 +99,12 @@ impl<'a> Call<'a> {
             Self::new(names, self.wording, self.context, self.batch, alerts, self.parts);
         first.data.acknowledge_url = self.data.acknowledge_url;
         first.warnings = self.warnings;
+        first.place = self.place;
         (first, dropped)
+    }
+
+    pub(crate) fn rendered_at(self, place: &Arc<RenderPlace>) -> Self {
+        Self { place: Arc::clone(place), ..self }
     }
 
     pub(crate) fn fires(&self) -> bool {
@@ -109,9 +117,19 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn rendering(&self) -> &Rendering {
-        self.rendering.get_or_init(|| {
-            self.parts.templates.over_within(&self.data, self.now, self.parts.text_max_bytes)
-        })
+        self.rendering.get_or_init(|| self.rendering_of(&self.data))
+    }
+
+    pub(super) fn rendering_of(&self, data: &Data) -> Rendering {
+        let templates = self.place.templates(&self.parts.templates);
+        templates.over_within(data, self.now, self.parts.text_max_bytes)
+    }
+
+    /// Marks the end of rendering. Comes before anything that the receiver would notice.
+    /// # Errors
+    /// The message is incomplete, and must be rendered anew on another thread.
+    pub(crate) fn commit(&self) -> Result<(), SendError> {
+        self.place.commit()
     }
 
     /// A text that the service requires; the headline stands in for a blank one.
@@ -188,6 +206,10 @@ impl<'a> Call<'a> {
 
     /// Logs that the message is not sent as a key of the configuration says.
     pub(crate) fn warn(&self, field: &str, what: &str) {
+        if self.place.is_interrupted() {
+            return;
+        }
+
         let Self { receiver, integration, context: Context { group_key, .. }, .. } = self;
         warn!(%receiver, integration, %group_key, field, "{what}");
     }
@@ -210,14 +232,27 @@ impl<'a> Call<'a> {
         left.map_or(Ok(()), |left| Err(SendError::Waiting(left)))
     }
 
-    /// Sends a request of this attempt, and notes a redirect that drops its body.
+    /// Sends a request that the receiver acts on. All templates are rendered before.
     /// # Errors
-    /// As [`Client::send`].
+    /// As [`Call::commit`] and [`Client::send`].
     pub(crate) async fn send(
         &self,
         client: &Client,
         request: Request,
     ) -> Result<Answer, SendError> {
+        self.commit()?;
+        self.query(client, request).await
+    }
+
+    /// Sends a request that may be repeated, and notes a redirect that drops its body.
+    /// # Errors
+    /// As [`Call::send`].
+    pub(crate) async fn query(
+        &self,
+        client: &Client,
+        request: Request,
+    ) -> Result<Answer, SendError> {
+        self.place.check()?;
         let answer = client.send(request).await?;
 
         if let Some(redirect) = answer.body_dropped {

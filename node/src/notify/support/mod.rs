@@ -9,6 +9,7 @@ pub(super) mod json;
 pub(super) mod markup;
 pub(super) mod preview;
 pub(super) mod render;
+pub(super) mod render_place;
 pub(super) mod style;
 pub(super) mod teams;
 pub(super) mod tree;

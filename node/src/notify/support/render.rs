@@ -80,8 +80,8 @@ impl Call<'_> {
     /// Reads and renders a credential.
     /// # Errors
     /// On an unreadable file or a template error.
-    pub(crate) fn secret(&self, source: &Source) -> Result<String, SendError> {
-        self.exact(&secret(source)?).inspect(|value| scrub::note(value))
+    pub(crate) async fn secret(&self, source: &Source) -> Result<String, SendError> {
+        self.exact(&secret(source).await?).inspect(|value| scrub::note(value))
     }
 
     /// Renders a title or another short text for people.
@@ -138,6 +138,7 @@ impl Call<'_> {
             return Ok(template.to_owned());
         }
 
+        debug_assert!(!self.place.is_committed(), "rendering comes before the first request");
         format.render(self.rendering(), template)
     }
 
@@ -150,9 +151,7 @@ impl Call<'_> {
 
         let notice = built_in::left_out(kept.len(), self.data.alerts.len());
         let data = Data { alerts: kept.into(), ..self.data.clone() };
-        let rendering =
-            self.parts.templates.over_within(&data, self.now, self.parts.text_max_bytes);
-        let text = format.render(&rendering, template).ok()?;
+        let text = format.render(&self.rendering_of(&data), template).ok()?;
 
         self.warnings.add(WarningKind::Truncated, format!("group too large to render: {notice}"));
         Some(RenderedText::Truncated { notice, text })

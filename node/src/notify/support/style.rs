@@ -1,6 +1,6 @@
 //! Replaces the default texts of unset keys under `--notify.style=readable`.
 
-use jiff::tz::TimeZone;
+use tocsin_service::clock::local_zone;
 
 use super::call::Call;
 use crate::message::{Markup, Readable};
@@ -37,7 +37,7 @@ impl Call<'_> {
         let part = self.part(field, template)?;
         let markup = self.wording.markup;
         let message =
-            self.readable.get_or_init(|| Readable::new(&self.data, self.now, &TimeZone::system()));
+            self.readable.get_or_init(|| Readable::new(&self.data, self.now, &local_zone()));
 
         Some(match part {
             Part::Title => self.inert(message.title.clone()),

@@ -31,7 +31,7 @@ pub(crate) async fn post(
     url: &Source,
     card: impl Serialize,
 ) -> Result<Sent, SendError> {
-    let url = parse_url(&secret(url)?)?;
+    let url = parse_url(&secret(url).await?)?;
     call.check_wait(client, &url)?;
     let is_connector = is_connector(&url);
     let answer = call.send(client, Request::json(Method::POST, url, json::body(&card)?)).await?;

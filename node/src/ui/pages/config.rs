@@ -1,20 +1,24 @@
 //! `/config`: the configuration in effect, and how the file on disk differs from it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use askama::Template;
 use http::Response;
+use tocsin_service::host::Job;
 use tocsin_service::web::Body;
-use tokio::task::spawn_blocking;
 
 use crate::app::{App, HttpRequest};
 use crate::config::teams::{Earlier, load_with};
-use crate::config::{Config, Mistakes};
+use crate::config::{Config, LOAD_DEADLINE, LOADING, Mistakes};
 use crate::health::called;
 use crate::ui::parts::frame::{Frame, page as answer};
 
 /// Pairs of lines that are compared at most; with more, the page says only that there are changes.
 const PAIRS_MAX: usize = 4_000_000;
+
+/// The page does not wait longer for the file on disk.
+const COMPARISON_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Template)]
 #[template(path = "config.html", whitespace = "minimize")]
@@ -37,9 +41,14 @@ pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<
     let features = app.engine.options().features;
     let teams = app.engine.options().teams.clone();
     let earlier = Earlier::InUse { versions: config.teams.in_use.clone(), held: Vec::new() };
-    let compared =
-        spawn_blocking(move || compare(&loaded, load_with(&path, &teams, features, &earlier)));
-    let (disk, changes) = compared.await.unwrap_or_default();
+
+    let work = move || compare(&loaded, load_with(&path, &teams, features, &earlier));
+    let compared = Job::new(LOADING, LOAD_DEADLINE, work).run();
+    let (disk, changes) = match tokio::time::timeout(COMPARISON_MAX, compared).await {
+        Ok(Ok(compared)) => compared,
+        _ => ("The file on disk does not respond in time.".to_owned(), String::new()),
+    };
+
     let (view, failed) = (app.engine.cluster().view(), app.engine.failed_reloads());
     answer(
         request,

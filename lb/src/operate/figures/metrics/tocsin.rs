@@ -83,7 +83,7 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
         (
             "log_lines_dropped_total",
             "counter",
-            lb.log.dropped(),
+            lb.dropped_log_lines(),
             "Log lines that could not be written.",
         ),
         (

@@ -15,6 +15,7 @@ use tocsin_core::mute::{Suppression, out_of_hours};
 use tocsin_core::nflog::EntryKey;
 use tocsin_core::resolution::{self, IngestCoverage};
 use tocsin_core::route::{Route, Routes};
+use tocsin_service::host;
 use tokio::sync::watch;
 
 use crate::budget::MemoryBudget;
@@ -49,6 +50,7 @@ impl DispatchedGroups {
         let unarmed = groups.unarmed().map(|group| (group.id, last_tick(groups, group, known)));
 
         for (group, tick) in Vec::from_iter(unarmed) {
+            host::progress();
             if let Some(due) = groups.arm(group, tick, known.now) {
                 backlog.push(due.route, Due { occasion, ..due });
             }
@@ -269,6 +271,8 @@ fn insert(
     known: &GroupingContext<'_>,
     mut visit: impl FnMut(&mut Groups, Inserted),
 ) -> Placement {
+    host::progress();
+
     let member = member(alert);
     let size = alert.size();
     let routes = Arc::clone(groups.routes());

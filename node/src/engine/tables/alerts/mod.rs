@@ -23,6 +23,7 @@ use tocsin_core::label::{AlertHash, Fingerprint, hash_xx};
 use tocsin_core::quota::Quota;
 use tocsin_core::time;
 use tocsin_service::clock::Clock;
+use tocsin_service::host;
 use tokio::sync::Notify;
 
 use super::alert_body::{self, AlertParts};
@@ -86,6 +87,7 @@ impl AlertTable {
     pub fn each(&self, alerts: &[Fingerprint], mut read: impl FnMut(AlertRef<'_>)) {
         for few in alerts.chunks(READ_TOGETHER) {
             self.slots.lock().get_all(few).for_each(&mut read);
+            host::progress();
         }
     }
 
@@ -143,6 +145,7 @@ impl AlertTable {
             if !self.slots.lock().read_chunk(chunk, labels, &mut read) {
                 return;
             }
+            host::progress();
         }
     }
 

@@ -12,7 +12,6 @@ mod smtp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::tz::TimeZone;
 use tracing::warn;
 
 pub use self::accounts::SmtpAccounts;
@@ -20,7 +19,8 @@ pub use self::limits::SmtpLimits;
 pub use self::postponed::PostponedMail;
 pub(crate) use self::smtp::converse_with;
 use self::smtp::{Letter, Login, MailDelivery, MailServer, Security};
-use crate::client::{Tokens, read_secret};
+use crate::client::tls::{self, Material};
+use crate::client::{DescriptorShare, Tokens, read_secret};
 use crate::config_reader::Block;
 use crate::config_reader::global::{self, Global, Smtp};
 use crate::config_reader::http::{Source, TlsConfig, canonical_header, tls_keys};
@@ -32,6 +32,7 @@ use crate::notify::support::style::Part;
 use crate::notify::{
     BuildError, Deny, FailureReason, NotifierEnv, Notify, SendError, Sent, report,
 };
+use tocsin_service::clock::local_zone;
 
 pub use crate::config_reader::http::HostPort;
 
@@ -269,6 +270,7 @@ pub(crate) struct Sender {
     config: Arc<Config>,
     deny: Arc<Deny>,
     limits: Arc<SmtpLimits>,
+    descriptors: DescriptorShare,
     tokens: Option<Arc<Tokens>>,
 }
 
@@ -292,7 +294,8 @@ impl Notify for Sender {
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let host = config.smarthost.host.as_str();
         let host = if host.is_empty() { "localhost" } else { host };
-        if let Err(failure) = smtp::connector(&config.tls, host) {
+        let material = Material::read_blocking(&config.tls).map_err(tls::unreadable);
+        if let Err(failure) = material.and_then(|pems| smtp::connector(&config.tls, &pems, host)) {
             warn!(to = config.to, smarthost = host, error = %report(&failure), "TLS cannot be used for e-mails");
         }
         let account = parts.smtp_accounts.find(&config.smarthost, &config.auth_username);
@@ -306,7 +309,8 @@ impl Notify for Sender {
         let tokens = account.map(|client| Tokens::build(client, &parts.deny, &parts.clock));
         let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
         let limits = Arc::clone(&parts.smtp_limits);
-        Ok(Self { config, deny, limits, tokens: tokens.transpose()?.map(Arc::new) })
+        let tokens = tokens.transpose()?.map(Arc::new);
+        Ok(Self { config, deny, limits, descriptors: DescriptorShare::default(), tokens })
     }
 
     fn preview(config: &Config, texts: &mut Previewer<'_>) {
@@ -325,6 +329,8 @@ impl Notify for Sender {
     /// because another was refused. All templates are rendered before the server is connected.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let letter = self.letter(&call)?;
+        call.commit()?;
+
         let delivery = self.deliver(&letter).await?;
         if !delivery.delivered {
             let first = delivery.postponed.first().or(delivery.refused.first());
@@ -353,12 +359,13 @@ impl Sender {
             hello: if config.hello.is_empty() { "localhost" } else { &config.hello },
             security: config.security(),
             tls: &config.tls,
-            login: self.login()?,
+            descriptors: &self.descriptors,
+            login: self.login().await?,
         };
         server.deliver(&self.deny, &self.limits, letter).await
     }
 
-    fn login(&self) -> Result<Option<Login>, SendError> {
+    async fn login(&self) -> Result<Option<Login>, SendError> {
         let config = &self.config;
         if config.auth_username.is_empty() {
             return Ok(None);
@@ -367,8 +374,8 @@ impl Sender {
         Ok(Some(Login {
             username: config.auth_username.clone(),
             identity: config.auth_identity.clone(),
-            password: read_secret(&config.auth_password)?,
-            secret: read_secret(&config.auth_secret)?,
+            password: read_secret(&config.auth_password).await?,
+            secret: read_secret(&config.auth_secret).await?,
             tokens: self.tokens.clone(),
         }))
     }
@@ -402,7 +409,7 @@ impl Sender {
         if let Some(subject) = headers.get_mut("Subject") {
             *subject = call.cut_title("subject", subject, SUBJECT_MAX);
         }
-        let now = call.now.to_zoned_datetime(TimeZone::system());
+        let now = call.now.to_zoned_datetime(local_zone());
         headers.entry("Message-Id".to_owned()).or_insert_with(|| mail::message_id(call.now));
         if config.threading.enabled {
             let thread = mail::thread_id(&call.hash(), &now, config.threading.by_date);

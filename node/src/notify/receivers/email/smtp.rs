@@ -9,6 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
 use rustls::pki_types::ServerName;
+use tocsin_service::host::Resolver;
+use tocsin_service::trust;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tracing::{debug, error, warn};
@@ -16,6 +18,7 @@ use tracing::{debug, error, warn};
 use super::address::{self, Address};
 use super::dialogue::{Dialogue, DialogueError, SmtpReply};
 use super::limits::SmtpLimits;
+use crate::client::DescriptorShare;
 use crate::client::tls::{self, Material};
 use crate::client::{Tokens, Wire, scrub};
 use crate::config_reader::http::TlsConfig;
@@ -63,6 +66,7 @@ pub(super) struct MailServer<'a> {
     pub(super) hello: &'a str,
     pub(super) security: Security,
     pub(super) tls: &'a TlsConfig,
+    pub(super) descriptors: &'a DescriptorShare,
     pub(super) login: Option<Login>,
 }
 
@@ -134,6 +138,7 @@ impl MailServer<'_> {
     }
 
     async fn deliver_once(&self, deny: &Deny, letter: &Letter) -> Result<MailDelivery, SendError> {
+        let _descriptor = self.descriptors.acquire().await;
         let mut dialogue = self.connect(deny).await?;
         // RFC 1870; 0 is no limit.
         let size_max = dialogue.offer("SIZE").and_then(|size| size.trim().parse().ok());
@@ -169,11 +174,13 @@ impl MailServer<'_> {
         let what = format!("establish connection to {host}:{}", self.port);
         let port = service_port(self.port)
             .ok_or_else(|| SendError::invalid(format!("unknown port {:?}", self.port)))?;
-        let tls = (self.security != Security::None).then(|| connector(self.tls, host));
-        let mut tls = tls.transpose().map_err(|error| SendError::invalid_by("email", error))?;
+        let mut tls = match self.security {
+            Security::None => None,
+            _ => Some(current_connector(self.tls, host).await?),
+        };
         let implicit = if self.security == Security::Implicit { tls.take() } else { None };
         let dial = async {
-            let stream = deny.connect(host, port, CONNECT_TIMEOUT).await?;
+            let stream = deny.connect(&Resolver::default(), host, port, CONNECT_TIMEOUT).await?;
             let wire: Wire = match implicit {
                 Some((tls, name)) => Box::new(tls.connect(name, stream).await?),
                 None => Box::new(stream),
@@ -354,6 +361,7 @@ pub(crate) async fn converse_with(wire: Wire) -> Result<MailDelivery, SendError>
         tokens: None,
     };
     let server = MailServer {
+        descriptors: &DescriptorShare::default(),
         host: "localhost",
         port: "25",
         hello: "localhost",
@@ -502,14 +510,31 @@ fn service_port(text: &str) -> Option<u16> {
     }
 }
 
+/// The [`connector`] with the present contents of the files.
+async fn current_connector(
+    config: &TlsConfig,
+    host: &str,
+) -> Result<(TlsConnector, ServerName<'static>), SendError> {
+    let material = Material::read(config).await.map_err(|error| match error.is_transient() {
+        true => SendError::network("email", tls::unreadable(error)),
+        false => SendError::invalid_by("email", tls::unreadable(error)),
+    })?;
+
+    if tls::uses_system_store(config) {
+        trust::system::prepare().await;
+    }
+    connector(config, &material, host).map_err(|error| SendError::invalid_by("email", error))
+}
+
 /// TLS settings and the name that the server's certificate must have: `host` unless configured.
 /// # Errors
 /// On settings that hold no certificate, key or name.
 pub(super) fn connector(
     config: &TlsConfig,
+    material: &Material,
     host: &str,
 ) -> Result<(TlsConnector, ServerName<'static>), BuildError> {
-    let client = tls::client_config(config, &Material::read(config)?)?;
+    let client = tls::client_config(config, material)?;
     let name = if config.server_name.is_empty() { host } else { &config.server_name };
     let name = ServerName::try_from(name.to_owned())
         .map_err(|error| BuildError::new(format!("tls_config: name {name:?}"), error))?;

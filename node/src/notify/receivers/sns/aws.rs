@@ -16,7 +16,8 @@ use jiff::Timestamp;
 use ring::{digest, hmac};
 use serde::Deserialize;
 use tocsin_service::clock::Clock;
-use tocsin_service::secret::read_file;
+use tocsin_service::host::{Job, Subject, files};
+use tocsin_service::secret::Secret;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use url::Url;
@@ -120,14 +121,16 @@ impl Signer {
     /// The region of the configuration, else of the environment, else of the profile.
     /// # Errors
     /// When there is none: retryable, as upstream.
-    pub(super) fn region(&self) -> Result<String, SendError> {
+    pub(super) async fn region(&self) -> Result<String, SendError> {
         let env = |name: &str| (self.env)(name);
         let configured = Some(self.identity.region.clone()).filter(|region| !region.is_empty());
-        configured
-            .or_else(|| env("AWS_REGION"))
-            .or_else(|| env("AWS_DEFAULT_REGION"))
-            .or_else(|| self.profile(&self.profile_name()).remove("region"))
-            .ok_or_else(|| unavailable("no AWS region: set sigv4.region or AWS_REGION"))
+        let region = configured.or_else(|| env("AWS_REGION")).or_else(|| env("AWS_DEFAULT_REGION"));
+        if let Some(region) = region {
+            return Ok(region);
+        }
+
+        let region = self.profile(&self.profile_name()).await?.remove("region");
+        region.ok_or_else(|| unavailable("no AWS region: set sigv4.region or AWS_REGION"))
     }
 
     /// Posts a signed form.
@@ -182,7 +185,7 @@ impl Signer {
                 return found;
             }
         }
-        let (profile, roles) = self.profile_and_roles()?;
+        let (profile, roles) = self.profile_and_roles().await?;
         let named = |error: SendError| match identity.profile.as_str() {
             "" => error,
             name => error.prefixed(&format!("AWS profile {name:?}")),
@@ -217,14 +220,9 @@ impl Signer {
     }
 
     /// The profile at the end of the chain of `source_profile`, and the roles to assume with its credentials, the last one first.
-    fn profile_and_roles(&self) -> Result<(Profile, Vec<Role>), SendError> {
+    async fn profile_and_roles(&self) -> Result<(Profile, Vec<Role>), SendError> {
         let mut name = self.profile_name();
-        let known = |name: &str| {
-            let profile = self.profile(name);
-            let missing = || no_credentials(&format!("no profile {name:?} in the shared files"));
-            if profile.is_empty() && name != "default" { Err(missing()) } else { Ok(profile) }
-        };
-        let mut profile = known(&name)?;
+        let mut profile = self.known_profile(&name).await?;
         let mut roles = Vec::new();
         while roles.len() < ROLES_MAX {
             let source = profile.remove("source_profile");
@@ -235,7 +233,7 @@ impl Signer {
             roles.push(Role::of_profile(&mut profile, arn));
             // A profile that names itself has keys of its own.
             if let Some(source) = source.filter(|source| *source != name) {
-                profile = known(&source)?;
+                profile = self.known_profile(&source).await?;
                 name = source;
             }
         }
@@ -283,19 +281,35 @@ impl Signer {
         self.instance().await
     }
 
+    async fn known_profile(&self, name: &str) -> Result<Profile, SendError> {
+        let profile = self.profile(name).await?;
+        if profile.is_empty() && name != "default" {
+            return Err(no_credentials(&format!("no profile {name:?} in the shared files")));
+        }
+        Ok(profile)
+    }
+
     /// Settings of a profile in the shared files; the credentials file wins.
-    fn profile(&self, name: &str) -> Profile {
+    async fn profile(&self, name: &str) -> Result<Profile, SendError> {
         let env = |name: &str| (self.env)(name);
         let home = env("HOME").unwrap_or_default();
         let place = |variable: &str, name: &str| {
             env(variable)
                 .map_or_else(|| PathBuf::from(&home).join(".aws").join(name), PathBuf::from)
         };
-        let read = |path: PathBuf| std::fs::read_to_string(path).unwrap_or_default();
-        let mut found = section(&read(place("AWS_CONFIG_FILE", "config")), name);
-        let credentials = read(place("AWS_SHARED_CREDENTIALS_FILE", "credentials"));
-        found.extend(section(&credentials, name));
-        found
+
+        let mut found = Profile::new();
+        for path in [
+            place("AWS_CONFIG_FILE", "config"),
+            place("AWS_SHARED_CREDENTIALS_FILE", "credentials"),
+        ] {
+            match files::read::<Arc<[u8]>>(&path).await {
+                Ok(bytes) => found.extend(section(&String::from_utf8_lossy(&bytes), name)),
+                Err(error) if error.is_transient() => return Err(error.into()),
+                Err(_) => {}
+            }
+        }
+        Ok(found)
     }
 
     async fn assume_role(
@@ -324,8 +338,9 @@ impl Signer {
         file: &str,
         role: Role,
     ) -> Result<Credentials, SendError> {
-        let token = read_file(file.as_ref())
-            .map_err(|error| SendError::network("read the AWS web identity token", error))?;
+        let token = files::read::<Secret>(file.as_ref())
+            .await
+            .map_err(|error| SendError::network("read the AWS web identity token", error.source))?;
         let token = token.reveal().to_owned();
         scrub::note(&token);
 
@@ -389,11 +404,11 @@ impl Signer {
 
     async fn container(&self, url: &Url) -> Result<Credentials, SendError> {
         let env = |name: &str| (self.env)(name);
-        let from_file =
-            |path: String| read_file(path.as_ref()).unwrap_or_default().reveal().to_owned();
-        let token = env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
-            .map(from_file)
-            .or_else(|| env("AWS_CONTAINER_AUTHORIZATION_TOKEN"));
+        let token = match env("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
+            Some(path) => Some(files::read::<Secret>(path.as_ref()).await?.reveal().to_owned()),
+            None => env("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
+        };
+
         let mut request = Request::new(Method::GET, url.clone());
         if let Some(token) = token {
             request = request.secret(AUTHORIZATION, token.trim())?;
@@ -460,14 +475,15 @@ fn session(role: &Role, now: Timestamp) -> String {
 
 /// Credentials that a profile's `credential_process` prints. It writes errors to our own stderr.
 async fn of_process(command: &str) -> Result<Credentials, SendError> {
+    const SHELL: &str = "/bin/sh";
+
     let failed = |error| SendError::network("no AWS credentials: credential_process", error);
     let run = async {
-        let mut child = Command::new("/bin/sh")
-            .args(["-c", command])
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
+        let mut shell = Command::new(SHELL);
+        shell.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
+        let spawn = Job::new(Subject::File(SHELL.into()), PROCESS_TIMEOUT, move || shell.spawn());
+        let mut child = spawn.run().await??;
+
         let mut printed = Vec::new();
         if let Some(stdout) = child.stdout.take() {
             stdout.take(PROCESS_MAX_BYTES).read_to_end(&mut printed).await?;

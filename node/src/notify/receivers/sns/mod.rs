@@ -162,7 +162,7 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let form = self.form(&call)?;
         let configured = call.exact(&self.config.api_url)?;
-        let region = self.signer.region()?;
+        let region = self.signer.region().await?;
         let url = match configured.as_str() {
             "" => self.signer.endpoint("SNS", "sns", &region),
             url => url.to_owned(),

@@ -4,6 +4,7 @@
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
@@ -12,6 +13,7 @@ use jiff::Timestamp;
 use ring::digest;
 use serde_json::{Value, json};
 use tocsin_core::time;
+use tocsin_service::host::{Job, Subject, files};
 use tokio::sync::Semaphore;
 use tracing::warn;
 use url::Url;
@@ -32,7 +34,7 @@ static CACHE: Semaphore = Semaphore::const_new(1);
 impl Signer {
     pub(super) async fn of_sso(&self, mut profile: Profile) -> Result<Credentials, SendError> {
         if let Some(session) = profile.get("sso_session") {
-            profile.extend(self.profile(&format!("sso-session {session}")));
+            profile.extend(self.profile(&format!("sso-session {session}")).await?);
         }
         let setting =
             |name| profile.get(name).ok_or_else(|| no_credentials(&format!("{name} is missing")));
@@ -66,8 +68,9 @@ impl Signer {
     /// The token of the cache, where a new one replaces one that has expired.
     async fn sso_token(&self, cache: &Path, region: &str) -> Result<String, SendError> {
         let _turn = CACHE.acquire().await;
-        let bytes = std::fs::read(cache)
-            .map_err(|error| SendError::network(&format!("read {}", cache.display()), error))?;
+        let bytes = files::read::<Arc<[u8]>>(cache).await.map_err(|error| {
+            SendError::network(&format!("read {}", cache.display()), error.source)
+        })?;
         let mut token: Value = json::read(&bytes).unwrap_or_default();
         let now = self.clock.now();
         // Old versions of Amazon's tool name the zone.
@@ -87,7 +90,12 @@ impl Signer {
         if let Ok(next) = text(&reply, "refreshToken") {
             token["refreshToken"] = next.into();
         }
-        if let Err(error) = store(cache, &token) {
+
+        let path = cache.to_owned();
+        let renewed = token.clone();
+        let write = move || store(&path, &renewed);
+        let job = Job::new(Subject::SecretFile(cache.to_owned()), files::WRITE_DEADLINE, write);
+        if let Err(error) = job.run().await.unwrap_or_else(|error| Err(error.into())) {
             warn!(file = %cache.display(), %error, "AWS SSO token cannot be stored, the next renewal may fail");
         }
         text(&token, "accessToken")

@@ -1,0 +1,50 @@
+//! Notices a disk that hangs. Such a disk counts as failed until it returns.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tocsin_service::host::real_uptime;
+use tracing::{error, info};
+
+use crate::base::lock::lock;
+
+const HUNG_AFTER: Duration = Duration::from_secs(10);
+
+/// What the log's writer does with the disk.
+#[derive(Default)]
+pub(super) struct DiskActivity(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    busy_since: Option<Duration>,
+    is_reported: bool,
+}
+
+impl DiskActivity {
+    /// An operation begins, and any earlier one has returned.
+    pub(super) fn begin(&self) {
+        self.set(Some(real_uptime()));
+    }
+
+    pub(super) fn end(&self) {
+        self.set(None);
+    }
+
+    fn set(&self, busy_since: Option<Duration>) {
+        let before =
+            std::mem::replace(&mut *lock(&self.0), State { busy_since, is_reported: false });
+        if before.is_reported {
+            info!("storage responds again");
+        }
+    }
+
+    pub(super) fn is_hung(&self) -> bool {
+        let mut state = lock(&self.0);
+        let is_hung = state.busy_since.is_some_and(|since| real_uptime() >= since + HUNG_AFTER);
+
+        if is_hung && !std::mem::replace(&mut state.is_reported, true) {
+            error!("storage does not respond, going on in memory until it does");
+        }
+        is_hung
+    }
+}

@@ -1,0 +1,77 @@
+//! Findings about the host of a node or balancer.
+
+use super::{Code, Finding};
+use crate::host::{STUCK_AFTER, files};
+use crate::log;
+
+/// Paths that a finding lists.
+const PATHS_MAX: usize = 10;
+
+/// What this process observes of its host.
+#[derive(Clone, Debug, Default)]
+pub struct HostState {
+    hung_files: Vec<String>,
+    /// Since the start, if the log is in trouble now.
+    dropped_log_lines: Option<u64>,
+}
+
+impl HostState {
+    /// The state now.
+    #[must_use]
+    pub fn observe() -> Self {
+        Self {
+            hung_files: files::hung(),
+            dropped_log_lines: log::STDERR.is_in_trouble().then(|| log::STDERR.dropped()),
+        }
+    }
+
+    /// `process` is the name of the node, or "the balancer".
+    #[must_use]
+    pub fn findings(&self, process: &str) -> Vec<Finding> {
+        let files = (!self.hung_files.is_empty()).then(|| {
+            let (listed, others) = self.hung_files.split_at(self.hung_files.len().min(PATHS_MAX));
+            let more = match others.len() {
+                0 => String::new(),
+                count => format!(" and {count} more"),
+            };
+
+            Finding::new(
+                Code::FileHangs,
+                process,
+                &format!("A file system does not respond on {process}."),
+                &format!(
+                    "Access to {}{more}, or to a file named there, does not return. The last good \
+                     contents stay in use, and changes have no effect.",
+                    listed.join(", ")
+                ),
+                "Repair the mount or the disk. No restart is needed.",
+            )
+        });
+
+        let log = self.dropped_log_lines.map(|lines| {
+            Finding::new(
+                Code::LogStalled,
+                process,
+                &format!("The log of {process} cannot be written."),
+                &format!("Standard error is blocked or fails. {lines} lines have been dropped."),
+                "Check journald, the container's log driver, or the disk of the log file.",
+            )
+        });
+        files.into_iter().chain(log).collect()
+    }
+}
+
+/// The finding about a stuck event loop of a node, or of "the balancer".
+#[must_use]
+pub fn stuck(process: &str, event_loop: &str) -> Finding {
+    Finding::new(
+        Code::LoopStuck,
+        process,
+        &format!("The {event_loop} thread of {process} is stuck."),
+        &format!(
+            "The thread has made no progress for {} s, so `/-/healthy` fails.",
+            STUCK_AFTER.as_secs()
+        ),
+        "Restart the process, unless systemd's watchdog does so first. Then report the fault.",
+    )
+}

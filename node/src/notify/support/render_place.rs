@@ -1,0 +1,63 @@
+//! Where the templates of an attempt are rendered. A costly template delays only its integration.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::message::{RenderBudget, Templates};
+use crate::notify::SendError;
+
+#[derive(Default)]
+pub(crate) enum RenderPlace {
+    /// On the caller's thread, without a limit.
+    #[default]
+    Anywhere,
+    /// On an event loop, within a budget.
+    Inline { budget: Arc<RenderBudget>, is_committed: AtomicBool },
+    /// On another thread, while the integration's other messages wait for this turn.
+    InTurn(Mutex<Option<OwnedSemaphorePermit>>),
+}
+
+impl RenderPlace {
+    pub(crate) fn inline() -> Self {
+        Self::Inline { budget: Arc::default(), is_committed: AtomicBool::new(false) }
+    }
+
+    pub(super) fn templates<'a>(&self, templates: &'a Templates) -> Cow<'a, Templates> {
+        match self {
+            Self::Inline { budget, .. } => Cow::Owned(templates.within(budget)),
+            Self::Anywhere | Self::InTurn(_) => Cow::Borrowed(templates),
+        }
+    }
+
+    pub(super) fn is_committed(&self) -> bool {
+        matches!(self, Self::Inline { is_committed, .. } if is_committed.load(Relaxed))
+    }
+
+    /// Whether the message must be rendered anew. A committed message is never repeated.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        matches!(self, Self::Inline { budget, .. } if budget.is_spent()) && !self.is_committed()
+    }
+
+    pub(super) fn check(&self) -> Result<(), SendError> {
+        if self.is_interrupted() {
+            return Err(SendError::invalid("rendering is interrupted"));
+        }
+        Ok(())
+    }
+
+    /// See [`super::call::Call::commit`].
+    pub(super) fn commit(&self) -> Result<(), SendError> {
+        self.check()?;
+
+        match self {
+            Self::Anywhere => {}
+            Self::Inline { is_committed, .. } => is_committed.store(true, Relaxed),
+            Self::InTurn(turn) => drop(turn.lock().take()),
+        }
+        Ok(())
+    }
+}
