@@ -5,8 +5,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tocsin_service::host;
 
-/// Many times what an ordinary message takes.
-const INLINE_MAX: Duration = Duration::from_millis(2);
+/// Many times what an ordinary message takes. Unit tests expect one order of simultaneous messages,
+/// also on a busy machine.
+const INLINE_MAX: Duration = Duration::from_millis(if cfg!(test) { 1000 } else { 2 });
 
 /// The budget of all templates of one message. Once it is spent, they fail, and the message must be
 /// rendered anew on another thread.

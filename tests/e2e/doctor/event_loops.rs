@@ -187,12 +187,14 @@ fn the_event_loops_of_a_node_leave_files_to_other_threads() {
     assert!(waits.is_empty(), "{waits:#?}");
 }
 
+const HASH: &str = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.";
+
 #[test]
 fn the_event_loops_of_the_balancer_leave_files_to_other_threads() {
     let mut site = Site::new(1);
     write_credentials(&site);
     site.write("token", ADMIN_TOKEN);
-    site.write("users.yml", &format!("basic_auth_users: {{a: '$2b$04${}'}}", "a".repeat(53)));
+    site.write("users.yml", &format!("basic_auth_users: {{a: '{HASH}'}}"));
     site.restart(0, &[]);
 
     let ports = [

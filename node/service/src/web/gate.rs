@@ -163,9 +163,10 @@ impl Gate {
     pub async fn refresh(&self) {
         let path = self.path.clone();
         let current = Arc::clone(&self.current);
+        let now = Instant::now();
         let check = move || {
             let previous = Arc::clone(&lock(&current));
-            if let Some(loaded) = load_if_changed(&path, &previous) {
+            if let Some(loaded) = load_if_changed(&path, &previous, now) {
                 *lock(&current) = Arc::new(loaded);
             }
         };
@@ -175,9 +176,9 @@ impl Gate {
     }
 }
 
-fn load_if_changed(path: &Path, previous: &Loaded) -> Option<Loaded> {
+fn load_if_changed(path: &Path, previous: &Loaded, now: Instant) -> Option<Loaded> {
     let stamps = stamps(&previous.settings.files);
-    let is_due = previous.failed.as_ref().is_some_and(|(at, _)| RETRY_AFTER <= at.elapsed());
+    let is_due = previous.failed.as_ref().is_some_and(|(at, _)| *at + RETRY_AFTER <= now);
     if stamps == previous.stamps && !is_due {
         return None;
     }
@@ -193,7 +194,7 @@ fn load_if_changed(path: &Path, previous: &Loaded) -> Option<Loaded> {
             settings: previous.settings.clone(),
             tls: previous.tls.clone(),
             stamps,
-            failed: Some((Instant::now(), why)),
+            failed: Some((now, why)),
         }
     }))
 }

@@ -196,10 +196,14 @@ async fn a_certificate_that_could_not_be_read_is_tried_again() {
     fs::write(&path, "").unwrap();
     let gate = Gate::open(&path).unwrap();
     fs::write(&path, FILES).unwrap();
-    assert!(gate.tls().is_none());
+    gate.refresh().await;
+    assert!(gate.tls().is_none() && gate.has_invalid_files());
+
     authority.write(folder.path(), "a.example");
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(6)).await;
+    tokio::time::resume();
+    gate.refresh().await;
     assert!(gate.tls().is_some());
 }
 
