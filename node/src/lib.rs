@@ -66,7 +66,7 @@ use tracing::{info, warn};
 use client::{BadNetwork, Deny};
 use clock::ClusterClock;
 use engine::{Engine, Handle, ReloadError, Tables};
-use notify::NotifierEnv;
+use notify::{NotifierEnv, Purpose};
 pub use options::Options;
 pub use tocsin_cluster::backup;
 pub use version::VERSION;
@@ -144,11 +144,11 @@ pub async fn run(
         let (clock, external_url) = (Arc::clone(&clock), Arc::clone(&external_url));
         let has_pages = !options.web_external_url.is_empty();
         let text_max_bytes = options.memory.rendered_text();
-        let is_dry_run = options.notify_dry_run;
+        let purpose = if options.notify_dry_run { Purpose::DryRun } else { Purpose::Delivery };
         let style = options.notify_style;
         move |templates| NotifierEnv {
             style,
-            is_dry_run,
+            purpose,
             has_pages,
             text_max_bytes,
             ..NotifierEnv::new(templates, clock, external_url, deny)
@@ -243,6 +243,7 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
     let active = engine::load(options, parts, CancellationToken::new()).await;
     let active = active.map_err(NodeError::Config)?;
     active.log_warnings();
+    active.log_rehearsal();
     if !active.flag_mistakes.is_empty() {
         return Err(NodeError::Flags(active.flag_mistakes));
     }

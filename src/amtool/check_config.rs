@@ -40,9 +40,7 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
         Ok(config) => config,
     };
     text.push_str(&found(&config));
-    // Most of the time of a small file would go to templates that nobody uses.
-    let uses_any = !(config.templates.is_empty() && config.texts.is_empty());
-    let templates = uses_any.then(|| config.load_templates()).transpose();
+    let templates = config.load_templates();
     match &templates {
         Ok(_) if config.templates.is_empty() => {}
         Ok(_) => text.push_str("  SUCCESS\n"),
@@ -50,8 +48,8 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
     }
     text.push('\n');
     context.console.print(&text)?;
-    let tried = templates.iter().flatten().flat_map(|loaded| config.try_out(loaded));
-    let warnings: Vec<_> = config.warnings.iter().cloned().chain(tried).collect();
+    let tried = templates.iter().flat_map(|all| [config.try_out(all), config.rehearse(all)]);
+    let warnings: Vec<_> = config.warnings.iter().cloned().chain(tried.flatten()).collect();
     for warning in &warnings {
         match warning {
             // People search for its fields.

@@ -197,7 +197,8 @@ fn configuration(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
     config.templates = config.templates.iter().map(|glob| found.once_below(glob)).collect();
     let templates = Templates::load(&config.templates)
         .map_err(|error| format!("its templates are refused:\n{error}"))?;
-    for warning in config.warnings.iter().chain(&config.try_out(&templates)) {
+    let tried = [config.try_out(&templates), config.rehearse(&templates)];
+    for warning in config.warnings.iter().chain(tried.iter().flatten()) {
         say(&format!("  note: {warning}"));
     }
     let text = read(path)?;

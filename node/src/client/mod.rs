@@ -47,6 +47,8 @@ pub(crate) use wire::Wire;
 /// Most headers of an answer.
 const HEADERS_MAX: usize = 1024;
 const REDIRECTS_MAX: usize = 10;
+/// Stands in for a file that is not opened. Valid as a token, a password and a chat's number.
+pub(crate) const SECRET_STAND_IN: &str = "1";
 /// How often a request is sent again that the server has not processed.
 const REPEATS_MAX: usize = 2;
 
@@ -97,6 +99,25 @@ impl Client {
         Ok(Self { config: config.clone(), deny: Arc::clone(deny), transport, tokens })
     }
 
+    /// A client for [`Client::build_only`] that opens no file. It has no TLS and no OAuth2.
+    pub(crate) fn without_files(config: &HttpConfig) -> Self {
+        let inline = |source: &Source| source.without_file(SECRET_STAND_IN).into_owned();
+        let auth = match &config.auth {
+            Auth::None | Auth::OAuth2(_) => Auth::None,
+            Auth::Basic { username, password } => {
+                Auth::Basic { username: inline(username), password: inline(password) }
+            }
+            Auth::Header { scheme, credentials } => {
+                Auth::Header { scheme: scheme.clone(), credentials: inline(credentials) }
+            }
+        };
+        let headers = config.headers.iter();
+        let headers = headers.map(|(name, all)| (name.clone(), all.iter().map(inline).collect()));
+
+        let config = HttpConfig { auth, headers: headers.collect(), ..HttpConfig::default() };
+        Self { config, deny: Arc::default(), transport: Mutex::default(), tokens: None }
+    }
+
     /// Hashes what tells this client's account from others at one address: credentials and headers, or the names of their files.
     pub(crate) fn hash_account(&self, hasher: &mut impl Hasher) {
         let credentials = match &self.config.auth {
@@ -138,13 +159,15 @@ impl Client {
         mut request: Request,
         what: &str,
     ) -> Result<(http::Response<Incoming>, Span), SendError> {
-        self.deny.check(&request.url).map_err(|error| SendError::invalid_by(what, error))?;
-        self.authorize(&mut request).await?;
-        self.add_headers(&mut request).await?;
-        self.note_proxy_secrets();
+        self.complete(&mut request, what).await?;
 
         let mut may_renew_token = true;
         loop {
+            if let Some(tokens) = &self.tokens {
+                // In a box, or every request would carry the room for a second one.
+                let value = Box::pin(tokens.authorization()).await?;
+                request.headers.insert(AUTHORIZATION, value);
+            }
             let (response, span) = self.exchange(&mut request, what).await?;
 
             // A service may have accepted the message before it redirected.
@@ -159,7 +182,31 @@ impl Client {
 
             drop((response, span));
             may_renew_token = false;
-            self.authorize(&mut request).await?;
+        }
+    }
+
+    /// Adds all that needs no other request.
+    async fn complete(&self, request: &mut Request, what: &str) -> Result<(), SendError> {
+        self.deny.check(&request.url).map_err(|error| SendError::invalid_by(what, error))?;
+        self.authorize(request).await?;
+        self.add_headers(request).await?;
+        self.note_proxy_secrets();
+        Ok(())
+    }
+
+    /// Builds a request as [`Client::send`] does, and the one for its token, but sends neither.
+    /// # Errors
+    /// Those of [`Client::send`] that come before a connection.
+    pub(crate) async fn build_only(&self, mut request: Request) -> Result<(), SendError> {
+        self.complete(&mut request, "").await?;
+        request.message().map_err(|error| SendError::invalid_by("the URL is invalid", error))?;
+
+        if tls::has_files(&self.config.tls) {
+            self.connections().await.map_err(|error| SendError::network("", error))?;
+        }
+        match &self.tokens {
+            Some(tokens) => tokens.build_only().await,
+            None => Ok(()),
         }
     }
 
@@ -249,15 +296,9 @@ impl Client {
         Ok(transport.insert(changed).connections.clone())
     }
 
-    /// Adds the authorization. One that the receiver has set stays, except with OAuth2.
+    /// Adds the authorization, unless the receiver has set one or a token will follow.
     async fn authorize(&self, request: &mut Request) -> Result<(), SendError> {
-        if let Some(tokens) = &self.tokens {
-            // In a box, or every request would carry the room for a second one.
-            let value = Box::pin(tokens.authorization()).await?;
-            request.headers.insert(AUTHORIZATION, value);
-            return Ok(());
-        }
-        if request.headers.contains_key(AUTHORIZATION) {
+        if self.tokens.is_some() || request.headers.contains_key(AUTHORIZATION) {
             return Ok(());
         }
         let value = match (user_of(&request.url), &self.config.auth) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures_util::future::BoxFuture;
 use http::Method;
 use http::header::{AUTHORIZATION, HeaderValue};
 use jiff::Timestamp;
@@ -90,11 +91,7 @@ impl Tokens {
     /// # Errors
     /// Retryable whatever the token server answers: it may recover during the flush.
     pub(crate) async fn authorization(&self) -> Result<HeaderValue, SendError> {
-        let secret = match self.config.grant_type.as_str() {
-            JWT_GRANT => self.signing_key().await,
-            _ => read_secret(&self.config.client_secret).await,
-        };
-        let secret = secret.map_err(|error| retryable(&error))?;
+        let secret = self.secret().await.map_err(|error| retryable(&error))?;
 
         let fetch = self.current_fetch(&secret);
         // Other attempts share the error, but have not seen the credentials of this request.
@@ -105,6 +102,28 @@ impl Tokens {
 
         scrub::note(&String::from_utf8_lossy(authorization.as_bytes()));
         Ok(authorization.clone())
+    }
+
+    /// Builds the request for a token, but does not send it.
+    /// # Errors
+    /// On a secret, a key or a URL that cannot be used.
+    pub(crate) fn build_only(&self) -> BoxFuture<'_, Result<(), SendError>> {
+        Box::pin(async {
+            let secret = self.secret().await?;
+            let request = match self.config.grant_type.as_str() {
+                JWT_GRANT => self.assertion_request(&secret, self.clock.now())?,
+                _ => self.secret_request(&secret, false)?,
+            };
+
+            self.client.build_only(request).await.map_err(|error| error.prefixed("oauth2"))
+        })
+    }
+
+    async fn secret(&self) -> Result<String, SendError> {
+        match self.config.grant_type.as_str() {
+            JWT_GRANT => self.signing_key().await,
+            _ => read_secret(&self.config.client_secret).await,
+        }
     }
 
     /// Discards a token that was refused, unless another request has replaced it already.
@@ -183,16 +202,17 @@ impl Tokens {
         request.secret(AUTHORIZATION, &basic(&encode(&self.config.client_id), &encode(secret)))
     }
 
-    async fn ask_with_assertion(&self, pem: &str, now: Timestamp) -> Result<Answer, SendError> {
+    fn assertion_request(&self, pem: &str, now: Timestamp) -> Result<Request, SendError> {
         let assertion = self.assertion(pem, now)?;
         scrub::note(&assertion);
 
-        let request = {
-            let mut form = self.form(JWT_GRANT);
-            form.append_pair("assertion", &assertion);
-            self.request(form)?
-        };
-        let answer = self.ask(request).await?;
+        let mut form = self.form(JWT_GRANT);
+        form.append_pair("assertion", &assertion);
+        self.request(form)
+    }
+
+    async fn ask_with_assertion(&self, pem: &str, now: Timestamp) -> Result<Answer, SendError> {
+        let answer = self.ask(self.assertion_request(pem, now)?).await?;
         if answer.success() {
             return Ok(answer);
         }

@@ -32,7 +32,7 @@ const HASHED_MAX_BYTES: u64 = 64 << 20;
 const MISPLACED: &str = "the file (its name looks like a secret, and is not shown)";
 
 /// Keys of mappings whose names the user chooses: a name such as `log_file` in them is no setting.
-pub const FREE_NAMES: [&str; 9] = [
+pub const FREE_NAMES: [&str; 10] = [
     "attributes",
     "custom_fields",
     "details",
@@ -40,6 +40,7 @@ pub const FREE_NAMES: [&str; 9] = [
     "headers",
     "inhibit_rules",
     "labels",
+    "metadata",
     "payload",
     "route",
 ];

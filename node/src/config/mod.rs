@@ -12,6 +12,7 @@ mod load;
 mod matchers;
 pub mod own;
 pub mod preview;
+mod rehearsal;
 mod route;
 mod silences;
 pub(crate) mod teams;

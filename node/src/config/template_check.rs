@@ -11,18 +11,9 @@ use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 use super::Config;
 use crate::config_reader::{Text, Warning};
 use crate::glob;
-use crate::message::{Alert, AlertStatus, Data, Group, Rendering, Templates};
+use crate::message::{AlertStatus, Data, Group, Rendering, Templates, sample};
 
 const NO_ALERTS: &str = "the list of alerts is empty";
-
-/// Errors of functions that follow from types. Other errors may be due to the sample's labels.
-const TYPE_ERRORS: [&str; 5] = [
-    "incompatible types for comparison",
-    "len of type",
-    "can't index item of type",
-    "can't join",
-    "dict requires an even number",
-];
 
 /// What is wrong with one template.
 struct Finding {
@@ -36,7 +27,7 @@ impl Config {
     #[must_use]
     pub fn try_out(&self, templates: &Templates) -> Vec<Warning> {
         let [firing, resolved] = [AlertStatus::Firing, AlertStatus::Resolved].map(|status| {
-            let rendering = templates.over(&sample(status), Timestamp::UNIX_EPOCH);
+            let rendering = templates.over(&sample_data(status), Timestamp::UNIX_EPOCH);
             rendering.with_function("index", Function::variadic(&[Type::Any], Type::Any, index))
         });
         let examine = |text: &Text| {
@@ -73,7 +64,7 @@ impl Config {
         })
     }
 
-    fn warning(&self, place: &Mistake, message: &str, hint: &str) -> Warning {
+    pub(super) fn warning(&self, place: &Mistake, message: &str, hint: &str) -> Warning {
         let message = self.expanded.without_values(message.to_owned(), place.place);
         Mistake { message, hint: Some(hint.to_owned()), ..place.clone() }.into()
     }
@@ -99,19 +90,16 @@ impl Finding {
     }
 
     fn of_error(error: &TemplateError, when: &str) -> Option<Self> {
+        let is_due_to_sample = sample::may_be_at_fault(error);
         let error = error.without_action();
         let has = |part: &str| error.contains(part);
 
         let hint = if has(NO_ALERTS) {
             "index .Alerts instead, or guard the list with `if`"
-        } else if has("invalid value") {
-            // A missing key or an unset variable, which other labels may fill.
+        } else if is_due_to_sample {
             return None;
         } else if has("error calling ") {
-            TYPE_ERRORS
-                .into_iter()
-                .any(has)
-                .then_some("correct the arguments: labels are strings")?
+            "correct the arguments: labels are strings"
         } else if has("html/template") {
             "correct the HTML: close every quote, tag and comment"
         } else if has("can't evaluate field") {
@@ -144,28 +132,17 @@ fn index(arguments: &[Value]) -> Result<Value, String> {
 }
 
 /// A notification with two usual alerts.
-fn sample(status: AlertStatus) -> Data {
-    let alert = |instance| Alert {
-        status,
-        labels: [("alertname", "Sample"), ("instance", instance), ("severity", "critical")]
-            .into_iter()
-            .collect(),
-        annotations: [("summary", "a sample")].into_iter().collect(),
-        starts_at: Timestamp::UNIX_EPOCH.into(),
-        ends_at: Some(Timestamp::UNIX_EPOCH.into()),
-        generator_url: "http://localhost/".to_owned(),
-        fingerprint: "0000000000000000".to_owned(),
-    };
+fn sample_data(status: AlertStatus) -> Data {
     let (acknowledge_url, reason) = match status {
         AlertStatus::Firing => ("http://localhost/ack/0", Reason::First),
         _ => ("", Reason::AllResolved),
     };
     let group = Group {
         receiver: "sample".to_owned(),
-        labels: [("alertname", "Sample")].into_iter().collect(),
+        labels: sample::GROUP_LABELS.into_iter().collect(),
         external_url: "http://localhost".to_owned(),
         acknowledge_url: acknowledge_url.to_owned(),
         ..Group::default()
     };
-    Data::new(&group, vec![alert("a:1"), alert("b:1")], reason.as_str())
+    Data::new(&group, sample::alerts(status), reason.as_str())
 }

@@ -1,5 +1,6 @@
 //! Values of several keys: secrets inline or in a file, URLs, host and port.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -19,6 +20,19 @@ pub enum Source {
 }
 
 impl Source {
+    /// The source, with `stand_in` in place of a file.
+    pub(crate) fn without_file(&self, stand_in: &str) -> Cow<'_, Self> {
+        match self {
+            Self::File(_) => Cow::Owned(Self::Inline(stand_in.into())),
+            Self::None | Self::Inline(_) => Cow::Borrowed(self),
+        }
+    }
+
+    /// The key of the configuration that has given this source: `key`, or `key_file`.
+    pub(crate) fn key(&self, key: &str) -> String {
+        if let Self::File(_) = self { format!("{key}_file") } else { key.to_owned() }
+    }
+
     /// Whether there is no value.
     #[must_use]
     pub fn is_none(&self) -> bool {

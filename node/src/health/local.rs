@@ -9,6 +9,7 @@ use crate::engine::{FileProblems, LimitStatus};
 
 /// Teams with a finding of their own.
 const TEAMS_MAX: usize = 20;
+const OBJECTIONS_MAX: usize = 5;
 
 pub(super) struct LocalState {
     pub(super) is_dry_run: bool,
@@ -113,6 +114,22 @@ fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
             &format!("A receiver on {node} lacks a file that it needs to send."),
             &format!("{}.", files.receiver_files.join(". ")),
             "Put the secret into the file, and let the node's user read it. No reload is needed.",
+        ));
+    }
+
+    for objection in files.objections.iter().take(OBJECTIONS_MAX) {
+        let receiver = &objection.receiver;
+        let more = match files.objections.len().saturating_sub(OBJECTIONS_MAX) {
+            0 => String::new(),
+            more => format!(" The log names {more} more integrations."),
+        };
+        findings.push(Finding::new(
+            Code::ReceiverUnusable,
+            receiver,
+            &format!("No notification to {receiver} ({}) can be built.", objection.integration),
+            &format!("A rehearsal with sample alerts failed: {}.{more}", objection.cause),
+            "Correct that setting and reload. A corrected secret file needs no reload; it must \
+             hold the value alone, without quotes or comments.",
         ));
     }
 

@@ -9,6 +9,7 @@ mod markup;
 mod notice;
 mod object;
 mod readable;
+pub(crate) mod sample;
 mod severity;
 mod text;
 

@@ -246,6 +246,16 @@ impl Rendering {
         self.templates.html(text, &self.dot, &self.functions)
     }
 
+    /// The same templates, which fail wherever they read alerts, route labels or the time.
+    pub(crate) fn without_data(&self) -> Self {
+        let unknown = || Function::variadic(&[], Type::Any, |_: &[Value]| Err("no data".into()));
+        let mut functions = self.functions.clone();
+        functions.extend([ROUTE_LABELS, "now", "since"].map(|name| (name, unknown())));
+
+        // Unlike nil, this value has no fields, and `with` does not skip it.
+        Self { templates: self.templates.clone(), dot: Value::Bool(true), functions }
+    }
+
     /// Adds or replaces a function.
     pub(crate) fn with_function(mut self, name: &'static str, function: Function) -> Self {
         self.functions.insert(name, function);

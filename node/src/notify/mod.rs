@@ -8,15 +8,16 @@ pub(crate) mod receiver;
 pub mod receivers;
 mod support;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::{FutureExt as _, TryFutureExt as _};
+use futures_util::FutureExt as _;
 use tocsin_core::label::Labels;
 use tocsin_core::message_id::group_sum;
-use tocsin_core::nflog::DataValue;
+use tocsin_core::nflog::{DataValue, Reason};
 use tocsin_core::notification::Pace;
 use tocsin_service::clock::Clock;
 use tocsin_service::host::files;
@@ -33,6 +34,7 @@ pub use receivers::email::{PostponedMail, SmtpAccounts, SmtpLimits};
 pub use receivers::{KINDS, Settings};
 pub(crate) use support::call::{hash as group_id, hex};
 pub use support::preview::FieldPreview;
+pub use support::purpose::Purpose;
 pub(crate) use support::waits::WAIT_MAX;
 pub use support::waits::Waits;
 pub use support::warning::{SendWarning as Warning, WarningKind};
@@ -40,14 +42,15 @@ pub use support::warning::{SendWarning as Warning, WarningKind};
 pub(crate) use tests::testing;
 
 use crate::client::{
-    BuildError, Client, Deny, FailureReason, SendError, read_source, report, scrub,
+    BuildError, Client, Deny, FailureReason, SECRET_STAND_IN, SendError, read_source, report, scrub,
 };
 use crate::config_reader::http::{HttpConfig, Source};
-use crate::message::{Alert, ChatMarkup, Dialect, Kv, Situation, Templates};
+use crate::message::{Alert, AlertStatus, ChatMarkup, Dialect, Kv, Situation, Templates, sample};
 use crate::options::Style;
 use receivers::Sender;
 use support::call::Call;
 use support::preview::Previewer;
+use support::purpose::Built;
 use support::render_place::RenderPlace;
 use support::style::{Part, Wording};
 
@@ -92,7 +95,8 @@ pub(crate) trait Notify: Sized {
         None
     }
 
-    /// Makes one attempt; [`Call::check_wait`] comes before its first HTTP request.
+    /// Makes one attempt. It builds its whole message before its first request, where a rehearsal
+    /// stops; [`Call::check_wait`] comes before that request.
     /// # Errors
     /// [`SendError::retry`] says whether another attempt may succeed.
     fn send(&self, call: Call<'_>) -> impl Future<Output = Result<Sent, SendError>> + Send;
@@ -153,8 +157,8 @@ pub struct NotifierEnv {
     pub external_url: Arc<str>,
     /// Whether somebody has given it, so that messages may link to pages.
     pub has_pages: bool,
-    /// Whether [`Notifier::send`] only renders.
-    pub is_dry_run: bool,
+    /// Why [`Notifier::send`] builds requests.
+    pub purpose: Purpose,
     /// The wording of built-in messages.
     pub style: Style,
     /// The most that one template may produce.
@@ -185,7 +189,7 @@ impl NotifierEnv {
             clock,
             external_url,
             has_pages: false,
-            is_dry_run: false,
+            purpose: Purpose::Delivery,
             style: Style::default(),
             text_max_bytes: usize::MAX,
             deny,
@@ -202,7 +206,31 @@ impl NotifierEnv {
     }
 
     fn client(&self, config: &HttpConfig) -> Result<Client, BuildError> {
-        Client::build(config, &self.deny, &self.clock)
+        match self.purpose {
+            Purpose::Check => Ok(Client::without_files(config)),
+            _ => Client::build(config, &self.deny, &self.clock),
+        }
+    }
+
+    /// Where a secret is read from. For a check, `stand_in` takes the place of a file.
+    fn source<'a>(&self, source: &'a Source, stand_in: &str) -> Cow<'a, Source> {
+        match self.purpose {
+            Purpose::Check => source.without_file(stand_in),
+            _ => Cow::Borrowed(source),
+        }
+    }
+
+    /// A secret that is read when the configuration is loaded. A file that hangs at that time is
+    /// read for each attempt instead.
+    fn read_once(&self, source: &Source, key: &str) -> Result<Source, BuildError> {
+        let source = self.source(source, SECRET_STAND_IN).into_owned();
+        let Source::File(path) = &source else { return Ok(source) };
+
+        match files::read_blocking(path) {
+            Ok(secret) => Ok(Source::Inline(secret)),
+            Err(error) if error.is_transient() => Ok(source),
+            Err(error) => Err(BuildError::new(key, error)),
+        }
     }
 }
 
@@ -299,8 +327,6 @@ pub struct Notifier {
     destination: u64,
     wording: Wording,
     sender: Sender,
-    /// In a dry run: the settings whose texts are rendered instead of sending.
-    dry_run: Option<Integration>,
     /// See [`Notifier::rendering_turn`].
     rendering: Arc<Semaphore>,
     parts: NotifierEnv,
@@ -334,7 +360,6 @@ impl Notifier {
             destination: integration.destination,
             wording: integration.wording.clone(),
             sender,
-            dry_run: parts.is_dry_run.then(|| integration.clone()),
             rendering: Arc::new(Semaphore::new(1)),
             parts: parts.clone(),
         })
@@ -399,11 +424,7 @@ impl Notifier {
     /// # Errors
     /// [`SendError`] says whether another attempt may succeed, and the reason for the metric.
     pub async fn send(&self, context: &Context, batch: Batch) -> Result<Sent, SendError> {
-        let Some(settings) = &self.dry_run else { return self.deliver(context, batch).await };
-
-        let _turn = self.rendering_turn().await;
-        let texts = settings.render(&self.receiver, context, &batch, &self.parts, &|_| false);
-        self.with_warnings(context, Ok(Sent::default()), texts.warnings)
+        self.send_in_turn(context, batch, self.parts.purpose).await
     }
 
     /// As [`Notifier::send`], on an event loop.
@@ -414,16 +435,12 @@ impl Notifier {
         context: &Context,
         mut batch: Batch,
     ) -> Result<Result<Sent, SendError>, Batch> {
-        if self.dry_run.is_some() {
-            return Err(batch);
-        }
-
         let place = Arc::new(RenderPlace::inline());
         let alerts = std::mem::take(&mut batch.alerts);
         let call = self.call(context, &batch, alerts).rendered_at(&place);
         let alerts = Arc::clone(&call.data.alerts);
 
-        let result = self.attempt(call).await;
+        let result = self.attempt(call.with_purpose(self.parts.purpose)).await;
         if place.is_interrupted() {
             return Err(Batch { alerts: alerts.to_vec(), ..batch });
         }
@@ -433,14 +450,38 @@ impl Notifier {
     /// As [`Notifier::send`], but also in a dry run.
     /// # Errors
     /// As [`Notifier::send`].
-    pub(crate) async fn deliver(
+    pub(crate) async fn deliver(&self, context: &Context, batch: Batch) -> Result<Sent, SendError> {
+        self.send_in_turn(context, batch, Purpose::Delivery).await
+    }
+
+    async fn send_in_turn(
         &self,
         context: &Context,
         mut batch: Batch,
+        purpose: Purpose,
     ) -> Result<Sent, SendError> {
         let place = Arc::new(RenderPlace::InTurn(self.rendering_turn().await.into()));
         let alerts = std::mem::take(&mut batch.alerts);
-        self.attempt(self.call(context, &batch, alerts).rendered_at(&place)).await
+        let call = self.call(context, &batch, alerts).rendered_at(&place);
+
+        self.attempt(call.with_purpose(purpose)).await
+    }
+
+    /// Builds the request for sample alerts, and changes nothing. No event loop may poll it.
+    /// # Errors
+    /// The key and the cause, without secrets, if no alert's request could be built.
+    pub(crate) async fn rehearse(&self) -> Result<(), String> {
+        let labels = Arc::new(sample::GROUP_LABELS.into());
+        let context = Context::new("{}:{}".into(), labels, Kv::default());
+        let batch = Batch { reason: Reason::First.as_str(), ..Batch::default() };
+        let purpose = match self.parts.purpose {
+            Purpose::Check => Purpose::Check,
+            _ => Purpose::Rehearsal,
+        };
+
+        let call = self.call(&context, &batch, sample::alerts(AlertStatus::Firing));
+        let result = self.request(&context, self.sender.send(call.with_purpose(purpose))).await;
+        result.map(drop).map_err(|error| report(&error))
     }
 
     /// Waits until no other thread renders for this integration.
@@ -491,8 +532,11 @@ impl Notifier {
         work: impl Future<Output = Result<Sent, SendError>>,
     ) -> Result<Sent, SendError> {
         *context.destination.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        let scrubbed = |error: SendError| error.scrubbed(|text| self.parts.scrub(text));
-        let result = scrub::scope(work.map_err(scrubbed)).await;
+        let outcome = |result| match result {
+            Err(error) if Built::is(&error) => Ok(Sent::default()),
+            result => result.map_err(|error| error.scrubbed(|text| self.parts.scrub(text))),
+        };
+        let result = scrub::scope(work.map(outcome)).await;
 
         if let Err(SendError::Unavailable {
             reason: FailureReason::RateLimited, retry_after, ..
@@ -538,7 +582,13 @@ fn some_time(timeout: Duration) -> Option<Duration> {
 
 /// Parses a URL from a template or a file; the error does not show it.
 fn parse_url(text: &str) -> Result<Url, SendError> {
-    Url::parse(text).map_err(|error| SendError::invalid_by("parse URL <redacted>", error))
+    let what = "parse URL <redacted>";
+    let url = Url::parse(text).map_err(|error| SendError::invalid_by(what, error))?;
+
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(SendError::invalid_by(what, "it does not begin with http:// or https://"));
+    }
+    Ok(url)
 }
 
 /// Reads a secret. Unlike those of `http_config`, an unreadable file ends the attempts of this
@@ -548,32 +598,6 @@ async fn secret(source: &Source) -> Result<String, SendError> {
         true => error.into(),
         false => SendError::invalid_by(error.to_string(), error.source),
     })
-}
-
-/// A secret that is read when the configuration is loaded. A file that hangs at that time is read
-/// for each attempt instead.
-fn read_once(source: &Source, key: &str) -> Result<Source, BuildError> {
-    let Source::File(path) = source else { return Ok(source.clone()) };
-
-    match files::read_blocking(path) {
-        Ok(secret) => Ok(Source::Inline(secret)),
-        Err(error) if error.is_transient() => Ok(source.clone()),
-        Err(error) => Err(BuildError::new(key, error)),
-    }
-}
-
-/// Bounds an attempt by the configured timeout. As an `async fn` it would hold `work`, which is large, twice.
-fn within<T>(
-    timeout: Option<Duration>,
-    kind: &'static str,
-    work: impl Future<Output = Result<T, SendError>>,
-) -> impl Future<Output = Result<T, SendError>> {
-    let Some(limit) = timeout else { return work.left_future() };
-    let late = move |_| {
-        let text = format!("configured {kind} timeout reached ({limit:?})");
-        Err(SendError::unavailable(text, FailureReason::Other).uncertain())
-    };
-    tokio::time::timeout(limit, work).unwrap_or_else(late).right_future()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use tocsin_core::label::Labels;
+use tocsin_service::mistake::Mistake;
 use tocsin_service::yaml::{Field, Section, Value};
 
 use super::support::call::Call;
@@ -41,6 +42,8 @@ pub struct Integration {
     /// Its settings.
     pub config: Settings,
     pub(crate) wording: Wording,
+    /// Where it is configured.
+    pub(crate) place: Mistake,
 }
 
 impl Integration {
@@ -182,6 +185,7 @@ pub(crate) fn read_kind<'a, C>(
             destination,
             config,
             wording,
+            place: field.mark(),
         });
         shown.push(block.finish());
     }

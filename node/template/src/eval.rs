@@ -224,14 +224,16 @@ pub(crate) type Eval<T> = Result<T, TemplateError>;
 impl<'t> Exec<'t> {
     pub(crate) fn fail<T>(&self, message: &str) -> Eval<T> {
         let Some(frame) = self.frames.last() else {
-            return Err(TemplateError(message.to_owned()));
+            return Err(TemplateError::new(message.to_owned()));
         };
-        Err(TemplateError(format!(
+
+        let text = format!(
             "template: {}: executing {} at <{}>: {message}",
             self.place(),
             quoted(&frame.template.name),
             self.at.text(),
-        )))
+        );
+        Err(TemplateError { text, is_in_block: !self.scopes.is_empty() })
     }
 
     /// Name, line and column of what is evaluated.

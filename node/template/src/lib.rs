@@ -42,23 +42,36 @@ use tree::Template;
 
 /// A template that cannot be parsed or rendered; the text is Go's, with name, line and column.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct TemplateError(String);
+#[error("{text}")]
+pub struct TemplateError {
+    text: String,
+    is_in_block: bool,
+}
 
 impl TemplateError {
+    fn new(text: String) -> Self {
+        Self { text, is_in_block: false }
+    }
+
+    /// Whether the failing action is inside `if`, `with` or `range`, which other data may skip.
+    #[must_use]
+    pub fn is_in_block(&self) -> bool {
+        self.is_in_block
+    }
+
     /// Whether the rendering passed one of the [`Limits`] that less data may stay within.
     #[must_use]
     pub fn is_too_large(&self) -> bool {
         let causes = ["is too large", "makes too much data", "takes too many steps"];
-        causes.iter().any(|cause| self.0.ends_with(cause))
+        causes.iter().any(|cause| self.text.ends_with(cause))
     }
 
     /// Position and cause, without the source of the failing action, which may hold a secret.
     #[must_use]
     pub fn without_action(&self) -> String {
-        match (self.0.split_once(": executing "), self.0.rsplit_once(">: ")) {
+        match (self.text.split_once(": executing "), self.text.rsplit_once(">: ")) {
             (Some((position, _)), Some((_, cause))) => format!("{position}: {cause}"),
-            _ => self.0.clone(),
+            _ => self.text.clone(),
         }
     }
 }
@@ -168,7 +181,7 @@ impl Templates {
 
     fn parse(&self, name: &str, text: &str) -> Result<parse::ByName, TemplateError> {
         let is_function = |name: &str| self.known.contains(name) || builtin::find(name).is_some();
-        parse::parse(name, text, &is_function).map_err(TemplateError)
+        parse::parse(name, text, &is_function).map_err(TemplateError::new)
     }
 
     fn run(

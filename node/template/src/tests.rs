@@ -295,7 +295,7 @@ fn html_is_bounded_before_and_after_escaping() {
         r"{{$x := list 1}}{{range 60}}{{$x = list $x $x}}{{end}}<script>{{$x}}</script>",
     ] {
         let error = templates.html(template, &Value::Nil, &functions()).unwrap_err();
-        assert_eq!(error.0, "html/template: output is too large", "{template}");
+        assert_eq!(error.to_string(), "html/template: output is too large", "{template}");
     }
 }
 

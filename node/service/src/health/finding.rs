@@ -81,6 +81,7 @@ codes! {
     PostsRefused = "posts_refused", Error, "Posts of alerts keep being refused.";
     ReceiverFileUnusable = "receiver_file_unusable", Error,
         "A file that a receiver needs cannot be used.";
+    ReceiverUnusable = "receiver_unusable", Error, "An integration can build no notification.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";

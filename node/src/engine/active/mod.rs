@@ -117,6 +117,11 @@ impl ActiveConfig {
         }
     }
 
+    /// Logs the warnings of [`Config::rehearse`].
+    pub(crate) fn log_rehearsal(&self) {
+        self.config.rehearse(&self.parts.templates).iter().for_each(Warning::log);
+    }
+
     pub(in crate::engine) fn routes(&self) -> &Arc<Routes> {
         &self.config.routes
     }

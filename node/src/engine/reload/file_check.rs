@@ -1,19 +1,16 @@
 //! Finds what is wrong with this node's files before a restart or a notification depends on them.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tocsin_core::fallback::is_fallback;
-use tocsin_service::host::files::{self, Unreadable};
-use tocsin_service::host::{self, Job, Subject};
-use tocsin_service::pem::Pem;
-use tocsin_service::secret;
+use tocsin_service::host::{Job, Subject};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::rehearsal::{self, Objection};
 use super::this_node::{self, Reloader};
-use crate::config::{self, Config, ReceiverFile};
+use crate::config::{self, Config};
 use crate::options::Options;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -32,6 +29,8 @@ pub(crate) struct FileProblems {
     pub(crate) config_mistakes: Vec<String>,
     /// One sentence for each file that a receiver cannot use.
     pub(crate) receiver_files: Vec<String>,
+    /// The integrations whose requests cannot be built for other reasons.
+    pub(crate) objections: Vec<Objection>,
     /// The free space of the data disk, if it is nearly full.
     pub(crate) scarce_disk_bytes: Option<u64>,
 }
@@ -117,16 +116,22 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
 
 async fn watch_receiver_files(reloader: &Reloader, last_version: watch::Sender<u64>) {
     let mut changes = Changes::default();
+    let mut rehearsed = Weak::new();
     loop {
         // One job for all files is cheap. If one of them hangs, each file gets its own job.
         let subject = Subject::Files("the files of receivers");
         let version = look(reloader, subject, config::receiver_files_version).await;
         last_version.send_modify(|last| *last = version.unwrap_or(*last));
 
-        if changes.observe(version).is_some() || version.is_none() {
-            let config = Arc::clone(&reloader.shared.active.load().config);
-            let unusable = host::compute(move || unusable_files(&config)).await;
-            reloader.problems.lock().receiver_files = unusable.unwrap_or_default();
+        let active = reloader.shared.active.load_full();
+        let is_new = !rehearsed.ptr_eq(&Arc::downgrade(&active));
+        let occasion = changes.observe(version);
+        if occasion.is_some() || version.is_none() || is_new {
+            rehearsed = Arc::downgrade(&active);
+            let has_changed = is_new || matches!(occasion, Some(Occasion::Change));
+            rehearsal::update(reloader, active, has_changed).await;
+        } else {
+            drop(active);
         }
 
         tokio::time::sleep(LOOK_EVERY).await;
@@ -155,28 +160,6 @@ async fn look<T: Send + 'static>(
         work(&shared.options, &config)
     };
     Job::new(subject, LOOK_DEADLINE, work).run().await.ok()
-}
-
-/// Waits for files. Reading them also renews the contents that stand in for a hung file.
-fn unusable_files(config: &Config) -> Vec<String> {
-    let is_needed = |file: &&ReceiverFile| {
-        is_fallback(&config.fallbacks, &file.receiver) || config.routes.leads_to(&file.receiver)
-    };
-    let needed = config.receiver_files.iter().filter(is_needed);
-    files::probe(needed.clone().map(|file| file.path.as_path()));
-
-    let describe = |ReceiverFile { receiver, key, path, is_tls }: &ReceiverFile| {
-        let problem = if *is_tls { hung_tls_file(path) } else { secret::problem(path) }?;
-        let path = config.expanded.without_values(secret::shown_path(path), None);
-        Some(format!("The {key} {path} of receiver {receiver} {problem}"))
-    };
-    this_node::bounded(needed.filter_map(describe).collect())
-}
-
-/// Any other problem of such a file keeps the configuration from loading, and is reported as that.
-fn hung_tls_file(path: &Path) -> Option<String> {
-    let error = files::read_blocking::<Pem>(path).err().filter(Unreadable::is_transient)?;
-    Some(format!("cannot be read: {}", error.source))
 }
 
 fn scarce_bytes(storage: &Path) -> Option<u64> {

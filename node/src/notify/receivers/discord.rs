@@ -5,7 +5,6 @@ use std::time::Duration;
 use http::Method;
 use serde::Serialize;
 use serde_json::Value;
-use tracing::warn;
 use url::Url;
 
 use crate::client::{Client, Request};
@@ -19,7 +18,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{Address, BuildError, NotifierEnv, Notify, SendError, Sent, parse_url, secret};
+use crate::notify::{Address, BuildError, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a Discord integration.
 #[derive(Clone, Debug)]
@@ -127,9 +126,9 @@ impl Sender {
     ) -> Result<Sent, SendError> {
         let config = &self.config;
         let username = call.cut_value("username", &config.username, USERNAME_MAX);
-        let message = DiscordMessage { content, embeds, username, avatar_url: self.avatar() };
+        let message = DiscordMessage { content, embeds, username, avatar_url: self.avatar(call) };
 
-        let mut url = parse_url(&secret(&config.webhook_url).await?)?;
+        let mut url = call.read_url("webhook_url", &config.webhook_url).await?;
         // Without `wait`, Discord answers 204 even if it fails to save the message.
         if !url.query_pairs().any(|(name, _)| name == "wait") {
             url.query_pairs_mut().append_pair("wait", "true");
@@ -144,10 +143,10 @@ impl Sender {
         Ok(Sent::default())
     }
 
-    fn avatar(&self) -> String {
+    fn avatar(&self, call: &Call<'_>) -> String {
         let text = &self.config.avatar_url;
         if !text.is_empty() && Url::parse(text).is_err() {
-            warn!(avatar_url = %text, "avatar is no URL, sent without it");
+            call.warn("avatar_url", "avatar is no URL, sent without it");
             return String::new();
         }
         text.clone()

@@ -20,10 +20,7 @@ use crate::notify::support::built_in::left_out;
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
-use crate::notify::{
-    BuildError, NotifierEnv, Notify, SendError, Sent, WarningKind, parse_url, read_once, secret,
-    some_time, within,
-};
+use crate::notify::{BuildError, NotifierEnv, Notify, SendError, Sent, WarningKind, some_time};
 
 /// Settings of an incident.io integration.
 #[derive(Clone, Debug)]
@@ -93,7 +90,8 @@ impl Notify for Sender {
         if !config.alert_source_token.is_none() {
             http.auth = Auth::Header {
                 scheme: "Bearer".to_owned(),
-                credentials: read_once(&config.alert_source_token, "alert_source_token_file")?,
+                credentials: parts
+                    .read_once(&config.alert_source_token, "alert_source_token_file")?,
             };
         }
         Ok(Self { config: config.clone(), client: parts.client(&http)? })
@@ -114,19 +112,19 @@ impl Notify for Sender {
         let (call, dropped) = call.first(self.config.max_alerts);
         let mut document = Document::new(&call, dropped, "1");
         for (name, template) in &self.config.metadata {
-            document.metadata.push((name, call.exact(template)?));
+            document.metadata.push((name, call.exact("metadata", template)?));
         }
         let mut body = document.body();
         if body.len() > DOCUMENT_MAX_BYTES {
             body = shortened(&call, document);
         }
-        if body.len() > DOCUMENT_MAX_BYTES {
+        if body.len() > DOCUMENT_MAX_BYTES && !call.only_builds() {
             error!(group_key = %call.context.group_key, bytes = body.len(), "document with one alert too large, sent as it is");
         }
-        let url = parse_url(&secret(&self.config.url).await?)?;
+        let url = call.read_url("url", &self.config.url).await?;
         call.check_wait(&self.client, &url)?;
         let request = Request::json(Method::POST, url, body);
-        let answer = within(self.timeout(), "incidentio", call.send(&self.client, request)).await?;
+        let answer = call.within(self.timeout(), call.send(&self.client, request)).await?;
         if !answer.success() {
             return Err(answer.failure(&detail(&answer.body)));
         }

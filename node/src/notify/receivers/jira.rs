@@ -197,7 +197,12 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         call.check_wait(&self.client, &self.config.api_url)?;
         let label = format!("ALERT{{{}}}", call.hash());
-        let project = call.exact(&self.config.project)?;
+        let project = call.exact("project", &self.config.project)?;
+        if call.only_builds() {
+            // The search, where building stops, comes before the issue.
+            self.fields(&call, &label, call.fires())?;
+        }
+
         let key = match self.find(&call, &project, &label).await? {
             Some(issue) => {
                 let fields = self.fields(&call, &label, false)?;
@@ -303,7 +308,7 @@ impl Sender {
         } else {
             jql.push_str("statusCategory != Done and ");
         }
-        let project = quoted(&call.exact(&config.project)?);
+        let project = quoted(&call.exact("project", &config.project)?);
         let label = quoted(label);
         let _ = write!(
             jql,
@@ -344,8 +349,8 @@ impl Sender {
         let config = &self.config;
         let mut fields = serde_json::Map::new();
         let mut set = |name: &str, value: Value| fields.insert(name.to_owned(), value);
-        set("project", json!({"key": call.exact(&config.project)?}));
-        let issue_type = call.exact(&config.issue_type)?;
+        set("project", json!({"key": call.exact("project", &config.project)?}));
+        let issue_type = call.exact("issue_type", &config.issue_type)?;
         if !is_blank(&issue_type) {
             set("issuetype", json!({"name": issue_type}));
         } else if create {
@@ -376,7 +381,7 @@ impl Sender {
             set("priority", json!({ "name": priority }));
         }
         for (name, value) in &config.fields {
-            fields.insert(call.exact(name)?, call.tree(value)?);
+            fields.insert(call.exact("fields", name)?, call.tree("fields", value)?);
         }
         Ok(Value::Object(fields))
     }

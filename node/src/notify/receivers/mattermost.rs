@@ -2,7 +2,6 @@
 
 use http::Method;
 use serde::Serialize;
-use tracing::warn;
 
 use crate::client::{Client, Request};
 use crate::config_reader::global::Global;
@@ -15,7 +14,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, NotifierEnv, Notify, SendError, Sent, parse_url, secret};
+use crate::notify::{BuildError, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a Mattermost integration.
 #[derive(Clone, Debug)]
@@ -260,7 +259,7 @@ impl Notify for Sender {
     }
 
     fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
-        call.exact(&self.config.channel)
+        call.exact("channel", &self.config.channel)
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
@@ -270,14 +269,11 @@ impl Notify for Sender {
 
 impl Sender {
     async fn post(&self, call: &Call<'_>, message: MattermostMessage) -> Result<Sent, SendError> {
-        let url = secret(&self.config.webhook_url).await?;
-        if url.is_empty() {
-            return Err(SendError::invalid("the webhook's URL is empty"));
-        }
+        let url = call.read_url("webhook_url", &self.config.webhook_url).await?;
         call.check_wait(&self.client, &url)?;
 
         let channel = format!("channel {:?}", message.channel);
-        let request = Request::json(Method::POST, parse_url(&url)?, json::body(&message)?);
+        let request = Request::json(Method::POST, url, json::body(&message)?);
         let answer = call.send(&self.client, request).await.and_then(|answer| answer.check());
         answer.map_err(|error| error.prefixed(&channel))?;
         Ok(Sent::default())
@@ -314,7 +310,7 @@ impl Sender {
         let config = &self.config;
         Ok(MattermostMessage {
             text,
-            channel: call.exact(&config.channel)?,
+            channel: call.exact("channel", &config.channel)?,
             username: call.optional("username", &config.username),
             icon_url: call.optional("icon_url", &config.icon_url),
             icon_emoji: call.optional("icon_emoji", &config.icon_emoji),
@@ -336,7 +332,7 @@ impl Sender {
         }
         let mut priority = call.optional("priority", &configured.priority).to_lowercase();
         if !["urgent", "important", "standard"].contains(&priority.as_str()) {
-            warn!(priority, "unknown mattermost priority, standard is used");
+            call.warn("priority", "unknown mattermost priority, standard is used");
             "standard".clone_into(&mut priority);
         }
         if priority == "urgent" && call.is_catch_up() {

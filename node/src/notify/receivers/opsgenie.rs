@@ -182,7 +182,7 @@ impl Notify for Sender {
 
     /// Creates, updates or closes the alert of the group; stops at the first failure.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
-        let key = call.secret(&self.config.api_key).await?;
+        let key = call.secret("api_key", &self.config.api_key).await?;
         let authorization = format!("GenieKey {}", key.trim());
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
         for (method, path, body) in self.requests(&call)? {
@@ -286,10 +286,10 @@ impl Sender {
         let mut all = Vec::new();
         for responder in &self.config.responders {
             let mut one = ResponderOut {
-                id: call.exact(&responder.id)?,
-                name: call.exact(&responder.name)?,
-                username: call.exact(&responder.username)?,
-                kind: call.exact(&responder.kind)?,
+                id: call.exact("responders", &responder.id)?,
+                name: call.exact("responders", &responder.name)?,
+                username: call.exact("responders", &responder.username)?,
+                kind: call.exact("responders", &responder.kind)?,
             };
             if one.kind == "teams" {
                 let names = one.name.split(',').filter(|name| !name.is_empty());

@@ -21,7 +21,7 @@ use crate::notify::support::style::Part;
 use crate::notify::support::{json, tree};
 use crate::notify::{
     BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, WarningKind, parse_url,
-    report, some_time, within,
+    report, some_time,
 };
 
 /// Settings of a PagerDuty integration.
@@ -275,7 +275,7 @@ impl Sender {
                 "",
                 V1_DESCRIPTION_MAX,
             ),
-            service_key: key(call, &config.service_key, "service key").await?,
+            service_key: key(call, &config.service_key, "service_key").await?,
             incident_key: call.hash(),
             event_type: action(fires),
             event_action: "",
@@ -320,7 +320,7 @@ impl Sender {
         };
         let source = Some(value("source", &config.source)).filter(|source| !is_blank(source));
         let mut event = EventV2 {
-            routing_key: key(call, &config.routing_key, "routing key").await?,
+            routing_key: key(call, &config.routing_key, "routing_key").await?,
             dedup_key: call.hash(),
             event_action: action(call.fires()),
             payload: Payload {
@@ -360,7 +360,7 @@ impl Sender {
 
     async fn post(&self, call: &Call<'_>, url: Url, body: Vec<u8>) -> Result<Answer, SendError> {
         let request = Request::json(Method::POST, url, body);
-        within(self.timeout(), "pagerduty", call.send(&self.client, request)).await
+        call.within(self.timeout(), call.send(&self.client, request)).await
     }
 }
 
@@ -384,10 +384,10 @@ fn severity(call: &Call<'_>, template: &str) -> &'static str {
     known(&call.optional("severity", template)).or_else(highest).unwrap_or(SEVERITY_DEFAULT)
 }
 
-async fn key(call: &Call<'_>, source: &Source, what: &str) -> Result<String, SendError> {
-    let key = call.secret(source).await?;
+async fn key(call: &Call<'_>, source: &Source, name: &str) -> Result<String, SendError> {
+    let key = call.secret(name, source).await?;
     if key.is_empty() {
-        return Err(SendError::invalid(format!("the {what} is empty")));
+        return Err(SendError::invalid(format!("the {} is empty", name.replace('_', " "))));
     }
     Ok(key)
 }

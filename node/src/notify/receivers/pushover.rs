@@ -174,15 +174,15 @@ impl Sender {
         let priority =
             match call.try_optional("priority", &config.priority).as_deref().map(str::trim) {
                 Some(known @ ("" | "-2" | "-1" | "0" | "1" | "2")) => known.to_owned(),
-                _ => call.replaced("priority", call.exact(PRIORITY)?),
+                _ => call.replaced("priority", call.exact("priority", PRIORITY)?),
             };
         // An emergency rings until somebody acknowledges it.
         let priority =
             if priority == "2" && call.is_catch_up() { "0".to_owned() } else { priority };
 
         let mut parameters = BTreeMap::from([
-            ("token", call.secret(&config.token).await?),
-            ("user", call.secret(&config.user_key).await?),
+            ("token", call.secret("token", &config.token).await?),
+            ("user", call.secret("user_key", &config.user_key).await?),
             ("title", title),
             ("message", message.to_owned()),
             ("url", call.cut_value("url", &call.optional("url", &config.url), LINK_MAX)),
@@ -197,7 +197,7 @@ impl Sender {
             ("priority", priority),
             ("retry", config.retry.as_secs().max(RETRY_MIN_SECONDS).to_string()),
             ("expire", config.expire.as_secs().min(EXPIRE_MAX_SECONDS).to_string()),
-            ("device", call.exact(&config.device)?),
+            ("device", call.exact("device", &config.device)?),
             ("sound", call.optional("sound", &config.sound)),
         ]);
         if config.html {

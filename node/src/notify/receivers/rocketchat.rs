@@ -18,9 +18,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{
-    BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url, read_once, secret,
-};
+use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url};
 
 /// Settings of a Rocket.Chat integration.
 #[derive(Clone, Debug)]
@@ -211,8 +209,8 @@ impl Notify for Sender {
         Ok(Self {
             config: config.clone(),
             client: parts.client(&config.http)?,
-            token: read_once(&config.token, "token_file")?,
-            user: read_once(&config.token_id, "token_id_file")?,
+            token: parts.read_once(&config.token, "token_file")?,
+            user: parts.read_once(&config.token_id, "token_id_file")?,
         })
     }
 
@@ -228,7 +226,7 @@ impl Notify for Sender {
     }
 
     fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
-        call.exact(&self.config.channel)
+        call.exact("channel", &self.config.channel)
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
@@ -242,8 +240,8 @@ impl Sender {
         let channel = format!("channel {:?}", message.channel);
         let base = self.config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/api/v1/chat.postMessage"))?;
-        let token = secret(&self.token).await?;
-        let user = secret(&self.user).await?;
+        let token = call.read(&self.token).await?;
+        let user = call.read(&self.user).await?;
 
         call.check_wait(&self.client, (&url, &user))?;
         let request = Request::json(Method::POST, url, json::body(&message)?)
@@ -278,7 +276,7 @@ impl Sender {
     fn plain_message(&self, call: &Call<'_>, text: String) -> Result<RocketChatMessage, SendError> {
         let config = &self.config;
         Ok(RocketChatMessage {
-            channel: call.exact(&config.channel)?,
+            channel: call.exact("channel", &config.channel)?,
             emoji: call.optional("emoji", &config.emoji),
             avatar: call.optional("icon_url", &config.icon_url),
             text,

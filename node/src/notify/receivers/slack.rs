@@ -21,7 +21,7 @@ use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{
     Address, BuildError, FailureReason, NotifierEnv, Notify, ReceiverData, SendError, Sent,
-    data_of, kept_text, parse_url, secret, some_time, within,
+    data_of, kept_text, some_time,
 };
 
 /// Settings of a Slack integration.
@@ -385,7 +385,7 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let message = self.message(&call)?;
         let channel = format!("channel {:?}", message.channel);
-        let url = parse_url(&secret(&self.config.api_url).await?)?;
+        let url = call.read_url("api_url", &self.config.api_url).await?;
         call.check_wait(&self.client, (&url, &message.channel))?;
         let work = async {
             if self.config.update_message || self.config.post_updates_to_thread {
@@ -393,18 +393,18 @@ impl Notify for Sender {
             }
             self.post(&call, url, &message).await.map(|_| None)
         };
-        let sent = within(self.timeout(), "slack", work).await;
+        let sent = call.within(self.timeout(), work).await;
         let receiver_data = sent.map_err(|error| error.prefixed(&channel))?;
         Ok(Sent { receiver_data, ..Sent::default() })
     }
 
     fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
-        call.exact(&self.config.channel)
+        call.exact("channel", &self.config.channel)
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
         let mut message = self.plain_message(&call, line)?;
-        let url = parse_url(&secret(&self.config.api_url).await?)?;
+        let url = call.read_url("api_url", &self.config.api_url).await?;
         call.check_wait(&self.client, (&url, &message.channel))?;
 
         let thread = first_message(&call.batch.receiver_data);
@@ -491,7 +491,7 @@ impl Sender {
     fn plain_message(&self, call: &Call<'_>, text: String) -> Result<SlackMessage, SendError> {
         let config = &self.config;
         Ok(SlackMessage {
-            channel: call.exact(&config.channel)?,
+            channel: call.exact("channel", &config.channel)?,
             ts: String::new(),
             thread_ts: String::new(),
             username: call.optional("username", &config.username),

@@ -9,7 +9,7 @@ use tocsin_service::yaml::Value;
 use tracing::warn;
 use url::Url;
 
-use crate::client::{Answer, Client, Request, read_secret};
+use crate::client::{Answer, Client, Request};
 use crate::config_reader::global::Global;
 use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::config_reader::{Block, Form};
@@ -24,7 +24,6 @@ use crate::notify::support::render::{RenderedText, TextFormat};
 use crate::notify::support::style::Part;
 use crate::notify::{
     Address, BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url, some_time,
-    within,
 };
 
 /// Settings of a Telegram integration.
@@ -176,7 +175,7 @@ impl Notify for Sender {
                 result => result,
             }
         };
-        within(self.timeout(), "telegram", post).await
+        call.within(self.timeout(), post).await
     }
 
     async fn send_line(&self, call: Call<'_>, line: String) -> Result<Sent, SendError> {
@@ -193,10 +192,10 @@ struct Chat {
 impl Sender {
     /// Where messages go, unless the service has asked to wait.
     async fn chat(&self, call: &Call<'_>) -> Result<Chat, SendError> {
-        let token = read_secret(&self.config.bot_token).await?;
+        let token = call.read_retryable(&self.config.bot_token).await?;
         let base = self.config.api_url.as_str().trim_end_matches('/');
         let url = parse_url(&format!("{base}/bot{token}/sendMessage"))?;
-        let id = self.chat_id().await?;
+        let id = self.chat_id(call).await?;
 
         call.check_wait(&self.client, (&url, &id))?;
         Ok(Chat { url, id })
@@ -310,8 +309,8 @@ impl Sender {
         message
     }
 
-    async fn chat_id(&self) -> Result<String, SendError> {
-        let text = read_secret(&self.config.chat_id).await?;
+    async fn chat_id(&self, call: &Call<'_>) -> Result<String, SendError> {
+        let text = call.read_retryable(&self.config.chat_id).await?;
         let number = text
             .parse::<i64>()
             .map_err(|error| SendError::network("telegram: the chat id is not a number", error))?;

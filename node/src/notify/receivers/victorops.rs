@@ -18,7 +18,7 @@ use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
-use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, secret};
+use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent};
 
 /// Settings of a VictorOps integration.
 #[derive(Clone, Debug)]
@@ -130,8 +130,8 @@ impl Notify for Sender {
 impl Sender {
     /// The URL, which no error shows because it holds the key.
     async fn url(&self, call: &Call<'_>) -> Result<Url, SendError> {
-        let key = secret(&self.config.api_key).await?;
-        let routing_key = call.exact(&self.config.routing_key)?;
+        let key = call.read(&self.config.api_key).await?;
+        let routing_key = call.exact("routing_key", &self.config.routing_key)?;
         let mut url = self.config.api_url.clone();
         url.path_segments_mut()
             .map_err(|()| SendError::invalid("api_url cannot have a path"))?

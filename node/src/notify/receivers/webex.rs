@@ -79,7 +79,7 @@ impl Notify for Sender {
     }
 
     fn room(&self, call: &Call<'_>) -> Result<String, SendError> {
-        call.exact(&self.config.room_id)
+        call.exact("room_id", &self.config.room_id)
     }
 
     async fn send_line(&self, call: Call<'_>, markdown: String) -> Result<Sent, SendError> {

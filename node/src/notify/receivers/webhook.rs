@@ -18,11 +18,11 @@ use crate::config_reader::{Block, Form};
 use crate::message::{Alert, Kv, NO_TIME};
 use crate::notify::support::bots::ChatBot;
 use crate::notify::support::call::Call;
+use crate::notify::support::exact::URL_STAND_IN;
 use crate::notify::support::preview::{Previewer, is_secret_name};
 use crate::notify::support::{directory, json};
 use crate::notify::{
     Address, BuildError, NotifierEnv, Notify, SendError, Sent, is_at, parse_url, secret, some_time,
-    within,
 };
 
 /// Chat services without an integration of their own.
@@ -129,15 +129,16 @@ impl Notify for Sender {
     /// Posts the document or the configured payload.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let (call, dropped) = call.first(self.config.max_alerts);
-        let template = secret(&self.config.url).await?;
-        let url = call.exact(&template)?;
+        let key = if let Source::File(_) = self.config.url { "url_file" } else { "url" };
+        let template = secret(&call.parts.source(&self.config.url, URL_STAND_IN)).await?;
+        let url = call.exact_url(key, &template)?;
         scrub::note(&url);
         if url.is_empty() {
             return Err(SendError::invalid("the webhook's URL is empty"));
         }
         let body = match &self.config.payload {
             Some(payload) => {
-                let payload = call.tree(payload)?;
+                let payload = call.tree("payload", payload)?;
                 note_credentials(&payload);
                 json::body(&payload)?
             }
@@ -146,13 +147,13 @@ impl Notify for Sender {
                 Document { acknowledge_url, ..Document::new(&call, dropped, "4") }.body()
             }
         };
-        let url = self.address(url)?;
+        let url = self.address(url).map_err(|error| error.prefixed(key))?;
         directory::check_template("url", &template, &url)?;
 
         call.check_wait(&self.client, &url)?;
         let bot = ChatBot::at(&url);
         let request = Request::json(Method::POST, url, body);
-        let answer = within(self.timeout(), "webhook", call.send(&self.client, request)).await?;
+        let answer = call.within(self.timeout(), call.send(&self.client, request)).await?;
         bot.map_or_else(|| answer.check(), |bot| bot.check(&answer))?;
         Ok(Sent::default())
     }

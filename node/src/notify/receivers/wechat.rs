@@ -163,7 +163,7 @@ impl Notify for Sender {
     /// Gets a new access token when there is none.
     async fn send_line(&self, call: Call<'_>, text: String) -> Result<Sent, SendError> {
         let message = self.message(&call, text)?;
-        let corp_id = call.exact(&self.config.corp_id)?;
+        let corp_id = call.exact("corp_id", &self.config.corp_id)?;
         call.check_wait(&self.client, (&self.config.api_url, corp_id, &message.agentid))?;
         let token = self.token(&call).await?;
         scrub::note(&token);
@@ -207,10 +207,10 @@ impl Sender {
         Ok(WeChatMessage {
             text,
             markdown,
-            touser: call.exact(&config.to_user)?,
-            toparty: call.exact(&config.to_party)?,
-            totag: call.exact(&config.to_tag)?,
-            agentid: call.exact(&config.agent_id)?,
+            touser: call.exact("to_user", &config.to_user)?,
+            toparty: call.exact("to_party", &config.to_party)?,
+            totag: call.exact("to_tag", &config.to_tag)?,
+            agentid: call.exact("agent_id", &config.agent_id)?,
             safe: "0",
             msgtype: config.message_type.clone(),
         })
@@ -229,10 +229,10 @@ impl Sender {
             return Ok(token.clone());
         }
 
-        let secret = call.secret(&self.config.api_secret).await?;
+        let secret = call.secret("api_secret", &self.config.api_secret).await?;
         let mut url = self.url("gettoken");
         url.query_pairs_mut()
-            .append_pair("corpid", &call.exact(&self.config.corp_id)?)
+            .append_pair("corpid", &call.exact("corp_id", &self.config.corp_id)?)
             .append_pair("corpsecret", &secret);
         let answer = call.send(&self.client, Request::new(Method::GET, url)).await?;
         if answer.status == 429 {

@@ -1,23 +1,25 @@
 //! One attempt as a receiver's file sees it: the template data, the group's identity, cuts and
-//! requests. `render.rs` has the methods that render templates.
+//! requests. `render.rs` and `exact.rs` have the methods that render templates.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::sync::{Arc, OnceLock, PoisonError};
+use std::time::Duration;
 
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use jiff::Timestamp;
-use serde_json::Value;
 use tocsin_core::message_id::{MessageId, group_sum};
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::built_in::{headline, names};
+use super::purpose::{Built, Purpose};
 use super::render_place::RenderPlace;
 use super::style::Wording;
 use super::warning::{AttemptWarnings, WarningKind};
 use crate::client::{Answer, Client, Request};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{Alert, AlertStatus, Data, Group, Kv, Readable, Rendering, most_severe_first};
-use crate::notify::{Batch, Context, NotifierEnv, SendError};
+use crate::notify::{Batch, Context, FailureReason, NotifierEnv, SendError};
 
 /// One attempt of one integration.
 pub(crate) struct Call<'a> {
@@ -36,6 +38,7 @@ pub(crate) struct Call<'a> {
     /// Made for the first template.
     rendering: OnceLock<Rendering>,
     pub(super) place: Arc<RenderPlace>,
+    pub(crate) purpose: Purpose,
     receiver: &'a str,
     integration: &'a str,
 }
@@ -75,6 +78,7 @@ impl<'a> Call<'a> {
             readable: OnceLock::new(),
             rendering,
             place: Arc::default(),
+            purpose: Purpose::Delivery,
             receiver,
             integration,
         }
@@ -100,11 +104,21 @@ impl<'a> Call<'a> {
         first.data.acknowledge_url = self.data.acknowledge_url;
         first.warnings = self.warnings;
         first.place = self.place;
+        first.purpose = self.purpose;
         (first, dropped)
     }
 
     pub(crate) fn rendered_at(self, place: &Arc<RenderPlace>) -> Self {
         Self { place: Arc::clone(place), ..self }
+    }
+
+    pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
+        Self { purpose, ..self }
+    }
+
+    /// Whether the request is only built.
+    pub(crate) fn only_builds(&self) -> bool {
+        self.purpose != Purpose::Delivery
     }
 
     pub(crate) fn fires(&self) -> bool {
@@ -206,7 +220,7 @@ impl<'a> Call<'a> {
 
     /// Logs that the message is not sent as a key of the configuration says.
     pub(crate) fn warn(&self, field: &str, what: &str) {
-        if self.place.is_interrupted() {
+        if self.place.is_interrupted() || self.purpose.is_rehearsal() {
             return;
         }
 
@@ -222,6 +236,10 @@ impl<'a> Call<'a> {
         client: &Client,
         destination: impl Hash,
     ) -> Result<(), SendError> {
+        if self.only_builds() {
+            return Ok(());
+        }
+
         let mut hasher = DefaultHasher::new();
         client.hash_account(&mut hasher);
         destination.hash(&mut hasher);
@@ -246,13 +264,18 @@ impl<'a> Call<'a> {
 
     /// Sends a request that may be repeated, and notes a redirect that drops its body.
     /// # Errors
-    /// As [`Call::send`].
+    /// As [`Call::send`]; [`Built`] if the request is only built.
     pub(crate) async fn query(
         &self,
         client: &Client,
         request: Request,
     ) -> Result<Answer, SendError> {
         self.place.check()?;
+        if self.only_builds() {
+            Box::pin(client.build_only(request)).await?;
+            return Err(Built.into());
+        }
+
         let answer = client.send(request).await?;
 
         if let Some(redirect) = answer.body_dropped {
@@ -263,11 +286,21 @@ impl<'a> Call<'a> {
         Ok(answer)
     }
 
-    /// Renders a value whose texts are templates; see `tree.rs`.
-    /// # Errors
-    /// On a template error.
-    pub(crate) fn tree(&self, tree: &crate::config_reader::tree::Tree) -> Result<Value, SendError> {
-        super::tree::expand(tree, &|template| self.exact(template))
+    /// Bounds requests by the configured timeout. An `async fn` would hold `work` twice.
+    pub(crate) fn within<T, F: Future<Output = Result<T, SendError>>>(
+        &self,
+        timeout: Option<Duration>,
+        work: F,
+    ) -> impl Future<Output = Result<T, SendError>> {
+        let Some(limit) = timeout.filter(|_| !self.only_builds()) else {
+            return work.left_future();
+        };
+
+        let late = move |_| {
+            let text = format!("configured {} timeout reached ({limit:?})", self.integration);
+            Err(SendError::unavailable(text, FailureReason::Other).uncertain())
+        };
+        tokio::time::timeout(limit, work).unwrap_or_else(late).right_future()
     }
 
     /// The group's identity for receivers: SHA-256 of its key in hex.

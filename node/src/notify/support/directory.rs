@@ -10,7 +10,7 @@ use crate::notify::SendError;
 /// # Errors
 /// As [`check`]. A template that begins before the path has no such directory.
 pub(crate) fn check_template(field: &str, template: &str, url: &Url) -> Result<(), SendError> {
-    literal_directory(template).map_or(Ok(()), |directory| check(field, &directory, url))
+    literal(template).map_or(Ok(()), |directory| check(field, &directory, url))
 }
 
 /// # Errors
@@ -26,7 +26,8 @@ pub(crate) fn check(field: &str, directory: &Url, url: &Url) -> Result<(), SendE
     )))
 }
 
-fn literal_directory(template: &str) -> Option<Url> {
+/// The directory before the first `{{` of a URL's template.
+pub(crate) fn literal(template: &str) -> Option<Url> {
     let (literal, _) = template.split_once("{{")?;
     let before_query = literal.split(['?', '#']).next()?;
     Url::parse(&before_query[..=before_query.rfind('/')?]).ok()

@@ -10,10 +10,8 @@ use tocsin_template::{TemplateError, html_escaped};
 
 use super::built_in;
 use super::call::Call;
-use crate::client::scrub;
-use crate::config_reader::http::Source;
 use crate::message::{Alert, Data, Rendering, most_severe_first};
-use crate::notify::{SendError, WarningKind, secret};
+use crate::notify::WarningKind;
 
 /// How much is kept of a group that is too large to render.
 const KEPT_ALERTS_MAX: usize = 500;
@@ -69,21 +67,6 @@ impl TextFormat {
 }
 
 impl Call<'_> {
-    /// Renders a value that must not be guessed.
-    /// # Errors
-    /// On a template error, which no retry would mend.
-    pub(crate) fn exact(&self, template: &str) -> Result<String, SendError> {
-        self.render(template, TextFormat::Plain)
-            .map_err(|error| SendError::invalid(error.to_string()))
-    }
-
-    /// Reads and renders a credential.
-    /// # Errors
-    /// On an unreadable file or a template error.
-    pub(crate) async fn secret(&self, source: &Source) -> Result<String, SendError> {
-        self.exact(&secret(source).await?).inspect(|value| scrub::note(value))
-    }
-
     /// Renders a title or another short text for people.
     pub(crate) fn title(&self, field: &str, template: &str) -> String {
         match self.readable(field, template, TextFormat::Plain) {
@@ -133,7 +116,11 @@ impl Call<'_> {
         })
     }
 
-    fn render(&self, template: &str, format: TextFormat) -> Result<String, TemplateError> {
+    pub(super) fn render(
+        &self,
+        template: &str,
+        format: TextFormat,
+    ) -> Result<String, TemplateError> {
         if format == TextFormat::Plain && !template.contains("{{") {
             return Ok(template.to_owned());
         }

@@ -9,7 +9,7 @@ use super::json;
 use crate::client::{Answer, Client, Request};
 use crate::config_reader::http::Source;
 use crate::message::cut::{TextLimit, json_bytes};
-use crate::notify::{FailureReason, SendError, Sent, parse_url, secret};
+use crate::notify::{FailureReason, SendError, Sent};
 
 /// For all texts of a card, which may have about 28 KB. Parts of Teams count UTF-16, and a workflow answers 202 before it looks,
 /// so each character counts in its longer form.
@@ -31,7 +31,7 @@ pub(crate) async fn post(
     url: &Source,
     card: impl Serialize,
 ) -> Result<Sent, SendError> {
-    let url = parse_url(&secret(url).await?)?;
+    let url = call.read_url("webhook_url", url).await?;
     call.check_wait(client, &url)?;
     let is_connector = is_connector(&url);
     let answer = call.send(client, Request::json(Method::POST, url, json::body(&card)?)).await?;

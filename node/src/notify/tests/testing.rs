@@ -71,7 +71,7 @@ pub(crate) fn parts() -> NotifierEnv {
         templates: Arc::new(Templates::load(&[]).unwrap()),
         clock: Arc::new(FixedClock),
         external_url: "http://am.example.org:9093".into(),
-        is_dry_run: false,
+        purpose: crate::notify::Purpose::Delivery,
         style: Style::default(),
         has_pages: false,
         text_max_bytes: usize::MAX,

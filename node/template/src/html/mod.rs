@@ -181,11 +181,11 @@ fn disallowed(template: &Template, pipe: &Pipe, escaper: Escaper) -> TemplateErr
 }
 
 fn refusal_at(template: &Template, pos: usize, text: &str) -> TemplateError {
-    TemplateError(format!("html/template:{}: {text}", template.source.place(pos)))
+    TemplateError::new(format!("html/template:{}: {text}", template.source.place(pos)))
 }
 
 fn refusal(text: &str) -> TemplateError {
-    TemplateError(format!("html/template: {text}"))
+    TemplateError::new(format!("html/template: {text}"))
 }
 
 fn refusal_of(what: &str, text: &str) -> TemplateError {

@@ -19,7 +19,6 @@ pub use self::limits::SmtpLimits;
 pub use self::postponed::PostponedMail;
 pub(crate) use self::smtp::converse_with;
 use self::smtp::{Letter, Login, MailDelivery, MailServer, Security};
-use crate::client::tls::{self, Material};
 use crate::client::{DescriptorShare, Tokens, read_secret};
 use crate::config_reader::Block;
 use crate::config_reader::global::{self, Global, Smtp};
@@ -30,7 +29,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{
-    BuildError, Deny, FailureReason, NotifierEnv, Notify, SendError, Sent, report,
+    BuildError, Deny, FailureReason, NotifierEnv, Notify, Purpose, SendError, Sent,
 };
 use tocsin_service::clock::local_zone;
 
@@ -86,14 +85,6 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     }
     if from.is_empty() {
         block.mistake_at("from", "no from, here or as global smtp_from");
-    }
-    for (key, addresses) in [("to", &to), ("from", &from)] {
-        if !addresses.is_empty()
-            && !addresses.contains("{{")
-            && let Err(error) = address::addresses(addresses)
-        {
-            block.section().warn(format!("{key}: no mail will be sent: {error}"));
-        }
     }
     let auth_username = block.text_or_outer("auth_username", &smtp.auth_username);
     let auth_password = secret(block, "auth_password", "auth_password_file", &smtp.auth_password);
@@ -260,6 +251,7 @@ fn threading(block: &mut Block<'_>, headers: &[(String, String)]) -> Threading {
     threading
 }
 
+const ADDRESS_STAND_IN: &str = "sample@example.org";
 /// Servers limit the size of all headers, too, and encoding triples this.
 const SUBJECT_MAX: TextLimit = TextLimit::bytes(8000);
 /// For the text that takes the place of a mail which is too large for its server.
@@ -290,16 +282,12 @@ impl Notify for Sender {
     const STYLED: &[(&str, Part)] =
         &[("subject", Part::Title), ("text", Part::TitleAndBody), ("html", Part::Page)];
 
-    /// Only warns of TLS settings that cannot be used: their files are read again for each mail, and other receivers must work.
+    /// The files of TLS are read for each mail, so they never keep a configuration from loading.
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         let host = config.smarthost.host.as_str();
-        let host = if host.is_empty() { "localhost" } else { host };
-        let material = Material::read_blocking(&config.tls).map_err(tls::unreadable);
-        if let Err(failure) = material.and_then(|pems| smtp::connector(&config.tls, &pems, host)) {
-            warn!(to = config.to, smarthost = host, error = %report(&failure), "TLS cannot be used for e-mails");
-        }
         let account = parts.smtp_accounts.find(&config.smarthost, &config.auth_username);
-        if account.is_none() && host.eq_ignore_ascii_case("smtp.office365.com") {
+        let is_exchange = host.eq_ignore_ascii_case("smtp.office365.com");
+        if account.is_none() && is_exchange && parts.purpose != Purpose::Check {
             warn!(
                 smarthost = host,
                 user = config.auth_username,
@@ -330,6 +318,9 @@ impl Notify for Sender {
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let letter = self.letter(&call)?;
         call.commit()?;
+        if call.only_builds() {
+            return self.build_only(call.purpose).await.map(|()| Sent::default());
+        }
 
         let delivery = self.deliver(&letter).await?;
         if !delivery.delivered {
@@ -351,18 +342,34 @@ impl Notify for Sender {
 
 impl Sender {
     async fn deliver(&self, letter: &Letter) -> Result<MailDelivery, SendError> {
+        self.server(self.login().await?).deliver(&self.deny, &self.limits, letter).await
+    }
+
+    /// Builds all that a delivery needs besides the letter.
+    async fn build_only(&self, purpose: Purpose) -> Result<(), SendError> {
+        if purpose == Purpose::Check {
+            return self.server(None).endpoint().map(drop);
+        }
+
+        let server = self.server(self.login().await?);
+        server.tls(server.endpoint()?.0).await?;
+        match &self.tokens {
+            Some(tokens) => tokens.build_only().await,
+            None => Ok(()),
+        }
+    }
+
+    fn server(&self, login: Option<Login>) -> MailServer<'_> {
         let config = &self.config;
-        let port = config.smarthost.port.as_str();
-        let server = MailServer {
+        MailServer {
             host: &config.smarthost.host,
-            port,
+            port: &config.smarthost.port,
             hello: if config.hello.is_empty() { "localhost" } else { &config.hello },
             security: config.security(),
             tls: &config.tls,
             descriptors: &self.descriptors,
-            login: self.login().await?,
-        };
-        server.deliver(&self.deny, &self.limits, letter).await
+            login,
+        }
     }
 
     async fn login(&self) -> Result<Option<Login>, SendError> {
@@ -383,20 +390,22 @@ impl Sender {
     /// Renders the mail.
     fn letter(&self, call: &Call<'_>) -> Result<Letter, SendError> {
         let config = &self.config;
-        let from_text = call.exact(&config.from)?;
-        let to_text = call.exact(&config.to)?;
-        let mut from = address::addresses(&from_text)?;
+        let from_text = call.exact_like("from", &config.from, ADDRESS_STAND_IN)?;
+        let to_text = call.exact_like("to", &config.to, ADDRESS_STAND_IN)?;
+        let mut from = address::addresses(&from_text).map_err(|error| error.prefixed("from"))?;
         let (Some(from), true) = (from.pop(), from.is_empty()) else {
             return Err(SendError::invalid(format!(
                 "must be exactly one from address, got {from_text:?}"
             )));
         };
-        let to = address::addresses(&to_text)?;
+        let to = address::addresses(&to_text).map_err(|error| error.prefixed("to"))?;
         let mut headers: BTreeMap<String, String> = BTreeMap::new();
         for (name, value) in &config.headers {
             let value = match name.as_str() {
                 "Subject" => Some(call.title("subject", value)),
-                name if mail::ADDRESS_HEADERS.contains(&name) => Some(call.exact(value)?),
+                name if mail::ADDRESS_HEADERS.contains(&name) => {
+                    Some(call.exact("headers", value)?)
+                }
                 _ => call.try_optional("headers", value),
             };
             headers.extend(value.map(|value| (name.clone(), value)));
@@ -499,27 +508,6 @@ pub(super) mod tests {
         );
         assert!(text.contains("\nInstance: a:9100\n\nInstance: b:9100\n"), "{text}");
         assert!(!text.contains("text/html"), "{text}");
-    }
-
-    #[test]
-    fn a_bad_address_is_a_warning_of_the_configuration() {
-        for (to, expected) in [
-            ("Ops [prod] <a@x.org>", None),
-            ("'{{ .Receiver }}'", None),
-            (
-                "a@x.org b@x.org",
-                Some("to: no mail will be sent: no address at the start of \"a@x.org b@x.org\""),
-            ),
-        ] {
-            let text = format!(
-                "route: {{receiver: r}}\nreceivers:\n- name: r\n  email_configs:\n  - to: {to}\n    from: am@x.org\n    smarthost: x:25\n"
-            );
-            let config =
-                crate::config::check(&text, "", crate::options::Features::default()).unwrap();
-            let warnings: Vec<String> = config.warnings.iter().map(ToString::to_string).collect();
-            assert_eq!(warnings.len(), usize::from(expected.is_some()), "{warnings:?}");
-            assert!(expected.is_none_or(|expected| warnings[0].contains(expected)), "{warnings:?}");
-        }
     }
 
     #[tokio::test]

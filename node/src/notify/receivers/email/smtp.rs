@@ -166,18 +166,37 @@ impl MailServer<'_> {
         sent
     }
 
-    async fn connect(&self, deny: &Deny) -> Result<Dialogue, SendError> {
+    /// Host and port.
+    /// # Errors
+    /// On a port or a greeting that no server accepts.
+    pub(super) fn endpoint(&self) -> Result<(&str, u16), SendError> {
         if self.hello.contains(['\r', '\n']) {
             return Err(SendError::invalid("hello holds a line break"));
         }
-        let host = if self.host.is_empty() { "localhost" } else { self.host };
+
+        let port = service_port(self.port).ok_or_else(|| {
+            SendError::invalid(format!("smarthost: unknown port {:?}", self.port))
+        })?;
+        Ok((if self.host.is_empty() { "localhost" } else { self.host }, port))
+    }
+
+    /// The [`connector`], if the connection is encrypted.
+    /// # Errors
+    /// On TLS settings that cannot be used.
+    pub(super) async fn tls(
+        &self,
+        host: &str,
+    ) -> Result<Option<(TlsConnector, ServerName<'static>)>, SendError> {
+        match self.security {
+            Security::None => Ok(None),
+            _ => current_connector(self.tls, host).await.map(Some),
+        }
+    }
+
+    async fn connect(&self, deny: &Deny) -> Result<Dialogue, SendError> {
+        let (host, port) = self.endpoint()?;
         let what = format!("establish connection to {host}:{}", self.port);
-        let port = service_port(self.port)
-            .ok_or_else(|| SendError::invalid(format!("unknown port {:?}", self.port)))?;
-        let mut tls = match self.security {
-            Security::None => None,
-            _ => Some(current_connector(self.tls, host).await?),
-        };
+        let mut tls = self.tls(host).await?;
         let implicit = if self.security == Security::Implicit { tls.take() } else { None };
         let dial = async {
             let stream = deny.connect(&Resolver::default(), host, port, CONNECT_TIMEOUT).await?;
@@ -529,7 +548,7 @@ async fn current_connector(
 /// TLS settings and the name that the server's certificate must have: `host` unless configured.
 /// # Errors
 /// On settings that hold no certificate, key or name.
-pub(super) fn connector(
+fn connector(
     config: &TlsConfig,
     material: &Material,
     host: &str,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tocsin_service::secret::Secret;
 
 use self::aws::{Identity, Signer, pair};
-use crate::client::Client;
+use crate::client::{Client, Request};
 use crate::config_reader::Block;
 use crate::config_reader::global::Global;
 use crate::config_reader::http::{Auth, HttpConfig, Source, of_receiver};
@@ -19,8 +19,9 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{
-    BuildError, NotifierEnv, Notify, SendError, Sent, data_of, kept_text, parse_url,
+    BuildError, NotifierEnv, Notify, Purpose, SendError, Sent, data_of, kept_text, parse_url,
 };
+use http::Method;
 
 /// Settings of an SNS integration.
 #[derive(Clone, Debug)]
@@ -161,13 +162,16 @@ impl Notify for Sender {
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let form = self.form(&call)?;
-        let configured = call.exact(&self.config.api_url)?;
-        let region = self.signer.region().await?;
+        let configured = call.exact_url("api_url", &self.config.api_url)?;
+        let region = match call.purpose {
+            Purpose::Check => "sample".to_owned(),
+            _ => self.signer.region().await?,
+        };
         let url = match configured.as_str() {
             "" => self.signer.endpoint("SNS", "sns", &region),
             url => url.to_owned(),
         };
-        let mut url = parse_url(&url)?;
+        let mut url = parse_url(&url).map_err(|error| error.prefixed("api_url"))?;
         directory::check_template("api_url", &self.config.api_url, &url)?;
         if !url.path().ends_with('/') {
             url.set_path(&format!("{}/", url.path()));
@@ -175,7 +179,12 @@ impl Notify for Sender {
         let is_target =
             |(name, _): &&(String, String)| name.ends_with("Arn") || name == "PhoneNumber";
         call.check_wait(&self.client, (&url, form.iter().find(is_target)))?;
-        let request = self.signer.post("sns", &region, url, &form).await?;
+
+        // Credentials may need requests of their own.
+        let request = match call.only_builds() {
+            true => Request::new(Method::POST, url),
+            false => self.signer.post("sns", &region, url, &form).await?,
+        };
         let answer = call.send(&self.client, request).await?;
         if answer.success() {
             return Ok(Sent::default());
@@ -194,15 +203,15 @@ impl Sender {
         let mut form = vec![pair("Action", "Publish"), pair("Version", "2010-03-31")];
         let mut fifo = false;
         if !config.topic_arn.is_empty() {
-            let topic = call.exact(&config.topic_arn)?;
+            let topic = call.exact("topic_arn", &config.topic_arn)?;
             fifo = topic.ends_with(".fifo");
             form.push(pair("TopicArn", &topic));
         }
         if !config.phone_number.is_empty() {
-            form.push(pair("PhoneNumber", &call.exact(&config.phone_number)?));
+            form.push(pair("PhoneNumber", &call.exact("phone_number", &config.phone_number)?));
         }
         if !config.target_arn.is_empty() {
-            form.push(pair("TargetArn", &call.exact(&config.target_arn)?));
+            form.push(pair("TargetArn", &call.exact("target_arn", &config.target_arn)?));
         }
         let subject = one_line(&call.title("subject", &config.subject));
         if !subject.is_empty() {
@@ -228,7 +237,7 @@ impl Sender {
     fn content(&self, call: &Call<'_>) -> Result<(String, BTreeMap<String, String>), SendError> {
         let mut attributes = BTreeMap::new();
         for (name, value) in &self.config.attributes {
-            attributes.insert(call.exact(name)?, call.exact(value)?);
+            attributes.insert(call.exact("attributes", name)?, call.exact("attributes", value)?);
         }
         // The service refuses empty ones.
         attributes.retain(|name, value| !is_blank(name) && !value.is_empty());

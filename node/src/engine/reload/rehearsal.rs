@@ -1,0 +1,104 @@
+//! Finds the integrations that could not notify, before an alert depends on them.
+
+use std::collections::HashSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use tocsin_core::nflog::integration_name;
+use tocsin_service::host::files::{self, Unreadable};
+use tocsin_service::pem::Pem;
+use tocsin_service::{host, secret};
+use tracing::warn;
+
+use super::this_node::{self, Reloader};
+use crate::config::{Config, ReceiverFile};
+use crate::engine::active::ActiveConfig;
+
+/// Why an integration can build no request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Objection {
+    pub(crate) receiver: String,
+    /// Such as `slack[0]`.
+    pub(crate) integration: String,
+    /// Names the key, and no secret.
+    pub(crate) cause: String,
+}
+
+#[derive(Default)]
+struct FileStates {
+    /// One sentence for each file that cannot be used.
+    problems: Vec<String>,
+    /// Receivers with such a file, or with a pipe, which a rehearsal would drain.
+    not_rehearsed: HashSet<Box<str>>,
+}
+
+/// Checks the receivers' files. Rehearses too, unless the last result must still hold.
+pub(super) async fn update(reloader: &Reloader, active: Arc<ActiveConfig>, has_changed: bool) {
+    let config = Arc::clone(&active.config);
+    let Ok(files) = host::compute(move || file_states(&config)).await else { return };
+
+    let earlier = {
+        let mut problems = reloader.problems.lock();
+        let had_problems = !problems.receiver_files.is_empty() || !problems.objections.is_empty();
+        problems.receiver_files = files.problems;
+        (has_changed || had_problems).then(|| problems.objections.clone())
+    };
+    let Some(earlier) = earlier else { return };
+
+    let rehearsal = async move { rehearse(&active, &files.not_rehearsed).await };
+    let objections = host::offload(rehearsal).await;
+
+    for objection in objections.iter().filter(|objection| !earlier.contains(objection)) {
+        let Objection { receiver, integration, cause } = objection;
+        warn!(%receiver, %integration, err = cause, "no notification can be built");
+    }
+    reloader.problems.lock().objections = objections;
+}
+
+async fn rehearse(active: &ActiveConfig, left_out: &HashSet<Box<str>>) -> Vec<Objection> {
+    let names = active.config.receivers_in_use().map(|receiver| &receiver.name);
+    let names = Vec::from_iter(names.filter(|name| !left_out.contains(*name)));
+
+    let mut objections = Vec::new();
+    for name in names {
+        for integration in active.own_integrations(name) {
+            let notifier = &integration.notifier;
+            let index = notifier.index().try_into().unwrap_or(u32::MAX);
+
+            objections.extend(notifier.rehearse().await.err().map(|cause| Objection {
+                receiver: name.to_string(),
+                integration: integration_name(notifier.kind(), index),
+                cause,
+            }));
+        }
+    }
+    objections
+}
+
+/// Waits for files. Reading them also renews the contents that stand in for a hung file.
+fn file_states(config: &Config) -> FileStates {
+    let in_use: HashSet<_> = config.receivers_in_use().map(|receiver| &receiver.name).collect();
+    let needed = config.receiver_files.iter().filter(|file| in_use.contains(&file.receiver));
+    files::probe(needed.clone().map(|file| file.path.as_path()));
+
+    let mut states = FileStates::default();
+    for ReceiverFile { receiver, key, path, is_tls } in needed {
+        let problem = if *is_tls { hung_tls_file(path) } else { secret::problem(path) };
+        let is_pipe = |path: &Path| path.metadata().is_ok_and(|file| !file.is_file());
+        if problem.is_some() || files::job(path, is_pipe).run_blocking() == Ok(true) {
+            states.not_rehearsed.insert(receiver.clone());
+        }
+
+        if let Some(problem) = problem {
+            let path = config.expanded.without_values(secret::shown_path(path), None);
+            states.problems.push(format!("The {key} {path} of receiver {receiver} {problem}"));
+        }
+    }
+    FileStates { problems: this_node::bounded(states.problems), ..states }
+}
+
+/// The rehearsal or the next load reports any other problem of such a file.
+fn hung_tls_file(path: &Path) -> Option<String> {
+    let error = files::read_blocking::<Pem>(path).err().filter(Unreadable::is_transient)?;
+    Some(format!("cannot be read: {}", error.source))
+}
