@@ -93,6 +93,7 @@ fn serve(options: Options) -> Result<(), String> {
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start threads: {error}"))?;
+    let spare_thread = keep_blocking_thread(&runtime);
     raise_descriptors();
     let listeners = listeners(&options)?;
     runtime.spawn(memory::keep_returning());
@@ -106,9 +107,20 @@ fn serve(options: Options) -> Result<(), String> {
         })
     });
 
+    drop(spare_thread);
+
     // A page that is being built, or a stuck thread, must not keep the process.
     runtime.shutdown_timeout(Duration::from_secs(1));
     end
+}
+
+/// Tokio panics if the host refuses a thread for a page while its blocking pool has none. With
+/// one, the page is built on the event loop instead. The thread ends when the result is dropped.
+#[expect(clippy::disallowed_methods, reason = "the thread does no work")]
+fn keep_blocking_thread(runtime: &tokio::runtime::Runtime) -> impl Sized + use<> {
+    let (keep, dropped) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || dropped.recv());
+    keep
 }
 
 /// All mistakes of the configuration with the lines they are in; the log has the first and a count.

@@ -57,10 +57,12 @@ use std::sync::Arc;
 use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode};
 use tocsin_service::clock::Clock;
 use tocsin_service::host::Loops;
+use tocsin_service::log;
 use tocsin_service::memory;
 use tocsin_service::systemd::Notifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 use client::{BadNetwork, Deny};
@@ -131,6 +133,7 @@ pub async fn run(
 ) -> Result<(), NodeError> {
     // First of all: until then SIGHUP ends the process, and opening a large storage takes a while.
     let hangups = signal(SignalKind::hangup()).map_err(NodeError::Signal)?;
+    let starting = AbortOnDropHandle::new(tokio::spawn(exit_once_stopped(stop.clone())));
     std::fs::create_dir_all(&options.storage_path)
         .map_err(|source| NodeError::Storage { path: options.storage_path.clone(), source })?;
     let external_url: Arc<str> = external_url(&options, &listeners)?.into();
@@ -174,6 +177,8 @@ pub async fn run(
     let cluster_options = cluster_options(&options)?;
     let clocks = Clocks { machine, agreed: Arc::clone(&clock) };
     let cluster = Cluster::start(cluster_options, tables.by_kind(), clocks, joined.clone()).await?;
+    drop(starting);
+
     let following = {
         let cluster = Arc::clone(&cluster);
         tokio::spawn(async move { corrected.follow(&cluster).await })
@@ -233,6 +238,17 @@ pub async fn run(
     end
 }
 
+/// Ends a start that is stopped while a file holds it up. The node has accepted nothing yet, and
+/// its storage survives any crash.
+async fn exit_once_stopped(stop: CancellationToken) {
+    stop.cancelled().await;
+    tokio::time::sleep(START_STOP_GRACE).await;
+
+    warn!("stopped while the start waits for a file");
+    log::STDERR.flush(log::EXIT_WAIT_MAX);
+    std::process::exit(0);
+}
+
 /// Loads the configuration as a start does, without joining a cluster or sending anything.
 /// # Errors
 /// [`NodeError`] when a node could not start with it, or a flag would have no effect.
@@ -255,6 +271,8 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
 
 /// Bound of sending the last spans when the node stops.
 const SPANS_GRACE: std::time::Duration = std::time::Duration::from_secs(5);
+/// For a start that is stopped.
+const START_STOP_GRACE: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Runs the engine on a thread of its own, so that notifications never delay posts. The returned
 /// token is cancelled when the thread ends.

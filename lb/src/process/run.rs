@@ -93,6 +93,7 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
     let socket = socket.map(socket::BoundSocket::place).transpose()?;
     if is_service {
         if daemon::is_background() {
+            tocsin_service::log::STDERR.write_here();
             daemon::detach()?;
         }
         privileges::drop(&config.global)?;

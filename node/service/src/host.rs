@@ -15,7 +15,7 @@ mod pool;
 use std::time::Duration;
 
 pub use compute::{Computation, compute, offload};
-pub use job::{HostError, Job, Subject};
+pub use job::{HostError, Job, Subject, lacks_threads};
 pub use lookup::{Resolver, lookup};
 pub use loops::{Loops, STUCK_AFTER, progress};
 

@@ -129,12 +129,17 @@ impl LogQueue {
     pub fn flush(&'static self, patience: Duration) {
         if self.lock().bytes > 0 && self.start_writer().is_err() {
             // Without a thread, this is the only way to say why the process ends.
-            let chunks = std::mem::take(&mut self.lock().chunks);
-            let _unwritable = chunks.iter().try_for_each(|chunk| write_to_stderr(chunk));
-            self.lock().bytes = 0;
+            self.write_here();
         }
 
         drop(self.written.wait_timeout_while(self.lock(), patience, |state| state.bytes > 0));
+    }
+
+    /// Writes the queue on this thread. Only for a process whose writer has not started.
+    pub fn write_here(&self) {
+        let chunks = std::mem::take(&mut self.lock().chunks);
+        let _unwritable = chunks.iter().try_for_each(|chunk| write_to_stderr(chunk));
+        self.lock().bytes = 0;
     }
 
     /// The number of lines that were lost since the start.

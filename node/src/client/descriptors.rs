@@ -4,7 +4,7 @@
 //! |---|---|
 //! | pooled, and so possibly idle | a quarter |
 //! | beyond that, closed after one request | an eighth |
-//! | the same, for a client that has no such connection yet | a further quarter |
+//! | the same, for a client that has no such connection yet | a further half |
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ impl Drop for Descriptor {
 }
 
 fn has_room(own: usize, all: usize, limit: usize) -> bool {
-    all < if own == 0 { limit / 8 * 3 } else { limit / 8 }
+    all < if own == 0 { limit / 8 * 5 } else { limit / 8 }
 }
 
 fn limit() -> usize {

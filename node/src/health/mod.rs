@@ -231,7 +231,9 @@ impl Health {
             own.retain(|finding| !finding.is(Code::ConfigInvalid));
         }
         own.extend(self.connection_findings(view, facts));
-        own.extend(HostState::observe().findings(&name));
+        let variables = &self.engine.config().expanded;
+        let host = HostState::observe().with_paths(|path| variables.without_values(path, None));
+        own.extend(host.findings(&name));
         own.extend(self.loops.stuck().map(|event_loop| host::stuck(&name, &event_loop)));
 
         let mut balancers = self.balancers.lock();

@@ -1,5 +1,6 @@
 //! The time that templates may take on an event loop.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -8,6 +9,30 @@ use tocsin_service::host;
 /// Many times what an ordinary message takes. Unit tests expect one order of simultaneous messages,
 /// also on a busy machine.
 const INLINE_MAX: Duration = Duration::from_millis(if cfg!(test) { 1000 } else { 2 });
+
+/// After a message has spent its budget, the next ones keep off the event loop for this multiple of
+/// the time that it took there.
+const ABSENCE_FACTOR: u32 = 20;
+/// What a message is charged if it needs a file.
+const FILE_COST: Duration = Duration::from_millis(500);
+
+/// Gives budgets to the messages of one integration. A budget cannot interrupt a function, so a
+/// costly one must not run for each group.
+#[derive(Debug, Default)]
+pub(crate) struct RenderBudgets {
+    /// The uptime until which there are none.
+    exhausted_until: Mutex<Duration>,
+}
+
+impl RenderBudgets {
+    pub(crate) fn take(&self) -> Option<Arc<RenderBudget>> {
+        (*self.exhausted_until.lock() <= host::uptime()).then(Arc::default)
+    }
+
+    pub(crate) fn note_spent(&self, budget: &RenderBudget) {
+        *self.exhausted_until.lock() = host::uptime() + budget.0.lock().used * ABSENCE_FACTOR;
+    }
+}
 
 /// The budget of all templates of one message. Once it is spent, they fail, and the message must be
 /// rendered anew on another thread.
@@ -27,7 +52,9 @@ impl RenderBudget {
     }
 
     pub(crate) fn spend_all(&self) {
-        self.0.lock().is_spent = true;
+        let mut state = self.0.lock();
+        state.used += FILE_COST;
+        state.is_spent = true;
     }
 }
 

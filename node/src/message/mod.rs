@@ -13,7 +13,7 @@ pub(crate) mod sample;
 mod severity;
 mod text;
 
-pub(crate) use budget::RenderBudget;
+pub(crate) use budget::{RenderBudget, RenderBudgets};
 pub(crate) use chat::ChatMarkup;
 pub(crate) use data::{ALREADY_RESOLVED, NO_TIME};
 pub use data::{Alert, AlertStatus, Data, FALLBACK_ANNOTATION, Group};

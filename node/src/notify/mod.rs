@@ -45,7 +45,9 @@ use crate::client::{
     BuildError, Client, Deny, FailureReason, SECRET_STAND_IN, SendError, read_source, report, scrub,
 };
 use crate::config_reader::http::{HttpConfig, Source};
-use crate::message::{Alert, AlertStatus, ChatMarkup, Dialect, Kv, Situation, Templates, sample};
+use crate::message::{
+    Alert, AlertStatus, ChatMarkup, Dialect, Kv, RenderBudgets, Situation, Templates, sample,
+};
 use crate::options::Style;
 use receivers::Sender;
 use support::call::Call;
@@ -329,6 +331,7 @@ pub struct Notifier {
     sender: Sender,
     /// See [`Notifier::rendering_turn`].
     rendering: Arc<Semaphore>,
+    pub(crate) budgets: RenderBudgets,
     parts: NotifierEnv,
 }
 
@@ -361,6 +364,7 @@ impl Notifier {
             wording: integration.wording.clone(),
             sender,
             rendering: Arc::new(Semaphore::new(1)),
+            budgets: RenderBudgets::default(),
             parts: parts.clone(),
         })
     }
@@ -435,13 +439,15 @@ impl Notifier {
         context: &Context,
         mut batch: Batch,
     ) -> Result<Result<Sent, SendError>, Batch> {
-        let place = Arc::new(RenderPlace::inline());
+        let Some(budget) = self.budgets.take() else { return Err(batch) };
+        let place = Arc::new(RenderPlace::inline(&budget));
         let alerts = std::mem::take(&mut batch.alerts);
         let call = self.call(context, &batch, alerts).rendered_at(&place);
         let alerts = Arc::clone(&call.data.alerts);
 
         let result = self.attempt(call.with_purpose(self.parts.purpose)).await;
         if place.is_interrupted() {
+            self.budgets.note_spent(&budget);
             return Err(Batch { alerts: alerts.to_vec(), ..batch });
         }
         Ok(result)

@@ -248,8 +248,11 @@ impl<'t> Exec<'t> {
         };
         self.limits.steps = rest;
 
-        let is_due = rest.is_multiple_of(STEPS_PER_BUDGET_CHECK);
-        if is_due && self.budget.is_some_and(|budget| !budget.allows_more()) {
+        if rest.is_multiple_of(STEPS_PER_BUDGET_CHECK) { self.check_budget() } else { Ok(()) }
+    }
+
+    pub(crate) fn check_budget(&self) -> Eval<()> {
+        if self.budget.is_some_and(|budget| !budget.allows_more()) {
             return self.fail("template is interrupted");
         }
         Ok(())

@@ -254,6 +254,7 @@ impl<'t> Exec<'t> {
         match result {
             Ok(value) => {
                 self.spend_made(&value)?;
+                self.check_budget()?;
                 Ok(value)
             }
             Err(CallError::Arguments(message)) => self.fail(&message),

@@ -91,9 +91,19 @@ fn a_node_starts_while_a_certificate_hangs() {
 }
 
 #[test]
-fn a_costly_template_delays_only_its_own_integration() {
+fn a_template_with_many_steps_delays_only_its_own_integration() {
+    delays_only_its_own_integration("{{ range 3000 }}{{ range 3000 }}{{ end }}{{ end }}done");
+}
+
+#[test]
+fn a_template_with_one_costly_step_delays_only_its_own_integration() {
+    delays_only_its_own_integration(
+        r#"{{ $text := printf "%300000s" "x" | reReplaceAll " " "ab" }}done"#,
+    );
+}
+
+fn delays_only_its_own_integration(text: &str) {
     let (pager, chat) = (Sink::start(), Sink::start());
-    let text = "{{ range 3000 }}{{ range 3000 }}{{ end }}{{ end }}done";
     let slack = format!("slack_configs: [{{api_url: '{}', text: '{text}'}}]", chat.url());
     let mut site = site(1, &config(&pager, &slack));
     site.start();

@@ -89,6 +89,7 @@ codes! {
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
     FileHangs = "file_hangs", Warning, "Access to a file does not return.";
     LogStalled = "log_stalled", Warning, "Log lines cannot be written.";
+    ThreadsRefused = "threads_refused", Warning, "The host refuses further threads.";
     LoopStuck = "loop_stuck", Error, "An event loop of a node or balancer makes no progress.";
     StatusUnknown = "status_unknown", Unknown, "A report is missing.";
 }

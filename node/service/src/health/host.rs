@@ -1,7 +1,7 @@
 //! Findings about the host of a node or balancer.
 
 use super::{Code, Finding};
-use crate::host::{STUCK_AFTER, files};
+use crate::host::{STUCK_AFTER, files, lacks_threads};
 use crate::log;
 
 /// Paths that a finding lists.
@@ -13,6 +13,7 @@ pub struct HostState {
     hung_files: Vec<String>,
     /// Since the start, if the log is in trouble now.
     dropped_log_lines: Option<u64>,
+    lacks_threads: bool,
 }
 
 impl HostState {
@@ -22,7 +23,14 @@ impl HostState {
         Self {
             hung_files: files::hung(),
             dropped_log_lines: log::STDERR.is_in_trouble().then(|| log::STDERR.dropped()),
+            lacks_threads: lacks_threads(),
         }
+    }
+
+    /// Changes how paths are shown.
+    #[must_use]
+    pub fn with_paths(self, show: impl FnMut(String) -> String) -> Self {
+        Self { hung_files: self.hung_files.into_iter().map(show).collect(), ..self }
     }
 
     /// `process` is the name of the node, or "the balancer".
@@ -57,7 +65,18 @@ impl HostState {
                 "Check journald, the container's log driver, or the disk of the log file.",
             )
         });
-        files.into_iter().chain(log).collect()
+
+        let threads = self.lacks_threads.then(|| {
+            Finding::new(
+                Code::ThreadsRefused,
+                process,
+                &format!("The host refuses threads to {process}."),
+                "Within the last minute, a file was not read or a name was not looked up for lack \
+                 of a thread. A changed secret may have no effect.",
+                "Raise `TasksMax` of the service, the container's limit of processes, or `ulimit -u`.",
+            )
+        });
+        files.into_iter().chain(log).chain(threads).collect()
     }
 }
 

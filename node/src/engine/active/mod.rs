@@ -22,7 +22,7 @@ use crate::config_reader::Warning;
 use crate::engine::active::integration::{ActiveIntegration, ambiguous_destinations};
 use crate::engine::tables::ledger::Addressee;
 use crate::exporter;
-use crate::message::{self, Kv, TemplateError, Templates};
+use crate::message::{self, Kv, RenderBudgets, TemplateError, Templates};
 use crate::notify::NotifierEnv;
 use crate::options::Options;
 use crate::trace::Sink;
@@ -190,12 +190,14 @@ impl ActiveConfig {
         route: &Route,
         group_labels: &Labels,
         alerts: &[message::Alert],
+        budgets: &RenderBudgets,
     ) -> Option<Kv> {
-        let budget = Arc::default();
+        let budget = budgets.take()?;
         let templates = self.parts.templates.within(&budget);
         let (rendered, failures) =
             self.render_route_labels(&templates, route, group_labels, alerts);
         if budget.is_spent() {
+            budgets.note_spent(&budget);
             return None;
         }
 

@@ -385,7 +385,8 @@ impl AttemptTask {
 
     async fn route_labels(&self, labels: &Arc<Labels>, alerts: &[Alert]) -> Kv {
         let Flush { active, route, .. } = &*self.flush;
-        if let Some(rendered) = active.route_labels_if_cheap(route, labels, alerts) {
+        let budgets = &self.integration().notifier.budgets;
+        if let Some(rendered) = active.route_labels_if_cheap(route, labels, alerts, budgets) {
             return rendered;
         }
 

@@ -259,7 +259,7 @@ pub(crate) struct Sender {
     update_url: Url,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 struct SlackMessage {
     #[serde(skip_serializing_if = "String::is_empty")]
     channel: String,
@@ -281,7 +281,7 @@ struct SlackMessage {
     attachments: Vec<SlackAttachment>,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 struct SlackAttachment {
     #[serde(skip_serializing_if = "String::is_empty")]
     title: String,
@@ -307,14 +307,14 @@ struct SlackAttachment {
     mrkdwn_in: Vec<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 struct SlackFieldOut {
     title: String,
     value: String,
     short: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 struct SlackActionOut {
     #[serde(rename = "type")]
     kind: String,
@@ -331,7 +331,7 @@ struct SlackActionOut {
     confirm: Option<ConfirmOut>,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 struct ConfirmOut {
     text: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -432,16 +432,15 @@ impl Sender {
         &self,
         call: &Call<'_>,
         url: Url,
-        mut message: SlackMessage,
+        message: SlackMessage,
     ) -> Result<ReceiverData, SendError> {
         let Config { update_message, post_updates_to_thread, .. } = self.config;
         let data = call.context.kept().unwrap_or_else(|| call.batch.receiver_data.clone());
         if let Some(first) = first_message(&data) {
-            match self.follow_up(call, url.clone(), first, message).await {
+            match self.follow_up(call, url.clone(), first, message.clone()).await {
                 Err(SendError::Refused { what, .. }) => {
                     let error = call.parts.scrub(&what);
                     warn!(group_key = %call.context.group_key, error, "first message cannot be followed up, a new one is posted");
-                    message = self.message(call)?;
                 }
                 result => return result.map(|()| data),
             }

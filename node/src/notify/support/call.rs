@@ -276,7 +276,12 @@ impl<'a> Call<'a> {
             return Err(Built.into());
         }
 
-        let answer = client.send(request).await?;
+        let turns = self.place.pause();
+        let answer = client.send(request).await;
+        if let Some(turns) = turns {
+            Box::pin(self.place.resume(turns)).await;
+        }
+        let answer = answer?;
 
         if let Some(redirect) = answer.body_dropped {
             let status = redirect.status;

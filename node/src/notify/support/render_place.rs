@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::message::{RenderBudget, Templates};
 use crate::notify::SendError;
@@ -22,8 +22,8 @@ pub(crate) enum RenderPlace {
 }
 
 impl RenderPlace {
-    pub(crate) fn inline() -> Self {
-        Self::Inline { budget: Arc::default(), is_committed: AtomicBool::new(false) }
+    pub(crate) fn inline(budget: &Arc<RenderBudget>) -> Self {
+        Self::Inline { budget: Arc::clone(budget), is_committed: AtomicBool::new(false) }
     }
 
     pub(super) fn templates<'a>(&self, templates: &'a Templates) -> Cow<'a, Templates> {
@@ -34,7 +34,11 @@ impl RenderPlace {
     }
 
     pub(super) fn is_committed(&self) -> bool {
-        matches!(self, Self::Inline { is_committed, .. } if is_committed.load(Relaxed))
+        match self {
+            Self::Anywhere => false,
+            Self::Inline { is_committed, .. } => is_committed.load(Relaxed),
+            Self::InTurn(turn) => turn.lock().is_none(),
+        }
     }
 
     /// Whether the message must be rendered anew. A committed message is never repeated.
@@ -47,6 +51,19 @@ impl RenderPlace {
             return Err(SendError::invalid("rendering is interrupted"));
         }
         Ok(())
+    }
+
+    /// Gives the turn up, if this attempt has it, until [`RenderPlace::resume`].
+    pub(super) fn pause(&self) -> Option<Arc<Semaphore>> {
+        let Self::InTurn(turn) = self else { return None };
+        turn.lock().take().map(|permit| Arc::clone(permit.semaphore()))
+    }
+
+    pub(super) async fn resume(&self, turns: Arc<Semaphore>) {
+        let permit = turns.acquire_owned().await.ok();
+        if let Self::InTurn(turn) = self {
+            *turn.lock() = permit;
+        }
     }
 
     /// See [`super::call::Call::commit`].
