@@ -52,9 +52,12 @@ fn main() -> ExitCode {
 }
 
 fn lb(flags: tocsin_lb::Flags) -> ExitCode {
-    let _flush = flags
-        .serves()
-        .then(|| logging::start_queued(logging::Format::default(), logging::Threshold::default()));
+    let _flush = if flags.serves() {
+        Some(logging::start_queued(logging::Format::default(), logging::Threshold::default()))
+    } else {
+        logging::start(logging::Format::default(), logging::Threshold::default());
+        None
+    };
 
     match tocsin_lb::run(flags) {
         Ok(()) => ExitCode::SUCCESS,

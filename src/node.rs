@@ -116,7 +116,6 @@ fn serve(options: Options) -> Result<(), String> {
 
 /// Tokio panics if the host refuses a thread for a page while its blocking pool has none. With
 /// one, the page is built on the event loop instead. The thread ends when the result is dropped.
-#[expect(clippy::disallowed_methods, reason = "the thread does no work")]
 fn keep_blocking_thread(runtime: &tokio::runtime::Runtime) -> impl Sized + use<> {
     let (keep, dropped) = std::sync::mpsc::channel::<()>();
     runtime.spawn_blocking(move || dropped.recv());
@@ -181,8 +180,12 @@ fn bind(address: &str) -> Result<TcpListener, String> {
 
 fn bind_text(error: &std::io::Error) -> String {
     match error.kind() {
-        std::io::ErrorKind::AddrInUse => "bind: address already in use".to_owned(),
-        std::io::ErrorKind::PermissionDenied => "bind: permission denied".to_owned(),
+        std::io::ErrorKind::AddrInUse => "bind: address already in use; stop the other process \
+             (`ss -ltnp` shows it), or change --web.listen-address"
+            .to_owned(),
+        std::io::ErrorKind::PermissionDenied => "bind: permission denied; a port below 1024 in \
+             --web.listen-address needs CAP_NET_BIND_SERVICE"
+            .to_owned(),
         _ => format!("bind: {error}"),
     }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
+use tocsin_service::optional;
+
 /// What a line of an environment file sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Assignment {
@@ -148,7 +150,9 @@ pub(crate) fn directives(unit: &str, name: &str) -> Vec<String> {
 }
 
 /// The variables that a unit sets, itself and through its environment files below `root`.
-pub(crate) fn environment(unit: &str, root: &Path) -> BTreeMap<String, String> {
+/// # Errors
+/// One of those files cannot be read.
+pub(crate) fn environment(unit: &str, root: &Path) -> Result<BTreeMap<String, String>, String> {
     let mut all = BTreeMap::new();
     for word in directives(unit, "Environment").iter().flat_map(|line| unit_words(line)) {
         all.extend(word.split_once('=').map(|(name, value)| (name.into(), value.into())));
@@ -156,9 +160,9 @@ pub(crate) fn environment(unit: &str, root: &Path) -> BTreeMap<String, String> {
 
     for file in directives(unit, "EnvironmentFile") {
         let path = root.join(file.trim_start_matches('-').trim_start_matches('/'));
-        all.extend(variables(&std::fs::read_to_string(path).unwrap_or_default()));
+        all.extend(variables(&optional::read_lossy(&path)?.unwrap_or_default()));
     }
-    all
+    Ok(all)
 }
 
 /// The words of a command line of a unit, with what variables stand for: `$A` alone becomes words, `${A}` a part of one.

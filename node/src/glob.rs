@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use tocsin_service::optional;
+
 /// A pattern with a bracket that is not closed, or a backslash at its end.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("syntax error in pattern {0:?}")]
@@ -18,53 +20,79 @@ pub fn check(pattern: &str) -> Result<(), BadPattern> {
     }
 }
 
-/// Finds the files of all patterns, sorted within each. A pattern may match none.
-/// # Errors
-/// [`BadPattern`] of the first bad pattern.
-pub fn expand(patterns: &[String]) -> Result<Vec<PathBuf>, BadPattern> {
-    let mut files = Vec::new();
-    for pattern in patterns {
-        check(pattern)?;
-        let mut found = find(Path::new(pattern));
-        found.sort();
-        files.extend(found);
-    }
-    Ok(files)
+/// What patterns match.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// Sorted within each pattern.
+    pub files: Vec<PathBuf>,
+    /// Paths that may hide further matches, each with an error that names the path.
+    pub unreadable: Vec<(PathBuf, String)>,
 }
 
-fn is_pattern(text: &str) -> bool {
+/// Finds the files of all patterns. A pattern may match none.
+/// # Errors
+/// [`BadPattern`] of the first bad pattern.
+pub fn list(patterns: &[String]) -> Result<Listing, BadPattern> {
+    let mut listing = Listing::default();
+    for pattern in patterns {
+        check(pattern)?;
+
+        let mut found = listing.find(Path::new(pattern));
+        found.sort();
+        listing.files.extend(found);
+    }
+    Ok(listing)
+}
+
+/// The files of [`list`], for a caller that does not have to report what is unreadable.
+/// # Errors
+/// As [`list`].
+pub fn expand(patterns: &[String]) -> Result<Vec<PathBuf>, BadPattern> {
+    list(patterns).map(|listing| listing.files)
+}
+
+pub(crate) fn is_pattern(text: &str) -> bool {
     text.contains(['*', '?', '[', '\\'])
 }
 
-fn find(pattern: &Path) -> Vec<PathBuf> {
-    if !is_pattern(&pattern.to_string_lossy()) {
-        return if pattern.symlink_metadata().is_ok() {
-            vec![pattern.to_owned()]
-        } else {
-            Vec::new()
-        };
+impl Listing {
+    /// The files, and the unreadable paths, whose errors recur when they are used.
+    #[must_use]
+    pub fn into_paths(self) -> Vec<PathBuf> {
+        self.files.into_iter().chain(self.unreadable.into_iter().map(|(path, _)| path)).collect()
     }
-    let Some(name) = pattern.file_name() else { return Vec::new() };
-    let name: Vec<char> = name.to_string_lossy().chars().collect();
-    let parent = pattern.parent().unwrap_or(Path::new(""));
-    let mut found = Vec::new();
-    for directory in find_directories(parent) {
-        let listed = if directory.as_os_str().is_empty() { Path::new(".") } else { &directory };
-        // As in Go, a directory that cannot be listed has no match.
-        let Ok(entries) = std::fs::read_dir(listed) else { continue };
-        for entry in entries.flatten() {
-            let file = entry.file_name();
-            let letters: Vec<char> = file.to_string_lossy().chars().collect();
-            if matches(&name, &letters) == Ok(true) {
-                found.push(directory.join(file));
+
+    fn find(&mut self, pattern: &Path) -> Vec<PathBuf> {
+        if !is_pattern(&pattern.to_string_lossy()) {
+            let found = self.noted(pattern, optional::present(pattern, pattern.symlink_metadata()));
+            return found.map(|_| pattern.to_owned()).into_iter().collect();
+        }
+
+        let Some(name) = pattern.file_name() else { return Vec::new() };
+        let name: Vec<char> = name.to_string_lossy().chars().collect();
+        let parent = pattern.parent().unwrap_or(Path::new(""));
+        let directories = match is_pattern(&parent.to_string_lossy()) {
+            true => self.find(parent),
+            false => vec![parent.to_owned()],
+        };
+
+        let mut found = Vec::new();
+        for directory in directories {
+            let listed = if directory.as_os_str().is_empty() { Path::new(".") } else { &directory };
+            for entry in self.noted(listed, optional::list(listed)) {
+                let file = entry.file_name().unwrap_or_default();
+                let letters: Vec<char> = file.to_string_lossy().chars().collect();
+                if matches(&name, &letters) == Ok(true) {
+                    found.push(directory.join(file));
+                }
             }
         }
+        found
     }
-    found
-}
 
-fn find_directories(parent: &Path) -> Vec<PathBuf> {
-    if is_pattern(&parent.to_string_lossy()) { find(parent) } else { vec![parent.to_owned()] }
+    fn noted<T: Default>(&mut self, path: &Path, result: Result<T, String>) -> T {
+        result.map_err(|error| self.unreadable.push((path.to_owned(), error))).unwrap_or_default()
+    }
 }
 
 /// Whether a part of a pattern is well-formed.

@@ -55,6 +55,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode};
+use tocsin_core::matcher::{Matchers, lint};
 use tocsin_service::clock::Clock;
 use tocsin_service::host::Loops;
 use tocsin_service::log;
@@ -68,6 +69,7 @@ use tracing::{info, warn};
 use client::{BadNetwork, Deny};
 use clock::ClusterClock;
 use engine::{Engine, Handle, ReloadError, Tables};
+pub use health::is_flag_declared;
 use notify::{NotifierEnv, Purpose};
 pub use options::Options;
 pub use tocsin_cluster::backup;
@@ -166,6 +168,7 @@ pub async fn run(
     let Some((files, active)) = stop.run_until_cancelled(load).await else { return Ok(()) };
     let active = active.map_err(NodeError::Config)?;
     active.log_warnings();
+    warn_of_heartbeats(&options);
     if options.notify_dry_run {
         warn!(
             "dry run: nobody is notified, and this node joins only other dry-run nodes, because a \
@@ -238,8 +241,18 @@ pub async fn run(
     end
 }
 
+/// A heartbeat whose matchers fit no alert would watch nothing.
+fn warn_of_heartbeats(options: &Options) {
+    let lints = |matchers: &Matchers| lint(&Vec::from_iter(matchers.into_iter().cloned()), &[]);
+
+    for one in options.alerts_heartbeats.iter().flat_map(lints) {
+        warn!(hint = one.hint, "--alerts.heartbeat: {}", one.message);
+    }
+}
+
 /// Ends a start that is stopped while a file holds it up. The node has accepted nothing yet, and
 /// its storage survives any crash.
+#[expect(clippy::exit, reason = "the main thread cannot be interrupted")]
 async fn exit_once_stopped(stop: CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(START_STOP_GRACE).await;
@@ -259,6 +272,7 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeE
     let active = engine::load(options, parts, CancellationToken::new()).await;
     let active = active.map_err(NodeError::Config)?;
     active.log_warnings();
+    warn_of_heartbeats(options);
     active.log_rehearsal();
     if !active.flag_mistakes.is_empty() {
         return Err(NodeError::Flags(active.flag_mistakes));

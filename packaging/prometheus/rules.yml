@@ -31,17 +31,17 @@ groups:
           severity: warning
         annotations:
           summary: A node cannot send notifications to a receiver.
-          description: '{{ $labels.instance }} fails to send {{ $value | humanizePercentage }} of the notifications to {{ $labels.integration }}.'
+          description: '{{ $labels.instance }} fails to send {{ $value | humanizePercentage }} of the notifications to {{ with $labels.receiver_name }}{{ . }} by {{ end }}{{ $labels.integration }}.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerfailedtosendalerts
       - alert: AlertmanagerClusterFailedToSendAlerts
         expr: >-
-          min by (job, integration) (sum without (reason) (rate(alertmanager_notifications_failed_total{job="tocsin"}[15m])) / rate(alertmanager_notifications_total{job="tocsin"}[15m])) > 0.01
+          min by (job, integration, receiver_name) (sum without (reason) (rate(alertmanager_notifications_failed_total{job="tocsin"}[15m])) / rate(alertmanager_notifications_total{job="tocsin"}[15m])) > 0.01
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: No node can send notifications to a receiver.
-          description: 'At least {{ $value | humanizePercentage }} of the notifications to {{ $labels.integration }} fail on every node.'
+          description: 'At least {{ $value | humanizePercentage }} of the notifications to {{ with $labels.receiver_name }}{{ . }} by {{ end }}{{ $labels.integration }} fail on every node.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#alertmanagerclusterfailedtosendalerts
       - alert: AlertmanagerConfigInconsistent
         expr: >-
@@ -236,17 +236,17 @@ groups:
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinpostsrefused
       - alert: TocsinReceiverFileUnusable
         expr: >-
-          max(tocsin_findings{job="tocsin", code="receiver_file_unusable"}) > 0
+          max(tocsin_findings{job="tocsin", code=~"receiver_(file_)?unusable"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: A receiver cannot read its secret.
-          description: 'Its next notification may fail. Run tocsin doctor for the node and the file.'
+          summary: A receiver cannot read its secret, or cannot build a notification.
+          description: 'Its next notification may fail. Run tocsin doctor for the node and the setting.'
           runbook: /usr/share/doc/tocsin/manual/guides/runbooks.md#tocsinreceiverfileunusable
       - alert: TocsinFindings
         expr: >-
-          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|secret_files|flags|silence_files)_differ|flag_ineffective|(config|credentials|team_file)_invalid|disk_nearly_full|file_hangs|log_stalled|threads_refused|loop_stuck|dry_run|advertise_address|member_not_listed"}) > 0
+          max by (code) (tocsin_findings{job=~"tocsin|tocsin-lb", code=~"(secrets|secret_files|flags|silence_files)_differ|flag_ineffective|(config|credentials|team_file)_invalid|disk_nearly_full|file_hangs|log_stalled|threads_refused|connections_refused|file_unreadable|notifications_lost|alerts_expired|loop_stuck|dry_run|advertise_address|member_not_listed"}) > 0
         for: 15m
         labels:
           severity: warning

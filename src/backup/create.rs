@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal as _, Seek as _, Write as _};
 use std::path::Path;
 
 use tempfile::NamedTempFile;
+use tocsin_service::optional;
 use tocsin_service::secret::{is_misplaced, shown_path};
 
 use super::archive::{self, Files, Manifest};
@@ -115,7 +116,8 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
             |key: &str| key.ends_with("_file") || matches!(key, "templates" | "files");
         match site.named_in(&file, is_file_key) {
             Some(named) => paths.extend(named),
-            None => omitted.push(format!("files named in {}: it cannot be parsed", file.display())),
+            None => omitted
+                .push(format!("files named in {}: it cannot be read or parsed", file.display())),
         }
         paths.insert(file);
     }
@@ -125,6 +127,11 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
     let mut files = Files::new();
     let mut room = archive::FILES_MAX_BYTES;
     for path in paths {
+        if path.is_dir() {
+            // Its files would be missing from the backup.
+            optional::list(&path)?;
+        }
+
         if is_misplaced(&path) || !path.try_exists().map_err(at(&path))? || !path.is_file() {
             omitted.push(format!("{}: no such regular file", shown_path(&path)));
         } else if path.canonicalize().is_ok_and(|real| credentials.contains(&real)) {

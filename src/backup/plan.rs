@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tocsin_node::backup::{self, is_record_file};
+use tocsin_service::optional;
 
 use super::archive::{Backup, Files};
 use super::site::Site;
@@ -30,11 +31,13 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) fn new(backup: &Backup, site: &Site, data_only: bool) -> Self {
+    /// # Errors
+    /// The data directory cannot be listed.
+    pub(super) fn new(backup: &Backup, site: &Site, data_only: bool) -> Result<Self, String> {
         let mut plan = Self::default();
-        plan.add_old_data(&site.storage());
+        plan.add_old_data(&site.storage())?;
         if data_only {
-            return plan;
+            return Ok(plan);
         }
 
         for (original, content) in &backup.files {
@@ -50,15 +53,16 @@ impl Plan {
                 plan.set_aside.insert(original.clone(), content.clone());
             }
         }
-        plan
+        Ok(plan)
     }
 
-    fn add_old_data(&mut self, storage: &Path) {
-        let entries = fs::read_dir(backup::directory(storage)).into_iter().flatten().flatten();
-        let records = entries.filter(|entry| is_record_file(&entry.file_name().to_string_lossy()));
-        self.old_data.extend(records.map(|entry| entry.path()));
+    fn add_old_data(&mut self, storage: &Path) -> Result<(), String> {
+        self.old_data = optional::list(&backup::directory(storage))?;
         self.old_data
-            .extend(SNAPSHOTS.iter().map(|name| storage.join(name)).filter(|it| it.exists()));
+            .retain(|path| is_record_file(&path.file_name().unwrap_or_default().to_string_lossy()));
+        self.old_data.extend(
+            SNAPSHOTS.iter().map(|name| storage.join(name)).filter(|it| optional::may_exist(it)),
+        );
 
         // A node that has only been started has files, but nothing to lose.
         let is_filled = |name| storage.join(name).metadata().is_ok_and(|found| found.len() > 0);
@@ -67,6 +71,7 @@ impl Plan {
         if !is_empty || SNAPSHOTS.into_iter().any(is_filled) {
             self.conflicts.push(format!("the data in {}", storage.display()));
         }
+        Ok(())
     }
 }
 

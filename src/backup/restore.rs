@@ -42,7 +42,7 @@ pub(super) fn run(flags: &RestoreFlags) -> Result<String> {
         )
     })?;
 
-    let plan = Plan::new(&backup, &site, flags.data_only);
+    let plan = Plan::new(&backup, &site, flags.data_only)?;
     if !flags.force && !plan.conflicts.is_empty() {
         confirm(&plan.conflicts)?;
     }

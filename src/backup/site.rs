@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use tocsin_node::Options;
+use tocsin_service::optional;
 use tocsin_service::yaml;
 
 use super::{Result, at};
@@ -59,7 +60,7 @@ impl Site {
             }
             let has_variable =
                 FLAG_VARIABLES.iter().any(|(_, name)| std::env::var_os(name).is_some());
-            if let Some(files) = unit_files().filter(|_| !has_variable) {
+            if !has_variable && let Some(files) = unit_files()? {
                 return Self::of_service(&files).map_err(|why| format!("{UNIT}: {why}"));
             }
         }
@@ -97,7 +98,7 @@ impl Site {
         let last = |name| unit::directives(&text, name).pop();
         let path = |value: String| PathBuf::from(value.trim_start_matches('-'));
 
-        let variables = unit::environment(&text, Path::new("/"));
+        let variables = unit::environment(&text, Path::new("/"))?;
         let mut words = unit::command(&last("ExecStart").unwrap_or_default(), &variables);
         for (flag, variable) in FLAG_VARIABLES {
             if !words.iter().any(|word| word.split('=').next() == Some(flag)) {
@@ -107,7 +108,7 @@ impl Site {
 
         let mut service_files = files[1..].to_vec();
         service_files.extend(unit::directives(&text, "EnvironmentFile").into_iter().map(path));
-        service_files.retain(|file| file.exists());
+        service_files.retain(|file| optional::may_exist(file));
 
         let site = Self::of_command(words, last("WorkingDirectory").map_or("/".into(), path))?;
         Ok(Self { user: last("User"), group: last("Group"), service_files, ..site })
@@ -131,7 +132,7 @@ impl Site {
 
         for pattern in &self.options.silences_files {
             let pattern = self.absolute(Path::new(pattern)).display().to_string();
-            files.extend(tocsin_node::glob::expand(&[pattern]).unwrap_or_default());
+            files.extend(tocsin_node::glob::list(&[pattern]).unwrap_or_default().into_paths());
         }
         files
     }
@@ -168,7 +169,9 @@ impl Site {
         // Some names are relative to the file, others to the working directory.
         let locate = |Named { path, beside }| {
             let other = beside.map(|name| self.absolute(&name));
-            other.filter(|other| other.exists() && !path.exists()).unwrap_or(self.absolute(&path))
+            other
+                .filter(|other| optional::may_exist(other) && !optional::may_exist(&path))
+                .unwrap_or(self.absolute(&path))
         };
         Some(named_by(keys, &text, file, Path::new("/")).into_iter().map(locate).collect())
     }
@@ -189,21 +192,23 @@ impl Site {
 }
 
 /// The unit, followed by its drop-ins in the order in which they apply.
-fn unit_files() -> Option<Vec<PathBuf>> {
+fn unit_files() -> Result<Option<Vec<PathBuf>>> {
     let search = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or(UNIT_PATH.into());
     let directories: Vec<_> = std::env::split_paths(&search).collect();
-    let unit =
-        directories.iter().map(|directory| directory.join(UNIT)).find(|unit| unit.is_file())?;
+    let mut units = directories.iter().map(|directory| directory.join(UNIT));
+
+    // A masked unit is a link to a device.
+    let is_unit =
+        |unit: &PathBuf| unit.metadata().map_or(optional::may_exist(unit), |file| file.is_file());
+    let Some(unit) = units.find(is_unit) else { return Ok(None) };
 
     let mut drop_ins = BTreeMap::new();
     for directory in &directories {
-        for entry in
-            fs::read_dir(directory.join(format!("{UNIT}.d"))).into_iter().flatten().flatten()
-        {
-            drop_ins.entry(entry.file_name()).or_insert(entry.path());
+        for path in optional::list(&directory.join(format!("{UNIT}.d")))? {
+            drop_ins.entry(path.file_name().map(OsString::from)).or_insert(path);
         }
     }
 
     drop_ins.retain(|_, path| path.extension().is_some_and(|extension| extension == "conf"));
-    Some([unit].into_iter().chain(drop_ins.into_values()).collect())
+    Ok(Some([unit].into_iter().chain(drop_ins.into_values()).collect()))
 }

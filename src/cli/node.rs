@@ -59,3 +59,22 @@ impl NodeFlags {
         self.options.with_features(features)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_flag_is_a_nodes_own_or_must_agree() {
+        let all = NodeFlags::augment_args(Command::new(""));
+        let ignored = IgnoredFlags::augment_args(Command::new(""));
+
+        for name in all.get_arguments().filter_map(clap::Arg::get_long) {
+            let is_ignored = ignored.get_arguments().any(|flag| flag.get_long() == Some(name));
+            assert!(
+                is_ignored || tocsin_node::is_flag_declared(name),
+                "declare --{name} in flags.rs"
+            );
+        }
+    }
+}

@@ -4,6 +4,8 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
+use tocsin_service::optional;
+
 const READ: u32 = 0o4;
 const SEARCH: u32 = 0o1;
 
@@ -22,23 +24,25 @@ pub(super) struct Account {
 
 impl Account {
     /// By the host's own files.
-    pub(super) fn find(root: &Path) -> Self {
-        let read = |name: &str| std::fs::read_to_string(root.join(name)).unwrap_or_default();
+    /// # Errors
+    /// One of them cannot be read.
+    pub(super) fn find(root: &Path) -> Result<Self, String> {
+        let read = |name| optional::read_lossy(&root.join(name)).map(Option::unwrap_or_default);
 
-        let ids = read("etc/passwd").lines().find_map(|line| {
+        let ids = read("etc/passwd")?.lines().find_map(|line| {
             let mut fields = line.strip_prefix("tocsin:")?.split(':').skip(1);
             Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
         });
 
         let mut groups = Vec::from_iter(ids.map(|(_, group)| group));
-        for line in read("etc/group").lines() {
+        for line in read("etc/group")?.lines() {
             if let [_, _, id, members] = line.split(':').collect::<Vec<_>>()[..]
                 && members.split(',').any(|member| member == "tocsin")
             {
                 groups.extend(id.parse::<u32>());
             }
         }
-        Self { ids, groups }
+        Ok(Self { ids, groups })
     }
 
     /// The directories below `root` that keep the user from a file, and the file if it does.

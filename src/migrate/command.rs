@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use tocsin_service::optional;
+
 use crate::unit;
 
 /// Wrappers that call further wrappers.
@@ -26,7 +28,7 @@ impl CommandLine {
     /// # Errors
     /// What keeps the command from being understood.
     pub(super) fn of_unit(text: &str, root: &Path) -> Result<Self, String> {
-        let variables = unit::environment(text, root);
+        let variables = unit::environment(text, root)?;
         let line = unit::directives(text, "ExecStart").pop().unwrap_or_default();
 
         let words = unit::command(line.trim_start_matches(['-', '+', '!']), &variables);
@@ -59,8 +61,8 @@ impl Shell<'_> {
             [option, text, ..] if is_shell && option.starts_with('-') && option.ends_with('c') => {
                 (Some(text.clone()), &[][..])
             }
-            [file, passed @ ..] if is_shell => (self.script(file), passed),
-            passed => (self.script(program), passed),
+            [file, passed @ ..] if is_shell => (self.script(file)?, passed),
+            passed => (self.script(program)?, passed),
         };
 
         match script {
@@ -74,12 +76,15 @@ impl Shell<'_> {
         }
     }
 
-    fn script(&self, name: &str) -> Option<String> {
+    fn script(&self, name: &str) -> Result<Option<String>, String> {
         let path = self.root.join(resolve(&self.directory, name).trim_start_matches('/'));
-        path.metadata().ok().filter(|file| file.is_file() && file.len() <= SCRIPT_MAX_BYTES)?;
-        std::fs::read_to_string(path)
-            .ok()
-            .filter(|text| text.starts_with("#!") || name.ends_with(".sh"))
+        let file = optional::present(&path, path.metadata())?;
+        if !file.is_some_and(|file| file.is_file() && file.len() <= SCRIPT_MAX_BYTES) {
+            return Ok(None);
+        }
+
+        let text = optional::read_lossy(&path)?;
+        Ok(text.filter(|text| text.starts_with("#!") || name.ends_with(".sh")))
     }
 
     /// Follows assignments and `cd` up to the command that starts Alertmanager.

@@ -7,6 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Access, access};
 use tocsin_node::config::FREE_NAMES;
 use tocsin_node::glob;
+use tocsin_service::optional;
 use tocsin_service::secret::shown_path;
 use tocsin_service::yaml::{self, Kind, Node};
 
@@ -32,9 +33,9 @@ pub(super) fn named_in(text: &str, config: &Path, found: &Found) -> Vec<Named> {
     let mut files = named_by(is_file, text, config, &found.below_root("/"));
 
     // Alertmanager looks for some files in its working directory.
-    for file in files.iter_mut().filter(|file| !file.path.exists()) {
+    for file in files.iter_mut().filter(|file| !optional::may_exist(&file.path)) {
         let there = file.beside.as_ref().map(|name| found.below_root(&name.to_string_lossy()));
-        if let Some(path) = there.filter(|path| path.exists()) {
+        if let Some(path) = there.filter(|path| optional::may_exist(path)) {
             file.path = path;
         }
     }
@@ -97,7 +98,7 @@ fn matches(pattern: &str, directory: &Path, root: &Path) -> Vec<Named> {
         let beside = relative.then(|| path.strip_prefix(directory).ok().map(Path::to_owned));
         Named { beside: beside.flatten(), path }
     };
-    let found = glob::expand(&[whole.display().to_string()]).unwrap_or_default();
+    let found = glob::list(&[whole.display().to_string()]).unwrap_or_default().into_paths();
     if found.is_empty() && !pattern.contains(['*', '?', '[']) {
         return vec![name(whole)];
     }
@@ -161,8 +162,9 @@ fn check_readable(path: &Path, target: &Target) -> Result<(), String> {
         ));
     }
 
-    let inside = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
-    let files = Vec::from_iter(inside.chain([path.to_owned()]));
+    let mut files = if path.is_dir() { optional::list(path)? } else { Vec::new() };
+    files.push(path.to_owned());
+
     let mut commands = BTreeSet::new();
     for file in &files {
         match target.account.barriers(file, &target.below_root("/")) {
@@ -203,7 +205,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("a.tmpl"), "").unwrap();
         let text = "global: {slack_api_url_file: /secret/slack}\ntemplates: ['*.tmpl', /none/*.tmpl]\nreceivers: [{name: a, webhook_configs: [{url_file: url}], pagerduty_configs: [{details: {log_file: /var/log/a}}]}]\n";
-        let found = Found::look(directory.path(), None);
+        let found = Found::look(directory.path(), None).unwrap();
         let named = named_in(text, &directory.path().join("alertmanager.yml"), &found);
         let paths: Vec<_> = named.iter().map(|file| file.path.clone()).collect();
         let here = |name: &str| directory.path().join(name);

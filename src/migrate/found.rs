@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use tocsin_service::optional;
+
 use super::command::{CommandLine, resolve, working_directory};
 use crate::unit;
 
@@ -45,15 +47,17 @@ pub(super) struct Found {
 
 impl Found {
     /// Looks below a root. `given` replaces the flags of the unit.
-    pub(super) fn look(root: &Path, given: Option<&str>) -> Self {
-        let (unit, text) = unit(root).unzip();
+    /// # Errors
+    /// A unit or a directory of settings cannot be read.
+    pub(super) fn look(root: &Path, given: Option<&str>) -> Result<Self, String> {
+        let (unit, text) = unit(root)?.unzip();
         let text = text.as_deref().unwrap_or(USUAL);
         let command = CommandLine::of_unit(text, root);
 
         let arguments = given.map(unit::words).or_else(|| Some(command.clone().ok()?.arguments));
         let mut found = Self {
             root: root.to_owned(),
-            haproxy: haproxy(root),
+            haproxy: haproxy(root)?,
             unit,
             flags: joined(arguments.unwrap_or_default()),
             unknown_flags: command.clone().err().filter(|_| given.is_none()),
@@ -64,13 +68,14 @@ impl Found {
         let is_debian = command.is_ok_and(|command| command.program == DEBIAN_PROGRAM);
         found.config = found.find_config(is_debian);
         found.state = found.find_state(is_debian);
-        found
+        Ok(found)
     }
 
     fn find_config(&self, is_debian: bool) -> Option<PathBuf> {
         let default = (!is_debian).then_some("alertmanager.yml");
         let places = default.into_iter().chain(CONFIGS).map(|place| self.below_root(place));
-        self.named("--config.file").or_else(|| places.into_iter().find(|place| place.exists()))
+        self.named("--config.file")
+            .or_else(|| places.into_iter().find(|place| optional::may_exist(place)))
     }
 
     /// Distributions build Alertmanager with other defaults than `data/`.
@@ -84,7 +89,7 @@ impl Found {
 
         let places = ["data"].into_iter().chain(STATES).map(|place| self.below_root(place));
         let has_snapshots =
-            |place: &PathBuf| SNAPSHOTS.iter().any(|name| place.join(name).exists());
+            |place: &PathBuf| SNAPSHOTS.iter().any(|name| optional::may_exist(&place.join(name)));
         let is_empty = |place: &PathBuf| place.read_dir().is_ok_and(|mut all| all.next().is_none());
         places.clone().find(has_snapshots).or_else(|| places.into_iter().find(is_empty))
     }
@@ -113,38 +118,41 @@ impl Found {
 }
 
 /// The unit that runs Alertmanager, and its text.
-fn unit(root: &Path) -> Option<(&'static str, String)> {
-    let places = UNIT_DIRECTORIES.iter().flat_map(|at| UNITS.iter().map(move |unit| (*at, *unit)));
-    places.filter(|(at, unit)| !root.join(at).join(unit).is_symlink()).find_map(|(at, unit)| {
-        let text = std::fs::read_to_string(root.join(at).join(unit)).ok()?;
-        Some((unit, text + &overrides(root, unit)))
-    })
+fn unit(root: &Path) -> Result<Option<(&'static str, String)>, String> {
+    for (directory, unit) in UNIT_DIRECTORIES.iter().flat_map(|at| UNITS.map(|unit| (at, unit))) {
+        let path = root.join(directory).join(unit);
+        if !path.is_symlink()
+            && let Some(text) = optional::read_lossy(&path)?
+        {
+            return Ok(Some((unit, text + &overrides(root, unit)?)));
+        }
+    }
+    Ok(None)
 }
 
-/// What `systemctl edit` made.
-fn overrides(root: &Path, unit: &str) -> String {
+/// What `systemctl edit` made. Like systemd, it skips the copies that editors leave.
+fn overrides(root: &Path, unit: &str) -> Result<String, String> {
     let directory = root.join("etc/systemd/system").join(format!("{unit}.d"));
-    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut files: Vec<_> = files.map(|file| file.path()).collect();
-    files.sort();
-    files
-        .iter()
-        .filter_map(|file| Some(format!("\n{}", std::fs::read_to_string(file).ok()?)))
-        .collect()
+    let read =
+        |file: &PathBuf| Ok(format!("\n{}", optional::read_lossy(file)?.unwrap_or_default()));
+    with_ending(&directory, "conf")?.iter().map(read).collect()
 }
 
 /// RHEL's unit reads a directory too; others do where an administrator has made one.
-fn haproxy(root: &Path) -> Vec<PathBuf> {
+fn haproxy(root: &Path) -> Result<Vec<PathBuf>, String> {
     let first = root.join("etc/haproxy/haproxy.cfg");
-    if !first.exists() {
-        return Vec::new();
+    if !optional::may_exist(&first) {
+        return Ok(Vec::new());
     }
-    let files = std::fs::read_dir(root.join("etc/haproxy/conf.d")).into_iter().flatten().flatten();
-    let mut files: Vec<_> = files.map(|file| file.path()).collect();
-    files.retain(|path| path.extension().is_some_and(|ending| ending == "cfg"));
-    files.sort();
-    files.insert(0, first);
-    files
+
+    let others = with_ending(&root.join("etc/haproxy/conf.d"), "cfg")?;
+    Ok([first].into_iter().chain(others).collect())
+}
+
+fn with_ending(directory: &Path, ending: &str) -> Result<Vec<PathBuf>, String> {
+    let mut files = optional::list(directory)?;
+    files.retain(|path| path.extension().is_some_and(|own| own == ending));
+    Ok(files)
 }
 
 fn value<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
@@ -189,7 +197,7 @@ mod tests {
     fn guide_unit_gives_its_flags_and_places() {
         let unit = "[Service]\nExecStart=/usr/local/bin/alertmanager \\\n  --config.file=/etc/alertmanager/alertmanager.yml \\\n  --storage.path=/var/lib/alertmanager \\\n  --cluster.peer=203.0.113.10:9094 \\\n  --log.level=info\nRestart=always\n";
         let root = root(&[("etc/systemd/system/alertmanager.service", unit)]);
-        let found = Found::look(root.path(), None);
+        let found = Found::look(root.path(), None).unwrap();
         assert_eq!(found.flags.len(), 4);
         assert_eq!(found.config, Some(root.path().join("etc/alertmanager/alertmanager.yml")));
         assert_eq!(found.state, Some(root.path().join("var/lib/alertmanager")));
@@ -207,7 +215,7 @@ mod tests {
                 "[Service]\nExecStart=\nExecStart=/bin/alertmanager --log.level=debug\n",
             ),
         ]);
-        let found = Found::look(root.path(), None);
+        let found = Found::look(root.path(), None).unwrap();
         assert_eq!(found.flags, ["--log.level=debug"]);
         assert_eq!(found.unit, Some("alertmanager.service"));
     }
@@ -226,7 +234,7 @@ mod tests {
             ("etc/prometheus/alertmanager.yml", ""),
             ("var/lib/prometheus/alertmanager/nflog", ""),
         ]);
-        let found = Found::look(root.path(), None);
+        let found = Found::look(root.path(), None).unwrap();
         assert_eq!(found.flags, ["--cluster.peer=a:1", "--log.level=warn"]);
         assert_eq!(found.state, Some(root.path().join("var/lib/prometheus/alertmanager")));
     }
@@ -252,7 +260,7 @@ mod tests {
             "--cluster.peer=b:1",
             "--log.level=debug",
         ];
-        assert_eq!(Found::look(root.path(), None).flags, expected);
+        assert_eq!(Found::look(root.path(), None).unwrap().flags, expected);
     }
 
     #[test]
@@ -268,7 +276,7 @@ mod tests {
                 ("am/data/nflog", ""),
             ]);
 
-            let found = Found::look(root.path(), None);
+            let found = Found::look(root.path(), None).unwrap();
             assert_eq!(found.config, Some(root.path().join(config)));
             assert_eq!(found.state, Some(root.path().join(state)));
         }
@@ -277,7 +285,7 @@ mod tests {
     #[test]
     fn flags_outlive_the_package() {
         let root = root(&[("etc/default/prometheus-alertmanager", "ARGS=\"--log.level=warn\"\n")]);
-        let found = Found::look(root.path(), None);
+        let found = Found::look(root.path(), None).unwrap();
         assert_eq!((found.unit, found.flags), (None, vec!["--log.level=warn".to_owned()]));
     }
 
@@ -291,6 +299,6 @@ mod tests {
         ]);
         let names = ["haproxy.cfg", "conf.d/a.cfg", "conf.d/b.cfg"];
         let expected = names.map(|name| root.path().join("etc/haproxy").join(name));
-        assert_eq!(Found::look(root.path(), None).haproxy, expected);
+        assert_eq!(Found::look(root.path(), None).unwrap().haproxy, expected);
     }
 }

@@ -18,6 +18,7 @@ use std::process::ExitCode;
 use tocsin_lb::convert;
 use tocsin_node::message::Templates;
 use tocsin_node::options::Features;
+use tocsin_service::optional;
 
 use crate::{cli, fail};
 use found::Found;
@@ -109,7 +110,13 @@ fn undo(target: &Target) -> ExitCode {
 }
 
 fn migrate(flags: &Flags, target: &Target) -> Outcome {
-    let mut found = Found::look(&flags.root, flags.arguments.as_deref());
+    let mut found = match Found::look(&flags.root, flags.arguments.as_deref()) {
+        Ok(found) => found,
+        Err(error) => {
+            say(&format!("error: {error}"));
+            return Outcome { failed: true, ..Outcome::default() };
+        }
+    };
     found.config = flags.config.clone().or(found.config);
     found.state = flags.state.clone().or(found.state);
     if let Some(path) = &flags.haproxy {
@@ -171,7 +178,13 @@ fn watched(flags: &Flags, found: &Found) {
     if !found.haproxy.is_empty() {
         programs.push("haproxy");
     }
-    let watchers = watchers::find(&flags.root, &programs);
+    let watchers::Search { watchers, errors } = watchers::find(&flags.root, &programs);
+    if let Some(first) = errors.first().filter(|_| !programs.is_empty()) {
+        let count = errors.len();
+        say(&format!(
+            "note: {count} path(s) were not searched for checks of the old services: {first}"
+        ));
+    }
     if watchers.is_empty() {
         return;
     }
@@ -240,7 +253,7 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
     refused.iter().for_each(|line| say(line));
 
     let path = target.environment_file("tocsin-node");
-    let before = std::fs::read_to_string(target.below_root(&path)).unwrap_or_default();
+    let before = optional::read(&target.below_root(&path))?.unwrap_or_default();
     let mut present = found::flags_in(&before);
     let was_dry_run =
         present.extract_if(.., |flag| flag.starts_with("--notify.dry-run")).count() > 0;
@@ -251,11 +264,11 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
     let is_named = kept.iter().chain(&present).any(|flag| flag.starts_with("--cluster.peer-name"));
     let mut added = Vec::new();
     // A node that keeps its state keeps its name, which its peers know.
-    if found.config.is_some() && !is_named && OwnState::of(found, target) != OwnState::Current {
-        added.extend(host_name(target).map(|name| format!("--cluster.peer-name={name}")));
+    if found.config.is_some() && !is_named && OwnState::of(found, target)? != OwnState::Current {
+        added.extend(host_name(target)?.map(|name| format!("--cluster.peer-name={name}")));
     }
 
-    if target.was_edited(&path) && (was_dry_run || !added.is_empty()) {
+    if target.was_edited(&path)? && (was_dry_run || !added.is_empty()) {
         present.extend(added);
         return target.amend(&path, &crate::unit::with_words(&before, "ARGS", &present));
     }
@@ -284,14 +297,15 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
 }
 
 /// `None` for a name that other hosts may have too.
-fn host_name(target: &Target) -> Option<String> {
+fn host_name(target: &Target) -> Result<Option<String>, String> {
     let name = match target.below_root("/") == Path::new("/") {
         true => rustix::system::uname().nodename().to_string_lossy().into_owned(),
-        false => {
-            std::fs::read_to_string(target.below_root("/etc/hostname")).ok()?.trim().to_owned()
-        }
+        false => optional::read(&target.below_root("/etc/hostname"))?
+            .unwrap_or_default()
+            .trim()
+            .to_owned(),
     };
-    (!name.is_empty() && !name.starts_with("localhost")).then_some(name)
+    Ok((!name.is_empty() && !name.starts_with("localhost")).then_some(name))
 }
 
 /// The translation of `haproxy.cfg`.

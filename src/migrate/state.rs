@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 use tocsin_node::backup;
 use tocsin_node::engine::counted;
+use tocsin_service::optional;
 
 use super::found::{Found, SNAPSHOTS};
 use super::say;
@@ -23,19 +24,18 @@ pub(super) enum OwnState {
 }
 
 impl OwnState {
-    pub(super) fn of(found: &Found, target: &Target) -> Self {
-        let files = std::fs::read_dir(records(target)).into_iter().flatten().flatten();
-        let files =
-            files.filter(|file| backup::is_record_file(&file.file_name().to_string_lossy()));
-        let own = files.filter_map(|file| modified(&file.path())).max();
+    /// # Errors
+    /// A directory of either cannot be read.
+    pub(super) fn of(found: &Found, target: &Target) -> Result<Self, String> {
+        let mut own = optional::list(&records(target))?;
+        own.retain(|file| {
+            backup::is_record_file(&file.file_name().unwrap_or_default().to_string_lossy())
+        });
+        let Some(own) = last_modified(own)? else { return Ok(Self::None) };
 
         let theirs =
             found.state.iter().flat_map(|directory| SNAPSHOTS.map(|name| directory.join(name)));
-        match own {
-            None => Self::None,
-            Some(_) if theirs.filter_map(|file| modified(&file)).max() > own => Self::Stale,
-            Some(_) => Self::Current,
-        }
+        Ok(if last_modified(theirs)? > Some(own) { Self::Stale } else { Self::Current })
     }
 }
 
@@ -43,8 +43,11 @@ fn records(target: &Target) -> PathBuf {
     backup::directory(&target.below_root(STORAGE))
 }
 
-fn modified(path: &Path) -> Option<SystemTime> {
-    path.metadata().and_then(|file| file.modified()).ok()
+fn last_modified(files: impl IntoIterator<Item = PathBuf>) -> Result<Option<SystemTime>, String> {
+    files.into_iter().try_fold(None, |last, path| {
+        let modified = path.metadata().and_then(|file| file.modified());
+        Ok(optional::present(&path, modified)?.max(last))
+    })
 }
 
 /// Copies Alertmanager's snapshots to where a node reads them when it starts.
@@ -60,13 +63,13 @@ pub(super) fn import(found: &Found, target: &Target) -> Result<(), String> {
         say("  no storage directory found");
         return Ok(());
     };
-    if target.has_running_node() {
+    if target.has_running_node()? {
         return Err("a node is running here and would overwrite these files: \
                     stop it, run this again, start it"
             .to_owned());
     }
 
-    match OwnState::of(found, target) {
+    match OwnState::of(found, target)? {
         OwnState::None => {}
         OwnState::Stale => set_aside(target)?,
         OwnState::Current => {

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 
+use tocsin_service::optional;
+
 use super::account::Account;
 use super::say;
 
@@ -30,7 +32,7 @@ impl Target {
         if !root.is_dir() {
             return Err(format!("{}: no such directory", root.display()));
         }
-        Ok(Self { root: root.to_owned(), only_looks, account: Account::find(root) })
+        Ok(Self { root: root.to_owned(), only_looks, account: Account::find(root)? })
     }
 
     pub(super) fn only_looks(&self) -> bool {
@@ -38,9 +40,12 @@ impl Target {
     }
 
     /// Whether the service's data directory is in use, by the lock that a node holds there.
-    pub(super) fn has_running_node(&self) -> bool {
-        let lock = std::fs::File::open(self.below_root("/var/lib/tocsin/tocsin/lock"));
-        lock.is_ok_and(|file| flock(&file, FlockOperation::NonBlockingLockShared).is_err())
+    /// # Errors
+    /// The lock cannot be opened.
+    pub(super) fn has_running_node(&self) -> Result<bool, String> {
+        let path = self.below_root("/var/lib/tocsin/tocsin/lock");
+        let lock = optional::present(&path, std::fs::File::open(&path))?;
+        Ok(lock.is_some_and(|file| flock(&file, FlockOperation::NonBlockingLockShared).is_err()))
     }
 
     pub(super) fn below_root(&self, path: &str) -> PathBuf {
@@ -107,7 +112,7 @@ impl Target {
             return Ok(());
         }
         // State is fetched anew each time.
-        if path.starts_with("/etc/") && self.was_edited(path) {
+        if path.starts_with("/etc/") && self.was_edited(path)? {
             say(&format!(
                 "  {path} stays: it was changed after migrate wrote it (move it away to have it written again)"
             ));
@@ -159,8 +164,10 @@ impl Target {
     }
 
     /// Whether somebody changed a file after it was last written here.
-    pub(super) fn was_edited(&self, path: &str) -> bool {
-        let journal = std::fs::read_to_string(self.below_root(JOURNAL)).unwrap_or_default();
+    /// # Errors
+    /// The journal cannot be read.
+    pub(super) fn was_edited(&self, path: &str) -> Result<bool, String> {
+        let journal = optional::read(&self.below_root(JOURNAL))?.unwrap_or_default();
         let written =
             journal.lines().rev().find_map(|line| match line.split('\t').collect::<Vec<_>>()[..] {
                 ["new", written, mark] | ["file", written, _, mark] if written == path => {
@@ -168,12 +175,13 @@ impl Target {
                 }
                 _ => None,
             });
-        written.is_some_and(|mark| self.differs(path, mark))
+        Ok(written.is_some_and(|mark| self.differs(path, mark)))
     }
 
-    /// Whether a file is there and not as it was written.
+    /// Whether a file may be there and not as it was written.
     fn differs(&self, path: &str, written: &str) -> bool {
-        mark(&self.below_root(path)).is_ok_and(|now| now != written)
+        mark(&self.below_root(path))
+            .map_or_else(|error| !optional::is_absence(&error), |now| now != written)
     }
 
     fn note(&self, line: &str) -> std::io::Result<()> {
@@ -199,12 +207,12 @@ impl Target {
     /// # Errors
     /// What cannot be taken back; it can be tried again.
     pub(super) fn undo(&self) -> Result<usize, String> {
-        if self.has_running_node() {
+        if self.has_running_node()? {
             return Err("a node is running here; first follow the steps to roll back".to_owned());
         }
 
         let journal = self.below_root(JOURNAL);
-        let Ok(text) = std::fs::read_to_string(&journal) else { return Ok(0) };
+        let Some(text) = optional::read(&journal)? else { return Ok(0) };
         // The journal has a line for each run that has written a file.
         let mut staying = BTreeSet::new();
         let mut restored = BTreeSet::new();
@@ -224,7 +232,7 @@ impl Target {
                     .keep_edited(path, mark)
                     .and_then(|()| gone(std::fs::remove_file(self.below_root(path)))),
                 // Else it has come back already.
-                ["file", path, kept, mark] if self.below_root(kept).exists() => self
+                ["file", path, kept, mark] if optional::may_exist(&self.below_root(kept)) => self
                     .keep_edited(path, mark)
                     .and_then(|()| std::fs::rename(self.below_root(kept), self.below_root(path))),
                 ["file", ..] => Ok(()),

@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use tocsin_service::optional;
+
 /// Where administrators have such files, and how many folders within folders are looked into.
 const PLACES: [(&str, usize); 7] = [
     ("etc", 8),
@@ -63,38 +65,49 @@ pub(super) struct Watcher {
     pub(super) program: &'static str,
 }
 
-/// The first line of each file that names one of these programs.
-pub(super) fn find(root: &Path, programs: &[&'static str]) -> Vec<Watcher> {
-    let mut found = Vec::new();
+#[derive(Default)]
+pub(super) struct Search {
+    /// The first line of each file that names a program.
+    pub(super) watchers: Vec<Watcher>,
+    /// Why files or directories were not searched.
+    pub(super) errors: Vec<String>,
+}
+
+impl Search {
+    fn noted<T: Default>(&mut self, result: Result<T, String>) -> T {
+        result.map_err(|error| self.errors.push(error)).unwrap_or_default()
+    }
+}
+
+pub(super) fn find(root: &Path, programs: &[&'static str]) -> Search {
+    let mut found = Search::default();
     for (place, depth) in PLACES {
         look(root, Path::new(place), programs, depth, &mut found);
     }
     found
 }
 
-fn look(
-    root: &Path,
-    folder: &Path,
-    programs: &[&'static str],
-    depth: usize,
-    found: &mut Vec<Watcher>,
-) {
-    let entries = std::fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
-    let mut paths: Vec<_> = entries.map(|entry| folder.join(entry.file_name())).collect();
-    paths.sort();
+fn look(root: &Path, folder: &Path, programs: &[&'static str], depth: usize, found: &mut Search) {
+    let entries = found.noted(optional::list(&root.join(folder)));
+    let paths =
+        Vec::from_iter(entries.iter().filter_map(|entry| Some(folder.join(entry.file_name()?))));
+
     for path in paths.iter().filter(|path| !is_skipped(path, programs)) {
-        let Ok(facts) = root.join(path).symlink_metadata() else { continue };
+        let place = root.join(path);
+        let Some(facts) = found.noted(optional::present(&place, place.symlink_metadata())) else {
+            continue;
+        };
         if facts.is_dir() && depth > 0 {
             look(root, path, programs, depth - 1, found);
         } else if facts.is_file() && facts.len() <= FILE_MAX {
-            let text = std::fs::read_to_string(root.join(path)).unwrap_or_default();
+            let text = found.noted(optional::read_lossy(&place)).unwrap_or_default();
             let named = (1..).zip(text.lines()).find_map(|(number, line)| {
                 let program = programs.iter().find(|program| names(line, program))?;
                 Some((number, *program))
             });
             let watcher =
                 |(line, program)| Watcher { file: Path::new("/").join(path), line, program };
-            found.extend(named.map(watcher));
+            found.watchers.extend(named.map(watcher));
         }
     }
 }
@@ -181,7 +194,7 @@ mod tests {
         let watching =
             ["etc/keepalived/keepalived.conf", "etc/monit/conf.d/haproxy", "usr/local/bin/check"];
         watching.into_iter().for_each(write);
-        let found = find(root.path(), &["haproxy"]);
+        let found = find(root.path(), &["haproxy"]).watchers;
         let files: Vec<_> = found.iter().map(|w| w.file.display().to_string()).collect();
         assert_eq!(files, watching.map(|path| format!("/{path}")));
         assert_eq!((found[0].line, found[0].program), (2, "haproxy"));

@@ -539,7 +539,7 @@ impl Server {
         let result = &state.result;
         serde_json::json!({
             "value": state.health.value(), "checked": state.health.is_checked(),
-            "thresholds": state.health.thresholds(),
+            "thresholds": state.health.thresholds(), "path": self.check_path(),
             "status": result.status.number(), "http": result.http,
             "duration_ms": result.duration_ms, "info": result.info,
             "refuses_load": state.refuses_load, "checks_stopped": self.options.check && !state.checks_on,
@@ -550,13 +550,25 @@ impl Server {
         })
     }
 
+    /// The path of health checks, without the query, which may hold a key.
+    pub(crate) fn check_path(&self) -> &str {
+        self.check.path.split('?').next().unwrap_or_default()
+    }
+
     /// Restores the [`Server::saved_health`] of the previous process. Changes from before this process count as made at its
     /// start.
     pub(crate) fn restore_health(&self, known: &serde_json::Value, now_ms: u64) {
         let number = |key: &str| known[key].as_u64().unwrap_or(0);
         let small = |key: &str| u32::try_from(number(key)).unwrap_or(0);
         let mut state = self.lock();
-        if known["thresholds"] == serde_json::json!(state.health.thresholds()) {
+
+        // A response to another path says nothing against this one.
+        let has_passed = CheckStatus::of_number(number("status")).is_some_and(CheckStatus::passed);
+        let is_outdated = !has_passed
+            && known["http"].is_u64()
+            && known["path"].as_str().is_some_and(|path| path != self.check_path());
+
+        if !is_outdated && known["thresholds"] == serde_json::json!(state.health.thresholds()) {
             state.health.restore(small("value"), known["checked"] == true);
             state.result = CheckResult {
                 status: CheckStatus::of_number(number("status")).unwrap_or_default(),

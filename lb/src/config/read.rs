@@ -24,7 +24,12 @@ pub fn load(path: &Path) -> Result<Config, Mistakes> {
 /// # Errors
 /// All mistakes at once.
 pub fn parse(text: &str, file: &str) -> Result<Config, Mistakes> {
-    yaml::parse_ours(text, file)?.read_whole(root).map(|reading| reading.value)
+    let document = yaml::parse_ours(text, file)?;
+    if let Some(second) = document.second_document() {
+        tracing::warn!("{}", second.headline());
+    }
+
+    document.read_whole(root).map(|reading| reading.value)
 }
 
 fn root(section: Section<'_>) -> Config {

@@ -53,13 +53,14 @@ impl Observation {
         findings.extend(self.host.findings(OBSERVER));
         findings.extend(self.stuck_loop.iter().map(|name| health::host::stuck(OBSERVER, name)));
 
-        if !self.is_reloaded {
+        if let Some(error) = &self.reload_error {
             findings.push(Finding::new(
                 Code::ReloadFailed,
                 "",
                 "The balancer's configuration could not be loaded.",
-                "The previous configuration stays in use. See Events on the stats dashboard.",
-                "Correct the errors that `tocsin lb --config.check` lists, then reload.",
+                &format!("The previous configuration stays in use. The first error: {error}"),
+                "Correct that, then reload. `tocsin lb --config.check` lists all errors in the \
+                 file, but does not try its ports.",
             ));
         }
 

@@ -1,6 +1,6 @@
 //! A copy of everything from which the balancer derives findings.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
@@ -18,7 +18,7 @@ pub(crate) struct Observation {
     pub backends: Vec<ObservedBackend>,
     pub(super) now: Timestamp,
     pub(super) started_at: Timestamp,
-    pub(super) is_reloaded: bool,
+    pub(super) reload_error: Option<Arc<String>>,
     pub(super) is_stats_open: bool,
     /// The certificates in use.
     pub(super) certificates: Vec<Expiry>,
@@ -72,7 +72,7 @@ impl Observation {
             backends: backends.collect(),
             now: lb.now(),
             started_at: lb.clock.started,
-            is_reloaded: lb.process.reloaded.load(Relaxed),
+            reload_error: lb.process.reload_error.load_full(),
             is_stats_open: topology.config.stats.iter().any(|stats| stats.admin == AdminMode::Any),
             certificates: topology.certificate_expiries(),
             refusals: lb.alerts.refusals.recent(lb.now()),
@@ -116,8 +116,7 @@ impl ObservedServer {
             name: server.name().to_owned(),
             node_name: member.map_or_else(|| server.name().to_owned(), |node| node.display_name),
             is_resolved: server.target().address.is_some(),
-            // A query may hold a key.
-            check_path: server.check.path.split('?').next().unwrap_or_default().to_owned(),
+            check_path: server.check_path().to_owned(),
             status: server.node().filter(|_| state.last_check() == Some(true)),
             has_steady_members: server.has_steady_members(),
             report: match server.report() {

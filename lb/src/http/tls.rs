@@ -11,6 +11,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
 use tocsin_service::certificate::{self, Expiry};
+use tocsin_service::optional;
 use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::trust::{Clients, RefusedHandshakes, Servers};
 use tokio::net::TcpStream;
@@ -40,14 +41,22 @@ fn files(options: &TlsBind) -> Result<Vec<(PathBuf, PathBuf)>, TlsError> {
         }
         let failed = |source| TlsError::Directory { path: certificate.clone(), source };
         let entries = std::fs::read_dir(&certificate).map_err(failed)?;
-        let mut inside: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+        let entries = entries.map(|entry| entry.map(|entry| entry.path()));
+        let mut inside = entries.collect::<Result<Vec<_>, _>>().map_err(failed)?;
         let is_beside =
             |path: &PathBuf| BESIDE.iter().any(|e| path.extension() == Some(e.as_ref()));
-        inside.retain(|path| path.is_file() && !is_beside(path));
+        inside.retain(|path| !is_beside(path) && is_file(path));
         inside.sort();
         files.extend(inside.into_iter().map(|path| (path.clone(), path)));
     }
     Ok(files)
+}
+
+/// A file that cannot be examined is left out, with a warning.
+fn is_file(path: &Path) -> bool {
+    let found = optional::present(path, path.metadata());
+    let found = found.map_err(|error| tracing::warn!(error, "a TLS file is left out"));
+    found.is_ok_and(|found| found.is_some_and(|file| file.is_file()))
 }
 
 /// Reads the key of a certificate from the same file, or from `FILE.key` or the like beside it.
@@ -55,7 +64,7 @@ fn key_beside(pem: &Pem, file: &Path) -> Result<Pem, PemError> {
     let mut longer = file.as_os_str().to_owned();
     longer.push(".key");
     let beside = [PathBuf::from(longer), file.with_extension("key")];
-    match beside.iter().find(|path| path.is_file()) {
+    match beside.iter().find(|path| is_file(path)) {
         Some(beside) if pem.key().is_err() => Pem::read(beside),
         _ => Ok(pem.clone()),
     }

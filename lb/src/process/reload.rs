@@ -37,7 +37,9 @@ struct Prepared {
 pub(crate) async fn reload(lb: &Arc<Balancer>, who: &str) -> Result<Vec<String>, LbError> {
     let flags = lb.process.flags.clone().ok_or(LbError::NoServers)?;
     let result = load_and_swap(lb, flags, who).await;
-    lb.process.reloaded.store(result.is_ok(), Relaxed);
+    let headline = |error| report(error).lines().next().unwrap_or_default().to_owned();
+    lb.process.reload_error.store(result.as_ref().err().map(|error| Arc::new(headline(error))));
+
     match &result {
         Ok(_) => {
             tracing::info!("configuration loaded");

@@ -122,6 +122,8 @@ async fn next(lb: &Balancer, frontend: &str, listener: &TcpListener) -> (TcpStre
         match listener.accept().await {
             Ok(client) => return client,
             Err(error) if is_shortage(&error) => {
+                tocsin_service::host::shortage::DESCRIPTORS.note();
+
                 // Once, until there are some again.
                 if !std::mem::replace(&mut is_short, true) {
                     tracing::error!(error = %error, "no descriptors left, clients wait");

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use tocsin_service::optional;
+
 /// Changes the owner of a file to `USER`, `USER:GROUP` or `:GROUP`.
 /// # Errors
 /// For an unknown name, or when the system refuses.
@@ -24,8 +26,9 @@ pub(crate) fn entry(file: &str, name: &str) -> Option<(u32, Option<u32>)> {
     if let Ok(number) = name.parse() {
         return Some((number, None));
     }
-    let text = std::fs::read_to_string(file).ok()?;
-    text.lines().find_map(|line| {
+    let text = optional::read_lossy(file.as_ref())
+        .map_err(|error| tracing::error!(error, "names cannot be looked up"));
+    text.ok()??.lines().find_map(|line| {
         let mut parts = line.split(':');
         let known = parts.next() == Some(name);
         let mut rest = parts.skip(1);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
+use arc_swap::ArcSwapOption;
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -33,8 +34,8 @@ pub(crate) struct Process {
     pub closed: CancellationToken,
     /// The tasks that accept clients; each may hold one that is not counted yet.
     pub accepting: TaskTracker,
-    /// Whether the last reload succeeded.
-    pub reloaded: AtomicBool,
+    /// Why the last reload failed, in one line.
+    pub reload_error: ArcSwapOption<String>,
     /// The task that accepts on the admin socket.
     pub admin_listens: Mutex<Option<AbortHandle>>,
     /// How busy it is.
@@ -54,7 +55,7 @@ impl Process {
             draining: CancellationToken::new(),
             closed: CancellationToken::new(),
             accepting: TaskTracker::new(),
-            reloaded: AtomicBool::new(true),
+            reload_error: ArcSwapOption::empty(),
             admin_listens: Mutex::default(),
             load: Mutex::default(),
         }

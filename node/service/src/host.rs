@@ -11,11 +11,12 @@ mod job;
 mod lookup;
 mod loops;
 mod pool;
+pub mod shortage;
 
 use std::time::Duration;
 
 pub use compute::{Computation, compute, offload};
-pub use job::{HostError, Job, Subject, lacks_threads};
+pub use job::{HostError, Job, Subject};
 pub use lookup::{Resolver, lookup};
 pub use loops::{Loops, STUCK_AFTER, progress};
 

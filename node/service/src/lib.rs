@@ -12,6 +12,7 @@ pub mod memory;
 pub mod metrics;
 pub mod mistake;
 pub mod network;
+pub mod optional;
 pub mod pem;
 pub mod revision;
 pub mod secret;

@@ -126,7 +126,10 @@ fn take_listener(descriptor: i32) -> io::Result<std::net::TcpListener> {
     let listener = unsafe { std::net::TcpListener::from_raw_fd(descriptor) };
     listener.set_nonblocking(true)?;
     rustix::io::fcntl_setfd(&listener, rustix::io::FdFlags::CLOEXEC)?;
-    listener.local_addr()?;
+    listener.local_addr().map_err(|error| {
+        let text = format!("it is no TCP socket ({error}); Unix sockets are not supported");
+        io::Error::new(error.kind(), text)
+    })?;
     Ok(listener)
 }
 

@@ -205,6 +205,7 @@ async fn pause_after(error: &io::Error) {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     if !matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset) {
         warn!(%error, "accepting connections failed, will retry");
+        crate::host::shortage::DESCRIPTORS.note();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

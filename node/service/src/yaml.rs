@@ -126,6 +126,15 @@ impl Document {
         self.root.as_ref().is_none_or(Node::is_null)
     }
 
+    /// The start of a further document in the text, which is left out.
+    #[must_use]
+    pub fn second_document(&self) -> Option<Mistake> {
+        let place = self.report.second_document()?;
+        let message = "a second YAML document begins, and is not read".to_owned();
+        let hint = "remove this line, and merge the keys of both documents".to_owned();
+        Some(self.report.at(Some(place), "", message, Some(hint)))
+    }
+
     /// The tree.
     #[must_use]
     pub fn root(&self) -> Option<&Node> {

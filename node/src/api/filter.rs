@@ -1,7 +1,10 @@
 //! Filters of API v2 in the query: matchers, receivers, states of alerts.
 
+use http::Response;
+use http::header::{HeaderValue, WARNING};
 use tocsin_core::matcher::{Matcher, Mode, parse_matcher};
 use tocsin_go::regex::Regex;
+use url::form_urlencoded::byte_serialize;
 
 use super::error::ApiError;
 use crate::app::Query;
@@ -29,6 +32,31 @@ pub(super) fn alert_query(query: &Query<'_>, mode: Mode) -> Result<AlertQuery, A
 /// As [`alert_query`].
 pub(super) fn group_query(query: &Query<'_>, mode: Mode) -> Result<GroupQuery, ApiError> {
     Ok(GroupQuery { alerts: alert_query(query, mode)?, muted: query.switch("muted") })
+}
+
+/// Adds a `Warning` header if the query of `/alerts` or `/alerts/groups` has unknown parameters,
+/// such as a label that was meant as a filter.
+pub(super) fn with_warning<B>(query: &Query<'_>, mut response: Response<B>) -> Response<B> {
+    // `_` only defeats caches.
+    const KNOWN: [&str; 9] = [
+        "filter",
+        "receiver",
+        "receiver_matchers",
+        "active",
+        "silenced",
+        "inhibited",
+        "muted",
+        "unprocessed",
+        "_",
+    ];
+    let Some(unknown) = query.names().find(|name| !KNOWN.contains(name)) else { return response };
+
+    let name = String::from_iter(byte_serialize(unknown.as_bytes()));
+    let text = format!(
+        "299 - \"the unknown parameter {name:.64} is ignored; select labels by filter=NAME=VALUE\""
+    );
+    response.headers_mut().extend(HeaderValue::try_from(text).map(|value| (WARNING, value)));
+    response
 }
 
 /// Reads a regular expression for names of receivers; the empty one selects all.

@@ -48,11 +48,13 @@ routes! { |app, request, body|
         POST: Admin => receivers::test(app, request, name).await,
     }
     "/api/v2/alerts": ["api", "v2", "alerts"] => {
-        GET: Viewer => alerts::list(app, request.query),
+        GET: Viewer => alerts::list(app, request.query)
+            .map(|list| filter::with_warning(request.query, list)),
         POST: Sender => alerts::post(app, request, body).await,
     }
     "/api/v2/alerts/groups": ["api", "v2", "alerts", "groups"] => {
-        GET: Viewer => groups::list(app, request.query).await,
+        GET: Viewer => groups::list(app, request.query).await
+            .map(|list| filter::with_warning(request.query, list)),
     }
     "/api/v2/alerts/preview": ["api", "v2", "alerts", "preview"] => {
         GET: Viewer => preview::get(app, request.query),

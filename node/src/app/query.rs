@@ -15,6 +15,10 @@ impl<'a> Query<'a> {
         Self(pairs.filter_map(pair).collect())
     }
 
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_ref())
+    }
+
     /// All values of a parameter.
     pub(crate) fn all<'b>(&'b self, name: &'b str) -> impl Iterator<Item = &'b str> {
         self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_ref())

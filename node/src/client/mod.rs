@@ -271,7 +271,10 @@ impl Client {
             self.deny.check(&next.url)?;
 
             if next.method != request.method {
-                body_dropped = Some(BodyDropped { status: response.status().as_u16() });
+                let status = response.status().as_u16();
+                let is_move =
+                    status == 301 || (status == 302 && next.url.path() == request.url.path());
+                body_dropped = Some(BodyDropped { status, is_move });
             }
             (redirected, redirects) = (Some(Box::new(next)), redirects + 1);
         }

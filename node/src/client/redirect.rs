@@ -28,6 +28,9 @@ const OF_HOST: [HeaderName; 6] = [
 pub(crate) struct BodyDropped {
     /// Status of the redirect.
     pub(crate) status: u16,
+    /// Whether the address has moved. Otherwise the service may have accepted the message and
+    /// redirected to its response, as Google Apps Script does.
+    pub(crate) is_move: bool,
 }
 
 /// The next request when the answer to `request` is a redirect. `first` is the URL before all redirects.

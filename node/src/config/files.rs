@@ -50,7 +50,7 @@ pub(crate) fn files_hash(options: &Options) -> u64 {
     let mut paths = named_by(options).unwrap_or_default();
     paths.push(options.config_file.clone());
     paths.extend(options.receivers_smtp_oauth2_file.clone());
-    paths.extend(glob::expand(&options.silences_files).unwrap_or_default());
+    paths.extend(glob::list(&options.silences_files).unwrap_or_default().into_paths());
     paths.extend(options.teams.all_files());
     paths.sort();
     paths.dedup();
@@ -101,8 +101,8 @@ fn named_by(options: &Options) -> Option<Vec<PathBuf>> {
 pub(crate) fn files_version(options: &Options, config: &Config) -> u64 {
     let mut paths = vec![options.config_file.clone()];
     paths.extend(options.receivers_smtp_oauth2_file.clone());
-    paths.extend(glob::expand(&options.silences_files).unwrap_or_default());
-    paths.extend(glob::expand(&config.templates).unwrap_or_default());
+    paths.extend(glob::list(&options.silences_files).unwrap_or_default().into_paths());
+    paths.extend(glob::list(&config.templates).unwrap_or_default().into_paths());
     paths.extend(options.teams.all_files());
     version_of(paths)
 }

@@ -45,6 +45,7 @@ pub(super) fn finish(
         let why = format!("event_recorder.kafka_outputs: {why}");
         return Err(Mistake::of_file(name, why).into());
     }
+    config.note_unreadable(name, &glob::list(&config.templates).unwrap_or_default());
     config.cfg_hash = settings_hash(&config).map_err(|message| Mistake::of_file(name, message))?;
     Ok(config)
 }
@@ -54,7 +55,9 @@ pub(super) fn finish(
 /// As [`load`].
 pub fn load_unshown(path: &Path, features: Features) -> Result<Config, Mistakes> {
     let File { text, name, directory } = file(path)?;
-    read(&text, &name, Rules::silent(mode(features), directory), features)
+    let mut config = read(&text, &name, Rules::silent(mode(features), directory), features)?;
+    config.note_unreadable(&name, &glob::list(&config.templates).unwrap_or_default());
+    Ok(config)
 }
 
 /// Checks a text without reading other files.
@@ -149,6 +152,7 @@ pub(super) fn read_document(
     config.expanded = Arc::clone(document.expanded());
     config.warnings = rules.warnings.into_inner();
     config.warnings.extend(reading.warnings.into_iter().map(Warning::from));
+    config.warnings.extend(document.second_document().map(Warning::from));
     Ok(config)
 }
 
@@ -221,6 +225,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         silences: Vec::new(),
         expanded: Arc::default(),
         warnings: Vec::new(),
+        unreadable: Vec::new(),
         fallbacks: Vec::new(),
         teams: Teams::default(),
     })

@@ -47,6 +47,7 @@ pub use tocsin_service::mistake::Mistakes;
 pub use tracing::Tracing;
 
 use crate::config_reader::{Text, Warning};
+use crate::glob;
 use crate::message::{TemplateError, Templates};
 use crate::notify::receiver::Receiver;
 
@@ -93,6 +94,8 @@ pub struct Config {
     pub(crate) expanded: Arc<Expanded>,
     /// Warnings for the log.
     pub warnings: Vec<Warning>,
+    /// Why patterns of templates or silence files may lack matches. Each error names a path.
+    pub(crate) unreadable: Vec<String>,
     /// Of the teams' files and, on a node, of `--notify.fallback`. The last one that fits counts.
     pub fallbacks: Vec<FallbackRule>,
     /// The files of `--config.teams`.
@@ -100,6 +103,16 @@ pub struct Config {
 }
 
 impl Config {
+    /// Notes the paths that keep patterns from being expanded, also as warnings about `source`.
+    fn note_unreadable(&mut self, source: &str, listing: &glob::Listing) {
+        for (_, error) in &listing.unreadable {
+            let error = self.expanded.without_values(error.clone(), None);
+            self.warnings
+                .push(Mistake::of_file(source, format!("{error}; its files are left out")).into());
+            self.unreadable.push(error);
+        }
+    }
+
     /// Loads the built-in templates, those of `templates`, and those of the teams.
     /// # Errors
     /// On a file that cannot be read or parsed.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use jiff::Timestamp;
-use tocsin_service::mistake::{Mistake, Mistakes, Place};
+use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{self, Document, Field};
 
 use crate::config_reader::file::{File, file};
@@ -19,20 +19,10 @@ pub fn document(path: &Path) -> Result<Document, Mistakes> {
 /// As [`document`], for a text.
 pub(super) fn parse(text: &str, name: &str) -> Result<Document, Mistakes> {
     let document = yaml::parse_ours(text, name)?;
-    let Some(line) = second_document(text) else { return Ok(document) };
+    let Some(second) = document.second_document() else { return Ok(document) };
     let mistake =
         Mistake::of_file(name, "a second YAML document begins; put all entries into one list");
-    Err(Mistake { place: Some(Place { line, column: 1 }), ..mistake }.into())
-}
-
-/// The line of a marker that has something before and after it.
-fn second_document(text: &str) -> Option<u32> {
-    let is_marker = |line: &str| matches!(line.split([' ', '\t']).next(), Some("---" | "..."));
-    let is_blank = |line: &str| line.trim().is_empty() || line.trim().starts_with(['#', '%']);
-    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
-    let mut lines = lines.filter(|(_, line)| !is_blank(line)).skip(1);
-    let (number, _) = lines.find(|(_, line)| is_marker(line))?;
-    lines.any(|(_, line)| !is_marker(line)).then_some(number)
+    Err(Mistake { place: second.place, ..mistake }.into())
 }
 
 /// Reads a time. It needs its offset: machines and people differ in their zones.
@@ -51,6 +41,8 @@ mod tests {
 
     #[test]
     fn only_a_marker_between_contents_begins_a_second_document() {
+        let second_document = |text| Some(parse(text, "").err()?.iter().next()?.place?.line);
+
         assert_eq!(second_document("\u{feff}# c\n---\na: |\n  ---\n  b\n---\n# d\n"), None);
         assert_eq!(second_document("a: 1\r\n---\r\na: 2\r\n"), Some(2));
     }

@@ -19,6 +19,12 @@ impl Config {
         })
     }
 
+    /// Whether anybody can be notified.
+    pub(crate) fn has_integration(&self) -> bool {
+        let mut integrated = self.receivers.iter().filter(|one| !one.integrations.is_empty());
+        integrated.any(|receiver| self.routes.leads_to(&receiver.name))
+    }
+
     /// A warning for each integration whose request cannot be built. Opens no file, and leaves
     /// errors of templates to [`Config::try_out`].
     #[must_use]

@@ -26,14 +26,15 @@ pub(crate) fn add_silences(config: &mut Config, options: &Options) -> Result<(),
     let rules = Rules::new(mode(options.features), "".into(), false);
     let mut mistakes = Vec::new();
     for pattern in &options.silences_files {
-        let paths = glob::expand(std::slice::from_ref(pattern));
-        let paths = paths.map_err(|error| Mistake::of_file(FLAG, error.to_string()))?;
-        if paths.is_empty() {
+        let listing = glob::list(std::slice::from_ref(pattern));
+        let listing = listing.map_err(|error| Mistake::of_file(FLAG, error.to_string()))?;
+        config.note_unreadable(FLAG, &listing);
+        if listing.files.is_empty() && listing.unreadable.is_empty() {
             config
                 .warnings
                 .push(Mistake::of_file(FLAG, format!("no file matches {pattern}")).into());
         }
-        for path in paths {
+        for path in listing.files {
             let file = path.file_name().unwrap_or_default().to_string_lossy();
             match own::document(&path)
                 .and_then(|document| document.read(|root| entries(root, &file, &rules)))

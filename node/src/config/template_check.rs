@@ -54,7 +54,7 @@ impl Config {
 
     fn empty_patterns(&self) -> impl Iterator<Item = Warning> {
         let is_empty = |pattern| {
-            glob::expand(std::slice::from_ref(pattern)).is_ok_and(|files| files.is_empty())
+            glob::list(std::slice::from_ref(pattern)).is_ok_and(|all| all.into_paths().is_empty())
         };
         let patterns = self.templates.iter().zip(&self.template_places);
 

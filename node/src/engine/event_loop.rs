@@ -429,6 +429,7 @@ impl Engine {
             Ok(_) => {}
             Err(_) => {
                 error!(group = group.0, "flush panicked, the group goes on at its next interval");
+                self.shared.note_loss(super::LossKind::Panic, "", "A flush has panicked.");
             }
         }
     }

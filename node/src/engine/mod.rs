@@ -57,6 +57,7 @@ pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;
 pub use state::limits::{LimitKind, LimitStatus};
+pub(crate) use state::losses::{Loss, LossKind};
 pub use tables::Tables;
 pub use tables::alerts::{AlertRef, AlertTable};
 pub use tables::history::{Failing, HistoryTable, Latest};

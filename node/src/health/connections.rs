@@ -7,6 +7,10 @@ use tocsin_service::health::{Code, Finding};
 
 use super::members::called;
 
+const TRUST_REMEDY: &str = "Compare `--cluster.secret-file`, `--cluster.label` and \
+    `--cluster.tls-config`. A node with `--notify.dry-run` never joins live nodes, whose \
+    notifications it would swallow.";
+
 /// `refusals` are the hosts with which a TLS handshake has failed, and the errors.
 pub(super) fn findings(
     view: &View,
@@ -24,7 +28,11 @@ pub(super) fn findings(
         let there = || view.members.iter().filter(|member| member.address == *address);
         if there().all(|member| member.state == MemberState::Left) {
             let name = there().next().map_or(address.clone(), |left| called(view, &left.name));
-            findings.push(not_joined(&name, address, error));
+            let finding = not_joined(&name, address, error);
+            findings.push(match is_distrust(error) {
+                true => without_trust(finding, address, error),
+                false => finding,
+            });
         }
     }
     findings
@@ -38,6 +46,11 @@ fn of_peer(view: &View, peer: &Member, link: &PeerLink) -> Option<Finding> {
     if let Some(rival) = &peer.rival {
         let cause = format!("{} advertises {address} too.", called(view, rival));
         return Some(wrong_address(&name, &cause));
+    }
+
+    let distrust = link.error.as_deref().filter(|error| is_distrust(error));
+    if let (MemberState::Unreachable | MemberState::Dead, Some(error)) = (peer.state, distrust) {
+        return Some(without_trust(unreachable(&name, address, None), address, error));
     }
 
     Some(match (peer.state, link.incoming, link.outgoing) {
@@ -127,9 +140,19 @@ fn untrusted(host: IpAddr, why: &str) -> Finding {
         &host.to_string(),
         &format!("A cluster secret or certificate was refused in a handshake with {host}."),
         &format!("Last error: {why}. Nodes without mutual trust share nothing, and each notifies."),
-        "Compare `--cluster.secret-file`, `--cluster.label` and `--cluster.tls-config`. A node with \
-         `--notify.dry-run` never joins live nodes, whose notifications it would swallow.",
+        TRUST_REMEDY,
     )
+}
+
+/// Whether a connection was made, and its handshake refused a secret or a certificate.
+fn is_distrust(error: &str) -> bool {
+    error.contains("secret") || error.contains("certificate")
+}
+
+/// Replaces the guesses of a finding by the known cause.
+fn without_trust(finding: Finding, address: &str, error: &str) -> Finding {
+    let cause = format!("{address} accepts connections, but {error}.");
+    Finding { cause, remedy: TRUST_REMEDY.to_owned(), ..finding }
 }
 
 #[cfg(test)]

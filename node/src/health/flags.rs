@@ -8,31 +8,123 @@ use url::{Position, Url};
 
 use crate::options::Options;
 
-/// Its path may differ, but a node without the flag would admit everybody.
-const ACCESS_FILE: &str = "--web.access-file";
+/// Flags whose values must agree.
+const SHARED: &[&str] = &[
+    "alerts.gc-interval",
+    "alerts.heartbeat",
+    "alerts.max-alerts",
+    "alerts.per-alertname-limit",
+    "cluster.expiry-hold",
+    "cluster.peer-timeout",
+    "config.expand-env",
+    "config.team-label",
+    "data.retention",
+    "notify.dry-run",
+    "notify.escalation-receiver",
+    "notify.fallback",
+    "notify.fallback-after",
+    "notify.max-delay",
+    "notify.muted-ends",
+    "notify.style",
+    "receivers.deny-cidr",
+    "silences.comment-pattern",
+    "silences.files",
+    "silences.max-duration",
+    "silences.max-silence-size-bytes",
+    "silences.max-silences",
+    "silences.min-matchers",
+    "web.api-v1",
+    "web.creator-header",
+    "web.enable-receiver-test",
+];
 
-/// Whether all nodes of a cluster need the same value.
-pub(super) fn must_agree(flag: &str) -> bool {
-    ["--silences.", "--alerts.", "--notify.", ACCESS_FILE]
-        .iter()
-        .any(|prefix| flag.starts_with(prefix))
+/// All nodes need these flags, or none. Their paths and patterns may differ.
+const SHARED_PRESENCE: &[&str] = &[
+    "config.teams",
+    "receivers.smtp-oauth2-file",
+    "web.access-file",
+    "web.config.file",
+    "web.cors.origin",
+];
+
+/// Of its features, only those that decide how matchers are read must agree.
+const FEATURES: &str = "enable-feature";
+const MATCHER_MODES: [&str; 2] = ["classic-mode", "utf8-strict-mode"];
+
+/// Flags that may differ: they describe a host or its network, or tune one process. Nodes that
+/// differ in their trust never join, which is another finding.
+const OWN: &[&str] = &[
+    "cluster.advertise-address",
+    "cluster.allow-insecure-public-advertise-address-discovery",
+    "cluster.claim-wait",
+    "cluster.gossip-interval",
+    "cluster.label",
+    "cluster.listen-address",
+    "cluster.peer",
+    "cluster.peer-name",
+    "cluster.peers-resolve-timeout",
+    "cluster.probe-interval",
+    "cluster.probe-timeout",
+    "cluster.pushpull-interval",
+    "cluster.reconnect-interval",
+    "cluster.reconnect-timeout",
+    "cluster.require-auth",
+    "cluster.secret-file",
+    "cluster.settle-timeout",
+    "cluster.tcp-timeout",
+    "cluster.tls-config",
+    "cluster.write-acks",
+    "cluster.write-timeout",
+    "config.auto-reload-interval",
+    "config.check",
+    "config.file",
+    "data.maintenance-interval",
+    "dispatch.maintenance-interval",
+    "dispatch.start-delay",
+    "log.format",
+    "log.level",
+    "log.silences",
+    "memory.limit",
+    "storage.path",
+    "storage.sync",
+    "web.allowed-hosts",
+    "web.external-url",
+    "web.get-concurrency",
+    "web.listen-address",
+    "web.route-prefix",
+    "web.systemd-socket",
+    "web.timeout",
+];
+
+/// Whether a flag, named without dashes, is known either as a node's own or as one that must agree.
+#[must_use]
+pub fn is_flag_declared(name: &str) -> bool {
+    OWN.contains(&name) || compared(name, "").is_some()
 }
 
-/// The part of a flag's value on which nodes must agree.
-pub(super) fn compared<'a>(flag: &str, value: &'a str) -> &'a str {
-    match (flag, value) {
-        (_, "") => "not set",
-        (ACCESS_FILE, _) => "set",
-        _ => value,
-    }
+/// The part of a flag's value on which nodes must agree; `None` for a node's own flag.
+pub(super) fn compared(flag: &str, value: &str) -> Option<String> {
+    let name = flag.trim_start_matches('-');
+    let part = if SHARED.contains(&name) {
+        value
+    } else if SHARED_PRESENCE.contains(&name) {
+        if value.is_empty() { "" } else { "set" }
+    } else if name == FEATURES {
+        let mode = MATCHER_MODES.into_iter().find(|mode| value.contains(mode));
+        mode.unwrap_or("without a matcher mode")
+    } else {
+        return None;
+    };
+
+    Some(if part.is_empty() { "not set" } else { part }.to_owned())
 }
 
 pub(super) fn all(options: &Options, external_url: &str) -> BTreeMap<String, String> {
-    let flags = shared(options).into_iter().chain(individual(options, external_url));
+    let flags = of_alerting(options).into_iter().chain(of_process(options, external_url));
     flags.map(|(name, value)| (format!("--{name}"), value)).collect()
 }
 
-fn shared(options: &Options) -> Vec<(&'static str, String)> {
+fn of_alerting(options: &Options) -> Vec<(&'static str, String)> {
     vec![
         ("silences.max-silences", options.silences_max.to_string()),
         ("silences.max-silence-size-bytes", options.silence_max_size_bytes.to_string()),
@@ -54,8 +146,8 @@ fn shared(options: &Options) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// Flags that may differ, and that a bug report needs.
-fn individual(options: &Options, external_url: &str) -> Vec<(&'static str, String)> {
+/// Besides those that must agree, the flags that a bug report needs.
+fn of_process(options: &Options, external_url: &str) -> Vec<(&'static str, String)> {
     let cluster = &options.cluster;
     let path = |path: Option<&Path>| sorted(path.map(Path::display));
     let without_secrets = |url: Url| {
@@ -74,6 +166,11 @@ fn individual(options: &Options, external_url: &str) -> Vec<(&'static str, Strin
         ("dispatch.start-delay", format_duration(options.dispatch_start_delay)),
         ("enable-feature", options.enable_feature.clone()),
         ("receivers.deny-cidr", sorted(&options.receivers_deny_cidr)),
+        ("receivers.smtp-oauth2-file", path(options.receivers_smtp_oauth2_file.as_deref())),
+        ("web.api-v1", options.web_api_v1.to_string()),
+        ("web.cors.origin", sorted(options.web_cors_origin.as_ref().map(|_| "set"))),
+        ("web.creator-header", sorted(&options.web_creator_header).to_lowercase()),
+        ("web.enable-receiver-test", sorted(options.web_enable_receiver_test)),
         ("web.listen-address", sorted(&options.web_listen_addresses)),
         ("web.external-url", Url::parse(external_url).map(without_secrets).unwrap_or_default()),
         ("web.route-prefix", sorted(&options.web_route_prefix)),
@@ -102,10 +199,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_nodes_or_none_need_an_access_file() {
-        assert!(must_agree(ACCESS_FILE));
-        assert_eq!(compared(ACCESS_FILE, "/a.yml"), compared(ACCESS_FILE, "/b.yml"));
-        assert_ne!(compared(ACCESS_FILE, "/a.yml"), compared(ACCESS_FILE, ""));
+    fn paths_agree_by_presence_and_features_by_the_matcher_mode() {
+        let agree = |flag, one, other| compared(flag, one) == compared(flag, other);
+
+        assert!(agree("--web.config.file", "/a/web.yml", "/b/web.yml"));
+        assert!(!agree("--web.config.file", "/a/web.yml", ""));
+        assert!(agree("--enable-feature", "", "receiver-name-in-metrics"));
+        assert!(!agree("--enable-feature", "", "event-recorder,classic-mode"));
     }
 
     #[test]
@@ -115,7 +215,7 @@ mod tests {
         let existing = BTreeSet::from_iter(names.map(|name| format!("--{name}")));
         let reported = all(&Options::default(), "https://user:password@host/am?key=1");
 
-        for flag in existing.iter().filter(|flag| must_agree(flag)) {
+        for flag in existing.iter().filter(|flag| compared(flag, "").is_some()) {
             assert!(reported.contains_key(flag), "{flag} is not compared");
         }
         for flag in reported.keys() {

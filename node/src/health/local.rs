@@ -13,6 +13,7 @@ const OBJECTIONS_MAX: usize = 5;
 
 pub(super) struct LocalState {
     pub(super) is_dry_run: bool,
+    pub(super) has_integration: bool,
     pub(super) flag_mistakes: Vec<String>,
     pub(super) is_access_file_valid: bool,
     pub(super) limits: Vec<LimitStatus>,
@@ -45,6 +46,16 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
             "This is a dry run: nobody is notified.",
             "Notifications are rendered and recorded, but only tests are sent.",
             "To go live, migrate as usual, and start the node without `--notify.dry-run`.",
+        ));
+    }
+
+    if !state.has_integration {
+        findings.push(Finding::new(
+            Code::NoIntegration,
+            "",
+            "The configuration notifies nobody.",
+            "No route leads to a receiver with an integration.",
+            "Add one to alertmanager.yml, and run `tocsin amtool config reload`.",
         ));
     }
 
@@ -104,6 +115,16 @@ fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
             &format!("Node {node} would not start again with its configuration files."),
             &format!("The loaded configuration stays in use. {mistake}"),
             "Correct the errors that `tocsin node --config.check` lists, then reload.",
+        ));
+    }
+
+    if let Some(error) = first_of(&files.unreadable) {
+        findings.push(Finding::new(
+            Code::FileUnreadable,
+            node,
+            &format!("Node {node} cannot list its templates or silence files."),
+            &format!("{error}. A start leaves these files out."),
+            "Let the node's user read that path, then reload.",
         ));
     }
 

@@ -269,7 +269,7 @@ fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
     let finding = |flag: &String| {
         let values = compare(nodes, |node| {
             let value = node.report.as_ref()?.process.flags.get(flag)?;
-            Some(flags::compared(flag, value).to_owned())
+            flags::compared(flag, value)
         })?;
 
         Some(Finding::new(
@@ -280,7 +280,7 @@ fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
             "Give all nodes the same value, and restart them one at a time.",
         ))
     };
-    names.into_iter().filter(|flag| flags::must_agree(flag)).filter_map(finding).collect()
+    names.into_iter().filter_map(finding).collect()
 }
 
 #[cfg(test)]

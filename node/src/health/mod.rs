@@ -7,8 +7,10 @@
 mod connections;
 mod flags;
 mod local;
+mod losses;
 mod members;
 mod receivers;
+mod remedy;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,6 +29,7 @@ use tokio::time::Instant;
 
 use crate::engine::{Backlog, Handle, silence_lists};
 use crate::metrics::Metrics;
+pub use flags::is_flag_declared;
 use local::LocalState;
 use members::{Node, PeerReport};
 pub(crate) use members::{called, clock_offset_ms};
@@ -215,6 +218,7 @@ impl Health {
         let name = called(view, &view.name);
         let state = LocalState {
             is_dry_run: self.engine.options().notify_dry_run,
+            has_integration: self.engine.config().has_integration(),
             flag_mistakes: self.engine.flag_mistakes(),
             is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
             limits: self.engine.limits(),
@@ -230,6 +234,7 @@ impl Health {
             // `reload_failed` says the same.
             own.retain(|finding| !finding.is(Code::ConfigInvalid));
         }
+        own.extend(self.engine.losses().iter().map(losses::finding));
         own.extend(self.connection_findings(view, facts));
         let variables = &self.engine.config().expanded;
         let host = HostState::observe().with_paths(|path| variables.without_values(path, None));

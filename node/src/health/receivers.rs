@@ -8,15 +8,15 @@ use tocsin_core::nflog::integration_name;
 use tocsin_core::time;
 use tocsin_service::health::{Code, Finding};
 
+use super::remedy;
 use crate::engine::{Backlog, Failing, Handle};
 
 /// How long a failed integration is reported after its last attempt.
 const REPORTED_FOR: Duration = Duration::from_secs(3600);
 /// Failing integrations that get a finding each; more share one.
 const SEPARATE_MAX: usize = 3;
-const REMEDY: &str = "Check the receiver's address and credentials, and the service behind it. \
-    The Routes page lists each receiver's last error. The finding ends with the next \
-    delivery, or with a successful test notification.";
+const ENDING: &str = "The Routes page lists each receiver's last error. The finding ends with the \
+    next delivery, or with a successful test notification.";
 
 /// By the names of receiver and integration.
 pub(super) type Failures = BTreeMap<(String, String), Failing>;
@@ -64,7 +64,10 @@ fn one_failing(names: &(String, String), failing: &Failing, backlog: &Backlog) -
     };
 
     let since = Some(time::rfc3339_seconds(failing.since));
-    Finding { since, ..Finding::new(Code::ReceiverFailing, receiver, &summary, &cause, REMEDY) }
+    Finding {
+        since,
+        ..Finding::new(Code::ReceiverFailing, receiver, &summary, &cause, &remedy(failing))
+    }
 }
 
 fn many_failing(failures: &Failures) -> Option<Finding> {
@@ -73,7 +76,10 @@ fn many_failing(failures: &Failures) -> Option<Finding> {
     let cause = format!("{} integrations fail. {}", failures.len(), last_error(oldest));
 
     let since = Some(time::rfc3339_seconds(oldest.since));
-    Some(Finding { since, ..Finding::new(Code::ReceiverFailing, "", &summary, &cause, REMEDY) })
+    Some(Finding {
+        since,
+        ..Finding::new(Code::ReceiverFailing, "", &summary, &cause, &remedy(oldest))
+    })
 }
 
 /// One finding for all integrations that are behind without having failed.
@@ -109,6 +115,10 @@ fn not_delivered(alerts: usize) -> String {
         1 => "1 alert is not delivered.".to_owned(),
         _ => format!("{alerts} alerts are not delivered."),
     }
+}
+
+fn remedy(failing: &Failing) -> String {
+    format!("{} {ENDING}", remedy::of(&failing.why, remedy::has_proxy_variables()))
 }
 
 fn last_error(failing: &Failing) -> String {

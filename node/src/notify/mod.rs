@@ -612,6 +612,7 @@ mod tests {
     mod every;
     mod large;
     mod recipes;
+    mod rehearsal;
     mod services;
     mod styles;
     pub(crate) mod testing;

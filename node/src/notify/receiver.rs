@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use tocsin_core::label::Labels;
 use tocsin_service::mistake::Mistake;
-use tocsin_service::yaml::{Field, Section, Value};
+use tocsin_service::yaml::{Field, Kind, Section, Value};
 
 use super::support::call::Call;
 use super::support::preview::Previewer;
@@ -163,7 +163,10 @@ pub(crate) fn read_kind<'a, C>(
 ) {
     found.keys.push(kind.key);
     let mut shown = Vec::new();
-    for (index, field) in receiver.section().list(kind.key).into_iter().enumerate() {
+    let fields = receiver.section().list(kind.key);
+    warn_of_split_entry(&fields);
+
+    for (index, field) in fields.into_iter().enumerate() {
         let Some(section) = block_of(&field, kind.name) else { continue };
         receiver.rules.note_templates(&field);
         let mut block = Block::new(section, receiver.rules);
@@ -191,6 +194,22 @@ pub(crate) fn read_kind<'a, C>(
     }
     if !shown.is_empty() {
         found.shown.push((kind.place, kind.key, shown));
+    }
+}
+
+/// A dash too many makes an integration of `send_resolved` alone, which sends a second message.
+fn warn_of_split_entry(integrations: &[Field<'_>]) {
+    let mappings = integrations.iter().filter(|one| matches!(one.node().kind(), Kind::Map(_)));
+    let has_flag = |one: &&Field<'_>| entry(one, &["send_resolved"]).is_some();
+    if mappings.clone().all(|one| has_flag(&one)) {
+        return;
+    }
+
+    for alone in mappings.filter(has_flag).filter(|one| one.entries().len() == 1) {
+        alone.warn_with_hint(
+            "this is an integration of its own, and its send_resolved applies to no other",
+            "if it belongs to its neighbour, remove the dash between them",
+        );
     }
 }
 

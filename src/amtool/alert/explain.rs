@@ -12,6 +12,7 @@ use tocsin_node::config::Config;
 use tocsin_service::duration::format_duration;
 
 use super::acknowledged::is_acknowledgement;
+use super::double::Doubles;
 use super::history::Histories;
 use super::near_miss::near_misses;
 use super::query::States;
@@ -68,6 +69,7 @@ pub(in crate::amtool) async fn run(
     let histories = Histories::ask(&client, &group_labels(&alerts, &config.routes)).await?;
     let upcoming: Vec<Upcoming> =
         client.find("/alerts/upcoming", &filters).await?.unwrap_or_default();
+    let doubles = Doubles::find(&client, &alerts).await?;
     let mut text = String::new();
     for (place, alert) in alerts.iter().enumerate() {
         if !text.is_empty() {
@@ -77,6 +79,9 @@ pub(in crate::amtool) async fn run(
         text.push_str(&paths(alert, &config, (&histories, &timelines), context));
         text.push_str(&held(alert, &groups));
         text.push_str(&hindrances(alert, &others, &client, context).await);
+        if place < NEAR_MISSES_MAX {
+            text.extend(doubles.line(&labels(alert)));
+        }
         if alert.status.inhibited_by.is_empty() && place < NEAR_MISSES_MAX {
             let misses = near_misses(&config.inhibit, &labels(alert), &sources);
             text.extend(misses.iter().map(|line| format!("  {line}\n")));

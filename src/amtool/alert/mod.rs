@@ -4,6 +4,7 @@ pub(super) mod ack;
 mod acknowledged;
 pub(super) mod acks;
 pub(super) mod add;
+mod double;
 pub(super) mod explain;
 mod history;
 mod near_miss;

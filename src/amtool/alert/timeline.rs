@@ -65,6 +65,7 @@ impl Timelines {
                 writeln!(text, "  receiver {}, group {}", timeline.receiver, timeline.group_key);
             text.push_str(&lines(timeline, context));
             text.extend(pending_resolution(timeline, config, context));
+            text.extend(unwanted_resolution(timeline, config));
             before = &timeline.fingerprint;
         }
         if SHOWN_MAX < others.len() {
@@ -106,6 +107,18 @@ fn pending_resolution(
             "    the next flush notifies of that, within {} (group_interval)\n",
             time::span(left)
         )
+    })
+}
+
+/// A line if the alert has ended, and integrations of its receiver never say so.
+fn unwanted_resolution(timeline: &Timeline, config: &Config) -> Option<String> {
+    let has = |start: &str| timeline.events.iter().any(|event| event.text.starts_with(start));
+    let receiver = config.receivers.iter().find(|one| *one.name == timeline.receiver)?;
+
+    let silent = receiver.integrations.iter().filter(|one| !one.send_resolved);
+    let names = Vec::from_iter(silent.map(|one| format!("{}[{}]", one.kind, one.index)));
+    (has("ended") && has("notified ") && !names.is_empty()).then(|| {
+        format!("    no resolved notification by {}: send_resolved: false\n", names.join(", "))
     })
 }
 

@@ -8,6 +8,7 @@ use tocsin_core::time::span;
 use tocsin_node::config::{self, Config};
 
 use super::{cases, verdict};
+use crate::amtool::cli::Output;
 use crate::amtool::cli::RoutesTestFlags;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
@@ -31,6 +32,10 @@ pub(in crate::amtool) async fn test(
     flags: &RoutesTestFlags,
     context: &Context<'_>,
 ) -> Result<(), Failure> {
+    if context.output() == Output::Json {
+        context.console.tell("warning: --output=json is ignored: this command prints only text");
+    }
+
     if let Some(tests) = &flags.test_file {
         if flags.tree || !flags.labels.is_empty() || !flags.verify_receivers.is_empty() {
             return Err("--test-file excludes labels, --tree and --verify.receivers: its tests name alerts and receivers".into());

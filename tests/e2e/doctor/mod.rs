@@ -6,6 +6,7 @@ mod event_loops;
 mod files;
 mod firewall;
 mod host;
+mod losses;
 mod network;
 mod nodes;
 mod senders;

@@ -52,7 +52,7 @@ fn status(lb: &Balancer) -> Value {
         "connections": lb.clients(),
         "draining": lb.process.draining.is_cancelled(),
         "log_lines_dropped": lb.dropped_log_lines(),
-        "config_last_reload_successful": lb.process.reloaded.load(std::sync::atomic::Ordering::Relaxed),
+        "config_last_reload_successful": lb.process.reload_error.load().is_none(),
         "frontends": frontends.collect::<Vec<_>>(),
         "backends": topology.backends.iter().map(|b| backend(b, now_ms)).collect::<Vec<_>>(),
     })

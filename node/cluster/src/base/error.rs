@@ -10,7 +10,7 @@ pub enum ClusterError {
     #[error("storage cannot be used")]
     Store(#[from] StoreError),
     /// The cluster port.
-    #[error("cannot listen on {address} for the cluster")]
+    #[error("cannot listen on {address} for the cluster (--cluster.listen-address{})", hint(.source))]
     Listen {
         /// As configured.
         address: String,
@@ -62,5 +62,12 @@ impl StoreError {
     pub(crate) fn io(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::Io { path, source }
+    }
+}
+
+fn hint(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => "; `ss -ltnp` shows which other process has the port",
+        _ => "",
     }
 }

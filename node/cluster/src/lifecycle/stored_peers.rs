@@ -21,7 +21,7 @@ fn file(options: &Options) -> Option<PathBuf> {
 /// The members that the previous run stored, unless it ran under another name.
 pub(super) fn load(options: &Options, identity: &Identity) -> Vec<(String, SocketAddr)> {
     let path = file(options).filter(|_| !identity.is_renamed);
-    let text = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
+    let text = path.and_then(|path| crate::store::read_small(&path)).unwrap_or_default();
 
     let read = |line: &str| {
         let (address, id) = line.split_once(' ')?;

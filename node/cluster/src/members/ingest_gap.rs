@@ -56,7 +56,7 @@ impl IngestGap {
 
     /// The ingest gap that the previous run stored.
     pub(crate) fn read(storage: &Path) -> Option<Self> {
-        let text = std::fs::read_to_string(file(storage)).ok()?;
+        let text = crate::store::read_small(&file(storage))?;
         let (grace_until, first_start) = text.trim_end().split_once(' ')?;
         Some(Self::before(first_start.parse().ok()?, grace_until.parse().ok()?))
     }

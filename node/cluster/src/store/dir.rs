@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::FlockOperation;
 use tracing::warn;
 
+use tocsin_service::optional;
+
 use super::snapshot::release_spare;
 use crate::base::error::StoreError;
 
@@ -54,6 +56,11 @@ pub(crate) struct Identity {
     pub(crate) is_renamed: bool,
 }
 
+/// Reads a file without which a node can start, and logs why it is unusable.
+pub(crate) fn read_small(path: &Path) -> Option<String> {
+    optional::read(path).map_err(|error| warn!(error, "starting without a stored file")).ok()?
+}
+
 impl Identity {
     /// Reads the stored identity, raises its generation to at least `now_ms` and stores it. `name` replaces the stored id.
     /// On a disk that is full or read-only it is used unstored.
@@ -61,7 +68,7 @@ impl Identity {
     /// When the file cannot be written for another reason.
     pub(crate) fn next(dir: &Path, name: Option<&str>, now_ms: u64) -> Result<Self, StoreError> {
         let path = dir.join("node");
-        let stored = fs::read_to_string(&path).unwrap_or_default();
+        let stored = read_small(&path).unwrap_or_default();
         let mut lines = stored.lines();
         let id = lines.next().filter(|id| !id.is_empty());
         let generation: u64 = lines.next().and_then(|line| line.parse().ok()).unwrap_or(0);

@@ -60,7 +60,8 @@ fn load_snapshot(path: &Path, found: &mut Found, visit: &mut dyn FnMut(Record)) 
     let whole = matches!(end, Ok(End::Clean)) && footer == Some(seen);
     if !whole {
         found.loaded.corrupt_files += 1;
-        warn!(file = %path.display(), "snapshot is damaged, set aside");
+        let error = end.err().map(|error| error.to_string());
+        warn!(file = %path.display(), error, "snapshot is damaged, set aside");
         dir::set_aside(path);
     }
     whole
@@ -93,9 +94,10 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
             warn!(file = %path.display(), offset = valid, "log segment is damaged, its rest is skipped");
             keep_damaged(path, valid);
         }
-        Ok(End::Foreign) | Err(_) => {
+        end @ (Ok(End::Foreign) | Err(_)) => {
             found.loaded.corrupt_files += 1;
-            warn!(file = %path.display(), "log segment cannot be read, set aside");
+            let error = end.err().map(|error| error.to_string());
+            warn!(file = %path.display(), error, "log segment cannot be read, set aside");
             dir::set_aside(path);
         }
     }

@@ -17,6 +17,7 @@ use tocsin_service::metrics::{Counter, Histogram, Registry};
 use crate::base::change::Change;
 use crate::base::record::Record;
 
+pub(crate) use dir::read_small;
 pub(crate) use dir::{Identity, Lock, PEERS_FILE, replace};
 pub(crate) use log::Log;
 

@@ -7,6 +7,13 @@ use super::{MatchOp, Matcher};
 /// Longer lists of alternatives are not searched for contradictions, which keeps the time linear.
 const VALUES_MAX: usize = 64;
 
+/// Quotes that the syntax of matchers does not have.
+const QUOTES: [(&str, char, char); 3] = [
+    ("the single quotes", '\'', '\''),
+    ("the typographic quotes", '“', '”'),
+    ("the typographic quotes", '‘', '’'),
+];
+
 /// A probable mistake in a list of matchers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MatcherLint {
@@ -59,20 +66,23 @@ fn misspelt(matcher: &Matcher) -> Option<(&'static str, Matcher)> {
     let value = matcher.value();
     let as_regex = MatchOp::from_flags(matcher.op().is_equal(), true);
 
-    let (literal, op, meant) =
-        match value.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
-            Some(inner) => ("the single quotes", matcher.op(), inner.to_owned()),
-            None if matcher.op().is_regex() => return None,
-            None if value == "*" => ("the star", as_regex, ".+".to_owned()),
-            None if value.contains(".*") || value.contains(".+") || is_alternation(value) => {
-                ("the regular expression", as_regex, value.to_owned())
-            }
-            // Values of other labels do contain stars: `*.example.org`, `logs-*`.
-            None if matcher.name() == "alertname" && value.contains('*') => {
-                ("the star", as_regex, value.replace('*', ".*"))
-            }
-            None => return None,
-        };
+    let quoted = QUOTES.into_iter().find_map(|(name, open, close)| {
+        Some((name, value.strip_prefix(open)?.strip_suffix(close)?))
+    });
+
+    let (literal, op, meant) = match quoted {
+        Some((name, inner)) => (name, matcher.op(), inner.to_owned()),
+        None if matcher.op().is_regex() => return None,
+        None if value == "*" => ("the star", as_regex, ".+".to_owned()),
+        None if value.contains(".*") || value.contains(".+") || is_alternation(value) => {
+            ("the regular expression", as_regex, value.to_owned())
+        }
+        // Values of other labels do contain stars: `*.example.org`, `logs-*`.
+        None if matcher.name() == "alertname" && value.contains('*') => {
+            ("the star", as_regex, value.replace('*', ".*"))
+        }
+        None => return None,
+    };
     Some((literal, Matcher::new(matcher.name(), op, meant).ok()?))
 }
 

@@ -71,6 +71,7 @@ codes! {
     ReloadFailed = "reload_failed", Error, "The last reload failed.";
     TeamFileInvalid = "team_file_invalid", Warning, "A team does not run its file on disk.";
     ConfigInvalid = "config_invalid", Error, "The configuration on disk would not load.";
+    FileUnreadable = "file_unreadable", Warning, "The files of a pattern cannot be listed.";
     FlagIneffective = "flag_ineffective", Error, "A flag names a receiver that cannot be used.";
     AccessFileInvalid = "access_file_invalid", Error, "The access file is invalid.";
     CredentialsInvalid = "credentials_invalid", Error,
@@ -83,6 +84,9 @@ codes! {
         "A file that a receiver needs cannot be used.";
     ReceiverUnusable = "receiver_unusable", Error, "An integration can build no notification.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
+    NotificationsLost = "notifications_lost", Error, "A notification has missed its recipient.";
+    NoIntegration = "no_integration", Note, "The configuration can notify nobody.";
+    AlertsExpired = "alerts_expired", Error, "Firing alerts have expired when they arrive.";
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
     DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
@@ -90,6 +94,8 @@ codes! {
     FileHangs = "file_hangs", Warning, "Access to a file does not return.";
     LogStalled = "log_stalled", Warning, "Log lines cannot be written.";
     ThreadsRefused = "threads_refused", Warning, "The host refuses further threads.";
+    ConnectionsRefused = "connections_refused", Error,
+        "Connections cannot be accepted for lack of file descriptors.";
     LoopStuck = "loop_stuck", Error, "An event loop of a node or balancer makes no progress.";
     StatusUnknown = "status_unknown", Unknown, "A report is missing.";
 }

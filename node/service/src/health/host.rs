@@ -1,7 +1,7 @@
 //! Findings about the host of a node or balancer.
 
 use super::{Code, Finding};
-use crate::host::{STUCK_AFTER, files, lacks_threads};
+use crate::host::{STUCK_AFTER, files, shortage};
 use crate::log;
 
 /// Paths that a finding lists.
@@ -14,6 +14,7 @@ pub struct HostState {
     /// Since the start, if the log is in trouble now.
     dropped_log_lines: Option<u64>,
     lacks_threads: bool,
+    lacks_descriptors: bool,
 }
 
 impl HostState {
@@ -23,7 +24,8 @@ impl HostState {
         Self {
             hung_files: files::hung(),
             dropped_log_lines: log::STDERR.is_in_trouble().then(|| log::STDERR.dropped()),
-            lacks_threads: lacks_threads(),
+            lacks_threads: shortage::THREADS.is_recent(),
+            lacks_descriptors: shortage::DESCRIPTORS.is_recent(),
         }
     }
 
@@ -76,7 +78,17 @@ impl HostState {
                 "Raise `TasksMax` of the service, the container's limit of processes, or `ulimit -u`.",
             )
         });
-        files.into_iter().chain(log).chain(threads).collect()
+
+        let descriptors = self.lacks_descriptors.then(|| {
+            Finding::new(
+                Code::ConnectionsRefused,
+                process,
+                &format!("Connections to {process} cannot be accepted."),
+                "Within the last minute, file descriptors or memory ran out. Posts of alerts wait.",
+                "Raise `LimitNOFILE` of the service, or find the clients that hold connections.",
+            )
+        });
+        [files, log, threads, descriptors].into_iter().flatten().collect()
     }
 }
 

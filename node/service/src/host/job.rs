@@ -17,14 +17,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::pool::{FILES, LOOKUPS};
-use super::real_uptime;
+use super::{real_uptime, shortage};
 
 /// The subjects with a running or waiting job.
 static QUEUES: Mutex<BTreeMap<Subject, Weak<Queue>>> = Mutex::new(BTreeMap::new());
-
-/// When a job last got no thread.
-static REFUSED_AT: Mutex<Option<Duration>> = Mutex::new(None);
-const REFUSAL_REPORTED_FOR: Duration = Duration::from_secs(60);
 
 thread_local! {
     /// The subject of the job that this thread runs.
@@ -169,16 +165,11 @@ impl<T: Send + 'static> Job<T> {
         };
 
         if pool.submit(Box::new(task)).is_err() {
-            *lock(&REFUSED_AT) = Some(real_uptime());
+            shortage::THREADS.note();
             return Err(HostError::NoThread);
         }
         receiver.await.map_err(|_| HostError::Panicked)
     }
-}
-
-/// Whether a job has recently failed with [`HostError::NoThread`].
-pub fn lacks_threads() -> bool {
-    lock(&REFUSED_AT).is_some_and(|at| real_uptime().saturating_sub(at) < REFUSAL_REPORTED_FOR)
 }
 
 /// The subjects whose job is overdue and has run for at least `age`.

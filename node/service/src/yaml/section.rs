@@ -54,6 +54,13 @@ impl Report {
 
     /// A place that is not YAML: mostly a template that stands there as if it were.
     pub(super) fn broken(&self, place: Option<Place>, message: String) -> Mistake {
+        if let Some((line, _)) =
+            (1..).zip(self.text.lines()).find(|(_, line)| line.starts_with("<<<<<<<"))
+        {
+            let hint = format!("resolve the Git conflict that begins in line {line}");
+            return self.at(place, "", message, Some(hint));
+        }
+
         let line = place.and_then(|place| self.line(place)).unwrap_or_default();
         let indent = &line[..line.len() - line.trim_start().len()];
         let hint = if line.contains("{{") {
@@ -66,6 +73,16 @@ impl Report {
             return self.at(place, "", message, None);
         };
         self.at(place, "", message, Some(hint.to_owned()))
+    }
+
+    /// The marker with which a second document begins.
+    pub(super) fn second_document(&self) -> Option<Place> {
+        let is_marker = |line: &str| matches!(line.split([' ', '\t']).next(), Some("---" | "..."));
+        let is_blank = |line: &str| line.trim().is_empty() || line.trim().starts_with(['#', '%']);
+
+        let mut lines = (1..).zip(self.text.lines()).filter(|(_, line)| !is_blank(line)).skip(1);
+        let (line, _) = lines.find(|(_, line)| is_marker(line))?;
+        lines.any(|(_, line)| !is_marker(line)).then_some(Place { line, column: 1 })
     }
 
     /// A mistake at a place of this text.

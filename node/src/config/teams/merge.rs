@@ -19,17 +19,14 @@ pub(super) fn config(main: &Main, teams: &[CheckedTeam]) -> Result<Config, Mista
 
     let own = &main.config;
     let expanded = main.features.expand_env.then_some(&*own.expanded);
-    let mut config = load::finish(
-        load::read_document(&document, &name, rules, expanded)?,
-        &name,
-        main.features,
-    )?;
+    let mut config = load::read_document(&document, &name, rules, expanded)?;
 
     // Places in the merged text would help nobody.
     config.warnings.clone_from(&own.warnings);
     config.texts.clone_from(&own.texts);
     config.template_places.clone_from(&own.template_places);
     config.expanded = own.expanded.clone();
+    let mut config = load::finish(config, &main.name, main.features)?;
     config.file_hash = own.file_hash;
     config.file_names_digest = own.file_names_digest;
 

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use tocsin_service::mistake::{Mistake, Mistakes};
+use tocsin_service::optional;
 
 use self::check::{CheckedTeam, Main};
 pub(crate) use self::version::Version;
@@ -98,18 +99,27 @@ impl TeamFlags {
         versions.into_iter().map(|version| version.name).collect()
     }
 
-    /// The teams' files, and those in their directories up to three levels deep.
+    /// The teams' files, and those in their directories up to three levels deep. A directory that
+    /// cannot be listed stands for its files.
     #[must_use]
     pub fn all_files(&self) -> Vec<PathBuf> {
         let mut files = Vec::from_iter(self.files().unwrap_or_default().into_values().flatten());
         let mut level = Vec::from_iter(files.iter().map(|file| directory_of(file)));
+        let unreadable = glob::list(&self.patterns).unwrap_or_default().unreadable;
+        files.extend(unreadable.into_iter().map(|(path, _)| path));
 
         for _ in 0..3 {
-            let entries = level.iter().filter_map(|directory| directory.read_dir().ok());
-            let paths = entries.flatten().flatten().map(|entry| entry.path());
-            let (directories, others): (Vec<_>, Vec<_>) = paths.partition(|path| path.is_dir());
-            files.extend(others);
-            level = directories;
+            for directory in std::mem::take(&mut level) {
+                let Ok(paths) = optional::list(&directory) else {
+                    files.push(directory);
+                    continue;
+                };
+
+                let (below, others): (Vec<_>, Vec<_>) =
+                    paths.into_iter().partition(|path| path.is_dir());
+                files.extend(others);
+                level.extend(below);
+            }
         }
         files
     }

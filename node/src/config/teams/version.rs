@@ -87,7 +87,11 @@ impl Version {
 
         let patterns = patterns.value.iter().filter_map(|pattern| self.locate(pattern));
         let patterns = Vec::from_iter(patterns.map(|path| path.display().to_string()));
-        Ok(glob::expand(&patterns).unwrap_or_default())
+        let listing = glob::list(&patterns).unwrap_or_default();
+        match listing.unreadable.first() {
+            Some((_, error)) => Err(self.mistake(error)),
+            None => Ok(listing.files),
+        }
     }
 
     /// The content of the file and of each template.

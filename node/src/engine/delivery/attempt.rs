@@ -18,6 +18,7 @@ use super::claim::Permission;
 use super::fallback::Watch;
 use super::record::RecordedAttempt;
 use crate::client::{FailureReason, SendError, report};
+use crate::engine::LossKind;
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
 use crate::engine::state::event_data;
@@ -173,6 +174,7 @@ impl AttemptTask {
     pub(super) async fn run(mut self) -> AttemptReport {
         let outcome = AssertUnwindSafe(self.attempt()).catch_unwind().await.unwrap_or_else(|_| {
             error!(group_key = %self.flush.batch.key, "attempt panicked, the next flush tries again");
+            self.flush.shared.note_loss(LossKind::Panic, "", "An attempt has panicked.");
             AttemptOutcome::NothingDue
         });
         AttemptReport { flush: self.flush, series: self.series, outcome }
@@ -416,19 +418,27 @@ impl AttemptTask {
     }
 
     /// Continues a postponed mail beyond any reload. A notification counts as failed at most once.
-    fn finish_partly_sent(&self, Sent { missed, postponed, .. }: Sent) {
+    fn finish_partly_sent(&self, Sent { missed, postponed, warnings, .. }: Sent) {
         let shared = &self.flush.shared;
+        let ActiveIntegration { receiver, name, .. } = self.integration();
         let metrics = || self.flush.metrics(self.integration());
+        if warnings.iter().any(|warning| warning.is_loss) {
+            shared.note_loss(LossKind::Redirect, receiver, name);
+        }
         if missed {
+            shared.note_loss(LossKind::Recipient, receiver, name);
             metrics().failure(FailureReason::Other);
         }
 
         let Some(mail) = postponed else { return };
         let metrics = metrics();
-        let stop = shared.stop.clone();
+        let owner = Arc::clone(shared);
+        let receiver = receiver.clone();
+        let name = name.clone();
         shared.tasks.spawn(async move {
-            let has_arrived = stop.run_until_cancelled(Box::pin(mail.deliver())).await;
+            let has_arrived = owner.stop.run_until_cancelled(Box::pin(mail.deliver())).await;
             if has_arrived == Some(false) && !missed {
+                owner.note_loss(LossKind::Recipient, &receiver, &name);
                 metrics.failure(FailureReason::Other);
             }
         });

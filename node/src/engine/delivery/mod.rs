@@ -285,6 +285,7 @@ impl Deliveries {
             delivery.job.review(&group, Instant::now())
         } else {
             error!(group_key = %flush.batch.key, "evaluation panicked, the next flush tries again");
+            flush.shared.note_loss(super::LossKind::Panic, "", "An evaluation has panicked.");
             Next::End
         };
 

@@ -8,6 +8,7 @@ use tocsin_core::nflog::{EntryKey, Reason};
 use tocsin_core::time;
 use tracing::warn;
 
+use crate::engine::LossKind;
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::{Shared, ledgers};
 
@@ -33,6 +34,11 @@ pub(super) fn report(
             cause = cause.text(),
             "notification dropped"
         );
+
+        // Somebody has chosen a silence or a removal.
+        if matches!(cause, DropCause::MaxDelay | DropCause::Retention) {
+            shared.note_loss(LossKind::Dropped, key.receiver(), cause.text());
+        }
 
         let is_resolution = cause == DropCause::Retention;
         let which =

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::Handle;
 use crate::access::Actor;
 use crate::config::Config;
+use crate::engine::Loss;
 use crate::engine::reload::all_nodes::{self, ClusterReload};
 use crate::engine::reload::file_check::{self, FileProblems};
 use crate::engine::reload::this_node::{self, ReloadError};
@@ -38,7 +39,16 @@ impl Handle {
     }
 
     pub(crate) fn file_problems(&self) -> FileProblems {
-        self.reloader.problems.lock().clone()
+        let mut problems = self.reloader.problems.lock().clone();
+        problems.unreadable.extend(self.config().unreadable.iter().cloned());
+        problems.unreadable.sort();
+        problems.unreadable.dedup();
+        problems
+    }
+
+    /// What this node has recently lost.
+    pub(crate) fn losses(&self) -> Vec<Loss> {
+        self.shared.losses.recent(self.now())
     }
 
     /// Sends a test notification to every integration of a receiver and answers the results; `None` if no route names

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::rehearsal::{self, Objection};
-use super::this_node::{self, Reloader};
+use super::this_node::{self, ReloadError, Reloader};
 use crate::config::{self, Config};
 use crate::options::Options;
 
@@ -27,12 +27,25 @@ const DISK_SCARCE_BYTES: u64 = 1 << 30;
 pub(crate) struct FileProblems {
     /// Why the configuration on disk would not load.
     pub(crate) config_mistakes: Vec<String>,
+    /// See [`Config::unreadable`], for the files on disk.
+    pub(crate) unreadable: Vec<String>,
     /// One sentence for each file that a receiver cannot use.
     pub(crate) receiver_files: Vec<String>,
     /// The integrations whose requests cannot be built for other reasons.
     pub(crate) objections: Vec<Objection>,
     /// The free space of the data disk, if it is nearly full.
     pub(crate) scarce_disk_bytes: Option<u64>,
+}
+
+impl FileProblems {
+    fn note_load(&mut self, loaded: Result<&Config, &ReloadError>) {
+        self.config_mistakes = loaded.err().map(ReloadError::lines).unwrap_or_default();
+        self.unreadable = loaded.map(|config| config.unreadable.clone()).unwrap_or_default();
+    }
+
+    fn has_load_problems(&self) -> bool {
+        !self.config_mistakes.is_empty() || !self.unreadable.is_empty()
+    }
 }
 
 /// Why files are read.
@@ -97,7 +110,7 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
     loop {
         let version = look(reloader, subject(), config::files_version).await;
         let version = version.map(|own| own ^ *receiver_files.borrow());
-        let has_mistakes = !reloader.problems.lock().config_mistakes.is_empty();
+        let has_mistakes = reloader.problems.lock().has_load_problems();
 
         let is_due = match changes.observe(version) {
             Some(Occasion::Change) => version.is_some(),
@@ -105,9 +118,8 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
             Some(Occasion::Start) | None => false,
         };
         if is_due {
-            let error = this_node::load_again(shared, Vec::new()).await.err();
-            let mistakes = error.map(|error| error.lines()).unwrap_or_default();
-            reloader.problems.lock().config_mistakes = mistakes;
+            let loaded = this_node::load_again(shared, Vec::new()).await;
+            reloader.problems.lock().note_load(loaded.as_ref().map(|active| &*active.config));
         }
 
         tokio::time::sleep(LOOK_EVERY).await;

@@ -54,6 +54,9 @@ pub enum ReloadError {
     /// The file, or a file that it names; prints the first mistake and a count.
     #[error("{}", .0.summary())]
     Config(Mistakes),
+    /// A directory of templates or silence files.
+    #[error("{0}")]
+    Unreadable(String),
     /// A template file.
     #[error("failed to parse templates: {0}")]
     Templates(String),
@@ -74,7 +77,9 @@ impl ReloadError {
         bounded(match self {
             Self::Config(mistakes) => mistakes.iter().map(Mistake::headline).collect(),
             Self::Build(errors) => errors.iter().map(|error| report(error)).collect(),
-            Self::Templates(_) | Self::Host(_) | Self::Stopping => vec![self.to_string()],
+            Self::Unreadable(_) | Self::Templates(_) | Self::Host(_) | Self::Stopping => {
+                vec![self.to_string()]
+            }
         })
     }
 }
@@ -160,6 +165,7 @@ pub(in crate::engine) async fn reload(
     reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
     match apply(shared, loaded).await {
         Ok(()) => {
+            shared.losses.clear();
             keep_team_copies(shared).await;
             shared.tables.reloads.set_own(Vec::new());
             info!(component = "configuration", file = %file, "Completed loading of configuration file");
@@ -207,6 +213,13 @@ async fn load_with_notes(
     held: Vec<String>,
 ) -> Result<ActiveConfig, ReloadError> {
     let mut active = load_again(shared, held).await?;
+
+    // Templates and silences must not vanish because their directory has become unreadable.
+    let known = Arc::clone(&shared.active.load().config);
+    if let Some(error) = active.config.unreadable.iter().find(|one| !known.unreadable.contains(one))
+    {
+        return Err(ReloadError::Unreadable(error.clone()));
+    }
 
     if !shared.options.teams.patterns.is_empty() {
         let (shared, config) = (Arc::clone(shared), Arc::clone(&active.config));

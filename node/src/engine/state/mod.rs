@@ -5,6 +5,7 @@ pub(super) mod event_data;
 pub(super) mod groups;
 pub(super) mod ledgers;
 pub(super) mod limits;
+pub(in crate::engine) mod losses;
 pub(super) mod owner_actions;
 mod shared;
 

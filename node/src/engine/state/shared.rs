@@ -32,6 +32,7 @@ use crate::options::Options;
 
 /// A configuration for the loop to apply, and who waits for that.
 pub(in crate::engine) type ReloadRequest = (Arc<ActiveConfig>, oneshot::Sender<()>);
+use super::losses::{LossKind, Losses};
 
 /// The parts of one engine. Each part guards its own state; `engine/mod.rs` has the lock order.
 pub(in crate::engine) struct Shared {
@@ -45,6 +46,7 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) recorder: Recorder,
     pub(in crate::engine) uptime: Uptime,
     pub(in crate::engine) refusals: Refusals,
+    pub(in crate::engine) losses: Losses,
     pub(in crate::engine) messages: MessageBudget,
     /// Its one permit is held during work on a large group.
     pub(in crate::engine) large_groups: Arc<Semaphore>,
@@ -78,6 +80,7 @@ impl Shared {
             dispatch: Dispatch::new(Arc::clone(active.routes()), Arc::clone(&tables.group_keys)),
             active: ArcSwap::from_pointee(active),
             large_groups: Arc::new(Semaphore::new(1)),
+            losses: Losses::default(),
             owner_actions: OwnerActions::default(),
             tasks: TaskTracker::new(),
             options,
@@ -89,6 +92,11 @@ impl Shared {
         };
         shared.take_effect(&shared.active.load_full());
         shared
+    }
+
+    /// See [`Losses`].
+    pub(in crate::engine) fn note_loss(&self, kind: LossKind, subject: &str, detail: &str) {
+        self.losses.note(kind, subject, detail, self.clock.now());
     }
 
     pub(in crate::engine) fn matcher_mode(&self) -> Mode {

@@ -14,6 +14,7 @@ use tracing::warn;
 
 use super::admission::{Admission, Admitted};
 use super::silence_edits;
+use crate::engine::LossKind;
 use crate::engine::metrics::ApiVersion;
 use crate::engine::state::Shared;
 use crate::engine::state::event_data;
@@ -78,6 +79,8 @@ pub(in crate::engine) async fn post(
                 continue;
             };
             if shared.admits(&alert.labels, fingerprint, now) {
+                let stored = || shared.tables.alerts.with(fingerprint, |alert| alert.times());
+                shared.losses.observe_post(fingerprint, &alert, stored, now);
                 store(shared, writer, fingerprint, alert, now, keep);
                 if let Some(bytes) = reserved_bytes {
                     shared.tables.alerts.reserve(fingerprint, bytes);
@@ -85,6 +88,7 @@ pub(in crate::engine) async fn post(
             } else {
                 let alertname = alert.labels.get("alertname");
                 warn!(component = "provider", alertname, %fingerprint, "alert refused: too many alerts of that name");
+                shared.note_loss(LossKind::NameLimit, "", alertname);
             }
         }
         admission

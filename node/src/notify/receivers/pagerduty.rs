@@ -106,6 +106,10 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let component = block.text("component", "");
     let group = block.text("group", "");
     let timeout = block.timeout();
+    if !service_key.is_none() {
+        warn_of_v2_keys(block);
+    }
+
     Config {
         service_key,
         routing_key,
@@ -123,6 +127,17 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         group,
         timeout,
         http,
+    }
+}
+
+/// `service_key` selects version 1 of the Events API.
+fn warn_of_v2_keys(block: &Block<'_>) {
+    let keys = ["severity", "source", "class", "component", "group", "images", "links"];
+    for field in keys.into_iter().filter_map(|key| block.given(key)) {
+        field.warn_with_hint(
+            "this is not sent, because service_key selects the Events API v1",
+            "use `routing_key`, with the key of an Events API v2 integration",
+        );
     }
 }
 

@@ -15,7 +15,7 @@ use super::built_in::{headline, names};
 use super::purpose::{Built, Purpose};
 use super::render_place::RenderPlace;
 use super::style::Wording;
-use super::warning::{AttemptWarnings, WarningKind};
+use super::warning::{AttemptWarnings, SendWarning, WarningKind};
 use crate::client::{Answer, Client, Request};
 use crate::message::cut::{TextLimit, is_blank};
 use crate::message::{Alert, AlertStatus, Data, Group, Kv, Readable, Rendering, most_severe_first};
@@ -286,7 +286,8 @@ impl<'a> Call<'a> {
         if let Some(redirect) = answer.body_dropped {
             let status = redirect.status;
             let text = format!("redirect {status} dropped the body, so the message may be lost");
-            self.warnings.add(WarningKind::Redirect, text);
+            let is_loss = redirect.is_move;
+            self.warnings.push(SendWarning { kind: WarningKind::Redirect, text, is_loss });
         }
         Ok(answer)
     }

@@ -35,7 +35,7 @@ impl Call<'_> {
     ) -> Result<String, SendError> {
         let rendered = self.render(template, TextFormat::Plain);
         if !self.purpose.is_rehearsal() {
-            return rendered.map_err(|error| SendError::invalid(format!("{key}: {error}")));
+            return rendered.map_err(|error| SendError::invalid(format!("{error} (in {key})")));
         }
 
         // A check has warned of the template already, with its place.

@@ -35,6 +35,8 @@ pub struct SendWarning {
     pub kind: WarningKind,
     /// One short line without secrets.
     pub text: String,
+    /// Whether the message has not arrived, although the last response was a success.
+    pub is_loss: bool,
 }
 
 /// The warnings of one attempt: the first of each kind.
@@ -43,9 +45,13 @@ pub(crate) struct AttemptWarnings(Mutex<Vec<SendWarning>>);
 
 impl AttemptWarnings {
     pub(crate) fn add(&self, kind: WarningKind, text: String) {
+        self.push(SendWarning { kind, text, is_loss: false });
+    }
+
+    pub(crate) fn push(&self, warning: SendWarning) {
         let mut warnings = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if warnings.iter().all(|warning| warning.kind != kind) {
-            warnings.push(SendWarning { kind, text });
+        if warnings.iter().all(|known| known.kind != warning.kind) {
+            warnings.push(warning);
         }
     }
 

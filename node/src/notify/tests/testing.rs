@@ -176,7 +176,7 @@ pub(crate) fn integration(global: &str, config: &str) -> Integration {
     checked(global, config).receivers[0].integrations[0].clone()
 }
 
-fn checked(global: &str, config: &str) -> crate::config::Config {
+pub(crate) fn checked(global: &str, config: &str) -> crate::config::Config {
     let indented = |text: &str| text.lines().map(|line| format!("  {line}\n")).collect::<String>();
     let global =
         if global.is_empty() { String::new() } else { format!("global:\n{}", indented(global)) };

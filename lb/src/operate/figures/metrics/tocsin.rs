@@ -77,7 +77,7 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
         (
             "config_last_reload_successful",
             "gauge",
-            lb.process.reloaded.load(Relaxed).into(),
+            lb.process.reload_error.load().is_none().into(),
             "0 when the file on disk was refused and the old configuration is in use.",
         ),
         (

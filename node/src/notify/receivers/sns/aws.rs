@@ -17,13 +17,15 @@ use ring::{digest, hmac};
 use serde::Deserialize;
 use tocsin_service::clock::Clock;
 use tocsin_service::host::{Job, Subject, files};
+use tocsin_service::optional;
 use tocsin_service::secret::Secret;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
+use tracing::warn;
 use url::Url;
 use url::form_urlencoded::Serializer;
 
-use crate::client::{Answer, Client, Request, scrub};
+use crate::client::{Answer, Client, Request, report, scrub};
 use crate::notify::support::call::hex;
 use crate::notify::support::json;
 use crate::notify::{FailureReason, SendError};
@@ -306,7 +308,9 @@ impl Signer {
             match files::read::<Arc<[u8]>>(&path).await {
                 Ok(bytes) => found.extend(section(&String::from_utf8_lossy(&bytes), name)),
                 Err(error) if error.is_transient() => return Err(error.into()),
-                Err(_) => {}
+                Err(error) if optional::is_absence(&error.source) => {}
+                // As in Amazon's client, other sources may have credentials.
+                Err(error) => warn!(error = report(&error), "AWS profiles are left out"),
             }
         }
         Ok(found)

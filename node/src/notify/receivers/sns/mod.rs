@@ -22,6 +22,7 @@ use crate::notify::{
     BuildError, NotifierEnv, Notify, Purpose, SendError, Sent, data_of, kept_text, parse_url,
 };
 use http::Method;
+use http::header::AUTHORIZATION;
 
 /// Settings of an SNS integration.
 #[derive(Clone, Debug)]
@@ -182,7 +183,7 @@ impl Notify for Sender {
 
         // Credentials may need requests of their own.
         let request = match call.only_builds() {
-            true => Request::new(Method::POST, url),
+            true => Request::new(Method::POST, url).secret(AUTHORIZATION, "signature")?,
             false => self.signer.post("sns", &region, url, &form).await?,
         };
         let answer = call.send(&self.client, request).await?;

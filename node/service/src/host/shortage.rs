@@ -1,0 +1,29 @@
+//! What the host has recently refused to this process.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use super::real_uptime;
+
+const REPORTED_FOR: Duration = Duration::from_secs(60);
+
+/// A job got no thread.
+pub static THREADS: Shortage = Shortage(Mutex::new(None));
+/// A connection was not accepted.
+pub static DESCRIPTORS: Shortage = Shortage(Mutex::new(None));
+
+/// The time of the last refusal.
+#[derive(Debug)]
+pub struct Shortage(Mutex<Option<Duration>>);
+
+impl Shortage {
+    /// Notes a refusal.
+    pub fn note(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(real_uptime());
+    }
+
+    pub(crate) fn is_recent(&self) -> bool {
+        let at = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        at.is_some_and(|at| real_uptime().saturating_sub(at) < REPORTED_FOR)
+    }
+}

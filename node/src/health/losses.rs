@@ -1,0 +1,51 @@
+//! Findings about alerts and notifications that one node has lost.
+
+use tocsin_core::time;
+use tocsin_service::health::{Code, Finding};
+
+use crate::engine::{Loss, LossKind};
+
+pub(super) fn finding(loss: &Loss) -> Finding {
+    let Loss { subject, detail, .. } = loss;
+    let (code, summary, cause, remedy) = match loss.kind {
+        LossKind::Redirect => (
+            Code::NotificationsLost,
+            format!("Notifications to {subject} lose their content in a redirect."),
+            format!("The URL of {detail} has moved, and the redirected request has no body."),
+            "Configure the new URL, which often only begins with https, and reload.",
+        ),
+        LossKind::Recipient => (
+            Code::NotificationsLost,
+            format!("Notifications to {subject} miss some recipients."),
+            format!("The service behind {detail} has refused a recipient. The log names which."),
+            "Correct or remove that recipient, and reload.",
+        ),
+        LossKind::Dropped => (
+            Code::NotificationsLost,
+            format!("A notification to {subject} was dropped."),
+            format!("Cause: {detail}."),
+            "See in History what was missed. The finding ends after an hour, or with a reload.",
+        ),
+        LossKind::Panic => (
+            Code::NotificationsLost,
+            "A defect in Tocsin has interrupted a notification.".to_owned(),
+            format!("{detail} The next flush tries again."),
+            "Report the defect, with the panic from the node's log.",
+        ),
+        LossKind::NameLimit => (
+            Code::LimitReached,
+            "New alerts are refused: --alerts.per-alertname-limit is reached.".to_owned(),
+            format!("The last refused alert was named {detail:?}. Its sender got status 200."),
+            "Make that rule fire for fewer series, or raise the limit.",
+        ),
+        LossKind::Expired => (
+            Code::AlertsExpired,
+            "Firing alerts have expired when they arrive, and notify nobody.".to_owned(),
+            format!("{detail} It advances with each post, so the sender's clock is behind."),
+            "Correct the clock of the host that runs Prometheus.",
+        ),
+    };
+
+    let since = Some(time::rfc3339_seconds(loss.since));
+    Finding { since, ..Finding::new(code, subject, &summary, &cause, remedy) }
+}

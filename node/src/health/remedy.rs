@@ -1,0 +1,146 @@
+//! What to do about a failing integration. Nodes of any release share only the text of an error.
+
+const LOOKUP: &str = "Correct the host name in the receiver's URL or `smarthost`, or repair DNS.";
+const CONNECTION: &str = "Check the host and port in the receiver's URL or `smarthost`, and that \
+    the service runs and the nodes may connect to it.";
+const UNUSED_PROXY: &str = "The node has proxy variables, which it uses only with \
+    `proxy_from_environment: true` in `http_config`.";
+const PROXY: &str = "Check `proxy_url` and its credentials, and that the proxy allows this host.";
+const TLS: &str = "Correct `tls_config`: `ca_file` for a private authority, `server_name` for \
+    another name, `cert_file` if the server asks for one. Check that the port uses TLS.";
+const LOGIN: &str = "Renew the receiver's key or token, or the credentials in `http_config`.";
+const RATE_LIMIT: &str =
+    "Send fewer messages: use fewer labels in `group_by`, or a longer `group_interval`.";
+const SERVICE: &str = "Check the service behind the receiver. A slow one needs a longer `timeout`.";
+const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
+
+/// Parts of an error in lower case, and the remedy. The first row that fits counts.
+const BY_TEXT: [(&[&str], &str); 14] = [
+    (
+        &["no address in"],
+        "`to` or `from` is empty for this group. A label in it must be in the route's `group_by`, \
+         or `.GroupLabels` lacks it, and `.CommonLabels` does once two alerts differ.",
+    ),
+    (
+        &["template: ", "parse url", "no address at", " is empty", "read /"],
+        "Correct the setting or the file that the error names.",
+    ),
+    (&["--receivers.deny-cidr"], "Use another address, or narrow `--receivers.deny-cidr`."),
+    (&["proxy: "], PROXY),
+    (&["helo", "ehlo"], "Set `smtp_hello` to a name that the mail server accepts for this host."),
+    (
+        &["does not advertise starttls"],
+        "Use a port with TLS in `smarthost`, or set `smtp_require_tls: false` in a trusted network.",
+    ),
+    (&["certificate", "handshake", "starttls", "corrupt message", "tls_config"], TLS),
+    (&["lookup "], LOOKUP),
+    (
+        &[" auth: ", "auth mechanism", "authentication required"],
+        "Correct `smtp_auth_username` and `smtp_auth_password`, or the user's OAuth2 settings.",
+    ),
+    (&["oauth2", "invalid_auth", "not_authed", "token_", "credentials", "login"], LOGIN),
+    (&["too many requests", "ratelimited", "rate_limited"], RATE_LIMIT),
+    (
+        &["send rcpt", "send mail command"],
+        "Correct `to` or `from`, or let the mail server relay for the nodes.",
+    ),
+    (&["connection refused", "no connection", "unreachable", "establish connection"], CONNECTION),
+    (&["in time", "timeout reached"], SERVICE),
+];
+
+/// `has_proxy_variables`: whether this node's environment names a proxy.
+pub(super) fn of(error: &str, has_proxy_variables: bool) -> String {
+    let error = error.to_lowercase();
+
+    // The body of a response may hold any words, so its status decides.
+    let status = error.split_once("status code ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+    let remedy = status.map_or_else(|| by_text(&error), by_status);
+
+    let is_http = error.contains(" <redacted>: ");
+    if has_proxy_variables && is_http && [LOOKUP, CONNECTION].contains(&remedy) {
+        return format!("{remedy} {UNUSED_PROXY}");
+    }
+    remedy.to_owned()
+}
+
+pub(super) fn has_proxy_variables() -> bool {
+    ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
+        .into_iter()
+        .any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+}
+
+fn by_text(error: &str) -> &'static str {
+    let row = BY_TEXT.iter().find(|(parts, _)| parts.iter().any(|part| error.contains(part)));
+    row.map_or(OTHER, |(_, remedy)| remedy)
+}
+
+fn by_status(status: u16) -> &'static str {
+    match status {
+        401 | 403 => LOGIN,
+        404 | 410 => "Correct the receiver's URL or channel. A revoked webhook needs a new URL.",
+        407 => PROXY,
+        429 => RATE_LIMIT,
+        400..=499 => {
+            "The service refuses the message: correct the setting that its response names."
+        }
+        500.. => SERVICE,
+        _ => OTHER,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::report;
+    use crate::notify::testing::{
+        Receiving as _, Reply, Server, authority, firing, notifier, send,
+    };
+
+    async fn remedy(notifier: crate::notify::Notifier, has_proxy_variables: bool) -> String {
+        of(&report(&send(&notifier, &firing()).await.unwrap_err()), has_proxy_variables)
+    }
+
+    #[tokio::test]
+    async fn real_errors_of_requests_get_their_remedies() {
+        for (status, expected) in [(401, LOGIN), (407, PROXY), (429, RATE_LIMIT), (502, SERVICE)] {
+            let server = Server::start([Reply::json(status, "certificate lookup failed")]);
+            assert_eq!(
+                remedy(server.notifier("webhook_configs: [{url: URL}]"), true).await,
+                expected
+            );
+        }
+
+        let strange = Server::start_tls(Vec::new(), authority("127.0.0.1", false).server);
+        assert_eq!(remedy(strange.notifier("webhook_configs: [{url: URL}]"), true).await, TLS);
+
+        let closed = "webhook_configs: [{url: 'http://127.0.0.1:1/'}]";
+        assert_eq!(remedy(notifier(closed), false).await, CONNECTION);
+        assert!(remedy(notifier(closed), true).await.ends_with(UNUSED_PROXY));
+
+        let proxied = closed.replace("}]", ", http_config: {proxy_url: 'http://127.0.0.1:1'}}]");
+        assert_eq!(remedy(notifier(&proxied), true).await, PROXY);
+    }
+
+    #[tokio::test]
+    async fn errors_of_mails_name_their_settings() {
+        let mail = |to| {
+            format!("email_configs: [{{to: '{to}', from: a@x.org, smarthost: '127.0.0.1:1'}}]")
+        };
+        assert_eq!(remedy(notifier(&mail("b@x.org")), true).await, CONNECTION);
+        assert!(
+            remedy(notifier(&mail("{{ .GroupLabels.to }}")), true).await.contains("`group_by`")
+        );
+
+        for (error, setting) in [
+            ("send RCPT command: b@x.org: 554 <localhost>: Helo command rejected", "`smtp_hello`"),
+            (
+                "'require_tls' is true but the server does not advertise STARTTLS",
+                "`smtp_require_tls",
+            ),
+            ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),
+            ("establish connection to mail:25: lookup mail: no such host", "DNS"),
+        ] {
+            assert!(of(error, false).contains(setting), "{error}");
+        }
+    }
+}
