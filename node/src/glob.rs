@@ -71,10 +71,12 @@ impl Listing {
         let Some(name) = pattern.file_name() else { return Vec::new() };
         let name: Vec<char> = name.to_string_lossy().chars().collect();
         let parent = pattern.parent().unwrap_or(Path::new(""));
-        let directories = match is_pattern(&parent.to_string_lossy()) {
+        let mut directories = match is_pattern(&parent.to_string_lossy()) {
             true => self.find(parent),
             false => vec![parent.to_owned()],
         };
+        // Every ext4 volume has this directory, and only root can list it.
+        directories.retain(|directory| !directory.ends_with("lost+found"));
 
         let mut found = Vec::new();
         for directory in directories {

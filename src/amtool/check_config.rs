@@ -41,7 +41,11 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
     };
     text.push_str(&found(&config));
     let templates = config.load_templates();
+    let foreign = templates.as_ref().map(|all| config.foreign_templates(all)).unwrap_or_default();
     match &templates {
+        Ok(_) if !foreign.is_empty() => {
+            text.extend(foreign.iter().map(|(_, mistake)| format!("  FAILED: {mistake}\n")));
+        }
         Ok(_) if config.templates.is_empty() => {}
         Ok(_) => text.push_str("  SUCCESS\n"),
         Err(error) => text.push_str(&format!("  FAILED: {error}\n")),
@@ -65,7 +69,7 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
             .tell(&format!("{}: FAILED: {count} warning(s) with --strict", file.display()));
         return Ok(false);
     }
-    Ok(templates.is_ok())
+    Ok(templates.is_ok() && foreign.is_empty())
 }
 
 fn found(config: &Config) -> String {

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{Access, access};
-use tocsin_node::config::FREE_NAMES;
+use tocsin_node::config::SchemaPlace;
 use tocsin_node::glob;
 use tocsin_service::optional;
 use tocsin_service::secret::shown_path;
@@ -60,7 +60,10 @@ pub(crate) fn named_by(
 ) -> Vec<Named> {
     let mut patterns = Vec::new();
     if let Ok(document) = yaml::parse(text, "") {
-        document.root().into_iter().for_each(|root| walk(root, false, names, &mut patterns));
+        document
+            .root()
+            .into_iter()
+            .for_each(|root| walk(root, (SchemaPlace::Settings, false), names, &mut patterns));
     }
     let directory = config.parent().unwrap_or(Path::new("/"));
     patterns.iter().flat_map(|pattern| matches(pattern, directory, root)).collect()
@@ -74,16 +77,25 @@ pub(super) fn has_users(web: &str) -> bool {
     entries.iter().any(|entry| entry.key.text() == "basic_auth_users" && !entry.value.is_null())
 }
 
-fn walk(node: &Node, is_named: bool, names: fn(&str) -> bool, patterns: &mut Vec<String>) {
+fn walk(
+    node: &Node,
+    (place, is_named): (SchemaPlace, bool),
+    names: fn(&str) -> bool,
+    patterns: &mut Vec<String>,
+) {
     match node.kind() {
         Kind::Scalar(scalar) if is_named && !scalar.text().is_empty() => {
             patterns.push(scalar.text().to_owned());
         }
         Kind::Scalar(_) => {}
-        Kind::List(nodes) => nodes.iter().for_each(|node| walk(node, is_named, names, patterns)),
+        Kind::List(nodes) => {
+            nodes.iter().for_each(|node| walk(node, (place, is_named), names, patterns));
+        }
         Kind::Map(entries) => {
-            for entry in entries.iter().filter(|entry| !FREE_NAMES.contains(&entry.key.text())) {
-                walk(&entry.value, names(entry.key.text()), names, patterns);
+            for entry in entries.iter() {
+                let key = entry.key.text();
+                let is_named = place == SchemaPlace::Settings && names(key);
+                walk(&entry.value, (place.below(key), is_named), names, patterns);
             }
         }
     }

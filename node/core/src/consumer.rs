@@ -1,5 +1,7 @@
 //! Who an alert is charged to, and how much memory it is charged for.
 
+use std::collections::BTreeSet;
+
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::label::Lookup;
@@ -9,7 +11,17 @@ use crate::quota::Consumer;
 #[derive(Clone, Copy)]
 pub struct AlertConsumer<'a> {
     labels: &'a dyn Lookup,
+    team: Option<&'a str>,
     id: u64,
+}
+
+/// The teams that have files. Each is a consumer of its own within a rule that all share.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct LoadedTeams {
+    /// The label that names an alert's team.
+    pub label: String,
+    /// Other values of the label do not count: a runaway label would fill the reserve.
+    pub names: BTreeSet<String>,
 }
 
 impl<'a> AlertConsumer<'a> {
@@ -17,7 +29,19 @@ impl<'a> AlertConsumer<'a> {
     pub fn of(labels: &'a dyn Lookup) -> Self {
         let mut id = xxh3_64_with_seed(labels.get("alertname").as_bytes(), 0);
         labels.each(&mut |name, _| id = xxh3_64_with_seed(name.as_bytes(), id));
-        Self { labels, id }
+        Self { labels, team: None, id }
+    }
+
+    /// As [`AlertConsumer::of`], within the alert's team.
+    pub fn among(teams: &LoadedTeams, labels: &'a dyn Lookup) -> Self {
+        let rule = Self::of(labels);
+        if teams.names.is_empty() {
+            return rule;
+        }
+
+        let team = Some(labels.get(&teams.label)).filter(|team| teams.names.contains(*team));
+        let id = team.map_or(rule.id, |team| xxh3_64_with_seed(team.as_bytes(), !rule.id));
+        Self { labels, team, id }
     }
 }
 
@@ -31,7 +55,8 @@ impl Consumer for AlertConsumer<'_> {
         let mut names = Vec::new();
         self.labels
             .each(&mut |name, _| names.extend((name != "alertname").then(|| name.to_owned())));
-        format!("{:.100}{{{:.200}}}", self.labels.get("alertname"), names.join(","))
+        let team = self.team.map(|team| format!(" of team {team:.100}")).unwrap_or_default();
+        format!("{:.100}{{{:.200}}}{team}", self.labels.get("alertname"), names.join(","))
     }
 }
 
@@ -98,7 +123,8 @@ impl AlertSize {
         // Timer, key and flush; then ledger, log entry, attempts and delivery of each integration.
         // Each member bears a part, so the group stays charged while its members come and go.
         let group = 512 + 3 * self.label_bytes + integrations * (1536 + 2 * self.label_bytes);
-        let is_oversized = members.saturating_mul(self.message_bytes()) > message_max_bytes;
+        let is_oversized =
+            integrations > 0 && members.saturating_mul(self.message_bytes()) > message_max_bytes;
 
         own + group / members.max(1) + if is_oversized { self.message_bytes() } else { 0 }
     }

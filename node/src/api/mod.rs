@@ -44,8 +44,8 @@ routes! { |app, request, body|
     "/api/v2/receivers": ["api", "v2", "receivers"] => {
         GET: Viewer => receivers::list(app, request.query),
     }
-    "/api/v2/receivers/test": ["api", "v2", "receivers", name, "test"] => {
-        POST: Admin => receivers::test(app, request, name).await,
+    "/api/v2/receivers/test": ["api", "v2", "receivers", first, rest @ .., "test"] => {
+        POST: Admin => receivers::test(app, request, &[&[*first], rest].concat().join("/")).await,
     }
     "/api/v2/alerts": ["api", "v2", "alerts"] => {
         GET: Viewer => alerts::list(app, request.query)

@@ -15,7 +15,7 @@ use crate::health::called;
 pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> {
     request.actor.audit("reload requested", "all nodes");
 
-    let ClusterReload { is_checked, nodes, failed_teams, unreached } =
+    let ClusterReload { is_checked, nodes, failed_teams, teams, unreached } =
         app.engine.reload_all().await;
     let is_done =
         |(_, node): &(_, NodeReload)| matches!(node, NodeReload::Good(..) | NodeReload::Down);
@@ -46,6 +46,7 @@ pub(super) async fn all(app: &App, request: &HttpRequest<'_>) -> Response<Body> 
         "nodes": nodes,
         "unreached": unreached,
         "secrets": secrets,
+        "teams": teams,
         "failedTeams": failed_teams,
     });
     json_response(StatusCode::OK, format!("{answer}\n").into_bytes())

@@ -57,9 +57,18 @@ const REPEATS_MAX: usize = 2;
 pub struct Client {
     config: HttpConfig,
     deny: Arc<Deny>,
-    /// `None` while a TLS file hangs that has never been read.
+    /// `None` until the TLS files have been usable.
     transport: Mutex<Option<Transport>>,
     tokens: Option<Box<Tokens>>,
+}
+
+/// What becomes of a file that is missing or invalid when the configuration is loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnusableFile {
+    /// The configuration is refused, as by Alertmanager.
+    FailsLoad,
+    /// The requests that need the file fail until it is usable.
+    FailsRequests,
 }
 
 /// Connections and the TLS files that they use.
@@ -86,13 +95,28 @@ impl Client {
         deny: &Arc<Deny>,
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, BuildError> {
+        Self::build_with(config, deny, clock, UnusableFile::FailsLoad)
+    }
+
+    /// As [`Self::build`].
+    /// # Errors
+    /// As [`Self::new`], unless `unusable` says otherwise.
+    pub(crate) fn build_with(
+        config: &HttpConfig,
+        deny: &Arc<Deny>,
+        clock: &Arc<dyn Clock>,
+        unusable: UnusableFile,
+    ) -> Result<Self, BuildError> {
         let transport = match Material::read_blocking(&config.tls) {
-            Ok(material) => Some(Transport::new(config, material, deny)?),
-            Err(error) if error.is_transient() => None,
-            Err(error) => return Err(tls::unreadable(error)),
+            Ok(material) => Transport::new(config, material, deny).map(Some),
+            Err(error) if error.is_transient() => Ok(None),
+            Err(error) => Err(tls::unreadable(error)),
         };
+        let may_fail_later = unusable == UnusableFile::FailsRequests && tls::has_files(&config.tls);
+        let transport = if may_fail_later { transport.unwrap_or_default() } else { transport? };
+
         let tokens = match &config.auth {
-            Auth::OAuth2(oauth) => Some(Box::new(Tokens::build(oauth, deny, clock)?)),
+            Auth::OAuth2(oauth) => Some(Box::new(Tokens::build(oauth, deny, clock, unusable)?)),
             _ => None,
         };
         let transport = Mutex::new(transport);
@@ -272,8 +296,9 @@ impl Client {
 
             if next.method != request.method {
                 let status = response.status().as_u16();
-                let is_move =
-                    status == 301 || (status == 302 && next.url.path() == request.url.path());
+                let [from, to] =
+                    [&request.url, &next.url].map(|url| url.path().trim_end_matches('/'));
+                let is_move = status == 301 || (status == 302 && from == to);
                 body_dropped = Some(BodyDropped { status, is_move });
             }
             (redirected, redirects) = (Some(Box::new(next)), redirects + 1);

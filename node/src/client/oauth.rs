@@ -22,7 +22,7 @@ use tokio::sync::OnceCell;
 use url::Url;
 use url::form_urlencoded::{Serializer, byte_serialize, parse};
 
-use super::{Answer, BuildError, Client, Deny, FailureReason, Request, SendError};
+use super::{Answer, BuildError, Client, Deny, FailureReason, Request, SendError, UnusableFile};
 use super::{basic, read_secret, report, scrub, secret_header};
 use crate::config_reader::http::{Auth, HttpConfig, OAuth2, Source};
 
@@ -72,6 +72,7 @@ impl Tokens {
         config: &OAuth2,
         deny: &Arc<Deny>,
         clock: &Arc<dyn Clock>,
+        unusable: UnusableFile,
     ) -> Result<Self, BuildError> {
         let http = HttpConfig {
             auth: Auth::None,
@@ -81,7 +82,7 @@ impl Tokens {
         };
         Ok(Self {
             config: config.clone(),
-            client: Client::build(&http, deny, clock)?,
+            client: Client::build_with(&http, deny, clock, unusable)?,
             clock: Arc::clone(clock),
             state: Mutex::default(),
         })

@@ -14,6 +14,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::Config;
 use super::load::parse;
+use super::paths::{each_named_in, each_shown};
 use crate::config_reader::file::{File, file};
 use crate::config_reader::source::rebase;
 use crate::glob;
@@ -30,20 +31,6 @@ const HASHED_MAX_BYTES: u64 = 64 << 20;
 
 /// Stands for a file's name that may be the secret itself.
 const MISPLACED: &str = "the file (its name looks like a secret, and is not shown)";
-
-/// Keys of mappings whose names the user chooses: a name such as `log_file` in them is no setting.
-pub const FREE_NAMES: [&str; 10] = [
-    "attributes",
-    "custom_fields",
-    "details",
-    "fields",
-    "headers",
-    "inhibit_rules",
-    "labels",
-    "metadata",
-    "payload",
-    "route",
-];
 
 /// A hash of names and contents of all files that a reload reads. It covers secrets, so it is never shown.
 pub(crate) fn files_hash(options: &Options) -> u64 {
@@ -132,7 +119,7 @@ pub(crate) struct ReceiverFile {
     /// Such as `url_file`.
     pub(crate) key: Box<str>,
     pub(crate) path: PathBuf,
-    /// Files of TLS are read when the configuration is loaded, which fails without them.
+    /// Files of TLS are also read when the configuration is loaded.
     pub(crate) is_tls: bool,
 }
 
@@ -140,7 +127,7 @@ pub(crate) struct ReceiverFile {
 pub(super) fn of_receivers(receivers: &[Receiver], shown: &[Value]) -> Vec<ReceiverFile> {
     let mut files = Vec::new();
     for (receiver, shown) in receivers.iter().zip(shown) {
-        each_shown(&mut shown.clone(), "", false, &mut |key, is_tls, path| {
+        each_shown(&mut shown.clone(), &mut |key, is_tls, path| {
             let receiver = receiver.name.clone();
             files.push(ReceiverFile {
                 receiver,
@@ -155,33 +142,7 @@ pub(super) fn of_receivers(receivers: &[Receiver], shown: &[Value]) -> Vec<Recei
 
 /// Keeps the status API from showing a secret that was written where its file's name belongs.
 pub(super) fn hide_misplaced_secrets(shown: &mut Value) {
-    each_shown(shown, "", false, &mut |_, _, path| *path = shown_path(path.as_ref()));
-}
-
-/// Visits the key and the name of each file below `value`, and says whether the file is for TLS.
-pub(super) fn each_shown(
-    value: &mut Value,
-    key: &str,
-    is_tls: bool,
-    visit: &mut impl FnMut(&str, bool, &mut String),
-) {
-    match value {
-        Value::Text(path) | Value::Plain(path)
-            if !path.is_empty() && (key.ends_with("_file") || key == "files") =>
-        {
-            visit(key, is_tls, path);
-        }
-        Value::List(items) => {
-            items.iter_mut().for_each(|item| each_shown(item, key, is_tls, visit));
-        }
-        Value::Map(entries) => {
-            for (key, value) in entries.iter_mut().filter(|(key, _)| !FREE_NAMES.contains(&&**key))
-            {
-                each_shown(value, key, is_tls || key == "tls_config", visit);
-            }
-        }
-        _ => {}
-    }
+    each_shown(shown, &mut |_, _, path| *path = shown_path(path.as_ref()));
 }
 
 /// Covers the names as they are written, so that the configuration's directory may differ.
@@ -227,25 +188,6 @@ fn each_secret(root: &Section<'_>, mut visit: impl FnMut(&Field<'_>, &str)) {
 /// Visits the names of all files with secrets and certificates.
 fn each_named(root: &Section<'_>, visit: impl FnMut(&Field<'_>, &str)) {
     each_named_in(root, &["global", "receivers", "tracing", "event_recorder"], visit);
-}
-
-pub(super) fn each_named_in(
-    root: &Section<'_>,
-    blocks: &[&'static str],
-    mut visit: impl FnMut(&Field<'_>, &str),
-) {
-    for field in blocks.iter().filter_map(|key| root.field(key)) {
-        field.for_each_scalar(&mut |field, scalar| {
-            let (path, name) = (field.path(), scalar.text());
-            let is_free = path.split(['.', '[']).any(|key| FREE_NAMES.contains(&key));
-            let is_listed = path
-                .rsplit_once('[')
-                .is_some_and(|(list, rest)| list.ends_with(".files") && !rest.contains('.'));
-            if !name.is_empty() && (path.ends_with("_file") || is_listed) && !is_free {
-                visit(field, name);
-            }
-        });
-    }
 }
 
 /// Some names are relative to the configuration, others to the working directory.

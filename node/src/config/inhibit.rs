@@ -12,9 +12,14 @@ const TARGET: [&str; 3] = ["target_match", "target_match_re", "target_matchers"]
 
 /// Reads a rule, none of whose keys is required.
 pub(crate) fn read(block: &mut Block<'_>) -> Rule {
+    read_within(block, &[])
+}
+
+/// Reads a rule both of whose sides also get the matchers `scope`.
+pub(super) fn read_within(block: &mut Block<'_>, scope: &[Matcher]) -> Rule {
     let name = block.text("name", "");
-    let source = matchers::read(block, SOURCE, &[]);
-    let target = matchers::read(block, TARGET, &[]);
+    let source = matchers::read(block, SOURCE, scope);
+    let target = matchers::read(block, TARGET, scope);
     let rule = Rule { name: name.into(), source, target, equal: equal(block) };
     warn_of_gaps(block, &rule);
     rule

@@ -11,6 +11,7 @@ mod interval;
 mod load;
 mod matchers;
 pub mod own;
+mod paths;
 pub mod preview;
 mod rehearsal;
 mod route;
@@ -34,13 +35,13 @@ use tocsin_service::yaml::Expanded;
 
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
-pub use files::FREE_NAMES;
 pub(crate) use files::{
     LOAD_DEADLINE, LOADING, ReceiverFile, files_hash, files_version, receiver_files_version,
 };
 #[doc(hidden)]
 pub use load::secret_keys;
 pub use load::{check, expand, load, load_shown, load_unshown};
+pub use paths::SchemaPlace;
 pub(crate) use silences::add_silences;
 pub use teams::{Teams, expand_teams, load_teams};
 pub use tocsin_service::mistake::Mistakes;
@@ -103,6 +104,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Why any pattern may lack matches, also one of the teams' files.
+    pub(crate) fn unreadable_paths(&self) -> Vec<String> {
+        [&self.unreadable[..], &self.teams.unlisted].concat()
+    }
+
     /// Notes the paths that keep patterns from being expanded, also as warnings about `source`.
     fn note_unreadable(&mut self, source: &str, listing: &glob::Listing) {
         for (_, error) in &listing.unreadable {
@@ -113,14 +119,12 @@ impl Config {
         }
     }
 
-    /// Loads the built-in templates, those of `templates`, and those of the teams.
+    /// Loads the built-in templates, those of `templates`, and those of the teams, of which each
+    /// team sees only its own.
     /// # Errors
     /// On a file that cannot be read or parsed.
     pub fn load_templates(&self) -> Result<Templates, TemplateError> {
-        let mut templates = Templates::load(&self.templates)?;
-        for (path, text) in self.teams.in_use.iter().flat_map(|version| &version.templates) {
-            templates.add(path, text)?;
-        }
-        Ok(templates)
+        let files = self.teams.in_use.iter().map(|team| (&*team.name, &team.templates[..]));
+        Templates::load(&self.templates)?.with_teams(files, &self.teams.by_receiver)
     }
 }

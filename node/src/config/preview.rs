@@ -98,5 +98,9 @@ fn route_labels(parts: &NotifierEnv, route: &Route, labels: &Labels, alerts: &[A
         ..Group::default()
     };
     let data = Data::new(&group, alerts.to_vec(), "unknown");
-    parts.templates.route_labels(&route.labels, &data, parts.clock.now()).0
+    parts
+        .templates
+        .of_receiver(&route.receiver)
+        .route_labels(&route.labels, &data, parts.clock.now())
+        .0
 }

@@ -44,7 +44,7 @@ pub(crate) fn read<'a>(
     rules: &'a Rules,
     receivers: &[Receiver],
 ) -> RouteTree<'a> {
-    read_tree(section, rules, receivers, |block, root| {
+    read_tree(section, rules, receivers, &[], |block, root| {
         check_root(block);
         if !root.matchers.is_empty() {
             let hint = "put them on a route below `routes`";
@@ -57,13 +57,21 @@ pub(crate) fn read<'a>(
     })
 }
 
-/// Reads the top route of a team, which becomes a child of the root.
+/// Reads the top route of a team, which becomes a child of the root and gets the matcher `scope`.
 pub(super) fn read_team<'a>(
     section: Section<'a>,
     rules: &'a Rules,
     receivers: &[Receiver],
+    scope: &Matcher,
 ) -> RouteTree<'a> {
-    read_tree(section, rules, receivers, |block, top| {
+    read_tree(section, rules, receivers, std::slice::from_ref(scope), |block, top| {
+        if top.matchers.0.contains(scope) {
+            block.section().warn_with_hint(
+                format!("the team's file adds {scope} itself, so group keys have it twice"),
+                "remove the matcher before the file is first loaded; removing it from a running \
+                 file changes group keys, and notifies firing alerts again",
+            );
+        }
         if top.receiver.is_none() {
             block.section().mistake("a team's top route must name one of its receivers");
         }
@@ -74,11 +82,12 @@ fn read_tree<'a>(
     section: Section<'a>,
     rules: &'a Rules,
     receivers: &[Receiver],
+    matchers: &[Matcher],
     check: impl FnOnce(&Block<'a>, &RouteSpec),
 ) -> RouteTree<'a> {
     let blackholes = receivers.iter().filter(|receiver| receiver.integrations.is_empty());
     let blackholes = &blackholes.map(|receiver| &*receiver.name).collect();
-    let outside = Parent { matchers: &[], receiver: "", mute: &[], active: &[], blackholes };
+    let outside = Parent { matchers, receiver: "", mute: &[], active: &[], blackholes };
 
     let mut names = Names::default();
     let mut block = Block::new(section, rules);

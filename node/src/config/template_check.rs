@@ -2,9 +2,11 @@
 //! first notification. Reports only errors that do not depend on labels and annotations.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::nflog::Reason;
+use tocsin_service::host;
 use tocsin_service::mistake::Mistake;
 use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 
@@ -12,6 +14,9 @@ use super::Config;
 use crate::config_reader::{Text, Warning};
 use crate::glob;
 use crate::message::{AlertStatus, Data, Group, Rendering, Templates, sample};
+
+/// One team must not hold up everybody's reload.
+const TEAM_TIME_MAX: Duration = Duration::from_secs(2);
 
 const NO_ALERTS: &str = "the list of alerts is empty";
 
@@ -26,6 +31,14 @@ impl Config {
     /// A warning for each template that cannot work. Warnings do not quote values of variables.
     #[must_use]
     pub fn try_out(&self, templates: &Templates) -> Vec<Warning> {
+        let by_file = self.texts.chunk_by(|one, next| one.team == next.team);
+        by_file.flat_map(|texts| self.try_out_file(texts, templates)).collect()
+    }
+
+    /// `texts` are those of the main file, or of one team.
+    fn try_out_file(&self, texts: &[Text], templates: &Templates) -> Vec<Warning> {
+        let team = texts.first().and_then(|text| text.team.as_deref());
+        let templates = templates.of_team(team);
         let [firing, resolved] = [AlertStatus::Firing, AlertStatus::Resolved].map(|status| {
             let rendering = templates.over(&sample_data(status), Timestamp::UNIX_EPOCH);
             rendering.with_function("index", Function::variadic(&[Type::Any], Type::Any, index))
@@ -37,9 +50,16 @@ impl Config {
             })
         };
 
+        let deadline = team.map(|_| host::uptime() + TEAM_TIME_MAX);
         let mut findings = HashMap::new();
         let mut warnings = Vec::new();
-        for text in &self.texts {
+        for text in texts {
+            if deadline.is_some_and(|deadline| host::uptime() > deadline) {
+                let message = "the team's templates are slow, so they are not checked from here on";
+                warnings.push(self.warning(&text.place, message, "simplify the templates above"));
+                break;
+            }
+
             let key = (text.text.reveal(), text.is_html, text.gets_resolved);
             if let Some(finding) = findings.entry(key).or_insert_with(|| examine(text)) {
                 warnings.push(self.warning(&text.place, &finding.message, finding.hint));
@@ -47,21 +67,46 @@ impl Config {
         }
 
         if findings.values().flatten().any(|finding| finding.is_undefined) {
-            warnings.extend(self.empty_patterns());
+            warnings.extend(self.empty_patterns(team));
         }
         warnings
     }
 
-    fn empty_patterns(&self) -> impl Iterator<Item = Warning> {
-        let is_empty = |pattern| {
+    /// A mistake for each template of a team that calls a template of another team.
+    #[must_use]
+    pub fn foreign_templates(&self, templates: &Templates) -> Vec<(String, Mistake)> {
+        let foreign = |text: &Text| {
+            let team = text.team.as_ref()?;
+            let flaw = templates.of_team(Some(team)).flaw(text.text.reveal())?;
+            let FlawKind::Undefined(name) = flaw.kind else { return None };
+
+            templates.has(&name).then(|| {
+                let message = format!("the template {name:?} belongs to another team");
+                let hint = Some("define it in this team's directory, or in the main file".into());
+                (team.clone(), Mistake { message, hint, ..text.place.clone() })
+            })
+        };
+        self.texts.iter().filter_map(foreign).collect()
+    }
+
+    fn empty_patterns(&self, team: Option<&str>) -> impl Iterator<Item = Warning> {
+        let is_empty = |pattern: &String| {
             glob::list(std::slice::from_ref(pattern)).is_ok_and(|all| all.into_paths().is_empty())
         };
-        let patterns = self.templates.iter().zip(&self.template_places);
+        let patterns = match team {
+            Some(team) => self.teams.template_patterns.get(team).cloned().unwrap_or_default(),
+            None => self.templates.iter().cloned().zip(self.template_places.clone()).collect(),
+        };
+        let hint = match team {
+            Some(_) => "correct the pattern: it starts in the team's directory",
+            None => "correct the pattern: relative paths start in the directory of this file",
+        };
 
-        patterns.filter(move |(pattern, _)| is_empty(*pattern)).map(|(pattern, place)| {
-            let hint = "correct the pattern: relative paths start in the directory of this file";
-            self.warning(place, &format!("no file matches {pattern:?}"), hint)
-        })
+        patterns.into_iter().filter(move |(pattern, _)| is_empty(pattern)).map(
+            move |(pattern, place)| {
+                self.warning(&place, &format!("no file matches {pattern:?}"), hint)
+            },
+        )
     }
 
     pub(super) fn warning(&self, place: &Mistake, message: &str, hint: &str) -> Warning {

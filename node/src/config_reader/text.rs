@@ -16,6 +16,8 @@ pub struct Text {
     pub(crate) is_html: bool,
     /// Whether the template is also rendered for groups without firing alerts.
     pub(crate) gets_resolved: bool,
+    /// The team whose file has the template.
+    pub(crate) team: Option<String>,
 }
 
 impl Rules {
@@ -29,7 +31,8 @@ impl Rules {
     }
 
     fn note_text(&self, text: &str, place: Mistake) {
-        let text = Text { text: text.into(), place, is_html: false, gets_resolved: true };
+        let text =
+            Text { text: text.into(), place, is_html: false, gets_resolved: true, team: None };
         self.texts.borrow_mut().push(text);
     }
 }

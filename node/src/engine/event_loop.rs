@@ -27,6 +27,7 @@ use super::state::{ReloadRequest, Shared, event_data};
 use super::tables::{Tables, snapshot};
 use super::write::file_silences::ListedSilences;
 use super::write::heartbeats::Heartbeats;
+use crate::engine::state::losses::LossKind;
 use crate::events::EventData;
 use crate::options::Options;
 
@@ -429,7 +430,7 @@ impl Engine {
             Ok(_) => {}
             Err(_) => {
                 error!(group = group.0, "flush panicked, the group goes on at its next interval");
-                self.shared.note_loss(super::LossKind::Panic, "", "A flush has panicked.");
+                self.shared.note_loss(LossKind::Panic, "", "A flush has panicked.");
             }
         }
     }

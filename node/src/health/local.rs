@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use tocsin_service::certificate::Expiry;
 use tocsin_service::health::{Code, Finding};
 
-use crate::config::teams::TeamProblem;
+use crate::config::teams::{Effect, TeamProblem};
 use crate::engine::{FileProblems, LimitStatus};
 
 /// Teams with a finding of their own.
@@ -30,10 +30,11 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
     let mut findings = file_findings(node, &state.files);
 
     for problem in state.team_problems.iter().take(TEAMS_MAX) {
+        let state = if problem.effect == Effect::RunsInPart { "invalid" } else { "not loaded" };
         findings.push(Finding::new(
             Code::TeamFileInvalid,
             &problem.team,
-            &format!("The file of team {} is not loaded: {}.", problem.team, problem.effect()),
+            &format!("The file of team {} is {state}: {}.", problem.team, problem.effect()),
             &first_of(&problem.mistakes).unwrap_or_default(),
             "Correct the file on every node, and run `tocsin amtool config reload`.",
         ));
@@ -122,7 +123,7 @@ fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
         findings.push(Finding::new(
             Code::FileUnreadable,
             node,
-            &format!("Node {node} cannot list its templates or silence files."),
+            &format!("Node {node} cannot list its templates, teams or silence files."),
             &format!("{error}. A start leaves these files out."),
             "Let the node's user read that path, then reload.",
         ));

@@ -15,7 +15,7 @@ const SERVICE: &str = "Check the service behind the receiver. A slow one needs a
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 14] = [
+const BY_TEXT: [(&[&str], &str); 15] = [
     (
         &["no address in"],
         "`to` or `from` is empty for this group. A label in it must be in the route's `group_by`, \
@@ -32,29 +32,34 @@ const BY_TEXT: [(&[&str], &str); 14] = [
         &["does not advertise starttls"],
         "Use a port with TLS in `smarthost`, or set `smtp_require_tls: false` in a trusted network.",
     ),
-    (&["certificate", "handshake", "starttls", "corrupt message", "tls_config"], TLS),
+    (&["certificate", "handshake", "starttls", "speak tls", "tls_config"], TLS),
     (&["lookup "], LOOKUP),
+    (&["connection refused", "no connection", "unreachable"], CONNECTION),
+    (&["too many", "rate limit", "ratelimited", "rate_limited"], RATE_LIMIT),
     (
         &[" auth: ", "auth mechanism", "authentication required"],
         "Correct `smtp_auth_username` and `smtp_auth_password`, or the user's OAuth2 settings.",
     ),
     (&["oauth2", "invalid_auth", "not_authed", "token_", "credentials", "login"], LOGIN),
-    (&["too many requests", "ratelimited", "rate_limited"], RATE_LIMIT),
     (
         &["send rcpt", "send mail command"],
         "Correct `to` or `from`, or let the mail server relay for the nodes.",
     ),
-    (&["connection refused", "no connection", "unreachable", "establish connection"], CONNECTION),
+    (&["establish connection"], CONNECTION),
     (&["in time", "timeout reached"], SERVICE),
 ];
 
 /// `has_proxy_variables`: whether this node's environment names a proxy.
 pub(super) fn of(error: &str, has_proxy_variables: bool) -> String {
-    let error = error.to_lowercase();
+    let error = without_names(&error.to_lowercase());
 
     // The body of a response may hold any words, so its status decides.
     let status = error.split_once("status code ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
-    let remedy = status.map_or_else(|| by_text(&error), by_status);
+    let remedy = match status {
+        Some(400) if error.starts_with("oauth2") => LOGIN,
+        Some(status) => by_status(status),
+        None => by_text(&error),
+    };
 
     let is_http = error.contains(" <redacted>: ");
     if has_proxy_variables && is_http && [LOOKUP, CONNECTION].contains(&remedy) {
@@ -67,6 +72,14 @@ pub(super) fn has_proxy_variables() -> bool {
     ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"]
         .into_iter()
         .any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+}
+
+/// Channels and addresses may hold any words.
+fn without_names(error: &str) -> String {
+    let after_channel =
+        error.split_once("channel \"").and_then(|(_, rest)| rest.split_once("\": "));
+    let words = after_channel.map_or(error, |(_, rest)| rest).split(' ');
+    Vec::from_iter(words.filter(|word| !word.contains('@'))).join(" ")
 }
 
 fn by_text(error: &str) -> &'static str {
@@ -122,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn errors_of_mails_name_their_settings() {
+    async fn errors_name_their_settings() {
         let mail = |to| {
             format!("email_configs: [{{to: '{to}', from: a@x.org, smarthost: '127.0.0.1:1'}}]")
         };
@@ -137,6 +150,10 @@ mod tests {
                 "'require_tls' is true but the server does not advertise STARTTLS",
                 "`smtp_require_tls",
             ),
+            ("send RCPT command: certificates@x.org: 550 User unknown", "`to`"),
+            ("send MAIL command: 450 4.7.1 Rate limit exceeded", "`group_interval`"),
+            ("channel \"#login\": post <redacted>: connection refused", "host and port"),
+            ("oauth2 token: unexpected status code 400", "credentials"),
             ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),
             ("establish connection to mail:25: lookup mail: no such host", "DNS"),
         ] {

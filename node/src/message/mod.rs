@@ -24,5 +24,5 @@ pub(crate) use notice::{ACKNOWLEDGE_LABEL, notice_line};
 pub use object::dot;
 pub(crate) use readable::{Readable, SUMMARY_NAMES, relevance, time_of_day};
 pub(crate) use severity::{most_severe_first, severity_rank};
-pub(crate) use text::function_names;
 pub use text::{Rendering, TemplateError, Templates};
+pub(crate) use text::{function_names, read_template};

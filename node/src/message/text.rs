@@ -37,6 +37,14 @@ type ReadablePart = fn(&Readable) -> String;
 pub struct Templates {
     named: tocsin_template::Templates,
     budget: Option<Arc<RenderBudget>>,
+    teams: Option<Arc<TeamTemplates>>,
+}
+
+/// The sets that hold the main file's templates and those of one team.
+#[derive(Debug)]
+struct TeamTemplates {
+    by_team: BTreeMap<String, Templates>,
+    team_by_receiver: BTreeMap<String, String>,
 }
 
 /// A template that cannot be loaded or rendered; the text is Go's.
@@ -76,7 +84,7 @@ fn readable(part: ReadablePart, now: Timestamp) -> Function {
 }
 
 /// Reads a file. Bytes that are no UTF-8 are replaced, because Go accepts them.
-fn read(path: &Path) -> std::io::Result<String> {
+pub(crate) fn read_template(path: &Path) -> std::io::Result<String> {
     let bytes = match String::from_utf8(std::fs::read(path)?) {
         Ok(text) => return Ok(text),
         Err(error) => error,
@@ -97,20 +105,52 @@ impl Templates {
             templates.add(name, text)?;
         }
         for path in glob::expand(globs)? {
-            let text = read(&path).map_err(|error| {
+            let text = read_template(&path).map_err(|error| {
                 let path = path.display().to_string();
                 TemplateError::Unreadable { path, reason: error.to_string() }
             })?;
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             templates.add(&name, &text)?;
         }
-        Ok(Self { named: templates, budget: None })
+        Ok(Self { named: templates, budget: None, teams: None })
+    }
+
+    /// Adds the files of each team, as pairs of path and text. The main file sees all of them.
+    pub(crate) fn with_teams<'a>(
+        mut self,
+        files: impl Iterator<Item = (&'a str, &'a [(String, String)])>,
+        team_by_receiver: &BTreeMap<String, String>,
+    ) -> Result<Self, TemplateError> {
+        let main = self.clone();
+        let mut by_team = BTreeMap::new();
+        for (team, files) in files {
+            let own = by_team.entry(team.to_owned()).or_insert_with(|| main.clone());
+            for (path, text) in files {
+                own.add(path, text)?;
+                self.add(path, text)?;
+            }
+        }
+
+        let teams = TeamTemplates { by_team, team_by_receiver: team_by_receiver.clone() };
+        Ok(Self { teams: Some(Arc::new(teams)), ..self })
+    }
+
+    /// The templates that a team sees; without a team, those that the main file sees.
+    pub(crate) fn of_team(&self, team: Option<&str>) -> &Self {
+        let own = self.teams.as_ref().zip(team).and_then(|(teams, team)| teams.by_team.get(team));
+        own.unwrap_or(self)
+    }
+
+    /// The templates that a receiver and its routes see.
+    pub(crate) fn of_receiver(&self, receiver: &str) -> &Self {
+        let team = self.teams.as_ref().and_then(|teams| teams.team_by_receiver.get(receiver));
+        self.of_team(team.map(String::as_str))
     }
 
     /// The same templates for an event loop.
     pub(crate) fn within(&self, budget: &Arc<RenderBudget>) -> Self {
         let named = self.named.clone().with_budget(Arc::clone(budget) as _);
-        Self { named, budget: Some(Arc::clone(budget)) }
+        Self { named, budget: Some(Arc::clone(budget)), teams: None }
     }
 
     /// Adds the text of a file.

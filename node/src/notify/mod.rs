@@ -42,7 +42,8 @@ pub use support::warning::{SendWarning as Warning, WarningKind};
 pub(crate) use tests::testing;
 
 use crate::client::{
-    BuildError, Client, Deny, FailureReason, SECRET_STAND_IN, SendError, read_source, report, scrub,
+    BuildError, Client, Deny, FailureReason, SECRET_STAND_IN, SendError, UnusableFile, read_source,
+    report, scrub,
 };
 use crate::config_reader::http::{HttpConfig, Source};
 use crate::message::{
@@ -161,6 +162,8 @@ pub struct NotifierEnv {
     pub has_pages: bool,
     /// Why [`Notifier::send`] builds requests.
     pub purpose: Purpose,
+    /// For the files that integrations read when they are built.
+    pub unusable_file: UnusableFile,
     /// The wording of built-in messages.
     pub style: Style,
     /// The most that one template may produce.
@@ -192,6 +195,7 @@ impl NotifierEnv {
             external_url,
             has_pages: false,
             purpose: Purpose::Delivery,
+            unusable_file: UnusableFile::FailsLoad,
             style: Style::default(),
             text_max_bytes: usize::MAX,
             deny,
@@ -202,6 +206,11 @@ impl NotifierEnv {
         }
     }
 
+    /// The same for a team's receivers: a missing file must not keep the team from loading.
+    pub(crate) fn for_team(&self) -> Self {
+        Self { unusable_file: UnusableFile::FailsRequests, ..self.clone() }
+    }
+
     /// An error text without the secrets of the current attempt.
     fn scrub(&self, text: &str) -> String {
         self.variables.without_values(scrub::text(text), None)
@@ -210,7 +219,7 @@ impl NotifierEnv {
     fn client(&self, config: &HttpConfig) -> Result<Client, BuildError> {
         match self.purpose {
             Purpose::Check => Ok(Client::without_files(config)),
-            _ => Client::build(config, &self.deny, &self.clock),
+            _ => Client::build_with(config, &self.deny, &self.clock, self.unusable_file),
         }
     }
 
@@ -231,6 +240,7 @@ impl NotifierEnv {
         match files::read_blocking(path) {
             Ok(secret) => Ok(Source::Inline(secret)),
             Err(error) if error.is_transient() => Ok(source),
+            Err(_) if self.unusable_file == UnusableFile::FailsRequests => Ok(source),
             Err(error) => Err(BuildError::new(key, error)),
         }
     }

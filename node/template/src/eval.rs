@@ -233,7 +233,9 @@ impl<'t> Exec<'t> {
             quoted(&frame.template.name),
             self.at.text(),
         );
-        Err(TemplateError { text, is_in_block: !self.scopes.is_empty() })
+        // Each frame has the variable `$`.
+        let has_variables = self.vars.len() > self.frames.len();
+        Err(TemplateError { text, is_conditional: has_variables || !self.scopes.is_empty() })
     }
 
     /// Name, line and column of what is evaluated.

@@ -45,18 +45,18 @@ use tree::Template;
 #[error("{text}")]
 pub struct TemplateError {
     text: String,
-    is_in_block: bool,
+    is_conditional: bool,
 }
 
 impl TemplateError {
     fn new(text: String) -> Self {
-        Self { text, is_in_block: false }
+        Self { text, is_conditional: false }
     }
 
-    /// Whether the failing action is inside `if`, `with` or `range`, which other data may skip.
+    /// Whether other data might skip the failing action, or give a variable another type.
     #[must_use]
-    pub fn is_in_block(&self) -> bool {
-        self.is_in_block
+    pub fn is_conditional(&self) -> bool {
+        self.is_conditional
     }
 
     /// Whether the rendering passed one of the [`Limits`] that less data may stay within.

@@ -20,6 +20,8 @@ struct Reload {
     secrets: Option<String>,
     #[serde(default, rename = "failedTeams")]
     failed_teams: Vec<String>,
+    #[serde(default)]
+    teams: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -39,12 +41,15 @@ struct Node {
 pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure> {
     let client = context.client().await?;
     let body = client.own(http::Method::POST, PATH, &[]).await?;
-    let Reload { checked, reloaded, nodes, unreached, secrets, failed_teams } =
+    let Reload { checked, reloaded, nodes, unreached, secrets, failed_teams, teams } =
         client.parse(PATH, &body)?;
     context.console.print(&match context.output() {
         Output::Json => String::from_utf8_lossy(&body).into_owned(),
         Output::Simple | Output::Extended => nodes.iter().map(lines).collect(),
     })?;
+    if !teams.is_empty() && context.output() != Output::Json {
+        context.console.print(&format!("teams in use: {}\n", teams.join(", ")))?;
+    }
     if 1 < nodes.iter().filter_map(|node| node.config_hash.as_ref()).collect::<BTreeSet<_>>().len()
     {
         context.console.tell(

@@ -55,7 +55,7 @@ impl Site {
         };
 
         for index in 0..count {
-            site.write(&format!("n{index}.yml"), "route: {receiver: r}\nreceivers: [{name: r}]\n");
+            site.write(&format!("n{index}.yml"), QUIET);
             site.write(&format!("n{index}.secret"), SECRET);
         }
         site
@@ -193,6 +193,12 @@ impl Drop for LastReport {
         }
     }
 }
+
+/// Can notify, but no alert of a test takes that route.
+pub(super) const QUIET: &str = "\
+route: {receiver: r, routes: [{receiver: pager, matchers: [team=none]}]}
+receivers: [{name: r}, {name: pager, webhook_configs: [{url: 'http://127.0.0.1:1/'}]}]
+";
 
 pub(super) fn url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")

@@ -1,18 +1,20 @@
 //! Checks a team's file against the main file, so that mistakes have their own file's lines.
 
 use std::cell::RefCell;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tocsin_core::fallback::FallbackRule;
+use tocsin_core::matcher::Matcher;
 use tocsin_service::clock::SystemClock;
+use tocsin_service::host;
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{Document, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{Version, directory_of};
 use crate::client::report;
-use crate::config::{Config, files, inhibit, interval, load, route};
+use crate::config::{Config, files, inhibit, interval, load, paths, route};
 use crate::config_reader::file::{File, file};
 use crate::config_reader::global::{self, Global};
 use crate::config_reader::{Block, Rules, Text, Warning};
@@ -24,7 +26,7 @@ use crate::options::{Features, TeamFlags};
 /// The main file alone.
 pub(super) struct Main {
     pub(super) name: String,
-    pub(super) directory: std::path::PathBuf,
+    pub(super) directory: PathBuf,
     pub(super) document: Document,
     pub(super) config: Config,
     pub(super) features: Features,
@@ -46,6 +48,13 @@ pub(super) struct CheckedTeam {
     pub(super) file_names_digest: u64,
     pub(super) texts: Vec<Text>,
     pub(super) warnings: Vec<Warning>,
+    /// By their own names.
+    pub(super) receivers: Vec<Receiver>,
+    /// Each whole, with its place.
+    pub(super) template_patterns: Vec<(String, Mistake)>,
+    /// Mistakes with which the team can run: paths that lead out of its directory, which are never
+    /// opened, and templates that cannot be listed.
+    pub(super) defects: Vec<Mistake>,
 }
 
 impl Main {
@@ -100,12 +109,13 @@ impl Main {
         let mut team = reading.value;
         team.content = document.root().map_or(Value::Null, Value::from);
         team.texts = rules.texts.into_inner();
+        team.texts.iter_mut().for_each(|text| text.team = Some(version.name.clone()));
         team.warnings = rules.warnings.into_inner();
         team.warnings.extend(reading.warnings.into_iter().map(Warning::from));
         Ok(team)
     }
 
-    /// Builds the team's integrations once, because that reads certificates and some secrets.
+    /// Builds the team's integrations once, which fails on unusable inline settings.
     pub(super) fn build(&self, team: CheckedTeam) -> Result<CheckedTeam, Mistakes> {
         if !self.is_node {
             return Ok(team);
@@ -118,7 +128,8 @@ impl Main {
             .map_err(|mistakes| team.version.mistake(&mistakes.summary()))?;
 
         let templates = Arc::clone(&self.templates);
-        let parts = NotifierEnv::new(templates, Arc::new(SystemClock), "".into(), Arc::default());
+        let parts = NotifierEnv::new(templates, Arc::new(SystemClock), "".into(), Arc::default())
+            .for_team();
         for Receiver { name, integrations, .. } in &receivers.value {
             for integration in integrations {
                 Notifier::build(name, integration, &parts)
@@ -155,14 +166,17 @@ impl Main {
         let (receivers, mut shown) = receiver::read_all(root, &self.global, rules);
         let receiver_names = receivers.iter().map(|receiver| &*receiver.name);
 
+        let scope = Matcher::equal(&*self.label, &*version.name);
         let known = RefCell::default();
         let intervals =
             each(root, "time_intervals", rules, &mut shown, |block| interval::read(block, &known));
-        each(root, "inhibit_rules", rules, &mut shown, inhibit::read);
+        each(root, "inhibit_rules", rules, &mut shown, |block| {
+            inhibit::read_within(block, std::slice::from_ref(&scope))
+        });
 
         match root.section("route") {
             Some(section) => {
-                let tree = route::read_team(section, rules, &receivers);
+                let tree = route::read_team(section, rules, &receivers, &scope);
                 route::check_names(&tree.receivers, receiver_names.clone(), "receiver");
                 route::check_names(
                     &tree.intervals,
@@ -182,7 +196,9 @@ impl Main {
         }
 
         self.check_collisions(root, version);
-        check_paths(root, version, self.is_node);
+        let template_patterns = template_patterns(root, version);
+        let mut defects = check_paths(root, version, self.is_node);
+        defects.extend(version.unlisted.iter().flat_map(|error| version.mistake(error)));
         load::warn_of_variables(
             root,
             &["route", "receivers"],
@@ -209,6 +225,9 @@ impl Main {
             file_names_digest: files::names_digest(root),
             texts: Vec::new(),
             warnings: Vec::new(),
+            receivers,
+            template_patterns,
+            defects,
         }
     }
 
@@ -251,42 +270,58 @@ fn each<T>(
     root.list(key).into_iter().map(read).collect()
 }
 
-fn check_paths(root: &Section<'_>, version: &Version, is_node: bool) {
-    let locate = |field: &Field<'_>, name: &str| {
-        let path = version.locate(name);
-        if path.is_none() {
-            let hint = format!("put the file into {}", directory_of(&version.path).display());
-            field.mistake_with_hint("this path leads out of the team's directory", hint);
-        }
-        path
-    };
-
-    for field in root.list("templates") {
-        let pattern = field.text().and_then(|name| locate(&field, &name));
-        if let Some(Err(error)) =
-            pattern.map(|path| crate::glob::check(&path.display().to_string()))
-        {
-            field.mistake(error.to_string());
-        }
-    }
-
-    files::each_named_in(root, &["receivers"], |field, name| {
-        if let Some(path) = locate(field, name).filter(|_| is_node) {
-            files::warn_if_unusable(field, name, &path);
-        }
-    });
+fn foreign_path(field: &Field<'_>, version: &Version) -> Mistake {
+    let hint = Some(format!("put the file into {}", directory_of(&version.path).display()));
+    Mistake { message: "this path leads out of the team's directory".into(), hint, ..field.mark() }
 }
 
-/// `*` stands for each receiver that has no fallback of its own.
+fn template_patterns(root: &Section<'_>, version: &Version) -> Vec<(String, Mistake)> {
+    let mut patterns = Vec::new();
+    for field in root.list("templates") {
+        let Some(name) = field.text() else { continue };
+        let Some(path) = version.locate(&name) else {
+            let Mistake { message, hint, .. } = foreign_path(&field, version);
+            field.mistake_with_hint(message, hint.unwrap_or_default());
+            continue;
+        };
+
+        let pattern = path.display().to_string();
+        if let Err(error) = crate::glob::check(&pattern) {
+            field.mistake(error.to_string());
+        }
+        patterns.push((pattern, field.mark()));
+    }
+    patterns
+}
+
+/// Warns of unusable files, and returns the foreign paths.
+fn check_paths(root: &Section<'_>, version: &Version, is_node: bool) -> Vec<Mistake> {
+    let mut own = Vec::new();
+    paths::each_named_in(root, &["receivers"], |_, name| own.extend(version.locate(name)));
+    if is_node {
+        host::files::probe(own.iter().map(PathBuf::as_path));
+    }
+
+    let mut foreign = Vec::new();
+    paths::each_named_in(root, &["receivers"], |field, name| match version.locate(name) {
+        Some(path) if is_node => files::warn_if_unusable(field, name, &path),
+        Some(_) => {}
+        None => foreign.push(foreign_path(field, version)),
+    });
+    foreign
+}
+
+/// `*` stands for each receiver that has no fallback of its own. An empty value is no fallback.
 fn fallbacks(root: &Section<'_>, version: &Version, receivers: &[Receiver]) -> Vec<FallbackRule> {
     let mut entries = root.given("fallbacks").map(|field| field.entries()).unwrap_or_default();
     entries.sort_by_key(|(name, _)| *name != "*");
 
     let mut rules = Vec::new();
     for (name, field) in entries {
-        let Some(fallback) = own_receiver(&field, version, receivers) else { continue };
+        let opts_out = field.is_null() || field.text().is_some_and(|text| text.is_empty());
+        let fallback = if opts_out { None } else { own_receiver(&field, version, receivers) };
         let is_silent = |one: &Receiver| {
-            one.integrations.is_empty() && version.qualified(&one.name) == fallback
+            one.integrations.is_empty() && Some(version.qualified(&one.name)) == fallback
         };
         let failing = receivers.iter().filter(|one| name == "*" || *one.name == *name);
         let failing = Vec::from_iter(failing.map(|one| version.qualified(&one.name)));
@@ -297,16 +332,15 @@ fn fallbacks(root: &Section<'_>, version: &Version, receivers: &[Receiver]) -> V
                 name,
                 receivers.iter().map(|one| &*one.name),
             );
-        } else if version.qualified(name) == fallback {
+        } else if Some(version.qualified(name)) == fallback {
             field.mistake("a receiver cannot be its own fallback");
         } else if receivers.iter().any(is_silent) {
             field.mistake("the fallback has no integrations");
         }
 
-        let failing = failing.into_iter().filter(|receiver| *receiver != fallback);
+        let failing = failing.into_iter().filter(|receiver| Some(receiver) != fallback.as_ref());
         rules.extend(
-            failing
-                .map(|one| FallbackRule { receiver: Some(one), fallback: Some(fallback.clone()) }),
+            failing.map(|one| FallbackRule { receiver: Some(one), fallback: fallback.clone() }),
         );
     }
     rules

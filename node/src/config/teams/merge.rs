@@ -7,11 +7,14 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::check::{CheckedTeam, Main};
 use super::{Teams, Version};
-use crate::config::{Config, files, load};
+use crate::config::{Config, load, paths};
 use crate::config_reader::{Rules, Warning};
 
+/// Stands for a path outside the team's directory. It can never be opened.
+const FOREIGN_PATH: &str = "/dev/null/(outside the team's directory)";
+
 /// The configuration of the main file with these teams.
-pub(super) fn config(main: &Main, teams: &[CheckedTeam]) -> Result<Config, Mistakes> {
+pub(super) fn config(main: &Main, teams: &[&CheckedTeam]) -> Result<Config, Mistakes> {
     let name = format!("{} with the teams' files", main.name);
     let document = yaml::parse(&merged(main, teams).to_string(), &name)?;
     let mut rules = Rules::new(load::mode(main.features), main.directory.clone(), false);
@@ -45,13 +48,30 @@ pub(super) fn config(main: &Main, teams: &[CheckedTeam]) -> Result<Config, Mista
     config.teams = Teams {
         in_use: teams.iter().map(|team| team.version.clone()).collect(),
         hashes: teams.iter().map(|team| (team.version.name.clone(), team.hash)).collect(),
-        problems: Vec::new(),
+        ..Teams::default()
     };
+    assign_receivers(&mut config, main, teams);
     Ok(config)
 }
 
+/// Notes the team of each receiver, and the places of integrations in their own files.
+fn assign_receivers(config: &mut Config, main: &Main, teams: &[&CheckedTeam]) {
+    for CheckedTeam { version, receivers, template_patterns, .. } in teams {
+        let owned =
+            receivers.iter().map(|one| (version.qualified(&one.name), version.name.clone()));
+        config.teams.by_receiver.extend(owned);
+        config.teams.template_patterns.insert(version.name.clone(), template_patterns.clone());
+    }
+
+    let written = main.config.receivers.iter().chain(teams.iter().flat_map(|team| &team.receivers));
+    let merged = config.receivers.iter_mut().flat_map(|receiver| &mut receiver.integrations);
+    for (merged, written) in merged.zip(written.flat_map(|receiver| &receiver.integrations)) {
+        merged.place = written.place.clone();
+    }
+}
+
 /// A file for Alertmanager. Its first comment lists what only flags can express.
-pub(super) fn plain_file(main: &Main, teams: &[CheckedTeam]) -> String {
+pub(super) fn plain_file(main: &Main, teams: &[&CheckedTeam]) -> String {
     let mut root = merged(main, teams);
     let mut flags = Vec::new();
 
@@ -90,7 +110,7 @@ fn overlap(main: &Main, Version { name, .. }: &Version) -> Option<Warning> {
     Some(Mistake { hint, ..Mistake::of_file(main.name.as_str(), text) }.into())
 }
 
-fn merged(main: &Main, teams: &[CheckedTeam]) -> Value {
+fn merged(main: &Main, teams: &[&CheckedTeam]) -> Value {
     let mut root = main.document.root().map_or(Value::Null, Value::from);
     let mut top_routes = Vec::new();
 
@@ -132,8 +152,10 @@ pub(super) fn receivers(CheckedTeam { version, content, .. }: &CheckedTeam) -> V
             qualify_key(labels, "name", version);
         }
 
-        files::each_shown(receiver, "", false, &mut |_, _, name| {
-            *name = version.locate(name).unwrap_or_default().display().to_string();
+        paths::each_shown(receiver, &mut |_, _, name| {
+            // Without any name, a missing authority would mean those of the system.
+            *name =
+                version.locate(name).map_or(FOREIGN_PATH.into(), |path| path.display().to_string());
         });
     }
     Value::Map(vec![("receivers".to_owned(), Value::List(receivers))])

@@ -1,10 +1,11 @@
 //! One file for each team: `--config.teams`. The files are merged into the main file, so that the
 //! result is an ordinary [`Config`].
 //!
-//! A team whose file is broken keeps its last valid version. `check` reads one file, `merge` joins
-//! the files, and `copies` keeps the versions in use across restarts.
+//! A team whose file is broken keeps its last valid version. `check` reads one file, `choice`
+//! selects each team's version, `merge` joins them, and `copies` keeps the versions in use across restarts.
 
 mod check;
+mod choice;
 pub(crate) mod copies;
 mod merge;
 mod version;
@@ -12,15 +13,19 @@ mod version;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use tocsin_service::host::files;
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::optional;
 
-use self::check::{CheckedTeam, Main};
+use self::check::Main;
 pub(crate) use self::version::Version;
 use self::version::directory_of;
 use super::Config;
+use crate::config_reader::Warning;
 use crate::glob;
 use crate::options::{Features, TeamFlags};
+
+const FLAG: &str = "--config.teams";
 
 /// The versions that broken files fall back to.
 #[derive(Clone, Default)]
@@ -41,23 +46,53 @@ pub struct Teams {
     pub(crate) in_use: Vec<Version>,
     /// For each team in use: a hash of its version, without secrets.
     pub(crate) hashes: BTreeMap<String, u64>,
+    /// The team of each receiver that has one.
+    pub(crate) by_receiver: BTreeMap<String, String>,
+    /// Each team's patterns of templates, with their places.
+    pub(super) template_patterns: BTreeMap<String, Vec<(String, Mistake)>>,
     pub(crate) problems: Vec<TeamProblem>,
+    /// Why directories of teams' files cannot be listed.
+    pub(crate) unlisted: Vec<String>,
 }
 
-/// A team that does not run the file on disk.
+impl Teams {
+    /// Adds a problem for each team that calls templates of another team.
+    pub(crate) fn note_foreign(&mut self, mistakes: &[(String, Mistake)]) {
+        for own in mistakes.chunk_by(|(one, _), (next, _)| one == next) {
+            let mistakes = own.iter().map(|(_, mistake)| mistake);
+            self.problems.push(TeamProblem::new(&own[0].0, mistakes, Effect::RunsInPart));
+        }
+    }
+}
+
+/// What a team's problem leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    KeepsVersion,
+    IsLeftOut,
+    /// The file is loaded, but what needs a foreign or unreadable file fails.
+    RunsInPart,
+}
+
+/// A team that does not run the file on disk as it is written.
 #[derive(Clone, Debug)]
 pub(crate) struct TeamProblem {
     pub(crate) team: String,
     /// Each with its place and hint.
     pub(crate) mistakes: Vec<String>,
-    pub(crate) has_earlier_version: bool,
+    pub(crate) effect: Effect,
 }
 
 impl TeamProblem {
+    fn new<'a>(team: &str, mistakes: impl Iterator<Item = &'a Mistake>, effect: Effect) -> Self {
+        Self { team: team.to_owned(), mistakes: mistakes.map(Mistake::headline).collect(), effect }
+    }
+
     pub(crate) fn effect(&self) -> &'static str {
-        match self.has_earlier_version {
-            true => "its last valid version stays in use",
-            false => "its alerts follow the main routes",
+        match self.effect {
+            Effect::KeepsVersion => "its last valid version stays in use",
+            Effect::IsLeftOut => "its alerts follow the main routes",
+            Effect::RunsInPart => "it runs, but the settings concerned fail",
         }
     }
 
@@ -73,16 +108,45 @@ impl TeamFlags {
     /// The files by team. An editor's hidden files do not count.
     pub(crate) fn files(&self) -> Result<BTreeMap<String, BTreeSet<PathBuf>>, Mistakes> {
         let paths = glob::expand(&self.patterns)
-            .map_err(|error| Mistake::of_file("--config.teams", error.to_string()))?;
+            .map_err(|error| Mistake::of_file(FLAG, error.to_string()))?;
 
         let mut files = BTreeMap::<_, BTreeSet<_>>::new();
-        for path in paths.into_iter().filter(|path| !path.is_dir()) {
+        for path in paths.into_iter().filter(|path| !is_directory(path)) {
             let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
             if !name.starts_with('.') {
                 files.entry(name).or_default().insert(path);
             }
         }
         Ok(files)
+    }
+
+    fn unlisted(&self) -> Vec<String> {
+        let unreadable = glob::list(&self.patterns).unwrap_or_default().unreadable;
+        unreadable.into_iter().map(|(_, error)| error).collect()
+    }
+
+    /// Files that a pattern would match with another usual ending.
+    fn near_misses(&self, main: &Path) -> Vec<Mistake> {
+        const ENDINGS: [&str; 4] = [".yml", ".yaml", ".YML", ".YAML"];
+
+        let stem = |pattern: &String| {
+            ENDINGS.iter().find_map(|ending| pattern.strip_suffix(ending)).map(str::to_owned)
+        };
+        let stems = self.patterns.iter().filter_map(stem);
+        let patterns = stems.flat_map(|stem| ENDINGS.map(|ending| format!("{stem}{ending}")));
+        let wider = Self { patterns: patterns.collect(), label: String::new() };
+
+        let paths = |flags: &Self| {
+            BTreeSet::from_iter(flags.files().unwrap_or_default().into_values().flatten())
+        };
+        let warning = |path: &PathBuf| Mistake {
+            hint: Some("give it the pattern's ending, or add a pattern".to_owned()),
+            ..Mistake::of_file(
+                path.display().to_string(),
+                format!("{FLAG} misses this file, so it is not loaded"),
+            )
+        };
+        paths(&wider).difference(&paths(self)).filter(|path| *path != main).map(warning).collect()
     }
 
     /// The teams that the node with this data directory runs in another version than their files.
@@ -125,6 +189,11 @@ impl TeamFlags {
     }
 }
 
+/// A link to a hung mount counts as a file, whose read then fails.
+fn is_directory(path: &Path) -> bool {
+    files::job(path, Path::is_dir).run_blocking() == Ok(true)
+}
+
 /// Reads the main file and the teams' files. Unlike a node, it fails on any mistake.
 /// # Errors
 /// All mistakes of the main file, or else those of the first broken team.
@@ -144,8 +213,8 @@ pub fn expand_teams(
     features: Features,
 ) -> Result<String, Mistakes> {
     let main = Main::read(path, flags, Features { expand_env: true, ..features }, false)?;
-    let (teams, _) = choose(&main, flags, &Earlier::None)?;
-    Ok(merge::plain_file(&main, &teams))
+    let choices = choice::choose(&main, flags, &Earlier::None)?;
+    Ok(merge::plain_file(&main, &choice::running(&choices)))
 }
 
 /// # Errors
@@ -161,86 +230,12 @@ pub(crate) fn load_with(
     }
 
     let main = Main::read(path, flags, features, !matches!(earlier, Earlier::None))?;
-    let (mut teams, mut problems) = choose(&main, flags, earlier)?;
+    let mut config = choice::config(&main, choice::choose(&main, flags, earlier)?, earlier)?;
 
-    // Files that are valid alone may exceed a limit together.
-    let mut config = loop {
-        let mistakes = match merge::config(&main, &teams) {
-            Ok(config) => break config,
-            Err(mistakes) => mistakes,
-        };
-
-        let largest = (0..teams.len()).max_by_key(|place| teams[*place].version.text.len());
-        let Some(place) = largest.filter(|_| matches!(earlier, Earlier::Copies(_))) else {
-            return Err(mistakes);
-        };
-        problems.push(problem(&teams.remove(place).version.name, &mistakes, false));
-    };
-
-    config.teams.problems = problems;
+    config.teams.unlisted = flags.unlisted();
+    let unlisted = config.teams.unlisted.iter().map(|error| Mistake::of_file(FLAG, error.clone()));
+    config.warnings.extend(unlisted.chain(flags.near_misses(path)).map(Warning::from));
     Ok(config)
-}
-
-/// The version that each team runs, and why some do not run their files.
-fn choose(
-    main: &Main,
-    flags: &TeamFlags,
-    earlier: &Earlier,
-) -> Result<(Vec<CheckedTeam>, Vec<TeamProblem>), Mistakes> {
-    let mut files = flags.files()?;
-    let (versions, held) = match earlier {
-        Earlier::None if files.is_empty() => {
-            return Err(Mistake::of_file("--config.teams", "no file matches").into());
-        }
-        Earlier::None => (&[][..], &[][..]),
-        Earlier::Copies(versions) => (&versions[..], &[][..]),
-        Earlier::InUse { versions, held } => (&versions[..], &held[..]),
-    };
-
-    // Only a reload removes a team: at a start, its directory may not be mounted yet.
-    for version in versions {
-        if matches!(earlier, Earlier::Copies(_)) || held.contains(&version.name) {
-            files.entry(version.name.clone()).or_insert_with(|| [version.path.clone()].into());
-        }
-    }
-
-    let mut teams = Vec::new();
-    let mut problems = Vec::new();
-    for (name, paths) in files {
-        let on_disk = Version::read(&name, &paths).and_then(|version| main.check(version));
-        let mistakes = match on_disk.and_then(|team| main.build(team)) {
-            Ok(team) if !held.contains(&name) => {
-                teams.push(team);
-                continue;
-            }
-            Ok(team) => team.version.mistake("another node lacks this file or cannot load it"),
-            Err(mistakes) if matches!(earlier, Earlier::None) => return Err(mistakes),
-            Err(mistakes) => mistakes,
-        };
-
-        let known = versions.iter().find(|version| version.name == name);
-        let kept = match known.map(|version| main.check(version.clone())) {
-            Some(Err(conflict)) if matches!(earlier, Earlier::InUse { .. }) => {
-                return Err(refusal(main, &name, &conflict));
-            }
-            kept => kept.and_then(|team| main.build(team.ok()?).ok()),
-        };
-
-        problems.push(problem(&name, &mistakes, kept.is_some()));
-        teams.extend(kept);
-    }
-    Ok((teams, problems))
-}
-
-fn problem(team: &str, mistakes: &Mistakes, has_earlier_version: bool) -> TeamProblem {
-    let mistakes = mistakes.iter().map(Mistake::headline).collect();
-    TeamProblem { team: team.to_owned(), mistakes, has_earlier_version }
-}
-
-fn refusal(main: &Main, team: &str, conflict: &Mistakes) -> Mistakes {
-    let text =
-        format!("this file would break the version that team {team} runs: {}", conflict.summary());
-    Mistake::of_file(main.name.as_str(), text).into()
 }
 
 #[cfg(test)]

@@ -5,11 +5,13 @@ use std::fmt;
 use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tocsin_service::host::{Job, Subject, files};
 use tocsin_service::mistake::{Mistake, Mistakes};
-use tocsin_service::yaml;
+use tocsin_service::{optional, yaml};
 
 use crate::config_reader::file::{file, reason};
 use crate::glob;
+use crate::message::read_template;
 
 /// For a team's file and templates together.
 const TEXTS_MAX_BYTES: u64 = 4 << 20;
@@ -22,6 +24,9 @@ pub(crate) struct Version {
     pub(super) text: String,
     /// The path and the text of each template file.
     pub(crate) templates: Vec<(String, String)>,
+    /// Why template files may be missing.
+    #[serde(skip)]
+    pub(super) unlisted: Vec<String>,
 }
 
 impl fmt::Debug for Version {
@@ -39,8 +44,13 @@ impl Version {
     /// `paths` are the files with the team's name.
     pub(super) fn read(name: &str, paths: &BTreeSet<PathBuf>) -> Result<Self, Mistakes> {
         let path = paths.first().cloned().unwrap_or_default();
-        let mut version =
-            Self { name: name.to_owned(), path, text: String::new(), templates: Vec::new() };
+        let version = Self {
+            name: name.to_owned(),
+            path,
+            text: String::new(),
+            templates: Vec::new(),
+            unlisted: Vec::new(),
+        };
 
         if let Some(second) = paths.iter().nth(1) {
             return Err(version.mistake(&format!("{} has the same team's name", second.display())));
@@ -49,20 +59,41 @@ impl Version {
             return Err(version.mistake("a team's name must not contain a dot"));
         }
 
-        let mut room = TEXTS_MAX_BYTES;
-        version.charge(&version.path, &mut room)?;
-        version.text = file(&version.path)?.text;
+        let (version, room) = version.in_job(Self::read_text)?;
+        let patterns = version.template_patterns()?;
+        version.in_job(move |version| version.read_templates(&patterns, room))
+    }
 
-        for path in version.template_files()? {
-            version.charge(&path, &mut room)?;
+    /// A team's hung mount must not hold up everybody's reload.
+    fn in_job<T: Send + 'static>(
+        self,
+        read: impl FnOnce(Self) -> Result<T, Mistakes> + Send + 'static,
+    ) -> Result<T, Mistakes> {
+        let name = self.path.display().to_string();
+        let job = Job::new(Subject::File(self.path.clone()), files::DEADLINE, || read(self));
+        job.run_blocking().map_err(|error| {
+            Mistake::of_file(name, format!("the file or its templates cannot be read: {error}"))
+        })?
+    }
+
+    /// Also returns the bytes that are left for templates.
+    fn read_text(self) -> Result<(Self, u64), Mistakes> {
+        let mut room = TEXTS_MAX_BYTES;
+        self.charge(&self.path, &mut room)?;
+        Ok((Self { text: file(&self.path)?.text, ..self }, room))
+    }
+
+    fn read_templates(mut self, patterns: &[String], mut room: u64) -> Result<Self, Mistakes> {
+        let listing = glob::list(patterns).unwrap_or_default();
+        self.unlisted = listing.unreadable.into_iter().map(|(_, error)| error).collect();
+
+        for path in listing.files {
+            self.charge(&path, &mut room)?;
             let unreadable = |error| format!("open {}: {}", path.display(), reason(&error));
-            let bytes =
-                std::fs::read(&path).map_err(|error| version.mistake(&unreadable(error)))?;
-            version
-                .templates
-                .push((path.display().to_string(), String::from_utf8_lossy(&bytes).into()));
+            let text = read_template(&path).map_err(|error| self.mistake(&unreadable(error)))?;
+            self.templates.push((path.display().to_string(), text));
         }
-        Ok(version)
+        Ok(self)
     }
 
     /// Also refuses a pipe, which may never end.
@@ -79,19 +110,14 @@ impl Version {
     }
 
     /// Patterns with a mistake are left out; the check reports them.
-    fn template_files(&self) -> Result<Vec<PathBuf>, Mistakes> {
+    fn template_patterns(&self) -> Result<Vec<String>, Mistakes> {
         let patterns = self.parse()?.read(|root| {
             root.ignore_unknown();
             root.texts("templates")
         })?;
 
         let patterns = patterns.value.iter().filter_map(|pattern| self.locate(pattern));
-        let patterns = Vec::from_iter(patterns.map(|path| path.display().to_string()));
-        let listing = glob::list(&patterns).unwrap_or_default();
-        match listing.unreadable.first() {
-            Some((_, error)) => Err(self.mistake(error)),
-            None => Ok(listing.files),
-        }
+        Ok(patterns.map(|path| path.display().to_string()).collect())
     }
 
     /// The content of the file and of each template.
@@ -113,6 +139,17 @@ impl Version {
         let path = directory.join(name);
         let climbs = Path::new(name).components().any(|part| part == Component::ParentDir);
         (!climbs && path.starts_with(directory)).then_some(path)
+    }
+
+    /// Whether the team's file is known to be deleted. A directory that is missing or cannot be
+    /// listed proves nothing.
+    pub(super) fn is_deleted(&self) -> bool {
+        let is_deleted = |path: &Path| {
+            let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
+            directory.read_dir().is_ok()
+                && path.symlink_metadata().is_err_and(|error| optional::is_absence(&error))
+        };
+        files::job(&self.path, is_deleted).run_blocking() == Ok(true)
     }
 
     /// One of the team's names as all other parts know it.

@@ -38,6 +38,8 @@ pub(crate) struct ActiveConfig {
     /// Warnings about what the reload of team files does to the stored alerts.
     pub(in crate::engine) team_notes: Vec<String>,
     receivers: HashMap<Box<str>, Vec<ActiveIntegration>>,
+    /// Sibling routes with equal matchers have the same key.
+    receivers_by_route_key: HashMap<Box<str>, Vec<Box<str>>>,
     parts: NotifierEnv,
     /// The exporter of spans, if tracing is configured.
     spans: Option<Arc<Sink>>,
@@ -56,9 +58,12 @@ impl ActiveConfig {
         let (mut receivers, mut failures) = (HashMap::new(), Vec::new());
         let fallbacks = &config.fallbacks;
         let ambiguous = ambiguous_destinations(&config);
+        let of_teams = parts.for_team();
         for receiver in &config.receivers {
+            let is_of_team = config.teams.by_receiver.contains_key(&*receiver.name);
+            let parts = if is_of_team { &of_teams } else { &parts };
             let build =
-                |integration| ActiveIntegration::build(receiver, integration, &ambiguous, &parts);
+                |integration| ActiveIntegration::build(receiver, integration, &ambiguous, parts);
             let built = receiver.integrations.iter().map(build);
             if !config.routes.leads_to(&receiver.name) && !is_fallback(fallbacks, &receiver.name) {
                 receivers.extend(
@@ -85,7 +90,16 @@ impl ActiveConfig {
         if !failures.is_empty() {
             return Err(failures);
         }
+
+        let mut receivers_by_route_key = HashMap::<_, Vec<_>>::new();
+        for (_, route) in config.routes.iter() {
+            receivers_by_route_key
+                .entry((*route.key).into())
+                .or_default()
+                .push((*route.receiver).into());
+        }
         Ok(Self {
+            receivers_by_route_key,
             largest_group_interval,
             stop,
             flag_mistakes,
@@ -151,9 +165,37 @@ impl ActiveConfig {
         self.receivers.contains_key(name)
     }
 
-    /// The name of a ledger's receiver or, if that is gone, of the only receiver with its
-    /// destination.
-    pub(in crate::engine) fn present_name(&self, addressee: &Addressee) -> Option<&str> {
+    /// The receivers of the routes that have a group.
+    fn receivers_of(&self, group_key: &str) -> impl Iterator<Item = &str> {
+        // Values in a route's key may hold the separator too.
+        let keys = group_key.match_indices(":{").map(|(end, _)| &group_key[..end]);
+        keys.filter_map(|key| self.receivers_by_route_key.get(key)).flatten().map(|name| &**name)
+    }
+
+    /// Whether a ledger's receiver is gone, or its group now has other receivers.
+    pub(in crate::engine) fn has_lost_group(&self, receiver: &str, group_key: &str) -> bool {
+        let mut present = self.receivers_of(group_key).peekable();
+        !self.has_receiver(receiver)
+            || (present.peek().is_some() && present.all(|one| one != receiver))
+    }
+
+    /// The receiver that continues a ledger: one that now has its group and its destination, else
+    /// its own, else the only receiver with its destination.
+    pub(in crate::engine) fn present_name(
+        &self,
+        addressee: &Addressee,
+        group_key: &str,
+    ) -> Option<&str> {
+        let has_destination = |name: &&str| {
+            self.integrations(name)
+                .iter()
+                .any(|one| one.addressee.destination == addressee.destination)
+        };
+        if self.has_lost_group(&addressee.receiver, group_key)
+            && let Some(successor) = self.receivers_of(group_key).find(has_destination)
+        {
+            return Some(successor);
+        }
         if let Some((name, _)) = self.receivers.get_key_value(&addressee.receiver) {
             return Some(name);
         }
@@ -178,8 +220,12 @@ impl ActiveConfig {
         group_labels: &Labels,
         alerts: &[message::Alert],
     ) -> Kv {
-        let (rendered, failures) =
-            self.render_route_labels(&self.parts.templates, route, group_labels, alerts);
+        let (rendered, failures) = self.render_route_labels(
+            self.parts.templates.of_receiver(&route.receiver),
+            route,
+            group_labels,
+            alerts,
+        );
         warn_of_labels(route, failures);
         rendered
     }
@@ -193,7 +239,7 @@ impl ActiveConfig {
         budgets: &RenderBudgets,
     ) -> Option<Kv> {
         let budget = budgets.take()?;
-        let templates = self.parts.templates.within(&budget);
+        let templates = self.parts.templates.of_receiver(&route.receiver).within(&budget);
         let (rendered, failures) =
             self.render_route_labels(&templates, route, group_labels, alerts);
         if budget.is_spent() {

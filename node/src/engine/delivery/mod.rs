@@ -32,6 +32,7 @@ use tracing::error;
 pub(super) use claim::group_key_of;
 
 use super::flush::{Flush, GroupContent};
+use crate::engine::state::losses::LossKind;
 use attempt::{AttemptReport, SLOW_REQUEST_MIN};
 use gates::{GateKey, Gates, Ticket};
 use job::Job;
@@ -285,7 +286,7 @@ impl Deliveries {
             delivery.job.review(&group, Instant::now())
         } else {
             error!(group_key = %flush.batch.key, "evaluation panicked, the next flush tries again");
-            flush.shared.note_loss(super::LossKind::Panic, "", "An evaluation has panicked.");
+            flush.shared.note_loss(LossKind::Panic, "", "An evaluation has panicked.");
             Next::End
         };
 

@@ -8,8 +8,8 @@ use tocsin_core::nflog::{EntryKey, Reason};
 use tocsin_core::time;
 use tracing::warn;
 
-use crate::engine::LossKind;
 use crate::engine::active::ActiveConfig;
+use crate::engine::state::losses::LossKind;
 use crate::engine::state::{Shared, ledgers};
 
 /// Reports the drops of one group and integration, once for each cause.

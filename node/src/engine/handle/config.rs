@@ -7,11 +7,11 @@ use jiff::Timestamp;
 use super::Handle;
 use crate::access::Actor;
 use crate::config::Config;
-use crate::engine::Loss;
 use crate::engine::reload::all_nodes::{self, ClusterReload};
 use crate::engine::reload::file_check::{self, FileProblems};
 use crate::engine::reload::this_node::{self, ReloadError};
 use crate::engine::reload::watcher;
+use crate::engine::state::losses::Loss;
 use crate::engine::test_notification::{self, TestResult};
 
 impl Handle {
@@ -40,7 +40,7 @@ impl Handle {
 
     pub(crate) fn file_problems(&self) -> FileProblems {
         let mut problems = self.reloader.problems.lock().clone();
-        problems.unreadable.extend(self.config().unreadable.iter().cloned());
+        problems.unreadable.extend(self.config().unreadable_paths());
         problems.unreadable.sort();
         problems.unreadable.dedup();
         problems

@@ -15,7 +15,7 @@ use tocsin_cluster::{Draft, MemberState, kind};
 use tocsin_core::time;
 
 use super::this_node::{self, Reloader};
-use crate::config::teams::TeamProblem;
+use crate::config::teams::{Effect, TeamProblem};
 use crate::config_reader::Warning;
 use crate::engine::active::ActiveConfig;
 use crate::engine::state::Shared;
@@ -41,6 +41,8 @@ pub struct ClusterReload {
     pub nodes: Vec<(String, NodeReload)>,
     /// The teams whose files some node cannot load, and which keep their versions on all nodes.
     pub failed_teams: BTreeSet<String>,
+    /// The teams that this node runs afterwards.
+    pub teams: Vec<String>,
     /// Configured peers that this node has never reached.
     pub unreached: usize,
 }
@@ -64,6 +66,7 @@ pub(in crate::engine) async fn reload_all(shared: &Shared) -> ClusterReload {
     ClusterReload {
         is_checked,
         failed_teams,
+        teams: shared.active.load().config.teams.hashes.keys().cloned().collect(),
         unreached: view.known.saturating_sub(nodes.len()),
         nodes,
     }
@@ -146,10 +149,11 @@ fn good_answer(active: &ActiveConfig) -> ReloadBody {
     let config = &active.config;
     let problems = config.teams.problems.iter();
     let of_teams = problems.clone().flat_map(TeamProblem::lines).chain(active.team_notes.clone());
+    let not_loaded = problems.filter(|problem| problem.effect != Effect::RunsInPart);
     let warnings = of_teams.chain(config.warnings.iter().map(Warning::headline));
 
     ReloadBody {
-        failed_teams: problems.map(|problem| problem.team.clone()).collect(),
+        failed_teams: not_loaded.map(|problem| problem.team.clone()).collect(),
         teams: config.teams.hashes.keys().cloned().collect(),
         config_hash: config.cfg_hash,
         secrets_digest: Some(config.secrets_digest),

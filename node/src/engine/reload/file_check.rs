@@ -40,7 +40,7 @@ pub(crate) struct FileProblems {
 impl FileProblems {
     fn note_load(&mut self, loaded: Result<&Config, &ReloadError>) {
         self.config_mistakes = loaded.err().map(ReloadError::lines).unwrap_or_default();
-        self.unreadable = loaded.map(|config| config.unreadable.clone()).unwrap_or_default();
+        self.unreadable = loaded.map(Config::unreadable_paths).unwrap_or_default();
     }
 
     fn has_load_problems(&self) -> bool {

@@ -1,8 +1,9 @@
 //! Finds the integrations that could not notify, before an alert depends on them.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tocsin_core::nflog::integration_name;
 use tocsin_service::host::files::{self, Unreadable};
@@ -13,6 +14,9 @@ use tracing::warn;
 use super::this_node::{self, Reloader};
 use crate::config::{Config, ReceiverFile};
 use crate::engine::active::ActiveConfig;
+
+/// One team's slow templates must not hold up the findings about others.
+const TEAM_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Why an integration can build no request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,8 +64,17 @@ async fn rehearse(active: &ActiveConfig, left_out: &HashSet<Box<str>>) -> Vec<Ob
     let names = Vec::from_iter(names.filter(|name| !left_out.contains(*name)));
 
     let mut objections = Vec::new();
+    let mut deadlines = HashMap::new();
     for name in names {
+        let team = active.config.teams.by_receiver.get(&**name);
+        let deadline =
+            team.map(|team| *deadlines.entry(team).or_insert(host::uptime() + TEAM_TIME_MAX));
+
         for integration in active.own_integrations(name) {
+            if deadline.is_some_and(|deadline| host::uptime() > deadline) {
+                break;
+            }
+
             let notifier = &integration.notifier;
             let index = notifier.index().try_into().unwrap_or(u32::MAX);
 

@@ -130,6 +130,8 @@ fn load_after(
 
     let templates = templates(&config)?;
     config.warnings.extend(config.try_out(&templates));
+    let foreign = config.foreign_templates(&templates);
+    config.teams.note_foreign(&foreign);
 
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let accounts = accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default();
@@ -166,6 +168,7 @@ pub(in crate::engine) async fn reload(
     match apply(shared, loaded).await {
         Ok(()) => {
             shared.losses.clear();
+            log_teams(&shared.active.load().config);
             keep_team_copies(shared).await;
             shared.tables.reloads.set_own(Vec::new());
             info!(component = "configuration", file = %file, "Completed loading of configuration file");
@@ -184,6 +187,13 @@ pub(super) async fn check(shared: &Arc<Shared>) -> Result<Arc<ActiveConfig>, Rel
         .await
         .map(Arc::new)
         .inspect_err(|failure| record_failure(shared, failure))
+}
+
+fn log_teams(config: &Config) {
+    if !config.teams.hashes.is_empty() {
+        let teams = Vec::from_iter(config.teams.hashes.keys().map(String::as_str)).join(",");
+        info!(component = "configuration", teams, "teams loaded");
+    }
 }
 
 fn record_failure(shared: &Shared, failure: &ReloadError) {

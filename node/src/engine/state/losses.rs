@@ -10,8 +10,8 @@ use tocsin_core::alert::{Alert, Times};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::time;
 
-/// Further losses are only logged.
-const LOSSES_MAX: usize = 10;
+/// Further losses of a kind are only logged.
+const LOSSES_MAX: usize = 5;
 const SUSPECTS_MAX: usize = 1024;
 const SUSPECTED_FOR: Duration = Duration::from_secs(15 * 60);
 /// A script may resend a resolution with the present time as its end.
@@ -84,7 +84,7 @@ impl Losses {
         {
             known.detail = detail;
             known.last_at = now;
-        } else if recent.len() < LOSSES_MAX {
+        } else if recent.iter().filter(|one| one.kind == kind).count() < LOSSES_MAX {
             let subject = subject.to_owned();
             recent.push(Loss { kind, subject, detail, since: now, last_at: now });
         }

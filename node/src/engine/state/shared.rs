@@ -6,6 +6,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use jiff::Timestamp;
 use tocsin_cluster::Cluster;
+use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::ledger::Moment;
 use tocsin_core::matcher::Mode;
@@ -58,6 +59,11 @@ pub(in crate::engine) struct Shared {
     pub(in crate::engine) stop: CancellationToken,
 }
 
+fn loaded_teams(options: &Options, active: &ActiveConfig) -> LoadedTeams {
+    let names = active.config.teams.hashes.keys().cloned().collect();
+    LoadedTeams { label: options.teams.label.clone(), names }
+}
+
 impl Shared {
     pub(in crate::engine) fn new(
         options: Options,
@@ -70,7 +76,8 @@ impl Shared {
         let clock = Arc::clone(&active.parts().clock);
         tables.alerts.set_limit(options.alerts_per_alertname_limit);
 
-        tables.alerts.set_quotas(options.alerts_max, options.memory.alerts());
+        let teams = loaded_teams(&options, &active);
+        tables.alerts.set_quotas(options.alerts_max, options.memory.alerts(), teams);
         let shared = Self {
             refusals: Refusals::new(cluster.registry()),
             messages: MessageBudget::new(options.memory.messages(), options.memory.one_message()),
@@ -138,6 +145,17 @@ impl Shared {
         self.recorder.apply(active.config.event_recorder.as_ref(), active.parts());
         self.tables.alerts.set_rules(active.config.inhibit.clone());
         self.cluster.set_config_hash(active.config.cfg_hash);
+
+        let teams = loaded_teams(&self.options, active);
+        if self.tables.alerts.with_quotas(|quotas| *quotas.teams != teams) {
+            self.tables.alerts.set_quotas(
+                self.options.alerts_max,
+                self.options.memory.alerts(),
+                teams,
+            );
+            self.charge_history();
+        }
+
         let receivers = active.config.receivers.iter();
         let integrations = receivers.flat_map(|receiver| {
             receiver.integrations.iter().map(|integration| (integration.kind, &*receiver.name))

@@ -195,7 +195,7 @@ async fn records_of_peers_are_accepted_above_the_limit() {
     let (world, _) = start().await;
     let one = world.member("one", &[]).await;
     let two = world.member("two", &[&one]).await;
-    two.shared.tables.alerts.set_quotas(100, 1 << 20);
+    two.shared.tables.alerts.set_quotas(100, 1 << 20, Default::default());
 
     post(&one, runaway(0..200, 0)).await;
     world.until_members(&[&one, &two], |node| stored(node) == 200).await;

@@ -1,11 +1,12 @@
 //! Decides whether the limits let a posted alert in. Records of peers and of the disk bypass this.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use tocsin_cluster::Table as _;
 use tocsin_core::alert::Alert;
-use tocsin_core::consumer::{AlertConsumer, AlertSize, Membership};
+use tocsin_core::consumer::{AlertConsumer, AlertSize, LoadedTeams, Membership};
 use tocsin_core::label::{Fingerprint, LABELS_MAX, Labels};
 use tocsin_core::quota::Consumer as _;
 use tracing::{error, warn};
@@ -23,6 +24,7 @@ const USUAL_ANNOTATIONS_MAX_BYTES: usize = 1 << 10;
 pub(super) struct Admission<'a> {
     shared: &'a Shared,
     active: &'a ActiveConfig,
+    teams: Arc<LoadedTeams>,
     version: ApiVersion,
     now: Timestamp,
     refused: BTreeMap<RefusalCause, RefusedAlerts>,
@@ -55,7 +57,8 @@ impl<'a> Admission<'a> {
         version: ApiVersion,
         now: Timestamp,
     ) -> Self {
-        Self { shared, active, version, now, refused: BTreeMap::new(), outgrown: None }
+        let teams = shared.tables.alerts.with_quotas(|quotas| Arc::clone(&quotas.teams));
+        Self { shared, active, teams, version, now, refused: BTreeMap::new(), outgrown: None }
     }
 
     pub(super) fn check(&mut self, fingerprint: Fingerprint, alert: Alert) -> Option<Admitted> {
@@ -64,7 +67,7 @@ impl<'a> Admission<'a> {
             return Some(self.repeat(fingerprint, alert));
         }
 
-        let consumer = AlertConsumer::of(&alert.labels);
+        let consumer = AlertConsumer::among(&self.teams, &alert.labels);
         let bytes = self.most_bytes(&alert.labels, measure(&alert));
         // A heartbeat's source outlives the record of the alert.
         let is_watched = || tables.heartbeats.stamp(&heartbeats::key(fingerprint)).is_some();
@@ -142,7 +145,7 @@ impl<'a> Admission<'a> {
             return Admitted { alert, reserved_bytes: None };
         }
 
-        let consumer = AlertConsumer::of(&alert.labels);
+        let consumer = AlertConsumer::among(&self.teams, &alert.labels);
         let bytes = self.most_bytes(&alert.labels, size);
         let growth = bytes.saturating_sub(self.most_bytes(&alert.labels, before));
         if alerts.with_quotas(|quotas| quotas.bytes.admits(&consumer, growth)) {

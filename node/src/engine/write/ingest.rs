@@ -14,10 +14,10 @@ use tracing::warn;
 
 use super::admission::{Admission, Admitted};
 use super::silence_edits;
-use crate::engine::LossKind;
 use crate::engine::metrics::ApiVersion;
 use crate::engine::state::Shared;
 use crate::engine::state::event_data;
+use crate::engine::state::losses::LossKind;
 use crate::engine::tables::alerts::tombstone;
 
 /// The most bytes of text in one alert or silence: much longer records do not fit into a message between nodes.

@@ -187,7 +187,8 @@ impl Notify for Sender {
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
         for (method, path, body) in self.requests(&call)? {
             let request = Request::json(method, self.url(&path), body)
-                .secret(AUTHORIZATION, &authorization)?;
+                .secret(AUTHORIZATION, &authorization)
+                .map_err(|error| error.prefixed(&self.config.api_key.key("api_key")))?;
             call.send(&self.client, request).await?.check()?;
         }
         Ok(Sent::default())

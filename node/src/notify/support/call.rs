@@ -135,7 +135,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn rendering_of(&self, data: &Data) -> Rendering {
-        let templates = self.place.templates(&self.parts.templates);
+        let templates = self.place.templates(self.parts.templates.of_receiver(self.receiver));
         templates.over_within(data, self.now, self.parts.text_max_bytes)
     }
 

@@ -34,22 +34,30 @@ impl Call<'_> {
         stand_in: &str,
     ) -> Result<String, SendError> {
         let rendered = self.render(template, TextFormat::Plain);
-        if !self.purpose.is_rehearsal() {
-            return rendered.map_err(|error| SendError::invalid(format!("{error} (in {key})")));
-        }
+        let is_rehearsal = self.purpose.is_rehearsal();
 
         // A check has warned of the template already, with its place.
         let is_known = rendered.is_err() && self.purpose == Purpose::Check;
-        if is_known || self.may_vary(template, &rendered) {
+        if is_known || (is_rehearsal && self.may_vary(template, &rendered)) {
             return Ok(stand_in.to_owned());
         }
-        rendered.map_err(|error| SendError::invalid(format!("{key}: {}", error.without_action())))
+
+        rendered.map_err(|error| {
+            SendError::invalid(if key.ends_with("_file") {
+                // The cause may quote a part of the secret.
+                format!("{key}: the template in the file fails")
+            } else if is_rehearsal {
+                format!("{key}: {}", error.without_action())
+            } else {
+                format!("{error} (in {key})")
+            })
+        })
     }
 
     /// Whether other alerts might give another result.
     fn may_vary(&self, template: &str, rendered: &Result<String, TemplateError>) -> bool {
         let always_fails =
-            |error: &TemplateError| !error.is_in_block() && !sample::may_be_at_fault(error);
+            |error: &TemplateError| !error.is_conditional() && !sample::may_be_at_fault(error);
 
         template.contains("{{")
             && !rendered.as_ref().is_err_and(always_fails)
@@ -60,8 +68,21 @@ impl Call<'_> {
     /// # Errors
     /// As [`Call::exact`].
     pub(crate) fn exact_url(&self, key: &str, template: &str) -> Result<String, SendError> {
-        let directory = self.purpose.is_rehearsal().then(|| directory::literal(template)).flatten();
-        self.exact_like(key, template, directory.as_ref().map_or(URL_STAND_IN, Url::as_str))
+        if !self.purpose.is_rehearsal() {
+            return self.exact(key, template);
+        }
+
+        let directory = directory::literal(template);
+        let start = template.split("{{").next().unwrap_or_default().trim().to_lowercase();
+        let may_be_url = |scheme: &str| scheme.starts_with(&start) || start.starts_with(scheme);
+
+        let stand_in = match &directory {
+            Some(directory) => directory.as_str(),
+            None if ["http:", "https:"].into_iter().any(may_be_url) => URL_STAND_IN,
+            // No value makes a URL of a text that begins so.
+            None => "no URL",
+        };
+        self.exact_like(key, template, stand_in)
     }
 
     /// Renders a value whose texts are templates; see `tree.rs`.

@@ -176,6 +176,7 @@ async fn only_a_failure_for_all_alerts_is_an_objection() {
         ),
         ("{{ with .CommonLabels.to }}{{ . }}{{ end }}", false),
         ("{{ range .Alerts }}{{ .Labels.to }},{{ end }}", false),
+        ("{{ $a := 1 }}{{ if .CommonLabels.to }}{{ $a = . }}{{ end }}{{ $a.Receiver }}", false),
         ("{{ (index .Alerts 2).Labels.to }}", false),
         (r#"{{ routeLabels "to" }}"#, false),
     ] {
@@ -189,6 +190,13 @@ async fn only_a_failure_for_all_alerts_is_an_objection() {
         "http://x/a/{{ .CommonLabels.b }}",
     ] {
         assert_eq!(objection(&format!("webhook_configs: [{{url: '{url}'}}]")).await, None, "{url}");
+    }
+
+    let stage = Stage::new();
+    for secret in ["'http://x/{{ .CommonLabels.b }}'", "http://x/{{SECRET4711}}"] {
+        let cause =
+            objection(&stage.config("webhook", "url_file: FILE", "", secret)).await.unwrap();
+        assert!(cause.starts_with("url_file: ") && !cause.contains("4711"), "{cause}");
     }
 
     let hidden =

@@ -72,6 +72,7 @@ pub(crate) fn parts() -> NotifierEnv {
         clock: Arc::new(FixedClock),
         external_url: "http://am.example.org:9093".into(),
         purpose: crate::notify::Purpose::Delivery,
+        unusable_file: crate::client::UnusableFile::FailsLoad,
         style: Style::default(),
         has_pages: false,
         text_max_bytes: usize::MAX,

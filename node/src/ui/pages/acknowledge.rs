@@ -54,8 +54,14 @@ pub(super) struct Undo {
 
 impl Undo {
     /// `value` is `made-FROM-TO-NAME`, with the milliseconds between which the click was served.
-    pub(super) fn offered(value: &str, acknowledged: &[AcknowledgedAlert]) -> Option<Self> {
-        let count = Self::alerts(value, acknowledged)?.len();
+    pub(super) fn offered(
+        app: &App,
+        request: &HttpRequest<'_>,
+        acknowledged: &[AcknowledgedAlert],
+    ) -> Option<Self> {
+        let value = request.query.last("undo");
+        let made = Self::alerts(value, acknowledged)?;
+        let count = affected(app, request, AckAction::Withdraw, made).0.len();
         (count > 0).then(|| Self { value: value.to_owned(), count })
     }
 
@@ -302,16 +308,23 @@ pub(super) async fn act(
         let stored =
             store(app, request, alerts, &read_request(&form, name, action, request.now)).await;
         if button.is_all() {
-            let undo = link::query([("undo", &*Undo::value(name, request.now, app.engine.now()))]);
-            back += &if back.contains('?') { undo.replacen('?', "&", 1) } else { undo };
+            add_parameter(&mut back, "undo", &Undo::value(name, request.now, app.engine.now()));
         }
         stored
     };
 
+    if out_of_scope > 0 {
+        add_parameter(&mut back, "left_out", &out_of_scope.to_string());
+    }
     match result {
         Ok(()) => see_other(&back),
         Err((status, text)) => error(app, request, status, "The request failed", &text),
     }
+}
+
+fn add_parameter(address: &mut String, name: &str, value: &str) {
+    let query = link::query([(name, value)]);
+    *address += &if address.contains('?') { query.replacen('?', "&", 1) } else { query };
 }
 
 impl AckButton {

@@ -228,7 +228,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
         &AlertsPage {
             total: survey.total,
             unacknowledged,
-            undo: Undo::offered(request.query.last("undo"), &acknowledged),
+            undo: Undo::offered(app, request, &acknowledged),
             owners: owners(request.actor, &acknowledged, "alerts", |name| {
                 survey.owners.contains(name)
             }),

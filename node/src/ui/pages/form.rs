@@ -120,6 +120,8 @@ struct Preview {
     covers: Coverage,
     /// What storing would do to the edited silence.
     change: &'static str,
+    /// See [`ChosenAlerts::left_out`].
+    left_out: usize,
 }
 
 impl SilenceForm {
@@ -214,7 +216,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: Option<&str>) 
             form.by = "ends";
         }
     } else {
-        prefill(app, query, &mut form);
+        prefill(app, request, &mut form);
     }
     add_team(&request.actor.rights, &mut form);
     if let Some(name) = request.actor.name().filter(|_| form.creator.is_empty()) {
@@ -304,20 +306,23 @@ fn row_of(matcher: &Matcher) -> MatcherRow {
 }
 
 /// From the parameters of old and new links: `filter`, those of [`ChosenAlerts`], `without`, `comment`, `creator`.
-fn prefill(app: &App, query: &Query<'_>, form: &mut SilenceForm) {
+fn prefill(app: &App, request: &HttpRequest<'_>, form: &mut SilenceForm) {
+    let query = request.query;
     let params = AlertsParams::read(query, app.engine.matcher_mode());
     form.rows = params.matchers.iter().map(row_of).collect();
     if !params.mistakes.is_empty() {
         form.mistakes.push(("matchers", params.mistake()));
     }
     form.chosen = ChosenAlerts::query(query);
-    let chosen = ChosenAlerts::read(app, &form.chosen);
+    let chosen = ChosenAlerts::read(app, &request.actor.rights, &form.chosen);
     let without: Vec<&str> =
         query.all("without").flat_map(|text| text.split(',')).map(str::trim).collect();
     let (silences, sets) =
         chosen.as_ref().map(|chosen| chosen.silences(app, &without)).unwrap_or_default();
 
-    if chosen.is_some() && sets.is_empty() {
+    if sets.is_empty() && chosen.as_ref().is_some_and(|chosen| chosen.left_out > 0) {
+        form.mistakes.push(("matchers", "The selected alerts belong to other teams".to_owned()));
+    } else if chosen.is_some() && sets.is_empty() {
         form.mistakes.push(("matchers", "The selected alerts are no longer firing".to_owned()));
     } else if silences.len() > FURTHER_MAX + 1 {
         let text = "These alerts would need too many silences. Search for a label's value instead";
@@ -682,9 +687,10 @@ fn preview(
     let matchers = compiled.into_iter().next().unwrap_or_default();
     let mut silences = vec![matchers.clone()];
     silences.extend(form.further.iter().map(|text| further(app, text)));
-    let covers = Coverage::of(app, &silences, ChosenAlerts::read(app, &form.chosen).as_ref());
+    let chosen = ChosenAlerts::read(app, &request.actor.rights, &form.chosen);
+    let covers = Coverage::of(app, &silences, chosen.as_ref());
     let change = if is_fresh { "" } else { change(app, id, form, &matchers, request.now) };
-    Some(Preview { covers, change })
+    Some(Preview { covers, change, left_out: chosen.map_or(0, |chosen| chosen.left_out) })
 }
 
 /// What storing would do to the edited silence, decided by the function that stores it.

@@ -11,6 +11,8 @@ use tocsin_core::route::RouteRef;
 use tocsin_go::regex::quote_meta;
 
 use super::labels::severity_class;
+use tocsin_core::rights::{Rights, Role};
+
 use super::link;
 use super::params::{Age, AlertsParams, holds};
 use super::survey::{Survey, SurveyGroup};
@@ -48,6 +50,8 @@ pub(crate) struct ChosenAlerts {
     known: Option<Vec<Matcher>>,
     /// The words that were searched for.
     words: Vec<String>,
+    /// How many further alerts the link chose, which the visitor may not silence.
+    pub(crate) left_out: usize,
 }
 
 impl ChosenAlerts {
@@ -59,12 +63,25 @@ impl ChosenAlerts {
         link::query(pairs).trim_start_matches('?').to_owned()
     }
 
-    /// `None` if the query chooses nothing.
-    pub(crate) fn read(app: &App, query: &str) -> Option<Self> {
+    /// The alerts that the visitor may silence; `None` if the query chooses nothing.
+    pub(crate) fn read(app: &App, rights: &Rights, query: &str) -> Option<Self> {
+        let mut chosen = Self::read_all(app, query)?;
+        if !rights.has_everywhere(Role::Responder) {
+            app.engine.each_alert(&Vec::from_iter(chosen.alerts.iter().copied()), |view| {
+                if !rights.covers_alert(Role::Responder, &view.alert) {
+                    chosen.alerts.remove(&view.alert.fingerprint());
+                    chosen.left_out += 1;
+                }
+            });
+        }
+        Some(chosen)
+    }
+
+    fn read_all(app: &App, query: &str) -> Option<Self> {
         let query = Query::parse(Some(query).filter(|query| !query.is_empty())?);
         let Some(view) = query.all("view").next() else {
             let alerts = query.all("alert").filter_map(|text| text.parse().ok()).collect();
-            return Some(Self { alerts, known: None, words: Vec::new() });
+            return Some(Self { alerts, known: None, words: Vec::new(), left_out: 0 });
         };
         let params = AlertsParams::read(&Query::parse(view), app.engine.matcher_mode());
         let (groups, mut known) = (Survey::take(app, &params).groups, params.matchers.clone());
@@ -72,7 +89,7 @@ impl ChosenAlerts {
             known.extend(groups.iter().flat_map(|group| of_group(&params, group)));
         }
         let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert).collect();
-        Some(Self { alerts, known: Some(known), words: params.words })
+        Some(Self { alerts, known: Some(known), words: params.words, left_out: 0 })
     }
 
     /// The matchers of each silence for those that still fire, `alertname` first, and the labels of

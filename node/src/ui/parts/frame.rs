@@ -35,6 +35,8 @@ pub(crate) struct Frame {
     pub(crate) health: &'static str,
     pub(crate) peers: String,
     pub(crate) banners: Vec<Banner>,
+    /// How many alerts of other teams the action before this page has left out.
+    pub(crate) left_out: usize,
     pub(crate) now: When,
     pub(crate) node: String,
     pub(crate) actor: Actor,
@@ -71,6 +73,7 @@ impl Frame {
             health,
             peers,
             banners: if brief { Vec::new() } else { banners(app) },
+            left_out: request.query.last("left_out").parse().unwrap_or(0),
             now: When::moment(request.now),
             node: called(&view, &view.name),
             actor: request.actor.clone(),

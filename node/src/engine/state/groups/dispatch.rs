@@ -116,7 +116,9 @@ impl Dispatch {
     /// Makes the groups with this key follow the ticks in their ledgers.
     pub(in crate::engine) fn follow_ledgers(&self, key: &str, known: &GroupingContext<'_>) {
         for stored in known.tables.ledgers.of_group(key) {
-            let Some(receiver) = known.active.present_name(&stored.addressee) else { continue };
+            let Some(receiver) = known.active.present_name(&stored.addressee, key) else {
+                continue;
+            };
             for tick in stored.decode().ticks() {
                 let intervals = &known.active.config.intervals;
                 let is_open = |route: &Route| out_of_hours(route, intervals, tick).is_none();

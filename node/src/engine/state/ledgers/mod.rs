@@ -46,7 +46,7 @@ impl LedgerView {
         let mut ledger = stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
 
         let own_attempt = pending_attempt(&ledger);
-        let (inherited, has_moved) = inherited(&others, own, active);
+        let (inherited, has_moved) = inherited(&others, own, active, group_key);
         for other in inherited {
             let state = other.decode();
             if other.addressee.destination == own.destination || supersedes(&state, &ledger) {
@@ -134,11 +134,12 @@ fn inherited<'a>(
     others: &'a [StoredLedger],
     own: &Addressee,
     active: &ActiveConfig,
+    group_key: &str,
 ) -> (Vec<&'a StoredLedger>, bool) {
     let has_same_destination = |other: &&StoredLedger| {
         let Addressee { receiver, destination, .. } = &*other.addressee;
         *destination == own.destination
-            && (*receiver == own.receiver || !active.has_receiver(receiver))
+            && (*receiver == own.receiver || active.has_lost_group(receiver, group_key))
     };
     let elsewhere = Vec::from_iter(others.iter().filter(has_same_destination));
     if !elsewhere.is_empty() {
@@ -174,7 +175,7 @@ pub(in crate::engine) fn abandoned(
         names.iter().flat_map(|name| active.integrations(name)).any(|integration| {
             let own = &integration.addressee;
             let others = Vec::from_iter(all.iter().filter(|one| one.addressee != *own).cloned());
-            let (read, _) = inherited(&others, own, active);
+            let (read, _) = inherited(&others, own, active, group_key);
             ledger.addressee == *own || read.iter().any(|one| one.addressee == ledger.addressee)
         })
     };
@@ -225,8 +226,9 @@ pub(in crate::engine::state) fn receivers<'a>(
     group_key: &str,
 ) -> Vec<&'a str> {
     let ledgers = tables.ledgers.of_group(group_key);
-    let mut names =
-        Vec::from_iter(ledgers.iter().filter_map(|one| active.present_name(&one.addressee)));
+    let mut names = Vec::from_iter(
+        ledgers.iter().filter_map(|one| active.present_name(&one.addressee, group_key)),
+    );
     names.sort_unstable();
     names.dedup();
     names

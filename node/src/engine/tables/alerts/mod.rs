@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit, Times};
+use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::inhibit::{Inhibitor, Rule};
 use tocsin_core::label::{AlertHash, Fingerprint, hash_xx};
 use tocsin_core::quota::Quota;
@@ -184,9 +185,11 @@ impl AlertTable {
         slots.limit = limit;
     }
 
-    /// Sets the limits of all alerts, and counts the stored ones. Called before the first post.
-    pub(in crate::engine) fn set_quotas(&self, max: usize, max_bytes: usize) {
-        let mut quotas = AlertQuotas { count: Quota::new(max), bytes: Quota::new(max_bytes) };
+    /// Sets the limits of all alerts, and counts the stored ones anew.
+    pub(in crate::engine) fn set_quotas(&self, max: usize, max_bytes: usize, teams: LoadedTeams) {
+        let teams = Arc::new(teams);
+        let mut quotas =
+            AlertQuotas { count: Quota::new(max), bytes: Quota::new(max_bytes), teams };
         let mut slots = self.slots.lock();
 
         for alert in slots.live() {

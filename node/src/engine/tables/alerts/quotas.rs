@@ -1,6 +1,8 @@
 //! What the stored alerts hold of `--alerts.max-alerts` and of the memory budget.
 
-use tocsin_core::consumer::AlertConsumer;
+use std::sync::Arc;
+
+use tocsin_core::consumer::{AlertConsumer, LoadedTeams};
 use tocsin_core::label::Lookup;
 use tocsin_core::quota::Quota;
 
@@ -8,6 +10,7 @@ use tocsin_core::quota::Quota;
 pub(in crate::engine) struct AlertQuotas {
     pub(in crate::engine) count: Quota,
     pub(in crate::engine) bytes: Quota,
+    pub(in crate::engine) teams: Arc<LoadedTeams>,
 }
 
 impl AlertQuotas {
@@ -17,7 +20,7 @@ impl AlertQuotas {
             return;
         }
 
-        let consumer = AlertConsumer::of(labels);
+        let consumer = AlertConsumer::among(&self.teams, labels);
         if before == 0 {
             self.count.add(&consumer, 1);
         } else if after == 0 {

@@ -345,8 +345,22 @@ impl AlertSlots {
         if ends_at.is_some() {
             self.settle(place);
         }
+        self.refund_group(place);
         self.free_unused(place);
         true
+    }
+
+    /// Returns the charge for a group that the alert has left; its groups count equally.
+    fn refund_group(&mut self, place: u32) {
+        // A changed alert is charged anew when it joins its groups.
+        let slot = self.slot(place);
+        if !slot.is_live() || slot.flags & CHANGED != 0 {
+            return;
+        }
+
+        let charged = slot.charged_bytes as usize;
+        let for_groups = charged.saturating_sub(self.view(place).size().stored_bytes());
+        self.charge(place, charged - for_groups / (usize::from(slot.holders) + 1));
     }
 
     /// Settles the ends of those alerts for which `is_settled` says so.

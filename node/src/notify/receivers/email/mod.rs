@@ -15,6 +15,7 @@ use std::sync::Arc;
 use tracing::warn;
 
 pub use self::accounts::SmtpAccounts;
+use self::address::Address;
 pub use self::limits::SmtpLimits;
 pub use self::postponed::PostponedMail;
 pub(crate) use self::smtp::converse_with;
@@ -266,6 +267,16 @@ pub(crate) struct Sender {
     tokens: Option<Arc<Tokens>>,
 }
 
+/// The parser quotes a part of the text, in which the value of a variable would not be recognised.
+fn addresses(call: &Call<'_>, key: &str, text: &str) -> Result<Vec<Address>, SendError> {
+    address::addresses(text).map_err(|error| {
+        match call.parts.variables.without_values(text.to_owned(), None) == text {
+            true => error.prefixed(key),
+            false => SendError::invalid(format!("{key}: no address at a place in its variable")),
+        }
+    })
+}
+
 /// The template of the plain text part, if the mail has one.
 fn text_template<'a>(config: &'a Config, parts: &NotifierEnv) -> Option<&'a str> {
     match (config.text.as_str(), config.html.as_str()) {
@@ -294,7 +305,8 @@ impl Notify for Sender {
                 "Exchange Online turns passwords off: list the user in --receivers.smtp-oauth2-file"
             );
         }
-        let tokens = account.map(|client| Tokens::build(client, &parts.deny, &parts.clock));
+        let tokens = account
+            .map(|client| Tokens::build(client, &parts.deny, &parts.clock, parts.unusable_file));
         let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
         let limits = Arc::clone(&parts.smtp_limits);
         let tokens = tokens.transpose()?.map(Arc::new);
@@ -392,13 +404,13 @@ impl Sender {
         let config = &self.config;
         let from_text = call.exact_like("from", &config.from, ADDRESS_STAND_IN)?;
         let to_text = call.exact_like("to", &config.to, ADDRESS_STAND_IN)?;
-        let mut from = address::addresses(&from_text).map_err(|error| error.prefixed("from"))?;
+        let mut from = addresses(call, "from", &from_text)?;
         let (Some(from), true) = (from.pop(), from.is_empty()) else {
             return Err(SendError::invalid(format!(
                 "must be exactly one from address, got {from_text:?}"
             )));
         };
-        let to = address::addresses(&to_text).map_err(|error| error.prefixed("to"))?;
+        let to = addresses(call, "to", &to_text)?;
         let mut headers: BTreeMap<String, String> = BTreeMap::new();
         for (name, value) in &config.headers {
             let value = match name.as_str() {

@@ -1,9 +1,13 @@
 //! Merging, and what becomes of broken files.
 
+use std::os::unix::fs::symlink;
+
 use tempfile::TempDir;
 use tocsin_core::label::Labels;
 
 use super::*;
+
+mod isolation;
 
 const MAIN: &str = "\
 global: {slack_api_url: 'http://slack.example/'}
@@ -130,14 +134,6 @@ fn a_broken_file_keeps_its_last_version_and_names_its_mistake() {
             ),
             "leads out",
         ),
-        (
-            "teams/db.yml",
-            DB.replace(
-                "url_file: lead.url",
-                "url: 'http://a/', http_config: {tls_config: {ca_file: no.pem}}",
-            ),
-            "no.pem",
-        ),
         ("teams/db.yml", DB.replace("[lead]", "[boss]"), "undefined receiver \"boss\""),
         ("teams/db.yml", DB.replace("'*': lead", "lead: lead"), "its own fallback"),
         ("teams/db.yaml", DB.to_owned(), "the same team's name"),
@@ -159,12 +155,14 @@ fn a_broken_file_keeps_its_last_version_and_names_its_mistake() {
         assert_eq!(config.cfg_hash, hash, "{expected}");
 
         let first_start = site.load(&Earlier::Copies(Vec::new())).unwrap();
-        assert_eq!(receivers(&first_start, &[("team", "db")]), "ops", "{expected}");
+        let runs_in_part = expected.contains("leads out") && !text.contains("/etc/a.tmpl");
+        let receiver = if runs_in_part { "db/chat" } else { "ops" };
+        assert_eq!(receivers(&first_start, &[("team", "db")]), receiver, "{expected}");
     }
 }
 
 #[test]
-fn only_a_reload_removes_a_team() {
+fn only_a_reload_that_can_list_the_directory_removes_a_team() {
     let site = Site::new();
     let Earlier::InUse { versions, .. } = site.in_use() else { unreachable!() };
     copies::write(site.0.path(), &versions);
@@ -174,8 +172,26 @@ fn only_a_reload_removes_a_team() {
     assert_eq!(receivers(&started, &[("team", "db")]), "db/chat");
     assert!(started.load_templates().unwrap().has("db.text") && started.teams.problems.len() == 1);
 
-    let reloaded = site.load(&Earlier::InUse { versions, held: Vec::new() }).unwrap();
-    assert_eq!(receivers(&reloaded, &[("team", "db")]), "ops");
+    let in_use = Earlier::InUse { versions, held: Vec::new() };
+    let reloaded = || {
+        let config = site.load(&in_use).unwrap();
+        (receivers(&config, &[("team", "db")]), config.teams.problems.len())
+    };
+    let teams = site.0.path().join("teams");
+    assert_eq!(reloaded(), ("db/chat".to_owned(), 1));
+
+    // Even root cannot list it.
+    symlink("teams", &teams).unwrap();
+    assert_eq!(reloaded(), ("db/chat".to_owned(), 1));
+    assert!(site.load(&Earlier::None).unwrap_err().contains("teams cannot be read"));
+
+    std::fs::remove_file(&teams).unwrap();
+    std::fs::create_dir(&teams).unwrap();
+    symlink("gone", teams.join("db.yml")).unwrap();
+    assert_eq!(reloaded(), ("db/chat".to_owned(), 1));
+
+    std::fs::remove_file(teams.join("db.yml")).unwrap();
+    assert_eq!(reloaded(), ("ops".to_owned(), 0));
 }
 
 #[test]
@@ -232,4 +248,85 @@ fn a_main_route_for_the_same_team_is_a_warning() {
 
     let warnings = site.load(&Earlier::None).unwrap().warnings;
     assert!(warnings.iter().any(|one| one.headline().contains("also gets the alerts of team db")));
+}
+
+#[test]
+fn a_team_gets_the_warnings_of_the_main_file_within_its_scope() {
+    for (file, text, expected) in [
+        ("teams/db.yml", DB.replace("[severity=critical]", "[team=web]"), "no alert matches"),
+        ("teams/db.yml", DB.replace("[alertname=Down]", "[team=web]"), "no alert matches"),
+        ("teams/db.yml", DB.replace("route:\n", "route:\n  matchers: [team=db]\n"), "twice"),
+        ("teams/db.yml", DB.replace("*.tmpl", "*.tpl"), "no file matches"),
+        ("teams/web.YML", DB.to_owned(), "misses this file"),
+        (
+            "teams/db.yml",
+            DB.replace("webhook_configs: [{url_file: lead.url}]", MAIL),
+            "db.yml:6:32: receivers[1].email_configs[0]: no notification will be sent",
+        ),
+    ] {
+        let site = Site::new();
+        site.write(file, &text);
+        let flags = TeamFlags {
+            patterns: vec![site.flags().patterns[0].replace("y*", "y")],
+            ..site.flags()
+        };
+
+        let config =
+            load_teams(&site.0.path().join("main.yml"), &flags, Features::default()).unwrap();
+        let templates = config.load_templates().unwrap();
+        let all =
+            [config.warnings.clone(), config.try_out(&templates), config.rehearse(&templates)];
+        let lines = Vec::from_iter(all.iter().flatten().map(Warning::headline));
+        assert!(lines.concat().contains(expected), "{expected}: {lines:?}");
+    }
+}
+
+const MAIL: &str = "email_configs: [{to: nobody, from: a@x.org, smarthost: 'x:25'}]";
+
+#[test]
+fn a_receiver_can_opt_out_of_the_fallback_for_all() {
+    for none in ["''", "null"] {
+        let site = Site::new();
+        site.write("teams/db.yml", &DB.replace("'*': lead", &format!("chat: {none}, '*': lead")));
+
+        let config = site.load(&Earlier::None).unwrap();
+        assert_eq!(tocsin_core::fallback::fallback_of(&config.fallbacks, "db/chat"), None);
+    }
+}
+
+#[test]
+fn a_stored_version_with_a_foreign_path_runs_without_opening_it() {
+    let site = Site::new();
+    let hidden =
+        "url: 'http://a/', http_config: {http_headers: {labels: {files: [/etc/hostname]}}}";
+    site.write("teams/db.yml", &DB.replace("url_file: lead.url", hidden));
+    assert!(site.load(&Earlier::None).unwrap_err().contains("leads out"));
+
+    let versions = site.load(&Earlier::Copies(Vec::new())).unwrap().teams.in_use;
+    let config = site.load(&Earlier::InUse { versions, held: Vec::new() }).unwrap();
+    assert_eq!(receivers(&config, &[("team", "db")]), "db/chat");
+    assert_eq!(config.teams.problems[0].effect, Effect::RunsInPart);
+    assert!(config.receiver_files[0].path.starts_with("/dev/null"));
+}
+
+#[test]
+fn the_file_that_has_grown_is_blamed_and_not_the_largest() {
+    let large = |routes: usize| {
+        let names = Vec::from_iter((0..1000).map(|number| format!("l{number}"))).join(",");
+        let routes = "{continue: true, group_by: *a},".repeat(routes);
+        format!(
+            "route: {{receiver: r, group_by: &a [{names}], routes: [{routes}]}}\nreceivers: [{{name: r}}]"
+        )
+    };
+    let site = Site::new();
+    site.write("teams/big.yml", &large(250));
+    let earlier = site.in_use();
+
+    site.write("teams/big.yml", &large(251));
+    site.write("teams/new.yml", &large(200));
+    site.write("teams/db.yml", &DB.replace("receiver: chat", "receiver: lead"));
+    let config = site.load(&earlier).unwrap();
+
+    assert_eq!(Vec::from_iter(config.teams.problems.iter().map(|one| &one.team)), ["new"]);
+    assert_eq!(receivers(&config, &[("team", "db")]), "db/lead");
 }

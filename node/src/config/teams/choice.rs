@@ -1,0 +1,200 @@
+//! Selects the version that each team runs: its file, else its last valid version, else none.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use tocsin_service::mistake::{Mistake, Mistakes};
+
+use super::check::{CheckedTeam, Main};
+use super::{Earlier, Effect, FLAG, TeamProblem, Version, merge};
+use crate::config::Config;
+use crate::options::TeamFlags;
+
+/// What one team runs.
+pub(super) struct Choice<'a> {
+    name: String,
+    /// The version that the team ran before.
+    known: Option<&'a Version>,
+    running: Option<CheckedTeam>,
+    problem: Option<TeamProblem>,
+}
+
+impl Choice<'_> {
+    /// Whether the team would run a version that it has not run before.
+    fn is_changed(&self) -> bool {
+        self.running.as_ref().is_some_and(|team| Some(&team.version) != self.known)
+    }
+
+    /// Goes back to the last valid version.
+    /// # Errors
+    /// At a reload, if the main file would break that version.
+    fn revert(&mut self, main: &Main, earlier: &Earlier, cause: &Mistakes) -> Result<(), Mistakes> {
+        self.running = match self.known.map(|version| main.check(version.clone())) {
+            Some(Err(conflict)) if matches!(earlier, Earlier::InUse { .. }) => {
+                return Err(refusal(main, &self.name, &conflict));
+            }
+            kept => kept.and_then(|team| main.build(team.ok()?).ok()),
+        };
+
+        let effect = if self.running.is_some() { Effect::KeepsVersion } else { Effect::IsLeftOut };
+        self.problem = Some(TeamProblem::new(&self.name, cause.iter(), effect));
+        Ok(())
+    }
+
+    fn read(
+        &mut self,
+        main: &Main,
+        earlier: &Earlier,
+        paths: &BTreeSet<PathBuf>,
+    ) -> Result<(), Mistakes> {
+        let is_held = matches!(earlier, Earlier::InUse { held, .. } if held.contains(&self.name));
+        let on_disk = Version::read(&self.name, paths).and_then(|version| main.check(version));
+
+        let mistakes = match on_disk.and_then(|team| main.build(team)) {
+            Err(mistakes) => mistakes,
+            Ok(team) if !team.defects.is_empty() => {
+                let mistakes = Mistakes::new(team.defects.clone());
+                if self.must_run(&team, earlier) {
+                    let effect = Effect::RunsInPart;
+                    self.problem = Some(TeamProblem::new(&self.name, mistakes.iter(), effect));
+                    self.running = Some(team);
+                    return Ok(());
+                }
+                mistakes
+            }
+            Ok(team) if is_held => {
+                team.version.mistake("another node lacks this file or cannot load it")
+            }
+            Ok(team) => {
+                self.running = Some(team);
+                return Ok(());
+            }
+        };
+
+        match earlier {
+            Earlier::None => Err(mistakes),
+            _ => self.revert(main, earlier, &mistakes),
+        }
+    }
+
+    /// Whether a version with defects may be one that the team has run, here or on its peers.
+    fn must_run(&self, team: &CheckedTeam, earlier: &Earlier) -> bool {
+        self.known.map_or(matches!(earlier, Earlier::Copies(_)), |known| *known == team.version)
+    }
+
+    /// By how much the merged text grows if the team runs its version instead of the known one.
+    fn growth(&self, main: &Main) -> usize {
+        let size = |team: &CheckedTeam| team.content.to_string().len();
+        let known = self.known.and_then(|version| main.check(version.clone()).ok());
+        self.running.as_ref().map_or(0, size).saturating_sub(known.as_ref().map_or(0, size))
+    }
+}
+
+/// # Errors
+/// Mistakes of the main file that break a version in use. For a tool, any mistake.
+pub(super) fn choose<'a>(
+    main: &Main,
+    flags: &TeamFlags,
+    earlier: &'a Earlier,
+) -> Result<Vec<Choice<'a>>, Mistakes> {
+    let mut files = flags.files()?;
+    let versions = match earlier {
+        Earlier::None => {
+            let none = files.is_empty().then(|| "no file matches".to_owned());
+            if let Some(error) = flags.unlisted().into_iter().next().or(none) {
+                return Err(Mistake::of_file(FLAG, error).into());
+            }
+            &[][..]
+        }
+        Earlier::Copies(versions) | Earlier::InUse { versions, .. } => versions,
+    };
+
+    for version in versions {
+        // Only a reload removes a team: at a start, an empty directory may await its mount.
+        let may_remove =
+            matches!(earlier, Earlier::InUse { held, .. } if !held.contains(&version.name));
+        let is_removed = || may_remove && version.is_deleted();
+        if !files.contains_key(&version.name) && !is_removed() {
+            files.insert(version.name.clone(), [version.path.clone()].into());
+        }
+    }
+
+    let choose_one = |(name, paths): (String, _)| {
+        let known = versions.iter().find(|version| version.name == name);
+        let mut choice = Choice { name, known, running: None, problem: None };
+        choice.read(main, earlier, &paths).map(|()| choice)
+    };
+    files.into_iter().map(choose_one).collect()
+}
+
+pub(super) fn running<'a>(choices: &'a [Choice<'_>]) -> Vec<&'a CheckedTeam> {
+    choices.iter().filter_map(|choice| choice.running.as_ref()).collect()
+}
+
+/// Merges the teams. Versions that are valid alone may exceed a limit in the merged file; then
+/// those that have changed go back.
+/// # Errors
+/// The main file leaves no room for the versions in use. For a tool, any mistake.
+pub(super) fn config(
+    main: &Main,
+    mut choices: Vec<Choice<'_>>,
+    earlier: &Earlier,
+) -> Result<Config, Mistakes> {
+    let mut is_first = true;
+    let mut config = loop {
+        let mistakes = match merge::config(main, &running(&choices)) {
+            Ok(config) => break config,
+            Err(mistakes) if matches!(earlier, Earlier::None) => return Err(mistakes),
+            Err(mistakes) => mistakes,
+        };
+
+        // A start goes on even if the known versions no longer fit together.
+        if matches!(earlier, Earlier::Copies(_)) && !choices.iter().any(Choice::is_changed) {
+            choices.iter_mut().for_each(|choice| choice.known = None);
+        }
+
+        let changed = (0..choices.len()).filter(|index| choices[*index].is_changed());
+        let Some(suspect) = changed.max_by_key(|index| choices[*index].growth(main)) else {
+            return Err(mistakes);
+        };
+
+        // The cause may be another than size.
+        if std::mem::take(&mut is_first) {
+            let others = [running(&choices[..suspect]), running(&choices[suspect + 1..])].concat();
+            match merge::config(main, &others) {
+                Ok(config) if choices[suspect].known.is_none() => {
+                    choices[suspect].revert(main, earlier, &mistakes)?;
+                    break config;
+                }
+                Err(_) if revert_unfit(main, &mut choices, earlier)? => continue,
+                _ => {}
+            }
+        }
+        choices[suspect].revert(main, earlier, &mistakes)?;
+    };
+
+    config.teams.problems = choices.into_iter().filter_map(|choice| choice.problem).collect();
+    Ok(config)
+}
+
+/// Reverts the changed versions that do not fit the main file even alone. Returns whether any was.
+fn revert_unfit(
+    main: &Main,
+    choices: &mut [Choice<'_>],
+    earlier: &Earlier,
+) -> Result<bool, Mistakes> {
+    let mut has_reverted = false;
+    for choice in choices.iter_mut().filter(|choice| choice.is_changed()) {
+        if let Err(mistakes) = merge::config(main, &Vec::from_iter(&choice.running)) {
+            choice.revert(main, earlier, &mistakes)?;
+            has_reverted = true;
+        }
+    }
+    Ok(has_reverted)
+}
+
+fn refusal(main: &Main, team: &str, conflict: &Mistakes) -> Mistakes {
+    let text =
+        format!("this file would break the version that team {team} runs: {}", conflict.summary());
+    Mistake::of_file(main.name.as_str(), text).into()
+}
