@@ -2,9 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use tocsin_node::glob;
 use tocsin_service::optional;
+
+/// Where systemd looks for units, in order of precedence.
+pub(crate) const DIRECTORIES: [&str; 5] = [
+    "/etc/systemd/system",
+    "/run/systemd/system",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
+];
 
 /// What a line of an environment file sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,12 +144,43 @@ fn split(text: &str, keeps: impl Fn(char) -> bool) -> Vec<String> {
     words
 }
 
-/// The values of a directive in a unit and what was added to it; an empty one takes back those before.
+/// The drop-ins of a unit in the order in which they apply. `directories` are in order of precedence.
+/// # Errors
+/// A directory cannot be listed.
+pub(crate) fn drop_ins(directories: &[PathBuf], unit: &str) -> Result<Vec<PathBuf>, String> {
+    // Drop-ins of `a-.service` and of `service` also apply to `a-b.service`.
+    let prefixes = unit.rmatch_indices('-').map(|(end, _)| format!("{}-.service", &unit[..end]));
+    let names = Vec::from_iter([unit.to_owned()].into_iter().chain(prefixes));
+    let specific =
+        directories.iter().flat_map(|one| names.iter().map(|name| one.join(format!("{name}.d"))));
+
+    let mut by_name = BTreeMap::new();
+    for directory in specific.chain(directories.iter().map(|one| one.join("service.d"))) {
+        for path in optional::list(&directory)? {
+            let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            if !name.starts_with('.') && path.extension().is_some_and(|ending| ending == "conf") {
+                by_name.entry(name).or_insert(path);
+            }
+        }
+    }
+    Ok(by_name.into_values().collect())
+}
+
+/// The values of a directive in a service's unit and drop-ins. An empty one resets those before.
 pub(crate) fn directives(unit: &str, name: &str) -> Vec<String> {
     let lines = unit.lines().filter(|line| !line.trim_start().starts_with(['#', ';']));
     let joined = lines.collect::<Vec<_>>().join("\n").replace("\\\n", " ");
+
+    let mut is_service = true;
     let mut values = Vec::new();
     for line in joined.lines() {
+        if line.trim_start().starts_with('[') {
+            is_service = line.trim() == "[Service]";
+        }
+        if !is_service {
+            continue;
+        }
+
         match line.split_once('=') {
             Some((key, value)) if key.trim() == name && value.trim().is_empty() => values.clear(),
             Some((key, value)) if key.trim() == name => values.push(value.trim().to_owned()),
@@ -160,7 +201,10 @@ pub(crate) fn environment(unit: &str, root: &Path) -> Result<BTreeMap<String, St
 
     for file in directives(unit, "EnvironmentFile") {
         let path = root.join(file.trim_start_matches('-').trim_start_matches('/'));
-        all.extend(variables(&optional::read_lossy(&path)?.unwrap_or_default()));
+        let matches = glob::list(&[path.display().to_string()]).map(glob::Listing::into_paths);
+        for path in matches.unwrap_or_else(|_| vec![path]) {
+            all.extend(variables(&optional::read_lossy(&path)?.unwrap_or_default()));
+        }
     }
     Ok(all)
 }
@@ -232,5 +276,26 @@ mod tests {
         let text = with_words("X=1\nARGS=\"--a\n--b\"\n# Mine.", "ARGS", &wanted);
         assert!(text.starts_with("X=1\n# Mine.\nARGS=\""), "{text}");
         assert_eq!(words(&variables(&text)["ARGS"]), wanted, "{text}");
+    }
+
+    #[test]
+    fn drop_ins_apply_by_name_and_the_first_directory_wins() {
+        let root = tempfile::tempdir().unwrap();
+        let applied =
+            ["lib/a-b.service.d/1.conf", "etc/a-.service.d/2.conf", "etc/a-b.service.d/3.conf"];
+        let ignored =
+            ["lib/a-b.service.d/3.conf", "etc/service.d/1.conf", "etc/a-b.service.d/4.conf~"];
+        for name in applied.iter().chain(&ignored) {
+            let path = root.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "").unwrap();
+        }
+
+        let directories = ["etc", "lib"].map(|name| root.path().join(name));
+        assert_eq!(
+            drop_ins(&directories, "a-b.service").unwrap(),
+            applied.map(|name| root.path().join(name))
+        );
+        assert_eq!(directives("[Unit]\nUser=a\n[Service]\nUser=b\n[X-Own]\nUser=c", "User"), ["b"]);
     }
 }

@@ -34,6 +34,8 @@ mod sockets;
 mod state;
 mod text;
 
+use std::path::Path;
+
 use tokio_util::sync::CancellationToken;
 
 use process::run::MainThread;
@@ -94,13 +96,21 @@ pub fn run(flags: Flags) -> Result<(), LbError> {
 }
 
 /// Prints the `lb.yml` for a `haproxy.cfg`, and on standard error what could not be converted.
-fn convert_file(path: &std::path::Path) -> Result<(), LbError> {
-    let text = std::fs::read_to_string(path);
-    let text = text.map_err(|source| LbError::File { path: path.to_owned(), source })?;
-    let converted = convert::convert(&text);
+fn convert_file(path: &Path) -> Result<(), LbError> {
+    let unreadable = |path: &Path| {
+        let path = path.to_owned();
+        |source| LbError::File { path, source }
+    };
+
+    let mut files = convert::JoinedFiles::default();
+    for file in convert::files_of(path).map_err(unreadable(path))? {
+        files.add(&file, &std::fs::read_to_string(&file).map_err(unreadable(&file))?);
+    }
+
+    let converted = convert::convert(files.text());
     print(&mut std::io::stdout(), &converted.yaml)?;
     for left in &converted.left {
-        print(&mut std::io::stderr(), &format!("{}: {left}\n", path.display()))?;
+        print(&mut std::io::stderr(), &format!("{}\n", files.locate(left)))?;
     }
     match converted.left.iter().filter(|l| l.kind == convert::LeftKind::Traffic).count() {
         0 => Ok(()),

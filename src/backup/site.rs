@@ -1,6 +1,5 @@
 //! Finds this host's node: its flags, its files and the user that it runs as.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -15,9 +14,6 @@ use crate::migrate::files::{Named, named_by};
 use crate::unit;
 
 const UNIT: &str = "tocsin-node.service";
-/// In order of precedence. As in systemd, `SYSTEMD_UNIT_PATH` replaces the list.
-const UNIT_PATH: &str =
-    "/etc/systemd/system:/run/systemd/system:/usr/lib/systemd/system:/lib/systemd/system";
 const FLAG_VARIABLES: [(&str, &str); 2] =
     [("--config.file", "TOCSIN_CONFIG_FILE"), ("--storage.path", "TOCSIN_STORAGE_PATH")];
 
@@ -193,8 +189,10 @@ impl Site {
 
 /// The unit, followed by its drop-ins in the order in which they apply.
 fn unit_files() -> Result<Option<Vec<PathBuf>>> {
-    let search = std::env::var_os("SYSTEMD_UNIT_PATH").unwrap_or(UNIT_PATH.into());
-    let directories: Vec<_> = std::env::split_paths(&search).collect();
+    let directories = match std::env::var_os("SYSTEMD_UNIT_PATH") {
+        Some(search) => Vec::from_iter(std::env::split_paths(&search)),
+        None => unit::DIRECTORIES.map(PathBuf::from).into(),
+    };
     let mut units = directories.iter().map(|directory| directory.join(UNIT));
 
     // A masked unit is a link to a device.
@@ -202,13 +200,5 @@ fn unit_files() -> Result<Option<Vec<PathBuf>>> {
         |unit: &PathBuf| unit.metadata().map_or(optional::may_exist(unit), |file| file.is_file());
     let Some(unit) = units.find(is_unit) else { return Ok(None) };
 
-    let mut drop_ins = BTreeMap::new();
-    for directory in &directories {
-        for path in optional::list(&directory.join(format!("{UNIT}.d")))? {
-            drop_ins.entry(path.file_name().map(OsString::from)).or_insert(path);
-        }
-    }
-
-    drop_ins.retain(|_, path| path.extension().is_some_and(|extension| extension == "conf"));
-    Ok(Some([unit].into_iter().chain(drop_ins.into_values()).collect()))
+    Ok(Some([unit].into_iter().chain(unit::drop_ins(&directories, UNIT)?).collect()))
 }

@@ -24,8 +24,6 @@ EnvironmentFile=/etc/default/prometheus-alertmanager
 ExecStart=alertmanager $ARGS $ALERTMANAGER_ARGS $ALERTMANAGER_OPTS $OPTIONS
 ";
 const UNITS: [&str; 2] = ["alertmanager.service", "prometheus-alertmanager.service"];
-const UNIT_DIRECTORIES: [&str; 3] =
-    ["etc/systemd/system", "usr/lib/systemd/system", "lib/systemd/system"];
 
 /// An existing installation.
 #[derive(Clone, Debug, Default)]
@@ -119,23 +117,32 @@ impl Found {
 
 /// The unit that runs Alertmanager, and its text.
 fn unit(root: &Path) -> Result<Option<(&'static str, String)>, String> {
-    for (directory, unit) in UNIT_DIRECTORIES.iter().flat_map(|at| UNITS.map(|unit| (at, unit))) {
-        let path = root.join(directory).join(unit);
-        if !path.is_symlink()
-            && let Some(text) = optional::read_lossy(&path)?
+    let directories = unit::DIRECTORIES.map(|directory| root.join(&directory[1..]));
+
+    for (directory, name) in directories.iter().flat_map(|at| UNITS.map(|name| (at, name))) {
+        // A link to another name is an alias or a mask. The unit itself has the settings.
+        let path = followed(root, directory.join(name));
+        if path.ends_with(name)
+            && let Some(mut text) = optional::read_lossy(&path)?
         {
-            return Ok(Some((unit, text + &overrides(root, unit)?)));
+            for drop_in in unit::drop_ins(&directories, name)? {
+                text += "\n[Service]\n";
+                text += &optional::read_lossy(&followed(root, drop_in))?.unwrap_or_default();
+            }
+            return Ok(Some((name, text)));
         }
     }
     Ok(None)
 }
 
-/// What `systemctl edit` made. Like systemd, it skips the copies that editors leave.
-fn overrides(root: &Path, unit: &str) -> Result<String, String> {
-    let directory = root.join("etc/systemd/system").join(format!("{unit}.d"));
-    let read =
-        |file: &PathBuf| Ok(format!("\n{}", optional::read_lossy(file)?.unwrap_or_default()));
-    with_ending(&directory, "conf")?.iter().map(read).collect()
+/// The target of a link, below the root; any other path as it is.
+fn followed(root: &Path, path: PathBuf) -> PathBuf {
+    match path.read_link() {
+        Ok(target) => target
+            .strip_prefix("/")
+            .map_or_else(|_| path.with_file_name(&target), |below| root.join(below)),
+        Err(_) => path,
+    }
 }
 
 /// RHEL's unit reads a directory too; others do where an administrator has made one.

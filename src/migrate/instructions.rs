@@ -9,9 +9,13 @@ pub(super) fn text(found: &Found) -> String {
     let mut back = Vec::new();
 
     if let (Some(_), Some(state)) = (&found.config, &found.state) {
-        if found.flag("--cluster.peer").is_some() && found.flag("--cluster.tls-config").is_none() {
+        // The first node of a cluster has no `--cluster.peer`.
+        let is_alone =
+            found.flags.iter().rfind(|flag| flag.starts_with("--cluster.listen-address"));
+        let is_alone = is_alone.is_some_and(|flag| flag.ends_with('='));
+        if !is_alone && found.flag("--cluster.tls-config").is_none() {
             switch.push(
-                "Unless that is done, give all nodes one secret from `tocsin secret new`: \
+                "In a cluster, make one secret with `tocsin secret new > FILE`, and on all nodes run: \
                  tocsin-setup node --cluster-secret-file FILE --no-start"
                     .to_owned(),
             );
@@ -20,6 +24,7 @@ pub(super) fn text(found: &Found) -> String {
             format!("On all nodes, stop Alertmanager: systemctl disable --now {unit}"),
             "On all nodes, import its latest state: tocsin migrate".to_owned(),
             "Only then start the nodes: systemctl enable --now tocsin-node".to_owned(),
+            "In prometheus.yml, name the job that scrapes the nodes tocsin, as the packaged rules expect".to_owned(),
         ]);
 
         let state = shell_word(state);
@@ -28,14 +33,26 @@ pub(super) fn text(found: &Found) -> String {
             format!("Keep the silences: cp /var/lib/tocsin/silences /var/lib/tocsin/nflog {state}"),
             format!("Let Alertmanager read them: chown -R --reference={state} {state}"),
             format!("Start Alertmanager: systemctl enable --now {unit}"),
+            "Acknowledgements are now plain silences. Expire those whose comment begins with \
+             \"I'm on it\", or they also mute the next outage"
+                .to_owned(),
             "List every Alertmanager as a target in Prometheus, not the balancer".to_owned(),
         ]);
     }
 
     if !found.haproxy.is_empty() {
+        if switch.is_empty() {
+            switch.push(
+                "First migrate and start the nodes: tocsin migrate prints their steps there"
+                    .to_owned(),
+            );
+        }
+
         let swap =
             |old, new| format!("systemctl disable --now {old}; systemctl enable --now {new}");
         switch.push(format!("Balancer: {}", swap("haproxy", "tocsin-lb")));
+        switch
+            .push("In prometheus.yml, name the job that scrapes the balancer tocsin-lb".to_owned());
         back.push(format!("Balancer: {}", swap("tocsin-lb", "haproxy")));
     }
 

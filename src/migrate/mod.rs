@@ -319,26 +319,24 @@ fn balancer(
         say("  no haproxy.cfg found");
         return Ok(());
     };
-    // HAProxy reads its files as one, so that defaults hold in those that follow.
-    let (mut whole, mut starts) = (String::new(), Vec::new());
+
+    let mut joined = convert::JoinedFiles::default();
     for path in &found.haproxy {
-        starts.push((whole.lines().count(), path));
-        whole.push_str(&read(path)?);
-        if !whole.ends_with('\n') {
-            whole.push('\n');
+        for file in
+            convert::files_of(path).map_err(|error| format!("{}: {error}", path.display()))?
+        {
+            joined.add(&file, &read(&file)?);
         }
     }
-    let converted = convert::convert_for(&whole, &nodes(found));
+
+    let converted = convert::convert_for(joined.text(), &nodes(found));
     if !converted.balances && found.config.is_some() {
         // As its package has it: HAProxy is there, but does not serve this cluster.
         say(&format!("  {} has no servers: lb.yml not written", first.display()));
         return Ok(());
     }
     for left in &converted.left {
-        let start = starts.iter().rfind(|(start, _)| *start < left.number);
-        let (start, path) = start.copied().unwrap_or((0, first));
-        let left = convert::UnconvertedLine { number: left.number - start, ..left.clone() };
-        say(&format!("  {}: {left}", path.display()));
+        say(&format!("  {}", joined.locate(left)));
     }
     if converted.changes_traffic() && !flags.accept_unsupported {
         say(

@@ -72,8 +72,7 @@ impl Target {
     ) -> Result<(), String> {
         let owner = self.account.ids.map(|(_, group)| (0, group));
         let mode = if path.starts_with("/etc/tocsin/") { 0o640 } else { 0o644 };
-        let from = from.map(|from| format!(" from {}", from.display())).unwrap_or_default();
-        self.put(path, bytes, mode, owner.filter(|_| mode == 0o640), &from)
+        self.put(path, bytes, mode, owner.filter(|_| mode == 0o640), from)
     }
 
     /// Changes a file of settings that somebody has edited. It still counts as edited afterwards.
@@ -95,7 +94,7 @@ impl Target {
     /// # Errors
     /// Why it cannot be written.
     pub(super) fn write_state(&self, path: &str, bytes: &[u8]) -> Result<(), String> {
-        self.put(path, bytes, 0o600, self.account.ids, "")
+        self.put(path, bytes, 0o600, self.account.ids, None)
     }
 
     fn put(
@@ -104,7 +103,7 @@ impl Target {
         bytes: &[u8],
         mode: u32,
         owner: Option<(u32, u32)>,
-        from: &str,
+        from: Option<&Path>,
     ) -> Result<(), String> {
         let place = self.below_root(path);
         if std::fs::read(&place).is_ok_and(|there| there == bytes) {
@@ -113,11 +112,22 @@ impl Target {
         }
         // State is fetched anew each time.
         if path.starts_with("/etc/") && self.was_edited(path)? {
+            let modified = |file: &Path| file.metadata().and_then(|file| file.modified()).ok();
+            if let Some(newer) = from.filter(|source| modified(source) > modified(&place)) {
+                return Err(format!(
+                    "{path} was edited after the last migration, and {} has changed since. Copy \
+                     those changes into {path}, or move {path} away to have it written again",
+                    newer.display()
+                ));
+            }
+
             say(&format!(
                 "  {path} stays: it was changed after migrate wrote it (move it away to have it written again)"
             ));
             return Ok(());
         }
+
+        let from = from.map(|from| format!(" from {}", from.display())).unwrap_or_default();
         if self.only_looks {
             say(&format!("  would write {path}{from}"));
             return Ok(());

@@ -9,7 +9,7 @@ use super::{AdminMode, LogFormat, LogLevel, ServerFlag};
 pub enum Action {
     /// Print a haproxy.cfg as lb.yml; list unsupported lines, and exit with 2 if any affect traffic
     Convert {
-        /// HAProxy's configuration file
+        /// HAProxy's configuration file, or a directory of *.cfg files
         file: PathBuf,
     },
     /// Print the admin token of the running balancer, for signing in to the stats dashboard

@@ -108,9 +108,7 @@ impl GlobalSection {
             ["ca-base", base] => self.bases[1] = Some((*base).to_owned()),
             ["ssl-server-verify", word] => self.believes_servers = *word == "none",
             ["user" | "group", "haproxy"] => {
-                return harmless(
-                    "it goes with HAProxy's package; the service has a user of its own, and a start by hand as root needs another",
-                );
+                return harmless("the systemd unit sets the balancer's user");
             }
             ["user" | "uid", name] => self.values.push(("user", quoted(name))),
             ["group" | "gid", name] => self.values.push(("group", quoted(name))),

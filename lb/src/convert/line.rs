@@ -31,7 +31,7 @@ impl std::fmt::Display for UnconvertedLine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let about = match self.kind {
             LeftKind::Operation => "left out",
-            LeftKind::Adapted => "carried otherwise",
+            LeftKind::Adapted => "converted differently",
             LeftKind::Traffic => "left out, changes traffic",
         };
         match self.number {

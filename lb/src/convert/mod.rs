@@ -6,6 +6,7 @@ mod check;
 mod emit;
 mod global;
 mod join;
+mod joined;
 mod line;
 mod proxy;
 mod server;
@@ -14,6 +15,7 @@ use bind::BindLine;
 use std::collections::BTreeSet;
 
 use global::GlobalSection;
+pub use joined::{JoinedFiles, files_of};
 pub use line::{LeftKind, UnconvertedLine};
 use line::{Words, words};
 use proxy::{Proxy, SectionKind};

@@ -6,18 +6,21 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::Value;
+use tocsin_core::label::Labels;
 use tocsin_core::nflog::integration_name;
-use tocsin_node::config::{self, Config};
+use tocsin_node::config::Config;
 use tocsin_node::engine::{LoggedMessage, read_log};
-use tocsin_node::options::Features;
-use tocsin_service::health::{Code, Report};
+use tocsin_node::notify::Integration;
+use tocsin_service::health::{Code, Finding, Report};
 use tokio::time::Instant;
 
-use super::Follower;
+use super::configuration::Configuration;
 use super::groups::{self, Alerts, Receiver};
 use super::notifications::{Observations, Timing};
+use super::posts::Posts;
 use super::server::Server;
 use super::verdict::{Class, Difference, Verdict};
+use super::{Follower, routes};
 
 /// A difference counts once it has lasted for this many further polls.
 const POLLS_TO_LAST: u32 = 2;
@@ -34,6 +37,9 @@ pub(super) struct Comparison {
     verdict: Verdict,
     /// When each present difference was first seen, until it counts.
     pending: BTreeMap<Difference, Option<Instant>>,
+    /// Alertmanager's, then the node's.
+    configurations: [Configuration; 2],
+    posts: Posts,
     observations: Observations,
     alerts: BTreeSet<u64>,
     /// When the log file was written, and the time of its newest entry.
@@ -57,6 +63,8 @@ impl Comparison {
             log_file: state.map(|state| state.join("nflog")),
             verdict: Verdict::default(),
             pending: BTreeMap::new(),
+            configurations: Default::default(),
+            posts: Posts::default(),
             observations: Observations::default(),
             alerts: BTreeSet::new(),
             log_written_at: None,
@@ -93,13 +101,21 @@ impl Comparison {
 
     async fn find(&mut self, follower: &Follower) -> Result<Vec<(Difference, Duration)>, String> {
         let Follower { old, new, .. } = follower;
-        let theirs = groups::alerts(old.get("alerts/groups").await?, Timestamp::now());
-        let ours = groups::alerts(new.get("alerts/groups").await?, Timestamp::now());
+        self.configurations[0].refresh(old).await?;
+        self.configurations[1].refresh(new).await?;
+        let [old_config, new_config] = self.configurations.each_ref().map(Configuration::get);
+
+        let theirs = groups::alerts(old.get("alerts/groups").await?, old_config, Timestamp::now());
+        let ours = groups::alerts(new.get("alerts/groups").await?, new_config, Timestamp::now());
         let room = COUNTED_MAX - self.alerts.len();
         self.alerts.extend(theirs.keys().filter(|hash| ours.contains_key(hash)).take(room));
+        self.posts.add_poll(&theirs, &ours);
 
         let mut others = receivers(old, new).await?;
-        others.extend(failed_templates(new).await?);
+        if let Some((old, new)) = old_config.zip(new_config) {
+            others.extend(routes::compare(&old.routes, &new.routes));
+        }
+        others.extend(failed_attempts(new).await?);
         others.extend(self.findings(new).await?);
         others.extend(self.notifications(follower, [&theirs, &ours]).await?);
 
@@ -129,11 +145,17 @@ impl Comparison {
         let report: Report = node.get("status/health").await?;
         self.is_live = !report.findings.iter().any(|finding| finding.is(Code::DryRun));
 
-        // The causes of other findings change from poll to poll.
-        let faults = report.findings.iter().filter(|one| one.is_fault() && !one.is(Code::DryRun));
-        let texts = faults.map(|one| match one.is(Code::ReceiverFileUnusable) {
-            true => one.cause.clone(),
-            false => format!("{} Run tocsin doctor for the cause.", one.summary),
+        // Failures are read from the history. The causes of most findings change from poll to poll.
+        let is_left_out = |one: &Finding| one.is(Code::DryRun) || one.is(Code::ReceiverFailing);
+        let faults = report.findings.iter().filter(|one| one.is_fault() && !is_left_out(one));
+        let texts = faults.map(|one| {
+            if one.is(Code::ReceiverFileUnusable) {
+                one.cause.clone()
+            } else if one.is(Code::ReceiverUnusable) {
+                format!("{} {}", one.summary, one.cause)
+            } else {
+                format!("{} Run tocsin doctor for the cause.", one.summary)
+            }
         });
         Ok(texts.map(problem).collect())
     }
@@ -162,11 +184,15 @@ impl Comparison {
         self.log_newest_ms = times().fold(self.log_newest_ms, i64::max);
         self.log_written_at = Some(written_at);
 
-        let (old, peers) = configuration(&follower.old).await?;
-        let (new, _) = configuration(&follower.new).await?;
-        let slack = PEER_TIMEOUT * peers + self.every * POLLS_TO_LAST + Duration::from_secs(1);
-        let timing = |message: &LoggedMessage| timing([&old, &new], message, slack);
-        Ok(self.observations.compare(&theirs, written_at.as_millisecond(), timing))
+        let [old, new] = &self.configurations;
+        let slack = PEER_TIMEOUT * old.peers + self.every * POLLS_TO_LAST + Duration::from_secs(1);
+        let configs = [old.required()?, new.required()?];
+
+        let timing = |message: &LoggedMessage| timing(configs, message, slack);
+        let is_current = |message: &LoggedMessage, alert: &Labels| {
+            configs.iter().any(|config| belongs(config, message, alert))
+        };
+        Ok(self.observations.compare(&theirs, written_at.as_millisecond(), timing, is_current))
     }
 
     pub(super) fn finish(mut self) -> Verdict {
@@ -193,6 +219,12 @@ impl Comparison {
             (self.failed_polls > 0).then(|| format!("{} polls that failed", self.failed_polls)),
         );
 
+        let unread = self.configurations.iter().filter_map(|one| one.required().err());
+        gaps.extend(unread.map(|error| format!("routes and time intervals: {error}")));
+
+        if let Some(text) = self.posts.spread().filter(|_| self.configurations[0].peers > 0) {
+            self.verdict.blame_missed_posts(text);
+        }
         self.verdict.alerts = self.alerts.len();
         self.verdict.not_compared = gaps;
         self.verdict
@@ -200,7 +232,7 @@ impl Comparison {
 }
 
 fn problem(text: String) -> Difference {
-    Difference { class: Class::Problem, text, alert: None }
+    Difference::new(Class::Problem, text)
 }
 
 async fn receivers(old: &Server, new: &Server) -> Result<Vec<Difference>, String> {
@@ -211,43 +243,57 @@ async fn receivers(old: &Server, new: &Server) -> Result<Vec<Difference>, String
     let difference = |name: &String| {
         let side = if theirs.contains(name) { "Alertmanager" } else { "Tocsin" };
         let text = format!("only {side} has the receiver {name}");
-        Difference { class: Class::Unexplained, text, alert: None }
+        Difference::new(Class::Unexplained, text)
     };
     Ok(theirs.symmetric_difference(&ours).map(difference).collect())
 }
 
-async fn failed_templates(node: &Server) -> Result<Vec<Difference>, String> {
+/// The failures and warnings of last attempts. A reload may have repaired earlier ones.
+async fn failed_attempts(node: &Server) -> Result<Vec<Difference>, String> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let loaded_at = node.loaded_at().await?;
     let mut found = BTreeSet::new();
 
     for history in node.get::<Vec<Value>>("history").await? {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let last = history["attempts"].as_array().and_then(|attempts| attempts.last());
+        let is_recent =
+            |last: &&Value| text(&last["at"]).parse().is_ok_and(|at: Timestamp| at >= loaded_at);
+        let Some(last) = last.filter(is_recent) else { continue };
+
+        let said = text(&last["text"]);
+        let flaw = match last["result"].as_str() {
+            _ if said.starts_with("dropped") => None,
+            Some("failed" | "retried") => Some(said.as_str()),
+            _ => said.split_once("warning: ").map(|(_, warning)| warning),
+        };
+
         let index = history["index"].as_u64().and_then(|index| index.try_into().ok());
         let integration = integration_name(&text(&history["integration"]), index.unwrap_or(0));
-
-        // Earlier attempts may have used a template that was corrected since.
-        let last = history["attempts"].as_array().and_then(|attempts| attempts.last());
-        if let Some((_, warning)) =
-            text(&last.unwrap_or(&Value::Null)["text"]).split_once("warning: ")
-        {
-            found.insert(problem(format!(
-                "{} ({integration}): {warning}",
-                text(&history["receiver"])
-            )));
-        }
+        let receiver = text(&history["receiver"]);
+        found.extend(flaw.map(|flaw| problem(format!("{receiver} ({integration}): {flaw}"))));
     }
     Ok(found.into_iter().collect())
 }
 
-/// A server's configuration, and the number of its peers.
-async fn configuration(server: &Server) -> Result<(Config, u32), String> {
-    let status: Value = server.get("status").await?;
-    let text = status["config"]["original"].as_str().unwrap_or_default();
-    let config = config::load_shown(text, Features::default()).map_err(|mistakes| {
-        format!("configuration of {}: {}", server.name(), mistakes.summary())
-    })?;
+/// Whether a configuration leads the alert to the group and the integration of a message.
+fn belongs(config: &Config, message: &LoggedMessage, alert: &Labels) -> bool {
+    let mut routes =
+        config.routes.matching(alert).into_iter().filter_map(|one| config.routes.get(one));
+    let is_routed = routes.any(|route| {
+        *route.receiver == *message.receiver
+            && route.group_key(&route.group_labels(alert)) == message.group_key
+    });
+    is_routed && integrations(config, message).next().is_some()
+}
 
-    let members = status["cluster"]["peers"].as_array().map_or(0, Vec::len);
-    Ok((config, u32::try_from(members.saturating_sub(1)).unwrap_or(0)))
+fn integrations<'a>(
+    config: &'a Config,
+    message: &LoggedMessage,
+) -> impl Iterator<Item = &'a Integration> {
+    let receivers = config.receivers.iter().filter(|receiver| *receiver.name == *message.receiver);
+    receivers
+        .flat_map(|receiver| &receiver.integrations)
+        .filter(|one| one.kind == message.integration && one.index == message.index as usize)
 }
 
 fn timing(configs: [&Config; 2], message: &LoggedMessage, slack: Duration) -> Timing {
@@ -257,11 +303,7 @@ fn timing(configs: [&Config; 2], message: &LoggedMessage, slack: Duration) -> Ti
         routes.map(|route| route.group_wait + route.group_interval)
     });
 
-    let receivers = configs.iter().flat_map(|config| &config.receivers);
-    let mut integrations = receivers
-        .filter(|receiver| *receiver.name == *message.receiver)
-        .flat_map(|receiver| &receiver.integrations)
-        .filter(|one| one.kind == message.integration && one.index == message.index as usize);
+    let mut integrations = configs.into_iter().flat_map(|config| integrations(config, message));
 
     let tolerance = waits.max().unwrap_or_default() + slack;
     Timing {

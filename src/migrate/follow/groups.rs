@@ -7,11 +7,14 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use tocsin_core::heartbeat::LOST;
 use tocsin_core::label::Labels;
+use tocsin_core::mute::out_of_hours;
+use tocsin_core::time;
+use tocsin_node::config::Config;
 
 use super::verdict::{Class, Difference};
 
 /// Prometheus resends an alert after one or two minutes, so a new node lacks it until then.
-const RESEND_WITHIN: Duration = Duration::from_secs(150);
+const RESEND_WITHIN_MIN: Duration = Duration::from_secs(150);
 
 #[derive(Deserialize)]
 pub(super) struct Group {
@@ -30,6 +33,7 @@ pub(super) struct Receiver {
 struct Alert {
     labels: BTreeMap<String, String>,
     ends_at: String,
+    updated_at: String,
     status: Status,
 }
 
@@ -48,16 +52,34 @@ pub(super) struct Handling {
     pub(super) groups: BTreeSet<(String, Vec<String>)>,
     pub(super) is_silenced: bool,
     pub(super) is_inhibited: bool,
+    /// A time interval mutes one of its routes.
+    pub(super) is_out_of_hours: bool,
     pub(super) is_expired: bool,
+    pub(super) ends_at: Timestamp,
+    /// From its last post to its end.
+    pub(super) life: Duration,
+}
+
+impl Handling {
+    /// Whether the node has the alert without any post that Alertmanager should have too.
+    pub(super) fn is_own(&self) -> bool {
+        self.is_expired || self.labels.get("alertname") == LOST
+    }
+
+    /// Prometheus gives an alert four times its interval of resends to live, and may be one
+    /// evaluation late.
+    fn resend_within(&self) -> Duration {
+        (self.life / 2 + Duration::from_secs(30)).max(RESEND_WITHIN_MIN)
+    }
 }
 
 /// The alerts of one side, by their hashes in the notification log.
 pub(super) type Alerts = BTreeMap<u64, Handling>;
 
-pub(super) fn alerts(groups: Vec<Group>, now: Timestamp) -> Alerts {
+pub(super) fn alerts(groups: Vec<Group>, config: Option<&Config>, now: Timestamp) -> Alerts {
     let mut all = Alerts::new();
     for group in groups {
-        for Alert { labels, ends_at, status } in group.alerts {
+        for Alert { labels, ends_at, updated_at, status } in group.alerts {
             let labels = Labels::new(labels);
             let alert = all.entry(labels.hash_xx().0).or_default();
             let receiver = &group.receiver.name;
@@ -66,47 +88,66 @@ pub(super) fn alerts(groups: Vec<Group>, now: Timestamp) -> Alerts {
             alert.groups.insert((receiver.clone(), group.labels.keys().cloned().collect()));
             alert.is_silenced = !status.silenced_by.is_empty();
             alert.is_inhibited = !status.inhibited_by.is_empty();
-            alert.is_expired = ends_at.parse().is_ok_and(|end: Timestamp| end <= now);
+            alert.ends_at = ends_at.parse().unwrap_or(Timestamp::MAX);
+            alert.is_expired = alert.ends_at <= now;
+            alert.life = time::since(alert.ends_at, updated_at.parse().unwrap_or(alert.ends_at));
+        }
+    }
+
+    // Only recent Alertmanagers report such mutes, and only after a flush.
+    if let Some(Config { routes, intervals, .. }) = config {
+        for alert in all.values_mut() {
+            let mut own =
+                routes.matching(&alert.labels).into_iter().filter_map(|one| routes.get(one));
+            alert.is_out_of_hours = own.any(|route| out_of_hours(route, intervals, now).is_some());
         }
     }
     all
 }
 
-/// Each difference, and the time for which it may be due to timing.
+/// Each difference, and the time within which a resend may end it.
 pub(super) fn compare(old: &Alerts, new: &Alerts) -> Vec<(Difference, Duration)> {
     let mut found = Vec::new();
-    let mut add = |class, text: &str, alert: &Handling, patience| {
+    let mut add = |class, text: &str, alert: &Handling, patience: Option<Duration>| {
         let alert = Some(alert.labels.to_string());
-        found.push((Difference { class, text: text.to_owned(), alert }, patience));
+        let depends_on_posts = patience.is_some();
+        let difference = Difference { class, text: text.to_owned(), alert, depends_on_posts };
+        found.push((difference, patience.unwrap_or_default()));
     };
 
     // The side that lacks an alert may lack the source of an inhibition.
-    let inhibition_patience =
-        if old.keys().eq(new.keys()) { Duration::ZERO } else { RESEND_WITHIN };
+    let is_lacking = |(hash, _): &(&u64, _)| !old.contains_key(hash) || !new.contains_key(hash);
+    let lacking = old.iter().chain(new).filter(is_lacking);
+    let inhibition_patience = lacking.map(|(_, alert)| alert.resend_within()).max();
 
     for (hash, theirs) in old {
         match new.get(hash) {
             Some(ours) => {
                 for text in differences(theirs, ours) {
-                    add(Class::Unexplained, &text, theirs, Duration::ZERO);
+                    add(Class::Unexplained, &text, theirs, None);
                 }
                 if let Some(text) = inhibition(theirs, ours) {
                     add(Class::Unexplained, &text, theirs, inhibition_patience);
                 }
             }
             None => {
-                add(Class::Unexplained, "only Alertmanager has the alert", theirs, RESEND_WITHIN);
+                add(
+                    Class::Unexplained,
+                    "only Alertmanager has the alert",
+                    theirs,
+                    Some(theirs.resend_within()),
+                );
             }
         }
     }
 
     for ours in new.iter().filter(|(hash, _)| !old.contains_key(hash)).map(|(_, alert)| alert) {
         if ours.is_expired {
-            add(Class::Documented, "Tocsin holds an expiry", ours, Duration::ZERO);
+            add(Class::Documented, "Tocsin holds an expiry", ours, None);
         } else if ours.labels.get("alertname") == LOST {
-            add(Class::Documented, "Tocsin reports a lost heartbeat", ours, Duration::ZERO);
+            add(Class::Documented, "Tocsin reports a lost heartbeat", ours, None);
         } else {
-            add(Class::Unexplained, "only Tocsin has the alert", ours, RESEND_WITHIN);
+            add(Class::Unexplained, "only Tocsin has the alert", ours, Some(ours.resend_within()));
         }
     }
     found

@@ -2,8 +2,11 @@
 //! with it.
 
 mod comparison;
+mod configuration;
 mod groups;
 mod notifications;
+mod posts;
+mod routes;
 mod server;
 mod silences;
 mod verdict;

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use tocsin_core::label::Labels;
 use tocsin_core::nflog::integration_name;
 use tocsin_node::engine::LoggedMessage;
 
@@ -40,10 +41,11 @@ struct Activity {
 
 #[derive(Default)]
 struct Sighting {
-    labels: String,
+    labels: Labels,
     activity: [Option<Activity>; 2],
     seen_at: i64,
     was_muted: bool,
+    has_reached_node: bool,
 }
 
 #[derive(Default)]
@@ -61,9 +63,10 @@ impl Observations {
         for (side, alerts) in sides.into_iter().enumerate() {
             for (hash, alert) in alerts {
                 let known = self.alerts.entry(*hash).or_default();
-                known.labels = alert.labels.to_string();
+                known.labels.clone_from(&alert.labels);
                 known.seen_at = now;
-                known.was_muted = alert.is_silenced || alert.is_inhibited;
+                known.has_reached_node |= side == NODE;
+                known.was_muted = alert.is_silenced || alert.is_inhibited || alert.is_out_of_hours;
 
                 if !known.was_muted {
                     let running = known.activity[side].filter(|one| one.until == self.polled_at);
@@ -84,19 +87,30 @@ impl Observations {
         self.notified_at.retain(|(_, hash), _| self.alerts.contains_key(hash));
     }
 
-    /// `theirs` is Alertmanager's log as it was written at `written_at`.
+    /// `theirs` is Alertmanager's log as it was written at `written_at`. Logs outlive changes of
+    /// routes; `is_current` says whether an alert still belongs to the group of a message.
     pub(super) fn compare(
         &self,
         theirs: &[LoggedMessage],
         written_at: i64,
         timing: impl Fn(&LoggedMessage) -> Timing,
+        is_current: impl Fn(&LoggedMessage, &Labels) -> bool,
     ) -> Vec<Difference> {
         let mut found = Vec::new();
         let mut add = |message: &LoggedMessage, hash, verdict: Option<(Class, &str)>| {
             let Some(((class, text), alert)) = verdict.zip(self.alerts.get(&hash)) else { return };
+            if !is_current(message, &alert.labels) {
+                return;
+            }
+
             let (_, receiver, integration) = stream(message);
             let text = format!("{receiver} ({integration}): {text}");
-            found.push(Difference { class, text, alert: Some(alert.labels.clone()) });
+            found.push(Difference {
+                class,
+                text,
+                alert: Some(alert.labels.to_string()),
+                depends_on_posts: true,
+            });
         };
 
         for message in theirs {
@@ -145,8 +159,11 @@ impl Observations {
         let was_due = activity.is_some_and(|activity| {
             activity.until - activity.since >= timing.tolerance_ms
                 && notified_at < Some(activity.since)
-                // Before the node had the alert, Prometheus had not resent it yet.
-                && self.activity(hash, NODE).is_none_or(|ours| ours.until - ours.since >= timing.tolerance_ms)
+                && match self.activity(hash, NODE) {
+                    Some(ours) => ours.until - ours.since >= timing.tolerance_ms,
+                    // Until the next resend, the node may lack the alert.
+                    None => self.alerts.get(&hash).is_some_and(|alert| alert.has_reached_node),
+                }
         });
         if was_due {
             return Some((Class::Unexplained, "Alertmanager has notified, but Tocsin would not"));
@@ -236,8 +253,12 @@ mod tests {
         }
 
         let timing = |_: &LoggedMessage| Timing { tolerance_ms: 3, send_resolved: true };
-        let found =
-            observations.compare(&last(theirs, alert.len() - 1), observations.polled_at, timing);
+        let found = observations.compare(
+            &last(theirs, alert.len() - 1),
+            observations.polled_at,
+            timing,
+            |_, _| true,
+        );
         let found = Vec::from_iter(found.iter().map(|one| (one.class, one.text.as_str())));
         match (expected, &found[..]) {
             (None, []) => {}

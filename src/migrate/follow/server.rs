@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use http::Method;
+use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tocsin_core::time;
 use tocsin_node::client::{Client, Request, report};
 use tocsin_node::config_reader::http::HttpConfig;
 use url::{Position, Url};
@@ -36,6 +38,17 @@ impl Server {
         self.request(Method::GET, path, None).await
     }
 
+    /// When a node last loaded its configuration.
+    pub(super) async fn loaded_at(&self) -> Result<Timestamp, String> {
+        let metrics = self.fetch(Method::GET, "metrics", None).await?;
+        let seconds = String::from_utf8_lossy(&metrics).lines().find_map(|line| {
+            let value =
+                line.strip_prefix("alertmanager_config_last_reload_success_timestamp_seconds ");
+            Duration::try_from_secs_f64(value?.parse().ok()?).ok()
+        });
+        Ok(time::add(Timestamp::UNIX_EPOCH, seconds.unwrap_or_default()))
+    }
+
     /// An empty response counts as `null`.
     pub(super) async fn request<T: DeserializeOwned>(
         &self,
@@ -44,10 +57,23 @@ impl Server {
         body: Option<&Value>,
     ) -> Result<T, String> {
         let what = format!("{method} {}/api/v2/{path}", self.name());
+        let body = self.fetch(method, &format!("api/v2/{path}"), body).await?;
+
+        let body = if body.is_empty() { b"null" } else { &body[..] };
+        serde_json::from_slice(body).map_err(|error| format!("{what}: {error}"))
+    }
+
+    async fn fetch(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Vec<u8>, String> {
+        let what = format!("{method} {}/{path}", self.name());
         let failed = |why: String| format!("{what}: {why}");
 
         let mut url = self.url.clone();
-        url.set_path(&format!("{}/api/v2/{path}", self.url.path().trim_end_matches('/')));
+        url.set_path(&format!("{}/{path}", self.url.path().trim_end_matches('/')));
         let request = match body {
             Some(body) => Request::json(method, url, body.to_string()),
             None => Request::new(method, url),
@@ -57,10 +83,11 @@ impl Server {
         let response = response.map_err(|_| failed("no response in time".to_owned()))?;
         let response = response.map_err(|error| failed(report(&error)))?;
         if !response.success() {
-            return Err(failed(format!("HTTP {}", response.status)));
+            let reason = serde_json::from_slice(&response.body)
+                .unwrap_or_else(|_| String::from_utf8_lossy(&response.body).replace('\n', " "));
+            let text = format!("HTTP {}: {:.300}", response.status, reason.trim());
+            return Err(failed(text.trim_end_matches([':', ' ']).to_owned()));
         }
-
-        let body = if response.body.is_empty() { b"null" } else { &response.body[..] };
-        serde_json::from_slice(body).map_err(|error| failed(error.to_string()))
+        Ok(response.body)
     }
 }

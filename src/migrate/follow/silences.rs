@@ -1,5 +1,7 @@
 //! Silences of an Alertmanager copied to a node while both run: new ones are made, ended ones end.
 
+use std::collections::HashMap;
+
 use http::Method;
 use serde_json::{Value, json};
 use tocsin_core::silence::rules::{COPIED_CHANGE, COPY_OF};
@@ -10,10 +12,22 @@ impl Follower {
     pub(super) async fn copy_silences(&self) -> Result<(), String> {
         let there: Vec<Value> = self.new.get("silences").await?;
 
+        let by_id = HashMap::<_, _>::from_iter(there.iter().map(|silence| (id(silence), silence)));
+        let mut by_original = HashMap::<_, Vec<_>>::new();
+        for copy in &there {
+            let original = copy["annotations"][COPY_OF].as_str();
+            by_original.entry(original).or_default().push(copy);
+        }
+
         for silence in &self.old.get::<Vec<Value>>("silences").await? {
-            let is_copy = |copy: &&Value| copy["annotations"][COPY_OF] == silence["id"];
-            let copies = Vec::from_iter(there.iter().filter(is_copy));
-            if let Err(error) = self.keep_in_step(silence, &copies).await {
+            let copies = by_original.get(&Some(id(silence))).map_or(&[][..], Vec::as_slice);
+
+            // Both URLs lead to one cluster, or the node has imported the silence.
+            let is_there = by_id.get(id(silence)).is_some_and(|same| {
+                silence["annotations"][COPY_OF].is_string()
+                    || (copies.is_empty() && same["updatedAt"] == silence["updatedAt"])
+            });
+            if !is_there && let Err(error) = self.keep_in_step(silence, copies).await {
                 self.say(&format!("warning: {}: {error}", id(silence)));
             }
         }

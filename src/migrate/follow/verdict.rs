@@ -19,6 +19,10 @@ pub(super) enum Class {
     Problem,
     /// Listed in docs/reference/differences.md.
     Documented,
+    /// The configurations differ, but no alert has shown an effect.
+    Note,
+    /// Alertmanager has lacked posts, which explains the difference.
+    MissedPosts,
 }
 
 impl Class {
@@ -27,6 +31,8 @@ impl Class {
             Self::Unexplained => "difference",
             Self::Problem => "problem",
             Self::Documented => "documented difference",
+            Self::Note => "note",
+            Self::MissedPosts => "caused by Alertmanager's missed posts",
         }
     }
 }
@@ -38,9 +44,16 @@ pub(super) struct Difference {
     pub(super) text: String,
     /// The alert's labels.
     pub(super) alert: Option<String>,
+    /// Whether posts that only one side has got could cause it.
+    pub(super) depends_on_posts: bool,
 }
 
 impl Difference {
+    /// A difference that concerns no single alert.
+    pub(super) fn new(class: Class, text: String) -> Self {
+        Self { class, text, alert: None, depends_on_posts: false }
+    }
+
     pub(super) fn line(&self) -> String {
         let alert = self.alert.as_ref().map(|alert| format!(": {alert}"));
         format!("{}: {}{}", self.class.as_str(), self.text, alert.unwrap_or_default())
@@ -51,6 +64,10 @@ impl Difference {
 pub(super) struct Verdict {
     /// The first alerts of each difference.
     entries: BTreeMap<(Class, String), BTreeSet<String>>,
+    /// The texts of differences that depend on posts.
+    of_posts: BTreeSet<String>,
+    /// See [`Verdict::blame_missed_posts`].
+    missed_posts: Option<String>,
     is_truncated: bool,
     /// Alerts that both sides have had.
     pub(super) alerts: usize,
@@ -71,11 +88,23 @@ impl Verdict {
             return false;
         }
 
+        self.of_posts.extend(difference.depends_on_posts.then(|| difference.text.clone()));
         let examples = self.entries.entry(key).or_default();
         if examples.len() < EXAMPLES_MAX {
             examples.extend(difference.alert.clone());
         }
         is_new
+    }
+
+    /// Takes the differences that depend on posts as Alertmanager's, for the reason in `text`.
+    pub(super) fn blame_missed_posts(&mut self, text: String) {
+        let classified =
+            std::mem::take(&mut self.entries).into_iter().map(|((class, text), alerts)| {
+                let is_explained = class == Class::Unexplained && self.of_posts.contains(&text);
+                ((if is_explained { Class::MissedPosts } else { class }, text), alerts)
+            });
+        self.entries = classified.collect();
+        self.missed_posts = Some(text);
     }
 
     fn count(&self, class: Class) -> usize {
@@ -85,7 +114,7 @@ impl Verdict {
     fn outcome(&self) -> (&'static str, u8) {
         if self.count(Class::Unexplained) + self.count(Class::Problem) > 0 || self.is_truncated {
             ("different", 2)
-        } else if self.alerts == 0 || self.is_interrupted {
+        } else if self.alerts == 0 || self.is_interrupted || self.count(Class::MissedPosts) > 0 {
             ("unknown", 1)
         } else {
             ("same", 0)
@@ -103,10 +132,14 @@ impl Verdict {
             lines.extend(examples.iter().map(|alert| format!("  for example {alert}")));
         }
         lines.extend(self.not_compared.iter().map(|what| format!("not compared: {what}")));
+        lines.extend(self.missed_posts.iter().map(|text| format!("\n{text}")));
 
         let headline = match self.outcome() {
             (_, 0) => "Tocsin has behaved as Alertmanager has",
             (_, 1) if self.is_interrupted => "No verdict, because one side has not responded",
+            (_, 1) if self.missed_posts.is_some() => {
+                "No verdict, because Alertmanager misses posts"
+            }
             (_, 1) => "No verdict, because no alert has reached both sides",
             _ => "Do not switch yet",
         };
@@ -133,8 +166,29 @@ impl Verdict {
             "notifications": self.notifications,
             "differences": Vec::from_iter(differences),
             "truncated": self.is_truncated,
+            "missedPosts": self.missed_posts,
             "notCompared": self.not_compared,
         });
         verdict.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missed_posts_explain_only_the_differences_that_depend_on_posts() {
+        let exit_code = |differences: &[bool]| {
+            let mut verdict = Verdict { alerts: 1, ..Verdict::default() };
+            for depends_on_posts in differences.iter().copied() {
+                let difference = Difference::new(Class::Unexplained, depends_on_posts.to_string());
+                verdict.add(&Difference { depends_on_posts, ..difference });
+            }
+
+            verdict.blame_missed_posts(String::new());
+            verdict.outcome().1
+        };
+        assert_eq!([exit_code(&[]), exit_code(&[true]), exit_code(&[true, false])], [0, 1, 2]);
     }
 }

@@ -234,6 +234,27 @@ fn second_run_keeps_what_was_changed_since_the_first() {
 }
 
 #[test]
+fn a_second_run_stops_if_the_original_has_changed_after_an_edit() {
+    let host = Host::new();
+    assert!(host.migrate(&[]).status.success());
+    let edit = |name: &str, hours_ahead: u64| {
+        host.put(name, &format!("{}# {hours_ahead}\n", host.read(name)));
+        let at = std::time::SystemTime::from(jiff::Timestamp::now())
+            + Duration::from_secs(3600 * hours_ahead);
+        let file = std::fs::File::options().write(true).open(host.path(name));
+        file.and_then(|file| file.set_modified(at)).expect("writable");
+    };
+
+    edit("etc/tocsin/alertmanager.yml", 1);
+    edit("etc/prometheus/alertmanager.yml", 2);
+    let stopped = host.migrate(&[]);
+    assert!(!stopped.status.success() && said(&stopped).contains("has changed since"));
+
+    edit("etc/tocsin/alertmanager.yml", 3);
+    assert!(host.migrate(&[]).status.success());
+}
+
+#[test]
 fn balancer_asks_nodes_as_they_answer() {
     let host = Host::new();
     let flags = "--web.config.file=/etc/web.yml --web.external-url=http://a.example/alerts/";

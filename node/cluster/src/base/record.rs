@@ -47,6 +47,14 @@ pub struct Stamp {
     pub node: u64,
 }
 
+impl Stamp {
+    /// Whether the record comes from a file of Alertmanager, and not from a node.
+    #[must_use]
+    pub fn is_imported(self) -> bool {
+        self.node == 0
+    }
+}
+
 /// One record as it is stored, sent and merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {

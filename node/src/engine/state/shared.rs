@@ -195,7 +195,9 @@ impl Shared {
                 return;
             }
 
-            let (silences, log) = (&shared.tables.silences, &shared.tables.log);
+            let active = shared.active.load_full();
+            let silences = &shared.tables.silences;
+            let log = shared.exported_log(&active);
             let begun = tokio::time::Instant::now();
             let directory = &shared.options.storage_path;
             let sizes = snapshot::export(

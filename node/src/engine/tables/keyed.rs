@@ -44,7 +44,11 @@ impl<V> KeyedRows<V> {
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &V> {
-        self.by_integration.values().flatten().map(|(_, row)| &row.value)
+        self.rows().map(|row| &row.value)
+    }
+
+    pub(super) fn rows(&self) -> impl Iterator<Item = &KeyedRow<V>> {
+        self.by_integration.values().flatten().map(|(_, row)| &**row)
     }
 
     /// All keys, for readers that give up the lock between rows. Each text is made when it is asked for.

@@ -87,9 +87,11 @@ impl LogTable {
         self.lock().values().flat_map(|entry| entry.hashes().0).copied().collect()
     }
 
-    /// The last notification before that moment, of any group.
+    /// The last notification of a node before that moment. Imported entries prove no node's uptime.
     pub(in crate::engine) fn last(&self, before: Timestamp) -> Option<Timestamp> {
-        self.lock().values().map(|entry| entry.timestamp.get()).filter(|at| *at < before).max()
+        let rows = self.lock();
+        let own = rows.rows().filter(|row| !row.stamp.is_imported());
+        own.map(|row| row.value.timestamp.get()).filter(|at| *at < before).max()
     }
 
     /// Writes a notification of this node, whose request was written at `moment`.

@@ -18,7 +18,6 @@ use tracing::{info, warn};
 
 use super::body;
 use super::nflog;
-use super::nflog::LogTable;
 use super::nflog_body::MeshEntry;
 use super::silence_body::MeshSilence;
 use super::silences;
@@ -193,20 +192,19 @@ fn entry(mesh: MeshEntry) -> Result<DatedDraft, Malformed> {
     Ok((nflog::draft(&key, &entry, expires_at), entry.timestamp.as_millisecond()))
 }
 
-/// Writes both files; answers their sizes in bytes.
+/// Writes both files, and returns their sizes in bytes. `log` has each entry with its expiry.
 pub(in crate::engine) fn export(
     directory: &Path,
     silences: &SilenceTable,
-    log: &LogTable,
+    log: impl Iterator<Item = (EntryKey, Entry, Timestamp)>,
     now: Timestamp,
     retention: Duration,
 ) -> io::Result<[u64; 2]> {
     let silences = silences.all(time::sub(now, retention)).into_iter();
     let silences = silences.map(|one| silences::encode(&one, one.expires_at(retention)));
-    let entries = log.all().filter(|(_, logged)| now.as_millisecond() < logged.expires_at_ms);
-    let entries = entries.map(|(key, logged)| {
-        let expires_at = Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default();
-        let entry = nflog::to_body(&key, &logged.entry);
+    let entries = log.filter(|(.., expires_at)| now < *expires_at);
+    let entries = entries.map(|(key, entry, expires_at)| {
+        let entry = nflog::to_body(&key, &entry);
         MeshEntry { entry: Some(entry), expires_at: Some(expires_at.into()) }
     });
     Ok([

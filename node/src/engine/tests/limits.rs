@@ -251,3 +251,46 @@ async fn a_stored_silence_above_the_limits_loads_and_can_be_extended() {
     assert!(node.handle.set_silence(regex_silence(r"y\d+", 1)).await.is_err());
     node.handle.set_silence(regex_silence("web-.*|db", 1)).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_resolved_alert_is_not_charged_for_the_group_that_it_has_left() {
+    let (world, node) = start().await;
+    node.fire(&["Small/a"]).await;
+    let grouped = memory_when_grouped(&world, &node).await.used;
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    node.resolve(&["Small/a"]).await;
+    world.run(&[&node], hms(0, 10, 0)).await;
+
+    let mut record_bytes = 0;
+    node.shared.tables.alerts.scan(|alert| record_bytes += alert.size().stored_bytes());
+    assert!(0 < record_bytes && record_bytes < grouped);
+    assert_eq!(memory_when_grouped(&world, &node).await.used, record_bytes);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_loaded_team_is_a_consumer_of_its_own() {
+    let world = World::new().await;
+    world.configure(CONFIG);
+    let mut options = limited(&world);
+    options.teams.patterns = vec![format!("{}/*.team", world.dir.path().display())];
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+    let of_team = |team: &str, numbers: Range<usize>| {
+        let labels = |pod: usize| {
+            [("alertname", "Shared"), ("pod", &pod.to_string()), ("team", team)].into()
+        };
+        Vec::from_iter(
+            numbers.map(|pod| AlertInput { labels: labels(pod), ..input("Any/a", epoch()) }),
+        )
+    };
+
+    assert_ne!(post(&node, of_team("web", 0..200)).await, "");
+    assert_ne!(post(&node, of_team("db", 0..1)).await, "");
+
+    let team = "route: {receiver: r}\nreceivers: [{name: r}]";
+    std::fs::write(world.dir.path().join("db.team"), team).unwrap();
+    node.handle.reload().await.unwrap();
+
+    assert_eq!(post(&node, of_team("db", 0..1)).await, "");
+    assert_ne!(post(&node, of_team("other", 0..1)).await, "");
+}

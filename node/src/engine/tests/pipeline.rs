@@ -982,3 +982,51 @@ async fn groups_of_the_backlog_keep_their_flush_over_a_reload() {
     let heard = world.heard();
     assert_eq!((heard.len(), &heard[0][..3]), (101, "30 "));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_route_keeps_its_state_with_another_receiver_of_the_same_destination() {
+    let config = |receiver: &str| {
+        format!(
+            "route: {{receiver: shared, routes: [{{receiver: {receiver}, matchers: [alertname=Down]}}]}}\n\
+             receivers:\n\
+             - {{name: shared, webhook_configs: [url: URL/a]}}\n\
+             - {{name: own, webhook_configs: [url: URL/a]}}\n"
+        )
+    };
+    let world = World::new().await;
+    world.configure(&config("shared"));
+    let node = world.node().await;
+    node.fire(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    world.configure(&config("own"));
+    node.handle.reload().await.unwrap();
+    world.run(&[&node], hms(0, 1, 0)).await;
+    assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
+
+    node.resolve(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 20, 0)).await;
+    let heard = world.heard();
+    assert!(heard.len() == 1 && heard[0].ends_with("resolved Down/a!"), "{heard:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_exported_log_lists_what_a_receiver_knows_now() {
+    let world = World::new().await;
+    world.configure(
+        "route: {receiver: r}\n\
+         receivers: [{name: r, webhook_configs: [{url: URL/a, send_resolved: false}]}]",
+    );
+    let node = world.node().await;
+    node.fire(&["Down/a", "Down/b"]).await;
+    world.run(&[&node], hms(0, 1, 0)).await;
+
+    node.resolve(&["Down/a"]).await;
+    world.run(&[&node], hms(0, 6, 0)).await;
+    node.stop().await;
+
+    let log = crate::engine::read_log(&world.dir.path().join("nflog")).unwrap();
+    let hash = |name| vec![format!("{:016x}", input(name, epoch()).labels.hash_xx().0)];
+    assert_eq!(world.heard().len(), 1);
+    assert_eq!((&log[0].firing, &log[0].resolved), (&hash("Down/b"), &hash("Down/a")));
+}
