@@ -163,6 +163,8 @@ mod tests {
         let of_v2 = |(_, path): &&(_, &'static str)| path.starts_with(r#"["api", "v2""#);
         for (name, path) in ROUTES.iter().filter(of_v2) {
             let path = path.trim_matches(['[', ']']).split(", ").skip(2);
+            // A team's receiver has a slash in its name.
+            let path = path.filter(|part| *part != "rest @ ..");
             let path: Vec<&str> = path
                 .map(|part| part.strip_prefix('"').map_or("_", |part| &part[..part.len() - 1]))
                 .collect();

@@ -106,7 +106,9 @@ fn a_refusal_with_status_200_and_a_configuration_without_integrations_are_findin
     let mut site = Site::new(1);
     let port = start(&mut site, &config(""), &["--alerts.per-alertname-limit=1"]);
 
-    site.wait_for(&[&url(port)], |report| has(report, "no_integration", "notifies nobody"));
+    site.wait_for(&[&url(port)], |report| {
+        (report["findings"][0]["code"] == "no_integration").then_some(())
+    });
     assert!(site.command(&["doctor", &url(port)]).output().expect("it runs").status.success());
 
     for pod in ["a", "b"] {

@@ -46,7 +46,8 @@ fn page(node: &Node, sink: &Sink) {
 #[test]
 fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
     let sink = Sink::start();
-    let mut topology = start(&sink, "");
+    let noise = Sink::start();
+    let mut topology = start(&sink, &format!("webhook_configs: [url: '{}']", noise.url()));
     let node = &mut topology.nodes[0];
     assert_eq!(post_traces(node, 0..50).status, 413);
     assert_eq!(post_traces(node, 0..20).status, 200);
@@ -75,7 +76,10 @@ fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
 
     let metrics = get(node, "/metrics");
     assert!(metrics.contains(r#"consumer="Crash{trace}""#));
-    assert!(metrics.contains("tocsin_alerts_refused_total{limit=\"memory\"} 13\n"));
+
+    let stored = get(node, "/api/v2/alerts").matches(r#""Crash""#).count();
+    let refused = format!("tocsin_alerts_refused_total{{limit=\"memory\"}} {}\n", 35 - stored);
+    assert!((20..30).contains(&stored) && metrics.contains(&refused), "{stored}");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use tocsin_service::mistake::{Mistake, Mistakes};
+use tocsin_service::yaml::Value;
 
 use super::check::{CheckedTeam, Main};
 use super::{Earlier, Effect, FLAG, TeamProblem, Version, merge};
@@ -82,9 +83,10 @@ impl Choice<'_> {
         self.known.map_or(matches!(earlier, Earlier::Copies(_)), |known| *known == team.version)
     }
 
-    /// By how much the merged text grows if the team runs its version instead of the known one.
+    /// By how many values the merged file grows if the team runs its version instead of the known
+    /// one. The parser limits their number.
     fn growth(&self, main: &Main) -> usize {
-        let size = |team: &CheckedTeam| team.content.to_string().len();
+        let size = |team: &CheckedTeam| count_values(&team.content);
         let known = self.known.and_then(|version| main.check(version.clone()).ok());
         self.running.as_ref().map_or(0, size).saturating_sub(known.as_ref().map_or(0, size))
     }
@@ -109,11 +111,12 @@ pub(super) fn choose<'a>(
         Earlier::Copies(versions) | Earlier::InUse { versions, .. } => versions,
     };
 
+    let is_listed = flags.unlisted().is_empty();
     for version in versions {
         // Only a reload removes a team: at a start, an empty directory may await its mount.
         let may_remove =
             matches!(earlier, Earlier::InUse { held, .. } if !held.contains(&version.name));
-        let is_removed = || may_remove && version.is_deleted();
+        let is_removed = || may_remove && version.is_withdrawn(is_listed);
         if !files.contains_key(&version.name) && !is_removed() {
             files.insert(version.name.clone(), [version.path.clone()].into());
         }
@@ -191,6 +194,14 @@ fn revert_unfit(
         }
     }
     Ok(has_reverted)
+}
+
+fn count_values(value: &Value) -> usize {
+    1 + match value {
+        Value::List(items) | Value::Flow(items) => items.iter().map(count_values).sum(),
+        Value::Map(pairs) => pairs.iter().map(|(_, value)| 1 + count_values(value)).sum(),
+        _ => 0,
+    }
 }
 
 fn refusal(main: &Main, team: &str, conflict: &Mistakes) -> Mistakes {

@@ -122,7 +122,16 @@ impl TeamFlags {
 
     fn unlisted(&self) -> Vec<String> {
         let unreadable = glob::list(&self.patterns).unwrap_or_default().unreadable;
-        unreadable.into_iter().map(|(_, error)| error).collect()
+
+        let fixed_directory = |pattern: &String| {
+            let mut directories = Path::new(pattern).ancestors().skip(1);
+            let fixed = directories.find(|path| !glob::is_pattern(&path.to_string_lossy()))?;
+            Some(fixed.to_owned()).filter(|path| !path.as_os_str().is_empty())
+        };
+        let directories = BTreeSet::from_iter(self.patterns.iter().filter_map(fixed_directory));
+
+        let missing = directories.iter().filter_map(|directory| version::missing(directory));
+        unreadable.into_iter().map(|(_, error)| error).chain(missing).collect()
     }
 
     /// Files that a pattern would match with another usual ending.

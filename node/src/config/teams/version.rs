@@ -40,6 +40,12 @@ pub(super) fn directory_of(file: &Path) -> PathBuf {
     std::path::absolute(file).unwrap_or_else(|_| file.to_owned()).with_extension("")
 }
 
+/// The error for a directory that does not exist. Whoever lists it reports other errors.
+pub(super) fn missing(directory: &Path) -> Option<String> {
+    let error = directory.metadata().err().filter(optional::is_absence)?;
+    Some(format!("{}: {}", directory.display(), reason(&error)))
+}
+
 impl Version {
     /// `paths` are the files with the team's name.
     pub(super) fn read(name: &str, paths: &BTreeSet<PathBuf>) -> Result<Self, Mistakes> {
@@ -54,6 +60,9 @@ impl Version {
 
         if let Some(second) = paths.iter().nth(1) {
             return Err(version.mistake(&format!("{} has the same team's name", second.display())));
+        }
+        if version.path.to_str().is_none() {
+            return Err(version.mistake("the file's name is not UTF-8"));
         }
         if name.contains(|c: char| c == '.' || c.is_control()) {
             return Err(version.mistake("a team's name must not contain a dot"));
@@ -86,6 +95,9 @@ impl Version {
     fn read_templates(mut self, patterns: &[String], mut room: u64) -> Result<Self, Mistakes> {
         let listing = glob::list(patterns).unwrap_or_default();
         self.unlisted = listing.unreadable.into_iter().map(|(_, error)| error).collect();
+        if !patterns.is_empty() {
+            self.unlisted.extend(missing(&directory_of(&self.path)));
+        }
 
         for path in listing.files {
             self.charge(&path, &mut room)?;
@@ -141,15 +153,16 @@ impl Version {
         (!climbs && path.starts_with(directory)).then_some(path)
     }
 
-    /// Whether the team's file is known to be deleted. A directory that is missing or cannot be
-    /// listed proves nothing.
-    pub(super) fn is_deleted(&self) -> bool {
-        let is_deleted = |path: &Path| {
-            let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
-            directory.read_dir().is_ok()
-                && path.symlink_metadata().is_err_and(|error| optional::is_absence(&error))
+    /// Whether a file that no pattern has matched is deleted, or left out on purpose. A directory
+    /// that is missing or cannot be listed proves nothing; `is_listed` is about the patterns.
+    pub(super) fn is_withdrawn(&self, is_listed: bool) -> bool {
+        let is_present = |path: &Path| {
+            std::path::absolute(path).ok()?.with_file_name("").read_dir().ok()?;
+            optional::present(path, path.symlink_metadata()).ok().map(|facts| facts.is_some())
         };
-        files::job(&self.path, is_deleted).run_blocking() == Ok(true)
+
+        let is_present = files::job(&self.path, is_present).run_blocking().ok().flatten();
+        is_present.is_some_and(|is_present| !is_present || is_listed)
     }
 
     /// One of the team's names as all other parts know it.

@@ -172,15 +172,15 @@ impl ActiveConfig {
         keys.filter_map(|key| self.receivers_by_route_key.get(key)).flatten().map(|name| &**name)
     }
 
-    /// Whether a ledger's receiver is gone, or its group now has other receivers.
-    pub(in crate::engine) fn has_lost_group(&self, receiver: &str, group_key: &str) -> bool {
-        let mut present = self.receivers_of(group_key).peekable();
-        !self.has_receiver(receiver)
-            || (present.peek().is_some() && present.all(|one| one != receiver))
+    /// Whether a group has passed from one receiver to its namesake in a team's file, or back.
+    pub(in crate::engine) fn has_handed_over(&self, from: &str, to: &str, group_key: &str) -> bool {
+        let is_namesake = from.rsplit('/').next() == to.rsplit('/').next();
+        let has_group = |name| self.receivers_of(group_key).any(|present| present == name);
+        is_namesake && has_group(to) && !has_group(from)
     }
 
-    /// The receiver that continues a ledger: one that now has its group and its destination, else
-    /// its own, else the only receiver with its destination.
+    /// The receiver that continues a ledger: the namesake that now has its group and its
+    /// destination, else its own, else the only receiver with its destination.
     pub(in crate::engine) fn present_name(
         &self,
         addressee: &Addressee,
@@ -191,8 +191,13 @@ impl ActiveConfig {
                 .iter()
                 .any(|one| one.addressee.destination == addressee.destination)
         };
-        if self.has_lost_group(&addressee.receiver, group_key)
-            && let Some(successor) = self.receivers_of(group_key).find(has_destination)
+        let is_successor = |name: &&str| {
+            !self.has_receiver(&addressee.receiver)
+                || self.has_handed_over(&addressee.receiver, name, group_key)
+        };
+
+        if let Some(successor) =
+            self.receivers_of(group_key).filter(is_successor).find(has_destination)
         {
             return Some(successor);
         }

@@ -269,6 +269,32 @@ async fn a_resolved_alert_is_not_charged_for_the_group_that_it_has_left() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn resolved_alerts_that_fire_again_stay_within_the_budget() {
+    let world = World::new().await;
+    world.configure(&CONFIG.replace("receiver: nobody,", "receiver: hook, group_by: ['...'],"));
+    let options = Options { memory: "64MiB".parse().unwrap(), ..world.options() };
+    let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
+    let ending = |alerts: Vec<AlertInput>, ends_at| {
+        Vec::from_iter(
+            alerts.into_iter().map(|alert| AlertInput { ends_at: Some(ends_at), ..alert }),
+        )
+    };
+
+    for wave in 0..6 {
+        let alerts = runaway(wave * 1000..(wave + 1) * 1000, 500);
+        post(&node, alerts.clone()).await;
+        memory_when_grouped(&world, &node).await;
+
+        post(&node, ending(alerts, node.handle.now())).await;
+        world.run(&[&node], hms(0, 2 * (u64::try_from(wave).unwrap() + 1), 0)).await;
+    }
+
+    assert!(post(&node, runaway(0..6000, 500)).await.contains("--memory.limit"));
+    let usage = memory_when_grouped(&world, &node).await;
+    assert!(usage.used <= usage.max, "{usage:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_a_loaded_team_is_a_consumer_of_its_own() {
     let world = World::new().await;
     world.configure(CONFIG);

@@ -983,26 +983,42 @@ async fn groups_of_the_backlog_keep_their_flush_over_a_reload() {
     assert_eq!((heard.len(), &heard[0][..3]), (101, "30 "));
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_route_keeps_its_state_with_another_receiver_of_the_same_destination() {
+/// Points the route of a notified alert at a receiver with the same destination.
+async fn switch_receiver(world: &World, to: &str) -> TestNode {
     let config = |receiver: &str| {
         format!(
             "route: {{receiver: shared, routes: [{{receiver: {receiver}, matchers: [alertname=Down]}}]}}\n\
              receivers:\n\
              - {{name: shared, webhook_configs: [url: URL/a]}}\n\
-             - {{name: own, webhook_configs: [url: URL/a]}}\n"
+             - {{name: {to}, webhook_configs: [url: URL/a]}}\n"
         )
     };
-    let world = World::new().await;
     world.configure(&config("shared"));
     let node = world.node().await;
     node.fire(&["Down/a"]).await;
     world.run(&[&node], hms(0, 1, 0)).await;
-
-    world.configure(&config("own"));
-    node.handle.reload().await.unwrap();
-    world.run(&[&node], hms(0, 1, 0)).await;
     assert_eq!(world.heard(), ["30 /a: firing Down/a"]);
+
+    world.configure(&config(to));
+    node.handle.reload().await.unwrap();
+    world.run(&[&node], hms(0, 6, 0)).await;
+    node
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_receiver_with_the_same_destination_is_notified() {
+    let world = World::new().await;
+    let _node = switch_receiver(&world, "urgent").await;
+
+    let heard = world.heard();
+    assert!(heard.len() == 1 && heard[0].ends_with("firing Down/a"), "{heard:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_namesake_in_a_team_continues_the_state_of_a_route() {
+    let world = World::new().await;
+    let node = switch_receiver(&world, "db/shared").await;
+    assert_eq!(world.heard(), [""; 0]);
 
     node.resolve(&["Down/a"]).await;
     world.run(&[&node], hms(0, 20, 0)).await;

@@ -63,7 +63,12 @@ impl<'a> Admission<'a> {
 
     pub(super) fn check(&mut self, fingerprint: Fingerprint, alert: Alert) -> Option<Admitted> {
         let tables = &self.shared.tables;
-        if tables.alerts.with(fingerprint, |_| ()).is_some() {
+        // A resolved alert that has left its groups needs their room again when it fires.
+        let fires = alert.ends_at > self.now;
+        let has_room = tables
+            .alerts
+            .with(fingerprint, |stored| !fires || !stored.has_left_its_groups(self.now));
+        if has_room == Some(true) {
             return Some(self.repeat(fingerprint, alert));
         }
 
@@ -71,12 +76,14 @@ impl<'a> Admission<'a> {
         let bytes = self.most_bytes(&alert.labels, measure(&alert));
         // A heartbeat's source outlives the record of the alert.
         let is_watched = || tables.heartbeats.stamp(&heartbeats::key(fingerprint)).is_some();
-        let Some(cause) = self.obstacle(&alert, &consumer, bytes).filter(|_| !is_watched()) else {
+        let Some(cause) =
+            self.obstacle(&alert, &consumer, bytes, has_room.is_none()).filter(|_| !is_watched())
+        else {
             return Some(Admitted { alert, reserved_bytes: Some(bytes) });
         };
 
         // The resolution of an alert that was never stored has nothing to resolve, and is no error.
-        if alert.ends_at > self.now {
+        if fires {
             let first = || RefusedAlerts { count: 0, first_consumer: consumer.name() };
             self.refused.entry(cause).or_insert_with(first).count += 1;
             self.shared.metrics.invalid(self.version);
@@ -116,13 +123,14 @@ impl<'a> Admission<'a> {
         alert: &Alert,
         consumer: &AlertConsumer<'_>,
         bytes: usize,
+        is_new: bool,
     ) -> Option<RefusalCause> {
         if alert.labels.len() > LABELS_MAX {
             return Some(RefusalCause::TooManyLabels);
         }
 
         self.shared.tables.alerts.with_quotas(|quotas| {
-            if !quotas.count.admits(consumer, 1) {
+            if is_new && !quotas.count.admits(consumer, 1) {
                 Some(RefusalCause::Full(LimitKind::Alerts))
             } else if !quotas.bytes.admits(consumer, bytes) {
                 Some(RefusalCause::Full(LimitKind::Memory))

@@ -140,7 +140,9 @@ fn inherited<'a>(
     let has_same_destination = |other: &&StoredLedger| {
         let Addressee { receiver, destination, .. } = &*other.addressee;
         *destination == own.destination
-            && (*receiver == own.receiver || active.has_lost_group(receiver, group_key))
+            && (*receiver == own.receiver
+                || !active.has_receiver(receiver)
+                || active.has_handed_over(receiver, &own.receiver, group_key))
     };
     let elsewhere = Vec::from_iter(others.iter().filter(has_same_destination));
     if !elsewhere.is_empty() {

@@ -160,6 +160,11 @@ impl<'a> AlertRef<'a> {
         self.slot.fingerprint
     }
 
+    /// Whether it has ended, and no group holds it any more.
+    pub(in crate::engine) fn has_left_its_groups(&self, now: Timestamp) -> bool {
+        self.slot.holders == 0 && self.slot.flags & CHANGED == 0 && self.times().is_past_end(now)
+    }
+
     /// Its labels, sorted by name.
     #[must_use]
     pub fn labels(&self) -> pairs::Iter<'a> {
