@@ -144,13 +144,17 @@ fn split(text: &str, keeps: impl Fn(char) -> bool) -> Vec<String> {
     words
 }
 
-/// The drop-ins of a unit in the order in which they apply. `directories` are in order of precedence.
+/// The drop-ins of a unit, given by its name and its aliases, in the order in which they apply.
+/// `directories` are in order of precedence.
 /// # Errors
 /// A directory cannot be listed.
-pub(crate) fn drop_ins(directories: &[PathBuf], unit: &str) -> Result<Vec<PathBuf>, String> {
+pub(crate) fn drop_ins(directories: &[PathBuf], unit: &[&str]) -> Result<Vec<PathBuf>, String> {
     // Drop-ins of `a-.service` and of `service` also apply to `a-b.service`.
-    let prefixes = unit.rmatch_indices('-').map(|(end, _)| format!("{}-.service", &unit[..end]));
-    let names = Vec::from_iter([unit.to_owned()].into_iter().chain(prefixes));
+    let names = Vec::from_iter(unit.iter().flat_map(|name| {
+        let prefixes =
+            name.rmatch_indices('-').map(|(end, _)| format!("{}-.service", &name[..end]));
+        [(*name).to_owned()].into_iter().chain(prefixes)
+    }));
     let specific =
         directories.iter().flat_map(|one| names.iter().map(|name| one.join(format!("{name}.d"))));
 
@@ -206,7 +210,56 @@ pub(crate) fn environment(unit: &str, root: &Path) -> Result<BTreeMap<String, St
             all.extend(variables(&optional::read_lossy(&path)?.unwrap_or_default()));
         }
     }
+
+    for name in directives(unit, "UnsetEnvironment").iter().flat_map(|line| unit_words(line)) {
+        all.remove(&name);
+    }
     Ok(all)
+}
+
+/// The directives of a system service that decide its command, with their specifiers expanded.
+/// # Errors
+/// A specifier is not known.
+pub(crate) fn expanded(unit: &str, name: &str, host: &str) -> Result<String, String> {
+    const NAMES: [&str; 5] =
+        ["Environment", "EnvironmentFile", "ExecStart", "UnsetEnvironment", "WorkingDirectory"];
+
+    let lines = NAMES.iter().flat_map(|key| {
+        directives(unit, key).into_iter().map(move |value| format!("{key}={value}\n"))
+    });
+    let text = String::from_iter(lines);
+
+    let mut expanded = String::new();
+    let mut letters = text.chars().peekable();
+    while let Some(letter) = letters.next() {
+        match letters.next_if(|next| letter == '%' && (*next == '%' || next.is_ascii_alphabetic()))
+        {
+            Some(next) => {
+                expanded += specifier(next, name, host)
+                    .ok_or_else(|| format!("it uses the specifier %{next}"))?;
+            }
+            None => expanded.push(letter),
+        }
+    }
+    Ok(expanded)
+}
+
+/// Source: systemd.unit(5).
+fn specifier<'a>(letter: char, name: &'a str, host: &'a str) -> Option<&'a str> {
+    let value = match letter {
+        '%' => "%",
+        'n' => name,
+        'N' | 'p' => name.trim_end_matches(".service"),
+        'H' => host,
+        'l' => host.split('.').next()?,
+        'C' => "/var/cache",
+        'E' => "/etc",
+        'L' => "/var/log",
+        'S' => "/var/lib",
+        't' => "/run",
+        _ => "",
+    };
+    Some(value).filter(|value| !value.is_empty())
 }
 
 /// The words of a command line of a unit, with what variables stand for: `$A` alone becomes words, `${A}` a part of one.
@@ -240,6 +293,16 @@ mod tests {
     fn check(text: &str, expected: &[&str]) {
         let variables = variables(text);
         assert_eq!(words(variables.get("ARGS").map_or("", String::as_str)), expected, "{text}");
+    }
+
+    #[test]
+    fn specifiers_are_expanded_or_refused() {
+        let expand =
+            |line: &str| expanded(&format!("Description=%u\n{line}"), "am.service", "a.example");
+
+        let line = expand("ExecStart=am %S/%N http://%H/%l%%H%2F");
+        assert_eq!(line.as_deref(), Ok("ExecStart=am /var/lib/am http://a.example/a%H%2F\n"));
+        assert!(expand("Environment=A=%u").unwrap_err().contains("%u"));
     }
 
     #[test]
@@ -293,7 +356,7 @@ mod tests {
 
         let directories = ["etc", "lib"].map(|name| root.path().join(name));
         assert_eq!(
-            drop_ins(&directories, "a-b.service").unwrap(),
+            drop_ins(&directories, &["a-b.service"]).unwrap(),
             applied.map(|name| root.path().join(name))
         );
         assert_eq!(directives("[Unit]\nUser=a\n[Service]\nUser=b\n[X-Own]\nUser=c", "User"), ["b"]);

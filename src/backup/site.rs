@@ -200,5 +200,5 @@ fn unit_files() -> Result<Option<Vec<PathBuf>>> {
         |unit: &PathBuf| unit.metadata().map_or(optional::may_exist(unit), |file| file.is_file());
     let Some(unit) = units.find(is_unit) else { return Ok(None) };
 
-    Ok(Some([unit].into_iter().chain(unit::drop_ins(&directories, UNIT)?).collect()))
+    Ok(Some([unit].into_iter().chain(unit::drop_ins(&directories, &[UNIT])?).collect()))
 }

@@ -50,7 +50,9 @@ impl Found {
     pub(super) fn look(root: &Path, given: Option<&str>) -> Result<Self, String> {
         let (unit, text) = unit(root)?.unzip();
         let text = text.as_deref().unwrap_or(USUAL);
-        let command = CommandLine::of_unit(text, root);
+        let host = host_name(root)?;
+        let expanded = unit::expanded(text, unit.unwrap_or_default(), &host);
+        let command = expanded.and_then(|text| CommandLine::of_unit(&text, root));
 
         let arguments = given.map(unit::words).or_else(|| Some(command.clone().ok()?.arguments));
         let mut found = Self {
@@ -115,18 +117,39 @@ impl Found {
     }
 }
 
+/// The name of the host below a root; empty if it has none.
+/// # Errors
+/// `/etc/hostname` cannot be read.
+pub(super) fn host_name(root: &Path) -> Result<String, String> {
+    if root == Path::new("/") {
+        return Ok(rustix::system::uname().nodename().to_string_lossy().into_owned());
+    }
+    Ok(optional::read(&root.join("etc/hostname"))?.unwrap_or_default().trim().to_owned())
+}
+
 /// The unit that runs Alertmanager, and its text.
 fn unit(root: &Path) -> Result<Option<(&'static str, String)>, String> {
     let directories = unit::DIRECTORIES.map(|directory| root.join(&directory[1..]));
 
     for (directory, name) in directories.iter().flat_map(|at| UNITS.map(|name| (at, name))) {
-        // A link to another name is an alias or a mask. The unit itself has the settings.
+        // A link to another unit is an alias. The unit itself has the settings.
         let path = followed(root, directory.join(name));
-        if path.ends_with(name)
+        let is_elsewhere =
+            !path.ends_with("dev/null") && !directories.iter().any(|at| path.parent() == Some(at));
+
+        if (path.ends_with(name) || is_elsewhere)
             && let Some(mut text) = optional::read_lossy(&path)?
         {
-            for drop_in in unit::drop_ins(&directories, name)? {
-                text += "\n[Service]\n";
+            let is_alias = |other: &&str| {
+                *other != name
+                    && directories.iter().any(|at| followed(root, at.join(other)).ends_with(name))
+            };
+            let names =
+                Vec::from_iter([name].into_iter().chain(UNITS.into_iter().filter(is_alias)));
+
+            for drop_in in unit::drop_ins(&directories, &names)? {
+                // Lines before the first section of a drop-in do not count.
+                text += "\n[Unit]\n";
                 text += &optional::read_lossy(&followed(root, drop_in))?.unwrap_or_default();
             }
             return Ok(Some((name, text)));
@@ -158,7 +181,11 @@ fn haproxy(root: &Path) -> Result<Vec<PathBuf>, String> {
 
 fn with_ending(directory: &Path, ending: &str) -> Result<Vec<PathBuf>, String> {
     let mut files = optional::list(directory)?;
-    files.retain(|path| path.extension().is_some_and(|own| own == ending));
+    files.retain(|path| {
+        let is_hidden =
+            path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+        !is_hidden && path.extension().is_some_and(|own| own == ending)
+    });
     Ok(files)
 }
 

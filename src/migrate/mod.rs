@@ -253,6 +253,10 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
     refused.iter().for_each(|line| say(line));
 
     let path = target.environment_file("tocsin-node");
+    if !kept.is_empty() {
+        target.follow_source(&path, kept.join("\n").as_bytes(), "Alertmanager's command line")?;
+    }
+
     let before = optional::read(&target.below_root(&path))?.unwrap_or_default();
     let mut present = found::flags_in(&before);
     let was_dry_run =
@@ -298,13 +302,7 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
 
 /// `None` for a name that other hosts may have too.
 fn host_name(target: &Target) -> Result<Option<String>, String> {
-    let name = match target.below_root("/") == Path::new("/") {
-        true => rustix::system::uname().nodename().to_string_lossy().into_owned(),
-        false => optional::read(&target.below_root("/etc/hostname"))?
-            .unwrap_or_default()
-            .trim()
-            .to_owned(),
-    };
+    let name = found::host_name(&target.below_root("/"))?;
     Ok((!name.is_empty() && !name.starts_with("localhost")).then_some(name))
 }
 

@@ -13,7 +13,8 @@ use super::account::Account;
 use super::say;
 
 /// Holds `new PATH MARK` and `file PATH BACKUP MARK`, tabs between: the path as below the root, and the [`mark`] of what
-/// was written there.
+/// was written there. `source PATH SUM` has the [`sum`] of what a file was made from, and
+/// `conflict PATH SUM MARK` a changed source that awaits its merge.
 const JOURNAL: &str = "/var/lib/tocsin-setup/migrate";
 
 /// The host that is written to.
@@ -107,20 +108,16 @@ impl Target {
     ) -> Result<(), String> {
         let place = self.below_root(path);
         if std::fs::read(&place).is_ok_and(|there| there == bytes) {
+            from.map_or(Ok(()), |_| self.note_source(path, &sum(bytes)))?;
             say(&format!("  {path} is up to date"));
             return Ok(());
         }
+        if let Some(from) = from {
+            self.follow_source(path, bytes, &from.display().to_string())?;
+        }
+
         // State is fetched anew each time.
         if path.starts_with("/etc/") && self.was_edited(path)? {
-            let modified = |file: &Path| file.metadata().and_then(|file| file.modified()).ok();
-            if let Some(newer) = from.filter(|source| modified(source) > modified(&place)) {
-                return Err(format!(
-                    "{path} was edited after the last migration, and {} has changed since. Copy \
-                     those changes into {path}, or move {path} away to have it written again",
-                    newer.display()
-                ));
-            }
-
             say(&format!(
                 "  {path} stays: it was changed after migrate wrote it (move it away to have it written again)"
             ));
@@ -136,6 +133,53 @@ impl Target {
             .map_err(|error| format!("{}: {error}", place.display()))?;
         say(&format!("  {path} written{from}"));
         Ok(())
+    }
+
+    /// Records what a file is made from.
+    /// # Errors
+    /// The file was edited, and its source has changed. A further edit counts as the merge.
+    pub(super) fn follow_source(
+        &self,
+        path: &str,
+        source: &[u8],
+        name: &str,
+    ) -> Result<(), String> {
+        let sum = sum(source);
+        let has_changed = self.last_note("source", path)?.is_some_and(|known| known != sum);
+        let present = mark(&self.below_root(path)).ok();
+        let Some(present) = present.filter(|_| has_changed) else {
+            return self.note_source(path, &sum);
+        };
+
+        let conflict = self.last_note("conflict", path)?.unwrap_or_default();
+        let is_merged =
+            conflict.split_once('\t').is_some_and(|(of, mark)| of == sum && mark != present);
+        if is_merged || !self.was_edited(path)? {
+            return self.note_source(path, &sum);
+        }
+
+        self.note_once("conflict", path, &format!("{sum}\t{present}"))?;
+        Err(format!(
+            "{path} was edited after the last migration, and {name} has changed since. Copy \
+             those changes into {path}, or move {path} away to have it written again"
+        ))
+    }
+
+    fn note_source(&self, path: &str, sum: &str) -> Result<(), String> {
+        self.note_once("source", path, sum)
+    }
+
+    fn note_once(&self, kind: &str, path: &str, text: &str) -> Result<(), String> {
+        if self.only_looks || self.last_note(kind, path)?.as_deref() == Some(text) {
+            return Ok(());
+        }
+        self.note(&format!("{kind}\t{path}\t{text}")).map_err(|error| format!("{JOURNAL}: {error}"))
+    }
+
+    fn last_note(&self, kind: &str, path: &str) -> Result<Option<String>, String> {
+        let journal = optional::read(&self.below_root(JOURNAL))?.unwrap_or_default();
+        let start = format!("{kind}\t{path}\t");
+        Ok(journal.lines().rev().find_map(|line| line.strip_prefix(&start)).map(str::to_owned))
     }
 
     fn replace(
@@ -229,6 +273,7 @@ impl Target {
         for line in text.lines().rev() {
             let words: Vec<&str> = line.split('\t').collect();
             let done = match words[..] {
+                ["source" | "conflict", ..] => continue,
                 // The node's silences and log are newer than any copy: whoever goes back takes them along.
                 ["new", path, mark] | ["file", path, _, mark]
                     if !path.starts_with("/etc/") && self.differs(path, mark) =>
@@ -268,6 +313,10 @@ fn gone(done: std::io::Result<()>) -> std::io::Result<()> {
 fn mark(path: &Path) -> std::io::Result<String> {
     let facts = std::fs::metadata(path)?;
     Ok(format!("{}.{:09} {}", facts.mtime(), facts.mtime_nsec(), facts.size()))
+}
+
+fn sum(bytes: &[u8]) -> String {
+    format!("{:016x}", xxhash_rust::xxh3::xxh3_64(bytes))
 }
 
 fn beside(path: &Path, ending: &str) -> PathBuf {

@@ -1,5 +1,7 @@
 //! Lines of a `haproxy.cfg`: words, quotes, comments, times.
 
+use tocsin_service::secret::HIDDEN;
+
 /// Words of a line.
 pub(super) type Words = Vec<String>;
 
@@ -36,8 +38,30 @@ impl std::fmt::Display for UnconvertedLine {
         };
         match self.number {
             0 => f.write_str(&self.why),
-            number => write!(f, "line {number}: {about}: {}: {}", self.why, self.line),
+            number => {
+                write!(f, "line {number}: {about}: {}: {}", self.why, without_secrets(&self.line))
+            }
         }
+    }
+}
+
+/// The line up to the first word that may be a credential.
+fn without_secrets(line: &str) -> String {
+    let words = Vec::from_iter(line.split_whitespace());
+    let ends_public_part = |at: &usize| {
+        let word = words[*at].to_ascii_lowercase();
+        let is_header_name =
+            *at > 0 && matches!(words[at - 1], "set-header" | "add-header" | "hdr");
+        let is_secret_name =
+            ["auth", "token", "key", "secret", "cookie"].iter().any(|part| word.contains(part));
+        let is_login = word.ends_with("password") || words[..=*at].ends_with(&["stats", "auth"]);
+
+        is_login || (is_header_name && is_secret_name)
+    };
+
+    match (0..words.len().saturating_sub(1)).find(ends_public_part) {
+        Some(at) => format!("{} {HIDDEN}", words[..=at].join(" ")),
+        None => line.to_owned(),
     }
 }
 
@@ -102,6 +126,22 @@ pub(super) fn is_zero(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn credentials_are_not_printed() {
+        for line in
+            ["http-request set-header X-Api-Key s3", "user ann password s3", "stats auth ann:s3"]
+        {
+            assert_eq!(
+                without_secrets(line),
+                format!("{} {HIDDEN}", line.rsplit_once(' ').unwrap().0)
+            );
+        }
+        assert_eq!(
+            without_secrets("http-request set-header Host a"),
+            "http-request set-header Host a"
+        );
+    }
 
     #[test]
     fn words_are_haproxys() {

@@ -14,7 +14,7 @@ use tocsin_node::notify::Integration;
 use tocsin_service::health::{Code, Finding, Report};
 use tokio::time::Instant;
 
-use super::configuration::Configuration;
+use super::configuration::{self, Configuration};
 use super::groups::{self, Alerts, Receiver};
 use super::notifications::{Observations, Timing};
 use super::posts::Posts;
@@ -47,6 +47,9 @@ pub(super) struct Comparison {
     log_newest_ms: i64,
     polls: usize,
     failed_polls: usize,
+    last_error: String,
+    /// Integrations whose last attempt has failed, but before the node's last reload.
+    failed_earlier: BTreeSet<String>,
     is_live: bool,
 }
 
@@ -71,6 +74,8 @@ impl Comparison {
             log_newest_ms: started_at.as_millisecond(),
             polls: 0,
             failed_polls: 0,
+            last_error: String::new(),
+            failed_earlier: BTreeSet::new(),
             is_live: false,
         })
     }
@@ -90,7 +95,7 @@ impl Comparison {
         self.failed_polls += usize::from(found.is_err());
         self.verdict.is_interrupted = found.is_err() || self.failed_polls * 2 > self.polls;
 
-        let found = found?;
+        let found = found.inspect_err(|error| self.last_error.clone_from(error))?;
         for difference in self.lasting(found) {
             if self.verdict.add(&difference) {
                 follower.say(&difference.line());
@@ -114,8 +119,10 @@ impl Comparison {
         let mut others = receivers(old, new).await?;
         if let Some((old, new)) = old_config.zip(new_config) {
             others.extend(routes::compare(&old.routes, &new.routes));
+            others.extend(routes::compare_for(&old.routes, &new.routes, &theirs));
+            others.extend(configuration::compare(old, new));
         }
-        others.extend(failed_attempts(new).await?);
+        others.extend(failed_attempts(new, &mut self.failed_earlier).await?);
         others.extend(self.findings(new).await?);
         others.extend(self.notifications(follower, [&theirs, &ours]).await?);
 
@@ -190,7 +197,10 @@ impl Comparison {
 
         let timing = |message: &LoggedMessage| timing(configs, message, slack);
         let is_current = |message: &LoggedMessage, alert: &Labels| {
-            configs.iter().any(|config| belongs(config, message, alert))
+            // Under different keys, the same messages are in streams that cannot be paired.
+            let sides = configs.map(|config| group_keys(config, message, alert));
+            let mut routed = sides.iter().filter(|keys| !keys.is_empty()).peekable();
+            routed.peek().is_some() && routed.all(|keys| keys.contains(&message.group_key))
         };
         Ok(self.observations.compare(&theirs, written_at.as_millisecond(), timing, is_current))
     }
@@ -215,9 +225,12 @@ impl Comparison {
         gaps.extend(
             (recent > 0).then(|| format!("{recent} differences that are too recent to count")),
         );
-        gaps.extend(
-            (self.failed_polls > 0).then(|| format!("{} polls that failed", self.failed_polls)),
-        );
+        gaps.extend((self.failed_polls > 0).then(|| {
+            format!("{} polls that failed; the last: {}", self.failed_polls, self.last_error)
+        }));
+        gaps.extend(self.failed_earlier.iter().map(|name| {
+            format!("{name}, which failed before the last reload for a group that has had no message since")
+        }));
 
         let unread = self.configurations.iter().filter_map(|one| one.required().err());
         gaps.extend(unread.map(|error| format!("routes and time intervals: {error}")));
@@ -248,17 +261,20 @@ async fn receivers(old: &Server, new: &Server) -> Result<Vec<Difference>, String
     Ok(theirs.symmetric_difference(&ours).map(difference).collect())
 }
 
-/// The failures and warnings of last attempts. A reload may have repaired earlier ones.
-async fn failed_attempts(node: &Server) -> Result<Vec<Difference>, String> {
+/// The failures and warnings of last attempts. A reload may have repaired those in `earlier`.
+async fn failed_attempts(
+    node: &Server,
+    earlier: &mut BTreeSet<String>,
+) -> Result<Vec<Difference>, String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let loaded_at = node.loaded_at().await?;
     let mut found = BTreeSet::new();
+    earlier.clear();
 
     for history in node.get::<Vec<Value>>("history").await? {
         let last = history["attempts"].as_array().and_then(|attempts| attempts.last());
-        let is_recent =
-            |last: &&Value| text(&last["at"]).parse().is_ok_and(|at: Timestamp| at >= loaded_at);
-        let Some(last) = last.filter(is_recent) else { continue };
+        let Some(last) = last else { continue };
+        let is_recent = text(&last["at"]).parse().is_ok_and(|at: Timestamp| at >= loaded_at);
 
         let said = text(&last["text"]);
         let flaw = match last["result"].as_str() {
@@ -270,20 +286,22 @@ async fn failed_attempts(node: &Server) -> Result<Vec<Difference>, String> {
         let index = history["index"].as_u64().and_then(|index| index.try_into().ok());
         let integration = integration_name(&text(&history["integration"]), index.unwrap_or(0));
         let receiver = text(&history["receiver"]);
-        found.extend(flaw.map(|flaw| problem(format!("{receiver} ({integration}): {flaw}"))));
+        if is_recent {
+            found.extend(flaw.map(|flaw| problem(format!("{receiver} ({integration}): {flaw}"))));
+        } else {
+            earlier.extend(flaw.map(|_| format!("{receiver} ({integration})")));
+        }
     }
     Ok(found.into_iter().collect())
 }
 
-/// Whether a configuration leads the alert to the group and the integration of a message.
-fn belongs(config: &Config, message: &LoggedMessage, alert: &Labels) -> bool {
-    let mut routes =
-        config.routes.matching(alert).into_iter().filter_map(|one| config.routes.get(one));
-    let is_routed = routes.any(|route| {
-        *route.receiver == *message.receiver
-            && route.group_key(&route.group_labels(alert)) == message.group_key
-    });
-    is_routed && integrations(config, message).next().is_some()
+/// The keys of the groups in which a configuration leads the alert to a message's integration.
+fn group_keys(config: &Config, message: &LoggedMessage, alert: &Labels) -> Vec<String> {
+    let has_integration = integrations(config, message).next().is_some();
+    let routes = config.routes.matching(alert).into_iter().filter_map(|one| config.routes.get(one));
+
+    let routes = routes.filter(|route| has_integration && *route.receiver == *message.receiver);
+    routes.map(|route| route.group_key(&route.group_labels(alert))).collect()
 }
 
 fn integrations<'a>(

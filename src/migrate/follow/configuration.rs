@@ -1,10 +1,14 @@
-//! The configuration that a server shows, parsed anew only when it has changed.
+//! The configuration that a server shows, parsed anew only when it has changed, and the
+//! differences between two configurations apart from their routes.
 
 use serde_json::Value;
 use tocsin_node::config::{self, Config};
+use tocsin_node::notify::Integration;
 use tocsin_node::options::Features;
+use tocsin_service::duration::format_duration;
 
 use super::server::Server;
+use super::verdict::{Class, Difference};
 
 #[derive(Default)]
 pub(super) struct Configuration {
@@ -37,5 +41,52 @@ impl Configuration {
     pub(super) fn required(&self) -> Result<&Config, String> {
         let (_, config) = self.read.as_ref().ok_or("a configuration was never received")?;
         config.as_ref().map_err(Clone::clone)
+    }
+}
+
+/// Compares `resolve_timeout`, and the integrations of the receivers that both sides use.
+pub(super) fn compare(old: &Config, new: &Config) -> Vec<Difference> {
+    let timeouts = [old, new].map(|config| format_duration(config.resolve_timeout));
+    let mut settings = vec![("resolve_timeout".to_owned(), timeouts)];
+
+    for theirs in old.receivers.iter().filter(|one| old.routes.leads_to(&one.name)) {
+        let Some(ours) = new.receivers.iter().find(|one| one.name == theirs.name) else { continue };
+        let integrations = [theirs, ours].map(|receiver| describe(&receiver.integrations));
+        settings.push((format!("the receiver {}", theirs.name), integrations));
+    }
+
+    let difference = |(name, [old, new]): (String, [String; 2])| {
+        let text = format!("{name} is {old} in Alertmanager, and {new} in Tocsin");
+        (old != new).then(|| Difference::new(Class::Unexplained, text))
+    };
+    settings.into_iter().filter_map(difference).collect()
+}
+
+fn describe(integrations: &[Integration]) -> String {
+    let each = integrations.iter().map(|one| {
+        format!("{}{}", one.kind, if one.send_resolved { " with send_resolved" } else { "" })
+    });
+    format!("[{}]", Vec::from_iter(each).join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn integrations_and_the_resolve_timeout_must_be_equal() {
+        let load = |global: &str, webhook: &str| {
+            let text = format!(
+                "global: {{{global}}}\nroute: {{receiver: r}}\n\
+                 receivers: [{{name: r, webhook_configs: [{webhook}]}}]"
+            );
+            config::load_shown(&text, Features::default()).unwrap()
+        };
+        let old = load("", "{url: 'http://a.example'}");
+        let count = |new: Config| compare(&old, &new).len();
+
+        assert_eq!(count(load("resolve_timeout: 5m", "{url: 'http://b.example'}")), 0);
+        assert_eq!(count(load("", "{url: 'http://a.example', send_resolved: false}")), 1);
+        assert_eq!(count(load("resolve_timeout: 1h", "")), 2);
     }
 }

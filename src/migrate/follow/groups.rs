@@ -52,6 +52,8 @@ pub(super) struct Handling {
     pub(super) groups: BTreeSet<(String, Vec<String>)>,
     pub(super) is_silenced: bool,
     pub(super) is_inhibited: bool,
+    /// The fingerprints of the inhibiting alerts.
+    pub(super) inhibitors: Vec<String>,
     /// A time interval mutes one of its routes.
     pub(super) is_out_of_hours: bool,
     pub(super) is_expired: bool,
@@ -64,6 +66,10 @@ impl Handling {
     /// Whether the node has the alert without any post that Alertmanager should have too.
     pub(super) fn is_own(&self) -> bool {
         self.is_expired || self.labels.get("alertname") == LOST
+    }
+
+    pub(super) fn posted_at(&self) -> Timestamp {
+        time::sub(self.ends_at, self.life)
     }
 
     /// Prometheus gives an alert four times its interval of resends to live, and may be one
@@ -88,6 +94,7 @@ pub(super) fn alerts(groups: Vec<Group>, config: Option<&Config>, now: Timestamp
             alert.groups.insert((receiver.clone(), group.labels.keys().cloned().collect()));
             alert.is_silenced = !status.silenced_by.is_empty();
             alert.is_inhibited = !status.inhibited_by.is_empty();
+            alert.inhibitors = status.inhibited_by;
             alert.ends_at = ends_at.parse().unwrap_or(Timestamp::MAX);
             alert.is_expired = alert.ends_at <= now;
             alert.life = time::since(alert.ends_at, updated_at.parse().unwrap_or(alert.ends_at));
@@ -118,7 +125,9 @@ pub(super) fn compare(old: &Alerts, new: &Alerts) -> Vec<(Difference, Duration)>
     // The side that lacks an alert may lack the source of an inhibition.
     let is_lacking = |(hash, _): &(&u64, _)| !old.contains_key(hash) || !new.contains_key(hash);
     let lacking = old.iter().chain(new).filter(is_lacking);
-    let inhibition_patience = lacking.map(|(_, alert)| alert.resend_within()).max();
+    let lacking = BTreeMap::from_iter(
+        lacking.map(|(_, alert)| (alert.labels.fingerprint().to_string(), alert.resend_within())),
+    );
 
     for (hash, theirs) in old {
         match new.get(hash) {
@@ -127,7 +136,9 @@ pub(super) fn compare(old: &Alerts, new: &Alerts) -> Vec<(Difference, Duration)>
                     add(Class::Unexplained, &text, theirs, None);
                 }
                 if let Some(text) = inhibition(theirs, ours) {
-                    add(Class::Unexplained, &text, theirs, inhibition_patience);
+                    let inhibitors = theirs.inhibitors.iter().chain(&ours.inhibitors);
+                    let patience = inhibitors.filter_map(|one| lacking.get(one)).max();
+                    add(Class::Unexplained, &text, theirs, patience.copied());
                 }
             }
             None => {

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use jiff::{SignedDuration, Timestamp};
+use tocsin_core::time;
 
 use super::groups::Alerts;
 
@@ -28,9 +29,12 @@ impl Posts {
         let fresh =
             self.ends.iter().filter(|(hash, (_, is_new))| *is_new && ours.contains_key(hash));
         for (hash, (end, _)) in fresh {
-            let has_it = theirs
-                .get(hash)
-                .is_some_and(|alert| end.duration_since(alert.ends_at) < SAME_END_WITHIN);
+            // With another `resolve_timeout`, the same post gives another end.
+            let life = ours.get(hash).map(|alert| alert.life).unwrap_or_default();
+            let has_it = theirs.get(hash).is_some_and(|alert| {
+                let latest_end = alert.ends_at.max(time::add(alert.posted_at(), life));
+                end.duration_since(latest_end) < SAME_END_WITHIN
+            });
             self.seen += 1;
             self.missed += usize::from(!has_it);
         }

@@ -1,10 +1,11 @@
 //! Compares the route trees of the two configurations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tocsin_core::route::{GroupBy, Route, Routes};
 use tocsin_service::duration::format_duration;
 
+use super::groups::Alerts;
 use super::verdict::{Class, Difference};
 
 /// A route's key and receiver, and its position among the routes that share both.
@@ -26,6 +27,26 @@ pub(super) fn compare(old: &Routes, new: &Routes) -> Vec<Difference> {
     let added = new.iter().filter(|(identity, _)| !old.contains_key(identity));
     found.extend(added.map(|(_, ours)| only("Tocsin", ours)));
     found
+}
+
+/// Compares the timers of alerts that reach the same receiver by different routes.
+pub(super) fn compare_for(old: &Routes, new: &Routes, alerts: &Alerts) -> Vec<Difference> {
+    let mut pairs = BTreeSet::new();
+    for alert in alerts.values() {
+        let ours = new.matching(&alert.labels);
+        pairs.extend(old.matching(&alert.labels).into_iter().map(|theirs| (theirs, ours.clone())));
+    }
+
+    let compare = |(theirs, ours): (_, Vec<_>)| {
+        let theirs = old.get(theirs)?;
+        let ours = ours.into_iter().filter_map(|index| new.get(index));
+        let ours = Vec::from_iter(ours.filter(|route| route.receiver == theirs.receiver));
+
+        // Routes with the same key are compared anyway.
+        let other = ours.first().filter(|_| ours.iter().all(|route| route.key != theirs.key))?;
+        Some(differences(theirs, other).filter(|one| one.class == Class::Unexplained))
+    };
+    pairs.into_iter().filter_map(compare).flatten().collect()
 }
 
 fn by_identity(routes: &Routes) -> BTreeMap<Identity<'_>, &Route> {

@@ -23,10 +23,13 @@ impl Follower {
             let copies = by_original.get(&Some(id(silence))).map_or(&[][..], Vec::as_slice);
 
             // Both URLs lead to one cluster, or the node has imported the silence.
-            let is_there = by_id.get(id(silence)).is_some_and(|same| {
+            let same = by_id.get(id(silence));
+            let is_there = same.is_some_and(|same| {
                 silence["annotations"][COPY_OF].is_string()
                     || (copies.is_empty() && same["updatedAt"] == silence["updatedAt"])
             });
+
+            let copies = same.filter(|_| copies.is_empty()).map_or(copies, std::slice::from_ref);
             if !is_there && let Err(error) = self.keep_in_step(silence, copies).await {
                 self.say(&format!("warning: {}: {error}", id(silence)));
             }

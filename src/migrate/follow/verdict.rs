@@ -136,7 +136,7 @@ impl Verdict {
 
         let headline = match self.outcome() {
             (_, 0) => "Tocsin has behaved as Alertmanager has",
-            (_, 1) if self.is_interrupted => "No verdict, because one side has not responded",
+            (_, 1) if self.is_interrupted => "No verdict, because polls have failed",
             (_, 1) if self.missed_posts.is_some() => {
                 "No verdict, because Alertmanager misses posts"
             }

@@ -178,7 +178,7 @@ fn a_side_that_has_died_gives_no_verdict() {
     pod.kill();
 
     assert_eq!(comparison.wait_end(LIMIT).code(), Some(1));
-    comparison.wait_line("why", |line| line.contains("one side has not responded").then_some(()));
+    comparison.wait_line("why", |line| line.contains("polls have failed").then_some(()));
 }
 
 #[test]

@@ -237,20 +237,20 @@ fn second_run_keeps_what_was_changed_since_the_first() {
 fn a_second_run_stops_if_the_original_has_changed_after_an_edit() {
     let host = Host::new();
     assert!(host.migrate(&[]).status.success());
-    let edit = |name: &str, hours_ahead: u64| {
-        host.put(name, &format!("{}# {hours_ahead}\n", host.read(name)));
-        let at = std::time::SystemTime::from(jiff::Timestamp::now())
-            + Duration::from_secs(3600 * hours_ahead);
-        let file = std::fs::File::options().write(true).open(host.path(name));
-        file.and_then(|file| file.set_modified(at)).expect("writable");
-    };
+    let edit = |name: &str| host.put(name, &format!("{}# {name}\n", host.read(name)));
 
-    edit("etc/tocsin/alertmanager.yml", 1);
-    edit("etc/prometheus/alertmanager.yml", 2);
-    let stopped = host.migrate(&[]);
-    assert!(!stopped.status.success() && said(&stopped).contains("has changed since"));
+    // An edit of the copy does not hide an earlier change of the original.
+    edit("etc/prometheus/alertmanager.yml");
+    edit("etc/tocsin/alertmanager.yml");
+    for _ in 0..2 {
+        let stopped = host.migrate(&[]);
+        assert!(!stopped.status.success() && said(&stopped).contains("has changed since"));
+    }
 
-    edit("etc/tocsin/alertmanager.yml", 3);
+    edit("etc/tocsin/alertmanager.yml");
+    assert!(host.migrate(&[]).status.success());
+
+    host.put("etc/prometheus/alertmanager.yml", &host.read("etc/prometheus/alertmanager.yml"));
     assert!(host.migrate(&[]).status.success());
 }
 
@@ -361,7 +361,7 @@ fn a_file_that_the_service_cannot_read_fails_until_the_printed_remedy_is_applied
     host.put("srv/am/relative.url", "http://127.0.0.1:9/");
     host.put(
         "etc/systemd/system/prometheus-alertmanager.service.d/a.conf",
-        "WorkingDirectory=/srv/am",
+        "[Service]\nWorkingDirectory=/srv/am",
     );
     host.put(
         "etc/prometheus/alertmanager.yml",

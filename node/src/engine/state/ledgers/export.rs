@@ -25,23 +25,28 @@ impl Shared {
         let of_group = move |group_key: Arc<str>| {
             let names = receivers(&self.tables, active, &group_key);
             let integrations = names.into_iter().flat_map(|name| active.integrations(name));
-            Vec::from_iter(
-                integrations.filter_map(|one| self.exported_entry(active, &group_key, one)),
-            )
+            Vec::from_iter(integrations.filter_map(|integration| {
+                let view = LedgerView::read(&self.tables, active, &group_key, integration);
+                let key = view.key.clone();
+
+                // The log's entry under a key that has moved is that of another integration.
+                let has_moved = view.has_moved;
+                let entry = self.exported_entry(active, &group_key, integration, view);
+                (entry.is_some() || has_moved).then_some((key, entry))
+            }))
         };
         let known = self.tables.ledgers.groups().into_iter().flat_map(of_group);
 
         // Entries without a ledger, such as those of removed receivers, stay as they are.
         let logged = self.tables.log.all().map(|(key, logged)| {
-            (
-                key,
-                logged.entry,
-                Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default(),
-            )
+            let expires_at = Timestamp::from_millisecond(logged.expires_at_ms).unwrap_or_default();
+            (key, Some((logged.entry, expires_at)))
         });
 
         let mut seen = HashSet::new();
-        known.chain(logged).filter(move |(key, ..)| seen.insert(xxh3_64(key.text().as_bytes())))
+        let first =
+            known.chain(logged).filter(move |(key, _)| seen.insert(xxh3_64(key.text().as_bytes())));
+        first.filter_map(|(key, entry)| entry.map(|(entry, expires_at)| (key, entry, expires_at)))
     }
 
     fn exported_entry(
@@ -49,9 +54,8 @@ impl Shared {
         active: &ActiveConfig,
         group_key: &str,
         integration: &ActiveIntegration,
-    ) -> Option<Exported> {
-        let LedgerView { ledger, key, has_moved, .. } =
-            LedgerView::read(&self.tables, active, group_key, integration);
+        LedgerView { ledger, key, has_moved, .. }: LedgerView,
+    ) -> Option<(Entry, Timestamp)> {
         let sent = ledger.sent.clone()?;
         let logged = self
             .tables
@@ -83,6 +87,6 @@ impl Shared {
         let resolved = before.into_iter().filter(|hash| !is_firing.contains(hash)).collect();
         let entry =
             Entry { timestamp: sent.at, flush_at: sent.tick, firing, resolved, data: sent.data };
-        Some((key, entry, expires_at))
+        Some((entry, expires_at))
     }
 }
