@@ -16,7 +16,7 @@ await test(async (t) => {
   await page.goto(`${given.base}/alerts`);
   const appears = async (what, text) => {
     const begun = Date.now();
-    await page.locator('.banner', { hasText: text }).waitFor({ timeout: given.limitMs ?? 60_000 });
+    await page.locator('.banner', { hasText: text }).waitFor({ state: 'attached', timeout: given.limitMs ?? 60_000 });
     console.log(`${what}: a banner after ${Date.now() - begun} ms`);
   };
   const goes = (text) => page.locator('.banner', { hasText: text }).waitFor({ state: 'detached', timeout: 60_000 });

@@ -64,7 +64,7 @@ await test(async (t) => {
   const phone = await t.page(PHONE);
   await phone.goto(`${base}/alerts`);
   await look(phone, 'phone-list');
-  await assertOnFirstScreen(phone, ['.description', '.alert .since', 'a:text-is("Runbook")', '.alert button.act']);
+  await assertOnFirstScreen(phone, ['.description', '.alert .since', 'a:text-is("Runbook")', '.alert .take']);
 
   await phone.locator('.alert .name').first().click();
   await phone.waitForURL(/alerts\/\w+$/);
@@ -96,7 +96,7 @@ await test(async (t) => {
   await look(page, 'history');
 
   await page.locator('.outages a:text-is("101 outages of TargetDown")').click();
-  await page.locator('h2:text-is("101 outages")').waitFor();
+  await page.locator('h2:text-is("101 outages in the chosen period")').waitFor();
   await page.locator('a[rel=next]').click();
   await page.locator('.pages :text("Page 2")').waitFor();
   await t.close(page);

@@ -100,8 +100,9 @@ async function silencesCoverWhatWasChosen(t, script) {
   await page.goto(`${base}/alerts?filter=HTTPErrorsHigh`);
   await page.locator('.group:has-text("shop-chat") >> text=Silence group').click();
   assert.match(await page.locator('#preview').innerText(), /Affected alerts: 2\s+critical 2 × HTTPErrorsHigh for shop-chat/);
-  assert.match(await page.locator('#beyond').innerText(), /^Silences alerts with\s+\{[^}]*env="staging"[^}]*\}$/);
-  await page.locator('[aria-label="Remove env"]').first().click();
+  assert.equal(await page.locator('#beyond').innerText(), '');
+  await page.locator('#matchers > summary').click();
+  await page.locator('.matcher:has([value=staging]) [aria-label="Remove env"]').click();
   await eventually('others are named', async () => /also silences 8 alerts.*8 of group .*HTTPErrorsHigh.* for shop-pager/s.test(await page.locator('#beyond').innerText()));
   await look(page, `beyond-${script}`);
 

@@ -63,6 +63,8 @@ await test(async (t) => {
     await onceShown(page, 'the next one is nobody\'s', async () => (await group.locator('.alert:not(.acknowledged)').count()) === 1);
     assert.match(await group.locator('.about').innerText(), /pager\s+not notified/);
 
+    const options = page.locator('.more-filters > summary');
+    if (await options.isVisible()) await options.click();
     await page.locator('.toggle.acknowledged').click();
     await eventually('only what nobody has taken is left', async () => (await page.locator('.alert').count()) === 1);
     await page.locator('.toggle.acknowledged').click();

@@ -1,6 +1,8 @@
 //! The outages of groups, derived from the timelines of their alerts. Knows no store.
 //!
-//! An outage of a group lasts for as long as at least one of its alerts fires.
+//! An alert joins an outage of its group if it starts while one of the outage's alerts fires, and
+//! within an hour of the previous start. Alerts that are silenced from their start form outages of
+//! their own.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -13,6 +15,8 @@ use crate::time::{self, natural};
 use crate::timeline::{EndCause, Event, EventKind, MutedBy, Timeline};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
+/// An alert that starts later than this after the previous one begins a new outage.
+const START_GAP_MAX: Duration = Duration::from_secs(3600);
 /// A night begins and ends at these hours.
 const NIGHT: (i8, i8) = (18, 9);
 
@@ -110,12 +114,15 @@ pub struct Outage {
     pub mutes: BTreeSet<&'static str>,
     /// Some of its events are no longer known.
     pub is_incomplete: bool,
+    /// When its latest alert fired.
+    last_start: Timestamp,
+    /// Its alerts were silenced before anybody was notified of them.
+    is_silenced: bool,
 }
 
 /// Collects outages.
 #[derive(Default)]
 pub struct Outages {
-    /// Those of a group do not overlap.
     by_group: HashMap<u64, Vec<Outage>>,
 }
 
@@ -132,6 +139,8 @@ impl Outage {
             owners: BTreeSet::new(),
             mutes: BTreeSet::new(),
             is_incomplete: false,
+            last_start: starts_at,
+            is_silenced: false,
         }
     }
 
@@ -139,7 +148,26 @@ impl Outage {
         self.end.map_or(Timestamp::MAX, |(at, _)| at)
     }
 
+    /// Whether the two have alerts that fired at the same time.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.starts_at <= other.until() && other.starts_at <= self.until()
+    }
+
+    fn belongs_with(&self, other: &Self) -> bool {
+        let is_close =
+            |one: &Self, next: &Self| next.starts_at <= time::add(one.last_start, START_GAP_MAX);
+
+        self.is_silenced == other.is_silenced
+            && self.overlaps(other)
+            && is_close(self, other)
+            && is_close(other, self)
+    }
+
     fn add_mute(&mut self, mute: &MutedBy) {
+        let is_silence = matches!(mute, MutedBy::Silence { is_acknowledgement: false, .. });
+        self.is_silenced |= is_silence && self.notified.is_empty() && self.owners.is_empty();
+
         match mute {
             MutedBy::Silence { by, is_acknowledgement: true, .. } => self.owners.insert(by.clone()),
             other => self.mutes.insert(other.participle()),
@@ -152,6 +180,7 @@ impl Outage {
         }
 
         self.starts_at = self.starts_at.min(other.starts_at);
+        self.last_start = self.last_start.max(other.last_start);
         if self.until() < other.until() {
             self.end = other.end;
         }
@@ -174,10 +203,9 @@ impl Outages {
         let known = self.by_group.entry(member.group).or_default();
 
         for mut outage in episodes(member) {
-            let (from, to) = (outage.starts_at, outage.until());
-            let overlapping =
-                known.extract_if(.., |one| one.starts_at <= to && from <= one.until());
-            overlapping.for_each(|one| outage.merge(one));
+            while let Some(place) = known.iter().position(|one| one.belongs_with(&outage)) {
+                outage.merge(known.swap_remove(place));
+            }
             known.push(outage);
         }
     }
@@ -192,7 +220,7 @@ impl Outages {
             outage.alerts.sort_unstable();
             outage.alerts.dedup();
         }
-        all.sort_unstable_by_key(|one| (std::cmp::Reverse(one.starts_at), one.group));
+        all.sort_unstable_by_key(|one| (std::cmp::Reverse(one.starts_at), one.group, one.lead.1));
         all
     }
 }
@@ -210,7 +238,7 @@ fn episodes(member: &Member<'_>) -> Vec<Outage> {
             }
 
             let mut outage = Outage::begin(member, *at);
-            outage.is_incomplete = all.is_empty() && member.timeline.dropped() > 0;
+            outage.is_incomplete = all.is_empty() && member.timeline.has_gap();
             mute.into_iter().for_each(|mute| outage.add_mute(mute));
             all.push(outage);
         }
@@ -289,6 +317,48 @@ mod tests {
             let first = (at(0), Some((at(12), EndCause::Resolved)), 2, 1);
             assert_eq!(facts, [(at(20), None, 1, 0), first]);
         }
+    }
+
+    fn silence(is_acknowledgement: bool) -> EventKind {
+        EventKind::Muted(MutedBy::Silence {
+            id: "1".into(),
+            by: "ann".into(),
+            until: at(900),
+            comment: "".into(),
+            is_acknowledgement,
+        })
+    }
+
+    /// The start and the number of alerts of each outage, which are the same in reverse order.
+    fn starts(timelines: &[&[(i64, EventKind)]]) -> Vec<(i64, usize)> {
+        let read = |timelines: &[&[(i64, EventKind)]]| {
+            let found = outages(timelines, 0).into_iter();
+            Vec::from_iter(found.map(|one| (one.starts_at.as_second() / 60, one.alerts.len())))
+        };
+
+        let reversed = Vec::from_iter(timelines.iter().copied().rev());
+        assert_eq!(read(timelines), read(&reversed));
+        read(timelines)
+    }
+
+    #[test]
+    fn a_start_over_an_hour_after_the_previous_one_begins_an_outage() {
+        let acknowledged = [(0, EventKind::Fired), (1, silence(true))];
+        let short = |minute| [(minute, EventKind::Fired), (minute + 5, RESOLVED)];
+
+        let found = starts(&[&acknowledged, &short(120), &short(60), &short(181)]);
+        assert_eq!(found, [(181, 1), (0, 3)]);
+    }
+
+    #[test]
+    fn only_an_alert_that_was_silenced_from_its_start_bridges_no_outages() {
+        let notified = EventKind::Notified { integration: "slack".into(), resolved: false };
+        let at_once = [(0, EventKind::Fired), (0, silence(false))];
+        let later = [(0, EventKind::Fired), (1, notified), (2, silence(false))];
+        let short = |minute| [(minute, EventKind::Fired), (minute + 5, RESOLVED)];
+
+        assert_eq!(starts(&[&at_once, &short(10), &short(20)]), [(20, 1), (10, 1), (0, 1)]);
+        assert_eq!(starts(&[&later, &short(10), &short(20)]), [(0, 3)]);
     }
 
     #[test]

@@ -163,6 +163,16 @@ impl Silence {
         self.matcher_sets.len() == sets.len() && self.matcher_sets.iter().zip(sets).all(is_same)
     }
 
+    /// Whether the two have the same matchers, in any order.
+    fn has_matchers_of(&self, other: &Self) -> bool {
+        let sorted = |silence: &Self| {
+            let mut sets = silence.matcher_sets.clone();
+            sets.iter_mut().for_each(Matchers::sort);
+            sets
+        };
+        sorted(self) == sorted(other)
+    }
+
     /// When it may be deleted.
     #[must_use]
     pub fn expires_at(&self, retention: Duration) -> Timestamp {
@@ -516,7 +526,7 @@ pub fn edit(
     if !input.id.is_empty() && current.is_none() {
         return Err(InvalidSilence::NotFound);
     }
-    let posted = Silence {
+    let mut posted = Silence {
         id: input.id,
         matcher_sets,
         receiver_matcher_sets: current
@@ -530,6 +540,14 @@ pub fn edit(
         annotations: input.annotations,
         logins: Logins::default(),
     };
+    // Grafana and older versions of amtool post a silence back without its annotations.
+    if let Some(old) =
+        current.filter(|old| old.is_acknowledgement() && posted.annotations.is_empty())
+        && old.has_matchers_of(&posted)
+    {
+        posted.annotations = old.annotations.clone();
+    }
+
     Ok(match current {
         Some(old) if old.keeps_identity(&posted, now) => {
             let logins = old.logins.clone();
@@ -566,6 +584,20 @@ pub fn check_sets(
 
     let mut room_bytes = REGEXES_MAX_BYTES;
     sets.iter().enumerate().map(|(set, raw)| check_set(set, raw, names, &mut room_bytes)).collect()
+}
+
+/// Whether the regular expressions in these lists of matchers are few and small enough to be
+/// compiled for one request of a page. It compiles nothing.
+pub fn are_affordable<'a>(lists: impl Iterator<Item = &'a str>) -> bool {
+    const EXPRESSIONS_MAX: usize = 100;
+
+    let mut count = 0;
+    let mut bytes = 0;
+    for list in lists.filter(|list| list.contains('~')) {
+        count += list.matches("=~").count() + list.matches("!~").count();
+        bytes += parsing_bytes(list);
+    }
+    count <= EXPRESSIONS_MAX && bytes <= REGEXES_MAX_BYTES
 }
 
 /// Whether a set is too wide for a silence; see [`InvalidSilence::MatchesEmpty`].
@@ -728,6 +760,26 @@ mod tests {
         replaces(input("old", (200, 300)), &old, 150, None);
         assert_eq!(post(input("old", (10, 100)), None, 0), Err(InvalidSilence::NotFound));
         assert!(matches!(post(input("old", (20, 90)), Some(&old), 5), Ok(Edit::Update(_))));
+    }
+
+    #[test]
+    fn an_acknowledgement_that_is_posted_back_without_annotations_stays_one() {
+        let annotations = Labels::from([(ACKNOWLEDGEMENT, "true")]);
+        let matcher_sets = vec![vec![raw("a", MatchOp::Equal, "1"), raw("b", MatchOp::Equal, "2")]];
+        let first = SilenceInput { annotations, matcher_sets, ..input("", (10, 100)) };
+        let old = post(first, None, 10).unwrap().silence().clone();
+        assert!(old.is_acknowledgement());
+
+        let is_kept = |change: fn(&mut Vec<RawMatcher>)| {
+            let mut edited = SilenceInput { annotations: Labels::default(), ..(&old).into() };
+            edited.ends_at = Some(at(500));
+            change(&mut edited.matcher_sets[0]);
+            post(edited, Some(&old), 50).unwrap().silence().is_acknowledgement()
+        };
+
+        assert!(is_kept(|_| {}));
+        assert!(is_kept(|matchers| matchers.reverse()));
+        assert!(!is_kept(|matchers| matchers.truncate(1)));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! The timeline of an alert in one group: when it fired and ended, what muted it, who was notified. For people who ask why
 //! they were notified, or why not. Knows no store.
 
+mod retention;
+
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -13,8 +15,11 @@ use crate::report::{Days, Tally};
 use crate::silence::Silence;
 use crate::time;
 
-/// Events that are kept: the first one, and the last ones.
-pub const KEPT: usize = 16;
+/// Events that are kept in any case: the first one, and the last ones.
+const KEPT: usize = 16;
+
+/// The last outages of an alert, whose main events are kept too.
+pub const OUTAGES_KEPT: usize = 5;
 
 /// Timelines that a node keeps; alerts beyond have none.
 pub const TIMELINES_MAX: usize = 200_000;
@@ -52,6 +57,8 @@ pub struct Timeline {
     events: Vec<Event>,
     /// How many events after the first one are no longer kept.
     dropped: u32,
+    /// How many of these were minor events of an outage that was kept.
+    thinned: u32,
     /// The tallies of all events, once some are dropped; empty until then.
     days: Days,
     /// The alert's summary at the last event, cut short.
@@ -168,7 +175,25 @@ impl Timeline {
     /// The timeline with these events.
     #[must_use]
     pub fn new(events: Vec<Event>, dropped: u32, days: Days) -> Self {
-        Self { events, dropped, days, summary: Box::default() }
+        Self { events, dropped, days, ..Self::default() }
+    }
+
+    /// The timeline with this result of [`Timeline::thinned`].
+    #[must_use]
+    pub fn with_thinned(self, thinned: u32) -> Self {
+        Self { thinned, ..self }
+    }
+
+    /// How many of the dropped events were minor events of an outage that was kept.
+    #[must_use]
+    pub fn thinned(&self) -> u32 {
+        self.thinned
+    }
+
+    /// Whether the main events of early outages are no longer kept.
+    #[must_use]
+    pub fn has_gap(&self) -> bool {
+        self.dropped > self.thinned
     }
 
     /// The alert's summary; may be empty.
@@ -402,11 +427,7 @@ impl Timeline {
             self.days = self.counted();
         }
         if KEPT < self.events.len() {
-            // What the alert is now must stay, or the next look would add it again.
-            let now = [self.last(EventKind::is_state), self.last(EventKind::is_of_mute)];
-            let oldest = (1..KEPT).find(|place| !now.contains(&Some(*place)));
-            self.events.remove(oldest.unwrap_or(1));
-            self.dropped = self.dropped.saturating_add(1);
+            self.drop_events();
         }
     }
 
@@ -889,7 +910,7 @@ mod tests {
                 timeline.note(observation.clone(), messages);
                 prop_assert_eq!(timeline.sum(), found);
                 prop_assert!(!timeline.note(observation, []));
-                prop_assert!(timeline.events().len() <= KEPT);
+                prop_assert!(timeline.events().len() <= KEPT + OUTAGES_KEPT * (2 * 20 + 6) + 20);
                 prop_assert!(timeline.events().is_sorted_by_key(|event| event.at));
                 prop_assert_eq!(timeline.lines("ops").count(), timeline.events().len());
             }

@@ -75,7 +75,7 @@ pub(super) async fn outages(app: &App, query: &Query<'_>) -> Result<Response<Bod
     let limit = number(query, "limit")?.unwrap_or(OUTAGES_DEFAULT).min(OUTAGES_MAX);
 
     let body = app.search(move |engine| {
-        let FoundOutages { outages, gaps } =
+        let FoundOutages { outages, gaps, .. } =
             engine.outages(period, &wanted, &receiver, |_, _| true);
         let shown = outages.iter().skip(offset).take(limit);
         let body = json!({

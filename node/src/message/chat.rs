@@ -1,7 +1,8 @@
 //! Keeps the texts of alerts from becoming mentions or disguised links in a chat message.
 //!
 //! Services disagree on backslash escapes, and most have none for mentions. A zero-width space
-//! breaks the markup in all of them, and readers see the original text.
+//! breaks the markup in all of them, and readers see the original text. Within a URL,
+//! percent-encoding takes its place.
 
 use std::sync::Arc;
 
@@ -21,6 +22,30 @@ pub(crate) enum ChatMarkup {
     Markdown,
 }
 
+/// Follows a text character by character, and knows whether it is within a URL.
+#[derive(Default)]
+pub(super) struct UrlTracker {
+    /// Within a URL: its open square brackets.
+    brackets: Option<usize>,
+}
+
+impl UrlTracker {
+    /// Returns whether `c` belongs to a URL. Letters and digits may be skipped.
+    pub(super) fn advance(&mut self, before: &str, c: char) -> bool {
+        let ends_scheme = || before.ends_with("http:/") || before.ends_with("https:/");
+
+        self.brackets = match (self.brackets, c) {
+            (None, '/') if ends_scheme() => Some(0),
+            (_, '<' | '>' | '"') => None,
+            _ if c.is_whitespace() => None,
+            (Some(open), '[') => Some(open + 1),
+            (Some(open), ']') => open.checked_sub(1),
+            (brackets, _) => brackets,
+        };
+        self.brackets.is_some()
+    }
+}
+
 impl ChatMarkup {
     /// The text with its markup broken; `None` if it has no markup.
     pub(crate) fn escaped(self, text: &str) -> Option<String> {
@@ -30,7 +55,7 @@ impl ChatMarkup {
 
         let mut escaped = String::new();
         let mut done = 0;
-        let mut is_in_url = false;
+        let mut url = UrlTracker::default();
 
         for (at, c) in text.char_indices() {
             if c.is_ascii_alphanumeric() {
@@ -39,8 +64,7 @@ impl ChatMarkup {
 
             let before = &text[..at];
             let after = &text[at + c.len_utf8()..];
-            is_in_url &= !c.is_whitespace() && !matches!(c, '<' | '>' | '"');
-            is_in_url |= c == '/' && (before.ends_with("http:/") || before.ends_with("https:/"));
+            let is_in_url = url.advance(before, c);
 
             if let Some(replacement) = self.replacement(before, c, after, is_in_url) {
                 escaped.push_str(&text[done..at]);
@@ -62,13 +86,15 @@ impl ChatMarkup {
             // An e-mail address.
             '@' if before.ends_with(|c: char| c.is_ascii_alphanumeric()) => return None,
             '@' if is_in_url && before.ends_with(['/', '=']) => (is_broadcast(after), "%40"),
+            '@' if is_in_url => (true, "%40"),
             '@' => (after.starts_with(|c: char| !c.is_whitespace()), "@\u{200b}"),
             '<' if self == Self::Slack => (true, "&lt;"),
             _ if self == Self::Plain => return None,
             '<' => (after.starts_with(opens_tag), "<\u{200b}"),
+            ']' if is_in_url => (begins_link_target(after), "%5D"),
             ']' => (begins_link_target(after), "]\u{200b}"),
             // Entities can spell an at sign.
-            '&' => (after.starts_with('#') || after.starts_with("commat;"), "&\u{200b}"),
+            '&' => (may_spell_at_sign(after), if is_in_url { "%26" } else { "&\u{200b}" }),
             _ => return None,
         };
         is_markup.then_some(replacement)
@@ -125,8 +151,15 @@ fn is_broadcast(text: &str) -> bool {
     BROADCASTS.iter().any(|name| name.eq_ignore_ascii_case(word))
 }
 
+/// Whether `&` and this text begin a numeric entity, or that of the at sign.
+fn may_spell_at_sign(text: &str) -> bool {
+    let number = text.strip_prefix('#').map(|rest| rest.trim_start_matches(['x', 'X']));
+    text.starts_with("commat;")
+        || number.is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
+}
+
 fn opens_tag(c: char) -> bool {
-    c.is_ascii_alphabetic() || "@!#/".contains(c)
+    c.is_ascii_alphabetic() || "@!#/?".contains(c)
 }
 
 /// `[text](target)` and `[text]: target`, but not the address `[::1]:9100`.
@@ -147,6 +180,9 @@ mod tests {
             (Markdown, "![a](b) [c]\n\n[c]: d", "![a]·(b) [c]\n\n[c]·: d"),
             (Markdown, "<a href=b>c</a>", "<·a href=b>c<·/a>"),
             (Markdown, "http://a/@Channel /@ann", "http://a/%40Channel /@·ann"),
+            (Slack, "http://a/#('@timestamp')+@b", "http://a/#('%40timestamp')+%40b"),
+            (Markdown, "http://a/b[c](d)&#64;&#e", "http://a/b[c%5D(d)%26#64;&#e"),
+            (Markdown, "[http://a](http://b) <?php", "[http://a]·(http://b) <·?php"),
         ] {
             assert_eq!(markup.escaped(text).unwrap().replace('\u{200b}', "·"), expected);
         }

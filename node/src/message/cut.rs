@@ -1,5 +1,7 @@
 //! Cuts texts to a service's limit. It knows no service.
 
+use tocsin_service::terminal;
+
 /// The most that a service takes of a text, and how it counts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TextLimit {
@@ -80,8 +82,9 @@ pub(crate) fn json_bytes(c: char) -> usize {
 }
 
 /// The text with one blank in place of line ends and other control characters, and none at its
-/// ends.
+/// ends. Characters that would reorder the text after it are removed.
 pub(crate) fn one_line(text: &str) -> String {
+    let text = text.replace(|c: char| terminal::is_control(c) && !c.is_control(), "");
     let lines = text.split(|c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}'));
     lines.map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }
@@ -127,6 +130,7 @@ mod tests {
     #[test]
     fn lines_are_joined() {
         assert_eq!(one_line("\n a  b \r\n\n\tc\0d\n"), "a  b c d");
+        assert_eq!(one_line("Up\u{202e}load\u{2067}"), "Upload");
     }
 
     proptest! {

@@ -2,7 +2,9 @@
 
 use tocsin_template::html_escaped;
 
-use super::ChatMarkup;
+use url::{Host, Url};
+
+use super::{ChatMarkup, escape};
 
 /// Longer addresses of alerts are left out, because a cut would break them.
 const URL_MAX_BYTES: usize = 1000;
@@ -16,6 +18,10 @@ pub(crate) enum Dialect {
     Backslashed(&'static str),
     Slack,
     Markdown,
+    /// Markdown without backslash escapes.
+    BasicMarkdown,
+    /// Jira's wiki markup.
+    Wiki,
     /// HTML in which a line feed breaks the line.
     Html,
 }
@@ -44,16 +50,27 @@ impl Markup {
         self.chat.and_then(|chat| chat.escaped(&text)).unwrap_or(text)
     }
 
-    /// Plain text as part of a main text.
+    /// One line of plain text as part of a main text.
     pub(crate) fn text(self, plain: &str) -> String {
-        let text = self.inert(plain.to_owned());
+        self.quoted(match self.dialect {
+            Dialect::Slack => escape::slack(plain),
+            Dialect::Markdown => escape::markdown(plain),
+            Dialect::BasicMarkdown => escape::basic_markdown(plain),
+            Dialect::Wiki => escape::wiki(plain),
+            Dialect::Plain | Dialect::Backslashed(_) | Dialect::Html => plain.to_owned(),
+        })
+    }
+
+    /// Applies the escapes that also hold for the target of a link.
+    fn quoted(self, text: String) -> String {
+        let text = self.inert(text);
         match self.dialect {
             Dialect::Html => html_escaped(&text),
             Dialect::Backslashed(reserved) => {
                 let escape = |c| reserved.contains(c).then_some('\\').into_iter().chain([c]);
                 text.chars().flat_map(escape).collect()
             }
-            Dialect::Plain | Dialect::Slack | Dialect::Markdown => text,
+            _ => text,
         }
     }
 
@@ -70,22 +87,39 @@ impl Markup {
         }
 
         match self.dialect {
-            Dialect::Slack => format!("<{}|{label}>", self.text(&safe)),
-            Dialect::Markdown => format!("[{label}]({})", self.text(&safe)),
-            Dialect::Html => format!("<a href=\"{}\">{label}</a>", self.text(&safe)),
-            Dialect::Plain | Dialect::Backslashed(_) => self.text(&format!("{label}: {safe}")),
+            Dialect::Slack => format!("<{}|{label}>", self.quoted(safe)),
+            Dialect::Markdown | Dialect::BasicMarkdown => {
+                format!("[{label}]({})", self.quoted(safe))
+            }
+            // Telegram, the chat that reads HTML, drops a link to a host without a dot.
+            Dialect::Html if self.chat.is_none() || !has_short_host(url) => {
+                format!("<a href=\"{}\">{label}</a>", self.quoted(safe))
+            }
+            _ => self.text(&format!("{label}: {safe}")),
         }
     }
 
     /// What begins a new line. Most kinds of Markdown ignore a single line feed.
     pub(crate) fn line_break(self) -> &'static str {
-        if self.dialect == Dialect::Markdown { "\n\n" } else { "\n" }
+        if matches!(self.dialect, Dialect::Markdown | Dialect::BasicMarkdown) {
+            "\n\n"
+        } else {
+            "\n"
+        }
     }
 
     /// What stands between two links.
     pub(super) fn link_break(self) -> &'static str {
-        if matches!(self.dialect, Dialect::Plain | Dialect::Backslashed(_)) { "\n" } else { " | " }
+        match self.dialect {
+            Dialect::Plain | Dialect::Backslashed(_) | Dialect::Wiki => "\n",
+            _ => " | ",
+        }
     }
+}
+
+fn has_short_host(url: &str) -> bool {
+    Url::parse(url)
+        .is_ok_and(|url| matches!(url.host(), Some(Host::Domain(name)) if !name.contains('.')))
 }
 
 /// Whether a text from an alert may be a link: HTTP only, without spaces and control characters.
@@ -97,4 +131,20 @@ pub(crate) fn is_web(text: &str) -> bool {
 
 pub(super) fn fits_a_message(url: &str) -> bool {
     url.len() <= URL_MAX_BYTES && is_web(url)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chat_with_html_gets_the_address_of_a_short_host_as_text() {
+        let telegram = Markup { dialect: Dialect::Html, chat: Some(ChatMarkup::Plain) };
+
+        assert_eq!(telegram.link("Runbook", "http://wiki/a"), "Runbook: http://wiki/a");
+        assert_eq!(
+            telegram.link("Runbook", "http://w.example"),
+            "<a href=\"http://w.example\">Runbook</a>"
+        );
+    }
 }

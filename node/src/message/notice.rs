@@ -26,6 +26,8 @@ pub struct Situation {
     pub owners: BTreeSet<String>,
     /// The silenced and inhibited alerts of the group that still fire.
     pub muted: usize,
+    /// For a follow-up: the fingerprints of the firing alerts that are new to the receiver.
+    pub added: BTreeSet<String>,
 }
 
 impl Situation {
@@ -78,7 +80,7 @@ impl Data {
     }
 
     pub(crate) fn notices(&self) -> Vec<Notice> {
-        let Situation { unacknowledged_for, acknowledged, owners, muted } = &*self.situation;
+        let Situation { unacknowledged_for, acknowledged, owners, muted, .. } = &*self.situation;
         let mut notices = Vec::new();
 
         let (firing, catch_ups) = self.firing_counts();

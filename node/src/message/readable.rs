@@ -1,5 +1,6 @@
 //! The texts of `--notify.style=readable`. Their length does not grow with the number of alerts.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -13,7 +14,7 @@ use url::form_urlencoded;
 use super::cut::{TextLimit, is_blank, listed, short_line};
 use super::markup::fits_a_message;
 use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
-use super::{Alert, Data, Kv, Markup, most_severe_first};
+use super::{Alert, Data, Kv, Markup, is_internal, is_web, relevance, severity_rank};
 
 const TITLE_MAX_CHARS: usize = 80;
 /// Distinct descriptions in one message, and the characters that they share.
@@ -27,35 +28,29 @@ const LABELS_MAX_CHARS: usize = 400;
 /// Some services cut longer links.
 const LINK_MAX_BYTES: usize = 500;
 
-/// Labels that say where a problem is, the most specific first.
-const HOSTS: [&str; 4] = ["node", "host", "hostname", "instance"];
-const PLACES: [&str; 12] = [
-    "deployment",
-    "statefulset",
-    "daemonset",
-    "persistentvolumeclaim",
-    "mountpoint",
-    "pod",
-    "namespace",
-    "cluster",
-    "environment",
-    "env",
-    "region",
-    "zone",
-];
 /// Labels that a title has anyway, or that describe only the monitoring.
-const NOT_IN_TITLE: [&str; 6] =
-    ["alertname", "severity", "prometheus", "endpoint", "metrics_path", "uid"];
+const NOT_IN_TITLE: [&str; 8] = [
+    "alertname",
+    "severity",
+    "prometheus",
+    "endpoint",
+    "metrics_path",
+    "uid",
+    "datasource_uid",
+    "ref_id",
+];
 
 /// The annotations that say what is wrong, in detail and in short. The first one that is set
-/// counts.
-const DESCRIPTION_NAMES: [&str; 4] = ["description", "summary", "message", "title"];
-pub(crate) const SUMMARY_NAMES: [&str; 4] = ["summary", "message", "title", "description"];
+/// counts. In `Error`, Grafana says why a rule's query has failed.
+const DESCRIPTION_NAMES: [&str; 5] = ["Error", "description", "summary", "message", "title"];
+pub(crate) const SUMMARY_NAMES: [&str; 5] = ["summary", "message", "title", "description", "Error"];
 
 /// The parts of a message, as plain text.
 pub(crate) struct Readable {
     pub(crate) title: String,
     is_live: bool,
+    /// The alerts that a follow-up adds.
+    news: Option<String>,
     problems: Vec<String>,
     period: String,
     differences: Vec<String>,
@@ -79,7 +74,7 @@ impl Readable {
     pub(crate) fn new(data: &Data, now: Timestamp, zone: &TimeZone) -> Self {
         // A firing message is about its firing alerts.
         let (alerts, others): (Vec<_>, Vec<_>) =
-            most_severe_first(&data.alerts).partition(|alert| alert.status == data.status);
+            in_order(&data.alerts).partition(|alert| alert.status == data.status);
         let shared = shared_labels(&alerts);
         let acknowledge_link = data.acknowledge_link();
 
@@ -87,6 +82,7 @@ impl Readable {
         Self {
             title: title(data, &alerts, &shared),
             is_live: data.is_live(),
+            news: news(data, &alerts, &shared),
             problems: problems(&alerts),
             period: period(data, &alerts, now, zone),
             differences: differences(&alerts, &shared),
@@ -101,10 +97,8 @@ impl Readable {
 
     /// The title and what is wrong, for services that show one line.
     pub(crate) fn line(&self) -> String {
-        match self.problems.first() {
-            Some(problem) => format!("{} | {problem}", self.title),
-            None => self.title.clone(),
-        }
+        let parts = [Some(&self.title), self.news.as_ref(), self.problems.first()];
+        Vec::from_iter(parts.into_iter().flatten().map(String::as_str)).join(" | ")
     }
 
     pub(crate) fn body(&self, markup: Markup) -> String {
@@ -125,10 +119,11 @@ impl Readable {
     }
 
     fn story(&self, markup: Markup) -> String {
-        let mut blocks = Vec::from_iter(self.problems.iter().map(|text| markup.text(text)));
+        let texts = self.news.iter().chain(&self.problems);
+        let mut blocks = Vec::from_iter(texts.map(|text| markup.text(text)));
         blocks.push(markup.text(&self.period));
 
-        let items = self.differences.iter().map(|line| markup.text(&format!("- {line}")));
+        let items = self.differences.iter().map(|line| format!("- {}", markup.text(line)));
         blocks.extend(Some(Vec::from_iter(items).join("\n")).filter(|list| !list.is_empty()));
         blocks.extend(self.resolved.iter().map(|line| markup.text(line)));
         blocks.join(markup.line_break())
@@ -154,23 +149,20 @@ impl Readable {
     }
 }
 
+/// The most severe first, and the newest first within a severity.
+fn in_order(alerts: &[Alert]) -> impl Iterator<Item = &Alert> {
+    let mut alerts = Vec::from_iter(alerts);
+    alerts.sort_by_cached_key(|alert| {
+        (severity_rank(alert.labels.get("severity")), Reverse(alert.starts_at.at))
+    });
+    alerts.into_iter()
+}
+
 fn shared_labels(alerts: &[&Alert]) -> Kv {
     let Some((first, others)) = alerts.split_first() else { return Kv::default() };
     let is_shared =
         |(name, value): &(&str, &str)| others.iter().all(|alert| alert.labels.get(name) == *value);
-    first.labels.iter().filter(is_shared).collect()
-}
-
-/// Sorts label names: hosts, the group's labels, other places, and the rest.
-pub(crate) fn relevance(name: &str, group: &Kv) -> (u8, usize) {
-    let place_in = |names: &[&str]| names.iter().position(|known| *known == name);
-    match (place_in(&HOSTS), place_in(&PLACES)) {
-        _ if name == "alertname" => (0, 0),
-        (Some(place), _) => (1, place),
-        _ if group.has(name) => (2, 0),
-        (_, Some(place)) => (3, place),
-        _ => (4, 0),
-    }
+    first.labels.iter().filter(|(name, _)| !is_internal(name)).filter(is_shared).collect()
 }
 
 /// Such as `[CRITICAL] DiskFull (3 alerts): /var, prod`.
@@ -220,13 +212,43 @@ fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     texts.filter(|text| !is_blank(text) && seen.insert(*text)).collect()
 }
 
+/// Such as `New: ReplicaBroken (pg-2)`.
+fn news(data: &Data, alerts: &[&Alert], shared: &Kv) -> Option<String> {
+    let is_added = |alert: &&&Alert| data.situation.added.contains(&alert.fingerprint);
+    let added = Vec::from_iter(alerts.iter().filter(is_added));
+
+    let describe = |alert: &&&Alert| {
+        let name = short_line(alert.labels.get("alertname"), 50);
+        let labels = own_labels(alert, shared);
+        match labels.iter().find(|(name, _)| !NOT_IN_TITLE.contains(name)) {
+            Some((_, value)) if name.is_empty() => short_line(value, 50),
+            Some((_, value)) => format!("{name} ({})", short_line(value, 50)),
+            None => name,
+        }
+    };
+    let names = Vec::from_iter(added.iter().take(VALUES_MAX).map(describe)).join(", ");
+
+    match added.len().saturating_sub(VALUES_MAX) {
+        _ if names.is_empty() => None,
+        0 => Some(format!("New: {names}")),
+        more => Some(format!("New: {names} and {more} more")),
+    }
+}
+
+/// The first of the named annotations that is set; else any annotation that is meant for people.
+fn problem<'a>(alert: &'a Alert, names: &[&str]) -> Option<&'a str> {
+    let named = names.iter().map(|name| alert.annotations.get(name));
+    let others = alert.annotations.iter().filter(|(name, text)| {
+        !is_internal(name) && !name.starts_with("tocsin_") && text.contains(' ') && !is_web(text)
+    });
+
+    named.chain(others.map(|(_, text)| text)).find(|text| !is_blank(text))
+}
+
 /// The descriptions; if there are too many, the summaries.
 fn problems(alerts: &[&Alert]) -> Vec<String> {
-    let texts_by = |names: [&str; 4]| {
-        distinct(alerts.iter().filter_map(|alert| {
-            names.iter().map(|name| alert.annotations.get(name)).find(|text| !is_blank(text))
-        }))
-    };
+    let texts_by =
+        |names: [&str; 5]| distinct(alerts.iter().filter_map(|alert| problem(alert, &names)));
 
     let mut texts = texts_by(DESCRIPTION_NAMES);
     if texts.len() > PROBLEMS_MAX {
@@ -265,7 +287,7 @@ pub(crate) fn time_of_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> Str
 
 fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
     let mut labels = Vec::from_iter(alert.labels.iter());
-    labels.retain(|(name, value)| shared.get(name) != *value);
+    labels.retain(|(name, value)| !is_internal(name) && shared.get(name) != *value);
     if labels.iter().any(|(name, _)| *name == "pod") {
         labels.retain(|(name, _)| *name != "uid");
     }
@@ -358,7 +380,7 @@ fn alerts_link(data: &Data) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::{AlertStatus, Dialect, Group};
+    use crate::message::{AlertStatus, Dialect, Group, Situation};
 
     fn disk(host: usize, is_resolved: bool) -> Alert {
         let node = format!("worker-{host:02}");
@@ -408,6 +430,60 @@ mod tests {
         let text = Readable::new(&data, Timestamp::UNIX_EPOCH, &TimeZone::UTC)
             .text_within(TextLimit::bytes(1400));
         assert!(text.len() <= 1400 && text.contains("Runbook: http://r\nView alerts: "), "{text}");
+    }
+
+    fn read(data: &Data) -> Readable {
+        Readable::new(data, Timestamp::UNIX_EPOCH, &TimeZone::UTC)
+    }
+
+    #[test]
+    fn a_follow_up_names_the_added_alerts_and_keeps_the_most_severe_in_its_title() {
+        let warning = |host: usize| Alert {
+            labels: [
+                ("alertname", "Lag"),
+                ("node", &*format!("pg-{host}")),
+                ("severity", "warning"),
+            ]
+            .into_iter()
+            .collect(),
+            starts_at: format!("2026-03-02T04:0{host}:00Z").parse().unwrap(),
+            ..disk(host, false)
+        };
+        let alerts = Vec::from_iter((1..=6).map(warning).chain([disk(7, false)]));
+        let added = alerts[1..6].iter().map(|alert| alert.fingerprint.clone()).collect();
+
+        let mut data = Data::new(&Group::default(), alerts, "");
+        assert_eq!(read(&data).news, None);
+
+        data.situation = Situation { added, ..Situation::default() }.into();
+        let message = read(&data);
+        let news = "New: Lag (pg-6), Lag (pg-5), Lag (pg-4) and 2 more";
+
+        assert!(message.title.starts_with("[CRITICAL] NodeFilesystem"), "{}", message.title);
+        for text in [message.body(Markup::default()), message.line(), message.page()] {
+            assert!(text.contains(news), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_alert_from_grafana_names_its_rule_and_its_error() {
+        let labels = [
+            ("__alert_rule_uid__", "ee3n8c"),
+            ("alertname", "DatasourceError"),
+            ("datasource_uid", "b1x"),
+            ("ref_id", "A"),
+            ("rulename", "Queue depth"),
+        ];
+        let annotations = [("Error", "refused"), ("__orgId__", "1"), ("summary", "A long queue")];
+        let alert = Alert {
+            labels: labels.into_iter().collect(),
+            annotations: annotations.into_iter().collect(),
+            ..disk(1, false)
+        };
+
+        let message = read(&Data::new(&Group::default(), vec![alert], ""));
+        assert_eq!(message.line(), "[FIRING] DatasourceError: Queue depth | refused");
+        assert!(!message.body(Markup::default()).contains("ee3n8c"));
     }
 
     #[test]

@@ -533,7 +533,10 @@ impl Notifier {
         line: &str,
     ) -> Result<(), SendError> {
         let call = self.call(context, batch, batch.alerts.clone());
-        let line = call.inert(line.to_owned());
+        let line = match self.wording.markup.dialect {
+            Dialect::Markdown => self.wording.markup.text(line),
+            _ => call.inert(line.to_owned()),
+        };
         self.request(context, self.sender.send_line(call, line)).await.map(drop)
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tocsin_testkit::{Reply, Server};
 
 use crate::harness::browser::browse;
-use crate::harness::pod::{Pod, until};
+use crate::harness::pod::{Pod, cluster, until};
 use crate::harness::{from_now, http};
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
@@ -67,6 +67,68 @@ fn muted(pod: &Pod) -> Vec<String> {
     let mut names = Vec::from_iter(alerts.as_array().into_iter().flatten().filter_map(name));
     names.sort();
     names
+}
+
+#[test]
+fn a_phone_shows_the_alerts_first_while_a_node_is_down() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let config = format!(
+        "route: {{receiver: chat, group_by: [alertname], group_wait: 0s}}\n\
+         receivers: [{{name: chat, slack_configs: [{{api_url: '{}'}}]}}]",
+        slack.url("/")
+    );
+    let mut pods = cluster(&[("alertmanager.yml", &config)], |command| command);
+
+    pods[2].kill();
+    until(&pods[..1], "the loss is reported", |pod| pod.get("/alerts").contains("findings bad"));
+    browse("phone", &json!({"base": format!("http://127.0.0.1:{}", pods[0].port)}));
+}
+
+#[test]
+fn a_follow_up_names_the_new_alert_and_its_link_later_shows_the_outage() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let pod =
+        start(&slack, "1s", &["--notify.style=readable", "--web.external-url=http://a.example"]);
+    let hosts = ["db-1", "db-2"].map(|node| json!({"alertname": "Lag", "node": node}));
+    let texts = || Vec::from_iter(slack.seen().iter().map(|request| request.json().to_string()));
+
+    for (sent, labels) in hosts.iter().enumerate() {
+        post(&pod, labels, 600);
+        until(from_ref(&pod), "it is notified", |_| texts().len() > sent);
+    }
+
+    let texts = texts();
+    assert!(!texts[0].contains("New:") && texts[1].contains("New: Lag (db-2)"), "{texts:?}");
+
+    hosts.iter().for_each(|labels| post(&pod, labels, -1));
+    let link =
+        texts[1].split("http://a.example").nth(1).and_then(|rest| rest.split(['|', '"']).next());
+    let link = link.expect("a link");
+
+    until(from_ref(&pod), "the link shows the end", |pod| pod.get(link).contains("have resolved"));
+    assert!(pod.get(link).contains("db-1, db-2"), "{}", pod.get(link));
+}
+
+#[test]
+fn an_escalated_outage_is_one_row() {
+    let hook = Server::start([Reply::text(200, "ok")]);
+    let config = format!(
+        "route: {{receiver: team, group_wait: 0s, routes: [{{continue: true}}, \
+         {{receiver: lead, group_wait: 1s, group_interval: 1s}}]}}\nreceivers:\n\
+         - {{name: team, webhook_configs: [url: '{}']}}\n- {{name: lead, webhook_configs: [url: '{}']}}",
+        hook.url("/team"),
+        hook.url("/lead")
+    );
+    let mut pod = Pod::new(&[("alertmanager.yml", &config)]);
+    pod.command.arg("--notify.escalation-receiver=lead");
+    pod.start();
+    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
+
+    post(&pod, &json!({"alertname": "Lag"}), 600);
+    until(from_ref(&pod), "the row names both receivers", |pod| {
+        pod.get("/history").contains("team by webhook; escalated to lead by webhook")
+    });
+    assert_eq!(pod.get("/history").matches("<th scope=\"row\">").count(), 1);
 }
 
 #[test]

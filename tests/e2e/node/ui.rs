@@ -314,7 +314,10 @@ fn old_alerts_are_all_counted_and_no_part_of_a_groups_silence() {
     });
     assert!((1..=12).all(|n| page.contains(&format!("Old{n}x"))), "{page}");
     let form = node.page(&format!("/{}", links(&page, "Silence group")[0]));
-    assert!(form.contains("Affected alerts: 2<") && form.contains(">env=test<"), "{form}");
+    assert!(
+        form.contains("Affected alerts: 2<") && form.contains(r#"name="value" value="test""#),
+        "{form}"
+    );
 }
 
 #[test]

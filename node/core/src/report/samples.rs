@@ -84,8 +84,7 @@ impl ResponseTimes {
         let mut has_owner = false;
 
         // Events are dropped after the first one, so the end of its outage may be missing.
-        for Event { at, kind } in timeline.events().iter().skip(usize::from(timeline.dropped() > 0))
-        {
+        for Event { at, kind } in timeline.events().iter().skip(usize::from(timeline.has_gap())) {
             let elapsed = |since: Option<Timestamp>| {
                 since.filter(|_| is_in_week(*at)).map(|since| time::since(*at, since))
             };

@@ -270,7 +270,7 @@ impl AttemptTask {
             alerts,
             reason: attempt.content.reason.as_str(),
             receiver_data: attempt.data.clone(),
-            situation: self.situation(attempt),
+            situation: Situation { added: attempt.added.clone(), ..self.situation(attempt) },
         };
         let series = self.series.take().filter(|series| series.key_suffix == attempt.key_suffix);
         let series = match series {

@@ -1,5 +1,6 @@
 //! What an attempt writes to the ledger, the notification log and the history.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
@@ -24,6 +25,8 @@ pub(super) struct RecordedAttempt {
     pub(super) content: Content,
     pub(super) group: GroupContent,
     pub(super) data: ReceiverData,
+    /// See [`crate::message::Situation::added`].
+    pub(super) added: BTreeSet<String>,
     /// Why a fallback gets the message.
     pub(super) fallback_cause: Option<String>,
     /// See [`Ledger::key_suffix`].
@@ -67,6 +70,11 @@ impl AttemptTask {
         let previous = view.ledger.sent.as_ref().filter(|_| continues);
         let data = previous.map(|sent| sent.data.clone()).unwrap_or_default();
 
+        let added = match content.reason {
+            Reason::First => BTreeSet::new(),
+            _ => group.firing_fingerprints(&content, |hash| !view.ledger.knows(hash)),
+        };
+
         let at = shared.clock.now();
         let moment = shared.next_moment();
         if integration.is_fallback() {
@@ -89,6 +97,7 @@ impl AttemptTask {
             content,
             group,
             data,
+            added,
             fallback_cause,
             key_suffix,
             at,

@@ -38,6 +38,18 @@ pub(super) struct ListedAlert {
 }
 
 impl GroupContent {
+    /// The fingerprints of a message's firing alerts whose hashes `is_wanted` accepts.
+    pub(in crate::engine) fn firing_fingerprints(
+        &self,
+        content: &Content,
+        is_wanted: impl Fn(AlertHash) -> bool,
+    ) -> BTreeSet<String> {
+        let wanted =
+            HashSet::<_>::from_iter(content.firing.iter().filter(|hash| is_wanted(**hash)));
+        let alerts = self.alerts.iter().filter(|alert| wanted.contains(&alert.hash));
+        alerts.map(|alert| alert.text.fingerprint.clone()).collect()
+    }
+
     /// The texts of a message's alerts, in order.
     pub(in crate::engine) fn take_texts(
         &mut self,

@@ -271,6 +271,7 @@ impl ObservedGroup<'_> {
             group: of_group.map(|(place, _)| place).collect(),
             events: events(timeline),
             dropped: timeline.dropped(),
+            thinned: timeline.thinned(),
             days: days(timeline),
             summary: timeline.summary().to_owned(),
         };

@@ -1,16 +1,22 @@
 //! What has happened: notifications, timelines of alerts, and outages.
 
+use std::time::Duration;
+
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matcher;
+use tocsin_core::message_id::MessageId;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::report::Report;
+use tocsin_core::time;
 
 use super::Handle;
 use crate::engine::read::outages::{FoundOutages, OutageView};
 use crate::engine::tables::history::{HistoryTable, Latest};
 use crate::engine::tables::nflog::LogTable;
 use crate::engine::tables::pairs::Iter as PairIter;
-use crate::engine::tables::timeline::{AlertTimeline, TimelineKey, TimelineTable};
+use crate::engine::tables::timeline::{AlertTimeline, TimelineKey, TimelineTable, timeline_key};
+
+const LATE_END_MAX: Duration = Duration::from_secs(5 * 60);
 
 impl Handle {
     /// The notification log.
@@ -57,11 +63,30 @@ impl Handle {
         receiver: &str,
         holds: impl Fn(PairIter<'_>, &str) -> bool,
     ) -> FoundOutages {
-        self.shared.outages(period, |labels, target, summary| {
+        self.shared.outages(period, None, |labels, target, summary| {
             (receiver.is_empty() || receiver == target)
                 && matchers.iter().all(|matcher| matcher.filters(&labels))
                 && holds(labels, summary)
         })
+    }
+
+    /// The outages of a message's group at the time of the message; else those just before, since
+    /// a source may report an end late.
+    #[must_use]
+    pub fn outages_of(&self, message: &MessageId) -> FoundOutages {
+        let since = |from| {
+            self.shared
+                .outages(Period { from, to: message.at }, Some(message.group), |_, _, _| true)
+        };
+
+        let found = since(message.at);
+        if found.outages.is_empty() { since(time::sub(message.at, LATE_END_MAX)) } else { found }
+    }
+
+    /// The labels of an alert of an outage; `None` if its timeline has expired meanwhile.
+    #[must_use]
+    pub fn labels_in(&self, outage: &Outage, alert: Fingerprint) -> Option<Labels> {
+        Some(self.timelines().get(&timeline_key(alert, outage.group))?.labels)
     }
 
     /// `None` if the timeline of its most severe alert has expired meanwhile.

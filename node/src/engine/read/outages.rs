@@ -1,6 +1,6 @@
 //! Finds the outages of a period, and describes them for the API and the web UI.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,8 @@ pub struct FoundOutages {
     pub outages: Vec<Outage>,
     /// Sentences that say what the list may lack.
     pub gaps: Vec<String>,
+    /// The groups of escalation receivers.
+    pub escalation_groups: HashSet<u64>,
 }
 
 /// An outage as people and programs read it.
@@ -101,6 +103,7 @@ impl Shared {
     pub(in crate::engine) fn outages(
         &self,
         period: Period,
+        group: Option<u64>,
         wanted: impl Fn(PairIter<'_>, &str, &str) -> bool,
     ) -> FoundOutages {
         let active = self.active.load_full();
@@ -112,13 +115,15 @@ impl Shared {
 
         let mut escalating = BTreeMap::new();
         let mut outages = Outages::default();
-        self.tables.timelines.each_sketch(wanted, |mut sketch| {
-            // An escalation that never came is no outage of its own.
-            if !sketch.timeline.was_notified() {
-                let known = escalating.entry(sketch.receiver.clone());
-                if *known.or_insert_with(|| only_escalates(&sketch.receiver)) {
+        let mut escalation_groups = HashSet::new();
+        self.tables.timelines.each_sketch(group, wanted, |mut sketch| {
+            let known = escalating.entry(sketch.receiver.clone());
+            if *known.or_insert_with(|| only_escalates(&sketch.receiver)) {
+                // An escalation that never came is no outage of its own.
+                if !sketch.timeline.was_notified() {
                     return;
                 }
+                escalation_groups.insert(sketch.group);
             }
 
             self.add_end(&mut sketch);
@@ -127,7 +132,7 @@ impl Shared {
         });
 
         let outages = outages.within(period);
-        FoundOutages { gaps: self.gaps(period, &outages), outages }
+        FoundOutages { gaps: self.gaps(period, &outages), outages, escalation_groups }
     }
 
     /// Adds an end that no flush has written yet, or that none will write after a reload.
@@ -173,8 +178,8 @@ impl Shared {
         }
         if outages.iter().any(|outage| outage.is_incomplete) {
             gaps.push(format!(
-                "Earlier outages of alerts that change often are missing, because each alert keeps {} events.",
-                timeline::KEPT
+                "Earlier outages of alerts that change often are missing, because each alert keeps its last {}.",
+                timeline::OUTAGES_KEPT
             ));
         }
         gaps

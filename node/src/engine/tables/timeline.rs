@@ -167,6 +167,7 @@ impl TimelineTable {
     /// lock.
     pub(in crate::engine) fn each_sketch(
         &self,
+        group: Option<u64>,
         wanted: impl Fn(Iter<'_>, &str, &str) -> bool,
         mut visit: impl FnMut(TimelineSketch),
     ) {
@@ -187,7 +188,9 @@ impl TimelineTable {
             })
         };
 
-        let keys = Vec::from_iter(self.lock().rows.keys().copied());
+        let is_of_group =
+            |key: &TimelineKey| group.is_none_or(|sum| key.ends_with(&sum.to_be_bytes()));
+        let keys = Vec::from_iter(self.lock().rows.keys().copied().filter(is_of_group));
         for chunk in keys.chunks(CHUNK / 4) {
             let rows = self.lock();
             let sketches = Vec::from_iter(chunk.iter().filter_map(|key| sketch(&rows, key)));
@@ -418,7 +421,8 @@ fn read(story: TimelineStory) -> Result<Timeline, Malformed> {
     };
 
     let mut timeline =
-        Timeline::new(events, story.dropped, Days(story.days.into_iter().map(day).collect()));
+        Timeline::new(events, story.dropped, Days(story.days.into_iter().map(day).collect()))
+            .with_thinned(story.thinned);
     timeline.set_summary(&story.summary);
     Ok(timeline)
 }

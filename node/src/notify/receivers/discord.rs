@@ -83,7 +83,7 @@ impl Notify for Sender {
     type Config = Config;
     const ADDRESSES: &[Address] = &[("discord.com", "/api/"), ("discordapp.com", "/api/")];
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
-    const STYLED: &[(&str, Part)] = &[("title", Part::Title), ("message", Part::Body)];
+    const STYLED: &[(&str, Part)] = &[("title", Part::Heading), ("message", Part::Body)];
 
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -97,7 +97,7 @@ impl Notify for Sender {
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let config = &self.config;
-        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
+        let title = call.cut_title("title", &call.heading(&config.title), TITLE_MAX);
         let text = call.body("message", &config.message);
         let mut embed = Embed {
             description: call.main_text("message", &text, &title, DESCRIPTION_MAX),

@@ -20,6 +20,7 @@ use crate::config_reader::Block;
 use crate::config_reader::global::Global;
 use crate::config_reader::http::{HttpConfig, of_receiver};
 use crate::config_reader::tree::Tree;
+use crate::message::Dialect;
 use crate::message::cut::{TextLimit, is_blank, json_bytes, one_line};
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
@@ -174,12 +175,22 @@ struct Transition {
     name: String,
 }
 
+impl Config {
+    fn is_v3(&self) -> bool {
+        self.api_url.path().trim_end_matches('/').ends_with("/3")
+    }
+}
+
 impl Notify for Sender {
     type Config = Config;
     const KEEPS_INCIDENTS: bool = true;
     /// Only a search finds an issue whose response was lost, and the search index lags.
     const PACE: Pace = Pace { after_unknown: Duration::from_secs(15), ..Pace::NONE };
     const STYLED: &[(&str, Part)] = &[("summary", Part::Title), ("description", Part::Body)];
+
+    fn dialect(config: &Config) -> Dialect {
+        if config.is_v3() { Dialect::Plain } else { Dialect::Wiki }
+    }
 
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -340,10 +351,6 @@ impl Sender {
         url
     }
 
-    fn is_v3(&self) -> bool {
-        self.config.api_url.path().trim_end_matches('/').ends_with("/3")
-    }
-
     /// Fields of the issue; an update leaves out those without `enable_update`.
     fn fields(&self, call: &Call<'_>, label: &str, create: bool) -> Result<Value, SendError> {
         let config = &self.config;
@@ -392,14 +399,14 @@ impl Sender {
         let mut rendered = call.readable("description", template, TextFormat::Plain);
         // The notice of a truncation cannot precede a JSON document.
         if let RenderedText::Truncated { text, .. } = &mut rendered
-            && self.is_v3()
+            && self.config.is_v3()
             && let Some(document) = parse_document(text)
         {
             *text = text_of(&document);
         }
 
         let text = rendered.into_body(call, TextFormat::Plain);
-        if !self.is_v3() {
+        if !self.config.is_v3() {
             let text = call.main_text("description", &text, "", DESCRIPTION_MAX);
             return (!text.is_empty()).then(|| json!(text));
         }

@@ -8,7 +8,7 @@ use crate::config_reader::global::Global;
 use crate::config_reader::http::{HttpConfig, Source, of_receiver};
 use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
-use crate::message::cut::{TextLimit, json_bytes};
+use crate::message::cut::{TextLimit, is_blank, json_bytes};
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
@@ -286,6 +286,10 @@ impl Sender {
 
         let (text, attachments) = if config.attachments.is_empty() {
             let mut only = attachment_out(call, &config.attachment, String::new());
+            let is_bare =
+                only.fields.is_empty() && is_blank(&only.title) && is_blank(&only.pretext);
+            let text = if is_bare { call.required("text", text) } else { text };
+
             only.text = call.main_text("text", &text, &only.title, ATTACHMENT_TEXTS_MAX);
             (String::new(), vec![only])
         } else {
@@ -361,7 +365,7 @@ fn attachment_out(call: &Call<'_>, one: &MattermostAttachment, text: String) -> 
         author_name: call.optional("author_name", &one.author_name),
         author_link: call.optional("author_link", &one.author_link),
         author_icon: call.optional("author_icon", &one.author_icon),
-        title: call.title("title", &one.title),
+        title: call.heading(&one.title),
         title_link: call.optional("title_link", &one.title_link),
         fields: one.fields.iter().map(field).collect(),
         thumb_url: call.optional("thumb_url", &one.thumb_url),

@@ -90,7 +90,7 @@ impl Notify for Sender {
 
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let config = &self.config;
-        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
+        let title = call.cut_title("title", &call.heading(&config.title), TITLE_MAX);
         let summary = call.cut_title("summary", &call.title("summary", &config.summary), TITLE_MAX);
         let text = call.body("text", &config.text);
         let text = if is_blank(&summary) { call.required("text", text) } else { text };

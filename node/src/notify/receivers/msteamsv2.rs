@@ -103,7 +103,7 @@ impl Notify for Sender {
     type Config = Config;
     const CHAT_MARKUP: Option<ChatMarkup> = Some(ChatMarkup::Markdown);
     const INHERITS_PROXY_URL: bool = true;
-    const STYLED: &[(&str, Part)] = &[("title", Part::Title), ("text", Part::Body)];
+    const STYLED: &[(&str, Part)] = &[("title", Part::Heading), ("text", Part::Body)];
 
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
         Ok(Self { config: config.clone(), client: parts.client(&config.http)? })
@@ -128,7 +128,7 @@ impl Sender {
     fn message(&self, call: &Call<'_>) -> CardMessage {
         let heading = TextBlock {
             kind: "TextBlock",
-            text: call.cut_title("title", &call.title("title", &self.config.title), TITLE_MAX),
+            text: call.cut_title("title", &call.heading(&self.config.title), TITLE_MAX),
             weight: "Bolder",
             size: "Medium",
             wrap: true,

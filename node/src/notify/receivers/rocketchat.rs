@@ -255,7 +255,7 @@ impl Sender {
 
     fn message(&self, call: &Call<'_>) -> Result<RocketChatMessage, SendError> {
         let config = &self.config;
-        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
+        let title = call.cut_title("title", &call.heading(&config.title), TITLE_MAX);
         let attachment = RocketChatAttachment {
             title_link: call.optional("title_link", &config.title_link),
             text: call.main_text("text", &call.body("text", &config.text), &title, TextLimit::NONE),
@@ -268,6 +268,10 @@ impl Sender {
         };
 
         let text = call.body("message_text", &config.message_text);
+        let is_bare = attachment.fields.is_empty()
+            && [&attachment.title, &attachment.text].iter().all(|text| is_blank(text));
+        let text = if is_bare { call.required("message_text", text) } else { text };
+
         let message =
             self.plain_message(call, call.cut_body("message_text", &text, MESSAGE_MAX))?;
         Ok(RocketChatMessage { attachments: vec![attachment], ..message })

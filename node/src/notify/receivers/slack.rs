@@ -5,6 +5,7 @@ use std::time::Duration;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tocsin_service::secret::HIDDEN;
 use tracing::warn;
 use url::Url;
 
@@ -13,7 +14,7 @@ use crate::config_reader::global::{Global, rebased};
 use crate::config_reader::http::{Auth, HttpConfig, Link, Source, of_receiver, own_authorization};
 use crate::config_reader::{Block, Form};
 use crate::message::ChatMarkup;
-use crate::message::cut::TextLimit;
+use crate::message::cut::{TextLimit, is_blank};
 use crate::notify::support::call::Call;
 use crate::notify::support::json;
 use crate::notify::support::preview::Previewer;
@@ -163,7 +164,10 @@ fn address(block: &mut Block<'_>, global: &Global, mut http: HttpConfig) -> (Sou
     };
     let url = if own_url.is_none() { global.slack_api_url.clone() } else { own_url };
     let derived = !token.is_none();
-    if !derived {
+    if derived {
+        // Grafana's loader knows no `app_token`, and refuses a receiver without an address.
+        block.show("api_url", HIDDEN);
+    } else {
         block.show_source("api_url", "api_url_file", &url);
     }
     block.show_source("app_token", "app_token_file", &token);
@@ -305,6 +309,14 @@ struct SlackAttachment {
     color: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     mrkdwn_in: Vec<String>,
+}
+
+impl SlackAttachment {
+    /// Whether readers see nothing of the alerts in it.
+    fn is_bare(&self) -> bool {
+        self.fields.is_empty()
+            && [&self.title, &self.pretext, &self.text].iter().all(|text| is_blank(text))
+    }
 }
 
 #[derive(Clone, Serialize)]
@@ -483,8 +495,11 @@ impl Sender {
         let limit = if config.update_message { UPDATED_TEXT_MAX } else { TEXT_MAX };
         let text = call.body("message_text", &config.message_text);
 
+        let attachment = self.attachment(call);
+        let text = if attachment.is_bare() { call.required("message_text", text) } else { text };
+
         let message = self.plain_message(call, call.cut_body("message_text", &text, limit))?;
-        Ok(SlackMessage { attachments: vec![self.attachment(call)], ..message })
+        Ok(SlackMessage { attachments: vec![attachment], ..message })
     }
 
     fn plain_message(&self, call: &Call<'_>, text: String) -> Result<SlackMessage, SendError> {
@@ -504,13 +519,14 @@ impl Sender {
 
     fn attachment(&self, call: &Call<'_>) -> SlackAttachment {
         let config = &self.config;
-        let mrkdwn_in = if config.mrkdwn_in.is_empty() {
-            ["fallback", "pretext", "text"].map(str::to_owned).to_vec()
-        } else {
-            config.mrkdwn_in.clone()
-        };
+        let mut mrkdwn_in = config.mrkdwn_in.clone();
+        if mrkdwn_in.is_empty() {
+            mrkdwn_in = ["fallback", "pretext", "text"].map(str::to_owned).to_vec();
+            // Slack cannot escape `*` and `_`. A readable text has only links, which work anyway.
+            mrkdwn_in.retain(|field| field != "text" || !call.is_styled("text", &config.text));
+        }
 
-        let title = call.cut_title("title", &call.title("title", &config.title), TITLE_MAX);
+        let title = call.cut_title("title", &call.heading(&config.title), TITLE_MAX);
         SlackAttachment {
             title_link: call.optional("title_link", &config.title_link),
             pretext: call.title("pretext", &config.pretext),

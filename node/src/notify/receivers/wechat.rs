@@ -137,7 +137,7 @@ impl Notify for Sender {
     const STYLED: &[(&str, Part)] = &[("message", Part::TitleAndBody)];
 
     fn dialect(config: &Config) -> Dialect {
-        if config.message_type == "markdown" { Dialect::Markdown } else { Dialect::Plain }
+        if config.message_type == "markdown" { Dialect::BasicMarkdown } else { Dialect::Plain }
     }
 
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {

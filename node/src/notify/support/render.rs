@@ -76,6 +76,13 @@ impl Call<'_> {
         }
     }
 
+    /// Renders the `title` of a chat message. The headline replaces a configured title that comes
+    /// out blank, as one made of `.CommonAnnotations` does for two different alerts.
+    pub(crate) fn heading(&self, template: &str) -> String {
+        let title = self.title("title", template);
+        if template.contains("{{") { self.required("title", title) } else { title }
+    }
+
     /// Renders the main text of a message as plain text.
     pub(crate) fn body(&self, field: &str, template: &str) -> String {
         self.body_as(field, template, TextFormat::Plain)

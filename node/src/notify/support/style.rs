@@ -10,6 +10,8 @@ use crate::options::Style;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Title,
+    /// A title that the service reads like its main text.
+    Heading,
     /// The title and what is wrong, in one line.
     Line,
     Body,
@@ -41,6 +43,7 @@ impl Call<'_> {
 
         Some(match part {
             Part::Title => self.inert(message.title.clone()),
+            Part::Heading => markup.text(&message.title),
             Part::Line => self.inert(message.line()),
             Part::Body => message.body(markup),
             Part::TitleAndBody => {

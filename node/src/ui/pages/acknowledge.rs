@@ -4,6 +4,7 @@
 //! `selected` for the ticked rows, `owner-NAME`, that of [`Undo`], or a word that its page knows,
 //! such as `all`.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -25,10 +26,12 @@ use crate::access::Actor;
 use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
+use crate::message::severity_rank;
 use crate::ui::parts::frame::{Frame, error, forbidden, not_found, page as answer, see_other};
 use crate::ui::parts::group_state::{DueReceiver, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip};
 use crate::ui::parts::link;
+use crate::ui::parts::outages::OutageList;
 use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::params::{Age, AlertsParams};
 use crate::ui::parts::survey::{Survey, TextCounts};
@@ -119,6 +122,8 @@ pub(super) struct AcknowledgePage<'a> {
     /// Only on the page of a message: unacknowledged alerts that have joined its group since.
     pub(super) joined: Option<usize>,
     pub(super) may_acknowledge_joined: bool,
+    /// Only on the page of a message whose alerts have ended: their outage.
+    pub(super) list: OutageList,
     /// The button is *Acknowledge all*, which leaves heartbeats out.
     is_all: bool,
     /// The labels that all alerts have.
@@ -147,7 +152,7 @@ impl<'a> AcknowledgePage<'a> {
         alerts: &[Fingerprint],
     ) -> Self {
         let mut rows = Vec::new();
-        app.engine.each_alert(&app.engine.in_order(alerts, ROWS_MAX), |view| {
+        app.engine.each_alert(&in_message_order(app, alerts), |view| {
             rows.push(labels::row(&app.engine, view, "", request));
         });
         labels::name_inhibitors(&app.engine, rows.iter_mut());
@@ -167,6 +172,7 @@ impl<'a> AcknowledgePage<'a> {
             f,
             joined: None,
             may_acknowledge_joined: false,
+            list: OutageList::default(),
             is_all: button.is_all(),
             shared,
             name: known_name(request).unwrap_or_default(),
@@ -187,6 +193,20 @@ impl<'a> AcknowledgePage<'a> {
         if self.rows.iter().all(|row| row.description().is_empty()) { 2 } else { 1 }
     }
 
+    /// The heading when no alert fires any more.
+    fn ending(&self) -> &'static str {
+        let rows = &self.list.rows;
+        let all_are = |state| !rows.is_empty() && rows.iter().all(|row| row.view.state == state);
+
+        if all_are("resolved") {
+            "These alerts have resolved"
+        } else if all_are("expired") {
+            "These alerts have expired"
+        } else {
+            "These alerts no longer fire"
+        }
+    }
+
     fn takes_over(&self) -> bool {
         self.button.action == AckAction::TakeOver
     }
@@ -198,6 +218,22 @@ impl<'a> AcknowledgePage<'a> {
             choice.is_default = choice.seconds == duration.as_secs();
         }
     }
+}
+
+/// The first alerts in the order of a readable message: by severity, then the newest first.
+fn in_message_order(app: &App, alerts: &[Fingerprint]) -> Vec<Fingerprint> {
+    let mut ranked = Vec::new();
+    app.engine.each_wanted(
+        &AlertQuery::default(),
+        &app.engine.in_order(alerts, alerts.len()),
+        |view| {
+            let rank = severity_rank(view.alert.label("severity"));
+            ranked.push(((rank, Reverse(view.alert.times().starts_at)), view.alert.fingerprint()));
+        },
+    );
+
+    ranked.sort_by_key(|(order, _)| *order);
+    ranked.into_iter().take(ROWS_MAX).map(|(_, alert)| alert).collect()
 }
 
 /// A button of the alerts page, whose parameters are in the address.

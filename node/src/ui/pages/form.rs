@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::{MatchOp, Matcher, Matchers, parse_matchers};
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
 use tocsin_core::rights::{Rights, Role};
 use tocsin_core::silence::rules::SilenceRule;
 use tocsin_core::silence::{self, Edit, InvalidSilence, RawMatcher, Silence, SilenceInput, State};
@@ -26,13 +26,16 @@ use crate::engine::{SilenceError, SilenceSet};
 use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage};
 use crate::ui::parts::frame::{Frame, forbidden, page_with, see_other};
-use crate::ui::parts::params::AlertsParams;
+use crate::ui::parts::host;
+use crate::ui::parts::params::{AlertsParams, TOO_COSTLY};
 
 const LENGTH: Duration = Duration::from_secs(2 * 3600);
 /// Matchers of one form.
 const ROWS_MAX: usize = 64;
 /// Further silences of one form.
 const FURTHER_MAX: usize = 15;
+/// Matchers of chosen alerts that are shown without unfolding them.
+const SHOWN_MAX: usize = 4;
 /// Label values offered for one name.
 const OFFERED_MAX: usize = 60;
 /// The fields that can be wrong, as they follow each other on the page.
@@ -88,6 +91,10 @@ struct SilenceForm {
     rows: Vec<MatcherRow>,
     /// The matchers of further silences with the same other fields, as `{a="b"}`.
     further: Vec<String>,
+    /// The silences that would cover the whole host instead, written as `further` is.
+    host: Vec<String>,
+    /// The visitor has chosen `host`.
+    is_host_chosen: bool,
     /// Times as the fields have them; an empty start is now.
     starts: String,
     length: String,
@@ -122,9 +129,34 @@ struct Preview {
     change: &'static str,
     /// See [`ChosenAlerts::left_out`].
     left_out: usize,
+    /// The firing alerts of the form's own matchers, whichever scope is chosen.
+    own_count: usize,
+    /// The matchers of the whole host in words, and its firing alerts.
+    host: Option<(String, usize)>,
+    /// A value that looks like a regular expression, although its operator is `=`.
+    pattern: Option<String>,
 }
 
 impl SilenceForm {
+    /// The form with the matchers of the chosen scope.
+    fn with_scope(&self, app: &App) -> Self {
+        let mut form = self.clone();
+        if let Some((first, others)) = self.host.split_first().filter(|_| self.is_host_chosen) {
+            form.rows = further(app, first).iter().map(row_of).collect();
+            form.further = others.to_vec();
+            form.host.clear();
+            form.chosen.clear();
+        }
+        form
+    }
+
+    /// Whether the matchers are few enough to be shown outside their fields.
+    fn shows_matchers(&self) -> bool {
+        self.host.is_empty()
+            && (self.chosen.is_empty()
+                || self.further.is_empty() && self.filled().count() <= SHOWN_MAX)
+    }
+
     fn mistake(&self, field: &str) -> &str {
         self.mistakes.iter().find(|(name, _)| *name == field).map_or("", |(_, text)| text)
     }
@@ -132,10 +164,6 @@ impl SilenceForm {
     /// The matchers that have a name.
     fn filled(&self) -> impl Iterator<Item = &MatcherRow> {
         self.rows.iter().filter(|row| !row.name.is_empty())
-    }
-
-    fn matchers_text(&self) -> String {
-        self.filled().filter_map(compile).collect::<Matchers>().to_string()
     }
 
     /// Tells whether the matchers have changed since they were shown.
@@ -332,6 +360,12 @@ fn prefill(app: &App, request: &HttpRequest<'_>, form: &mut SilenceForm) {
         form.further = further.iter().map(ToString::to_string).collect();
     }
 
+    for matcher in host::matchers(&sets) {
+        let mut silence = SilenceForm { rows: vec![row_of(&matcher)], ..SilenceForm::default() };
+        add_team(&request.actor.rights, &mut silence);
+        form.host.push(silence.filled().filter_map(compile).collect::<Matchers>().to_string());
+    }
+
     form.creator = query.last("creator").to_owned();
     form.comment = query.last("comment").to_owned();
     if form.comment.is_empty()
@@ -341,7 +375,7 @@ fn prefill(app: &App, request: &HttpRequest<'_>, form: &mut SilenceForm) {
             name if sets.iter().all(|set| set.get("alertname") == name) => {
                 format!("Known: {name}")
             }
-            _ => format!("Known: {} alerts", sets.len()),
+            _ => String::new(),
         };
     }
 }
@@ -362,7 +396,7 @@ pub(crate) async fn post(
     if let Some(answer) = refuse_sets(app, request, current.as_deref()) {
         return answer;
     }
-    let mut form = read(&sent, current.as_deref(), request.now);
+    let mut form = read(&sent, app.engine.matcher_mode(), current.as_deref(), request.now);
     if let Some(name) = request.vouched_creator() {
         name.clone_into(&mut form.creator);
     }
@@ -372,9 +406,14 @@ pub(crate) async fn post(
     if sent.last("do") != "save" && !is_entered {
         return show(app, request, id, form, false, StatusCode::OK);
     }
-    let Some(input) = input(&mut form, id, request.now) else {
+
+    let mut scoped = form.with_scope(app);
+    let Some(input) = input(&mut scoped, id, request.now) else {
+        form.mistakes = scoped.mistakes;
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST);
     };
+
+    let mut form = scoped;
     let count = form.further.len() + 1;
     match store(app, request, &mut form, input).await {
         Ok(_) if count > 1 => see_other("../silences"),
@@ -438,7 +477,7 @@ fn refuse_sets(
 }
 
 /// Reads the fields. A time that differs from the one shown before was changed by the user.
-fn read(sent: &Query<'_>, current: Option<&Silence>, now: Timestamp) -> SilenceForm {
+fn read(sent: &Query<'_>, mode: Mode, current: Option<&Silence>, now: Timestamp) -> SilenceForm {
     let text = |name: &str| sent.last(name).trim().to_owned();
     let names = sent.all("name").zip(sent.all("op")).zip(sent.all("value"));
     let remove: Option<usize> = sent.last("remove").parse().ok();
@@ -460,6 +499,8 @@ fn read(sent: &Query<'_>, current: Option<&Silence>, now: Timestamp) -> SilenceF
             .take(ROWS_MAX + 1)
             .collect(),
         further: Vec::from_iter(further.map(|(_, text)| text.to_owned()).take(FURTHER_MAX)),
+        host: sent.all("host").map(str::to_owned).take(host::MATCHERS_MAX).collect(),
+        is_host_chosen: sent.last("scope") == "host",
         starts: text("starts"),
         length: text("length"),
         ends: text("ends"),
@@ -475,6 +516,16 @@ fn read(sent: &Query<'_>, current: Option<&Silence>, now: Timestamp) -> SilenceF
             .collect(),
         ..SilenceForm::default()
     };
+
+    let lists = form.further.iter().chain(&form.host).map(String::as_str);
+    if silence::are_affordable(lists.chain(form.rows.iter().filter_map(pasted))) {
+        read_pasted(&mut form, mode);
+    } else {
+        form.further.clear();
+        form.host.clear();
+        form.mistakes.push(("matchers", format!("Ignored: {TOO_COSTLY}")));
+    }
+
     let quick = text("quick");
     form.by = if form.ends != text("was_ends") { "ends" } else { "length" };
     if form.by == "length" && form.length == text("was_length") && sent.last("by") == "ends" {
@@ -485,6 +536,28 @@ fn read(sent: &Query<'_>, current: Option<&Silence>, now: Timestamp) -> SilenceF
     }
     follow(&mut form, current, now);
     form
+}
+
+/// The text of a row that has whole matchers in one field, and nothing in the other.
+fn pasted(row: &MatcherRow) -> Option<&str> {
+    let ((text, "") | ("", text)) = (row.name.as_str(), row.value.trim()) else { return None };
+    (text.contains('=') || text.contains("!~")).then_some(text)
+}
+
+/// Gives each pasted matcher a row of its own.
+fn read_pasted(form: &mut SilenceForm, mode: Mode) {
+    for row in std::mem::take(&mut form.rows) {
+        match pasted(&row).map(|text| parse_matchers(text, mode)) {
+            Some(Ok(parsed)) => form.rows.extend(parsed.value.iter().map(row_of)),
+            Some(Err(error)) => {
+                form.mistakes
+                    .push(("matchers", format!("Neither a label name nor a matcher: {error}")));
+                form.rows.push(row);
+            }
+            None => form.rows.push(row),
+        }
+    }
+    form.rows.truncate(ROWS_MAX + 1);
 }
 
 /// The silence to store; `None` with the mistakes noted in the form.
@@ -557,12 +630,13 @@ fn show(
         name.clone_into(&mut form.creator);
     }
     let preview = preview(app, request, id, &mut form, is_fresh);
+    let scoped = form.with_scope(app);
     let names = offer(app, &mut form);
     if form.rows.is_empty() || form.rows.last().is_some_and(|row| !row.name.is_empty()) {
         form.rows.push(MatcherRow { op: "=".to_owned(), ..MatcherRow::default() });
     }
     let matchers: Vec<String> =
-        form.filled().filter_map(compile).map(|matcher| matcher.to_string()).collect();
+        scoped.filled().filter_map(compile).map(|matcher| matcher.to_string()).collect();
     let filter = format!("{{{}}}", matchers.join(","));
     let duration = match form.start_at.filter(|start| request.now < *start) {
         Some(_) => format!("{} to {}", form.starts, form.ends).replace('T', " "),
@@ -591,8 +665,8 @@ fn show(
         preview,
         forced: forced.is_some(),
         focus: form.focus(is_fresh),
-        amtool: amtool(&form, id.filter(|id| is_running(app, id, request.now))),
-        curl: curl(app, &form, id),
+        amtool: amtool(&scoped, id.filter(|id| is_running(app, id, request.now))),
+        curl: curl(app, &scoped, id),
         copy,
         form,
     };
@@ -688,9 +762,41 @@ fn preview(
     let mut silences = vec![matchers.clone()];
     silences.extend(form.further.iter().map(|text| further(app, text)));
     let chosen = ChosenAlerts::read(app, &request.actor.rights, &form.chosen);
-    let covers = Coverage::of(app, &silences, chosen.as_ref());
+    let mut covers = Coverage::of(app, &silences, chosen.as_ref());
+    let own_count = covers.count;
+
+    let looks_like_pattern =
+        |value: &str| [".*", ".+", "|"].iter().any(|mark| value.contains(mark));
+    let pattern = matchers.iter().find(|one| {
+        own_count == 0 && one.op() == MatchOp::Equal && looks_like_pattern(one.value())
+    });
+    let pattern = pattern.map(|one| one.value().to_owned());
+
+    let mut host = None;
+    if !form.host.is_empty() {
+        let silences = Vec::from_iter(form.host.iter().map(|text| further(app, text)));
+        let of_host = Coverage::of(app, &silences, None);
+
+        host = Some((in_words(&silences), of_host.count));
+        if form.is_host_chosen {
+            covers = of_host;
+        }
+    }
+
     let change = if is_fresh { "" } else { change(app, id, form, &matchers, request.now) };
-    Some(Preview { covers, change, left_out: chosen.map_or(0, |chosen| chosen.left_out) })
+    let left_out = chosen.map_or(0, |chosen| chosen.left_out);
+    Some(Preview { covers, change, left_out, own_count, host, pattern })
+}
+
+/// Such as `node=worker-07 or instance=worker-07:9100`.
+fn in_words(silences: &[Matchers]) -> String {
+    let of_silence = |matchers: &Matchers| {
+        let pairs = matchers
+            .iter()
+            .map(|one| format!("{}{}{}", one.name(), one.op().as_str(), one.value()));
+        Vec::from_iter(pairs).join(" and ")
+    };
+    Vec::from_iter(silences.iter().map(of_silence)).join(" or ")
 }
 
 /// What storing would do to the edited silence, decided by the function that stores it.
@@ -752,7 +858,22 @@ mod tests {
     const NOW: &str = "2026-11-24T14:00:00Z";
 
     fn sent(text: &str) -> SilenceForm {
-        read(&Query::parse(text), None, NOW.parse().unwrap())
+        read(&Query::parse(text), Mode::Fallback, None, NOW.parse().unwrap())
+    }
+
+    #[test]
+    fn a_pasted_matcher_fills_its_row_and_a_broken_one_is_a_mistake() {
+        let form = sent("length=1h&name={a=~\"b.*\",c=d}&op=%3D&value=&name=e&op=%3D&value=f%3Dg");
+        let rows = Vec::from_iter(form.rows.iter().map(|row| raw(row).to_string()));
+        assert_eq!(rows, [r#"a=~"b.*""#, r#"c="d""#, r#"e="f=g""#]);
+
+        assert_ne!(sent("length=1h&name=a=~\"(\"&op=%3D&value=").mistake("matchers"), "");
+    }
+
+    #[test]
+    fn further_silences_with_too_many_expressions_are_not_compiled() {
+        let form = sent(&format!("length=1h&also={}", "a=~b,".repeat(101)));
+        assert!(form.further.is_empty() && form.mistake("matchers").contains(TOO_COSTLY));
     }
 
     #[test]

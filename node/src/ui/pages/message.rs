@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use http::Response;
 use hyper::body::Incoming;
+use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::message_id::MessageId;
+use tocsin_core::outages::Period;
 use tocsin_service::web::Body;
 
 use super::acknowledge::{ALL, AckAction, AckButton, AcknowledgePage, act, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::{AlertQuery, GroupQuery};
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
+use crate::ui::parts::outages::{ListOptions, OutageList};
 
 /// The value of the button for [`MessageAlerts::joined`].
 const JOINED: &str = "joined";
@@ -39,7 +42,22 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respo
     let mut page = AcknowledgePage::new(app, request, f, button, &alerts.listed);
     page.joined = Some(alerts.joined.len());
     page.may_acknowledge_joined = is_any_permitted(app, request, &alerts.joined);
+    if alerts.listed.is_empty() {
+        page.list = outages(app, &message, request.now);
+    }
     answer(request, &page)
+}
+
+/// What has become of a message's alerts.
+fn outages(app: &App, message: &MessageId, now: Timestamp) -> OutageList {
+    let mut found = app.engine.outages_of(message);
+    if found.outages.iter().any(|outage| !outage.notified.is_empty()) {
+        found.outages.retain(|outage| !outage.notified.is_empty());
+    }
+
+    let period = Period { from: message.at, to: message.at };
+    let options = ListOptions { period, now, page: 0, folds: false, filters: Vec::new() };
+    OutageList::new(&app.engine, found, &options)
 }
 
 /// A button of the page.

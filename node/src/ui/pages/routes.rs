@@ -275,11 +275,17 @@ fn to_receiver(name: &str) -> String {
 
 fn receivers(app: &App, now: Timestamp) -> Vec<ShownReceiver> {
     let config = app.engine.config();
+    let mut as_fallback = HashMap::<_, Vec<_>>::new();
+    for (name, latest) in config.receivers.iter().filter_map(|one| app.engine.fallback(&one.name)) {
+        as_fallback.entry(name).or_default().extend(latest);
+    }
+
     let shown = config.receivers.iter().map(|receiver| {
         let [sent, failed] = app.engine.notifications(&receiver.name);
         let kinds: Vec<&str> = receiver.integrations.iter().map(|one| one.kind).collect();
         let latest = |one| app.engine.history().latest(&receiver.name, one);
-        let last: Vec<Latest> = receiver.integrations.iter().filter_map(latest).collect();
+        let mut last = as_fallback.remove(&*receiver.name).unwrap_or_default();
+        last.extend(receiver.integrations.iter().filter_map(latest));
         let fallback = app.engine.fallback(&receiver.name);
         let is_fallback = is_fallback(&app.engine.config().fallbacks, &receiver.name);
         ShownReceiver {

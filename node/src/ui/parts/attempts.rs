@@ -8,7 +8,7 @@ use tocsin_core::history::{Attempt, FIRST_KEPT, History, Outcome};
 use tocsin_core::log_key::LogKey;
 use tocsin_core::nflog::integration_name;
 
-use super::chart::Draft;
+use super::chart::{Draft, DraftBar};
 use super::group_state::view_of;
 use super::labels::{Chip, chips};
 use super::when::{When, exact};
@@ -128,10 +128,13 @@ pub(crate) fn lanes(attempts: &[ShownAttempt]) -> Vec<Draft> {
         let key = (!troubled.contains(&name), name.clone());
         let lane = lanes.entry(key).or_insert_with(|| Draft::new(name));
         let words = format!("{}: {} firing, {} resolved", one.result, one.firing, one.resolved);
-        lane.spans.extend(
-            one.failing_since
-                .map(|since| ("fires", since, one.at, format!("failing since {}", exact(since)))),
-        );
+        lane.spans.extend(one.failing_since.map(|begin| DraftBar {
+            class: "fires",
+            begin,
+            end: one.at,
+            title: format!("failing since {}", exact(begin)),
+            to: String::new(),
+        }));
         lane.points.push((one.result, one.at, words));
     }
     lanes.into_values().collect()

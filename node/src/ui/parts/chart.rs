@@ -13,6 +13,8 @@ const STEPS: [i64; 12] =
     [120, 300, 600, 900, 1800, 3600, 7200, 14_400, 21_600, 43_200, DAY, 2 * DAY];
 const DAY: i64 = 24 * 3600;
 const TICKS_MAX: i64 = 6;
+/// In hundredths of a percent: wide enough for a click.
+const BAR_WIDTH_MIN: i64 = 80;
 /// Largest number of lanes.
 pub(crate) const LANES_MAX: usize = 12;
 
@@ -39,6 +41,8 @@ pub(crate) struct Bar {
     pub(crate) x: String,
     pub(crate) width: String,
     pub(crate) title: String,
+    /// Empty without a link.
+    pub(crate) to: String,
 }
 
 /// An event.
@@ -59,10 +63,18 @@ pub(crate) struct Tick {
 /// A lane with times instead of positions.
 pub(crate) struct Draft {
     pub(crate) name: String,
-    /// Class, begin, end, words.
-    pub(crate) spans: Vec<(&'static str, Timestamp, Timestamp, String)>,
+    pub(crate) spans: Vec<DraftBar>,
     /// Class, moment, words.
     pub(crate) points: Vec<(&'static str, Timestamp, String)>,
+}
+
+/// A [`Bar`] with times instead of positions.
+pub(crate) struct DraftBar {
+    pub(crate) class: &'static str,
+    pub(crate) begin: Timestamp,
+    pub(crate) end: Timestamp,
+    pub(crate) title: String,
+    pub(crate) to: String,
 }
 
 impl Draft {
@@ -76,7 +88,7 @@ impl Chart {
     pub(crate) fn draw(what: &str, mut drafts: Vec<Draft>, now: Timestamp) -> Self {
         drafts.truncate(LANES_MAX);
         let moments = drafts.iter().flat_map(|draft| {
-            let begins = draft.spans.iter().map(|(_, begin, ..)| *begin);
+            let begins = draft.spans.iter().map(|bar| bar.begin);
             begins.chain(draft.points.iter().map(|(_, at, _)| *at))
         });
         let oldest = moments.min().unwrap_or(now);
@@ -132,10 +144,10 @@ impl Scale {
     }
 
     fn lane(&self, draft: Draft) -> Lane {
-        let spans = draft.spans.into_iter().map(|(class, begin, end, words)| {
-            let (x, to) = (self.place(begin.as_second()), self.place(end.as_second()));
-            let (x, width) = (percent(x), percent((to - x).max(30)));
-            Bar { class, x, width, title: words }
+        let spans = draft.spans.into_iter().map(|DraftBar { class, begin, end, title, to }| {
+            let x = self.place(begin.as_second());
+            let width = (self.place(end.as_second()) - x).max(BAR_WIDTH_MIN);
+            Bar { class, x: percent(x.min(10_000 - width)), width: percent(width), title, to }
         });
         let is_seen = |at: &Timestamp| at.as_second() >= self.from;
         let points = draft.points.into_iter().filter(|(_, at, _)| is_seen(at));
@@ -182,7 +194,13 @@ mod tests {
         let at = |text: &str| text.parse::<Timestamp>().unwrap();
         let draft = Draft {
             name: "pager".to_owned(),
-            spans: vec![("fires", at("2026-11-20T00:00:00Z"), now, String::new())],
+            spans: vec![DraftBar {
+                class: "fires",
+                begin: at("2026-11-20T00:00:00Z"),
+                end: now,
+                title: String::new(),
+                to: String::new(),
+            }],
             points: vec![
                 ("sent", at("2026-11-24T02:00:00Z"), "3 firing".to_owned()),
                 ("failed", at("2026-11-22T02:00:00Z"), "too old".to_owned()),

@@ -40,6 +40,8 @@ pub(crate) struct Frame {
     pub(crate) now: When,
     pub(crate) node: String,
     pub(crate) actor: Actor,
+    /// The visitor's name, if a proxy or the login vouches for it.
+    pub(crate) visitor: Option<String>,
     pub(crate) can_log_in: bool,
     /// Whether only the main part is requested.
     pub(crate) brief: bool,
@@ -77,6 +79,7 @@ impl Frame {
             now: When::moment(request.now),
             node: called(&view, &view.name),
             actor: request.actor.clone(),
+            visitor: request.vouched_creator().or(request.actor.name()).map(str::to_owned),
             can_log_in: request.can_log_in(),
             brief,
         }
@@ -89,6 +92,16 @@ impl Frame {
 
     pub(crate) fn is_admin(&self) -> bool {
         self.actor.rights.has(Role::Admin)
+    }
+
+    /// The finding in the line that folds all findings. The status page folds none.
+    pub(crate) fn folded_banner(&self) -> Option<&Banner> {
+        self.banners.first().filter(|_| self.section != "status")
+    }
+
+    /// Whether the visitor is known to have this name. Without a login, only the script knows.
+    pub(crate) fn is_visitor(&self, name: &str) -> bool {
+        self.visitor.as_deref() == Some(name)
     }
 
     /// What keeps the visitor from silencing every alert; empty if nothing does.

@@ -7,11 +7,13 @@
 
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{Matcher, Matchers, Mode, parse_matchers};
+use tocsin_core::silence;
 use tocsin_go::regex::Regex;
 
 use super::link;
 use crate::app::Query;
 use crate::engine::AcknowledgedAlert;
+use crate::message::cut::short_line;
 
 /// Beyond any list, and small enough to be multiplied by the rows of a page.
 const PAGE_MAX: usize = 1_000_000;
@@ -54,6 +56,9 @@ pub(crate) enum Age {
     /// They are shown among the others: `age=any`.
     Any,
 }
+
+/// The mistake of matchers that [`silence::are_affordable`] refuses.
+pub(crate) const TOO_COSTLY: &str = "too many or too large regular expressions";
 
 /// The value of the group field for no grouping.
 const UNGROUPED: &str = "none";
@@ -147,8 +152,11 @@ impl AlertsParams {
             brief: query.last("part") == "list",
             ..Self::default()
         };
-        for text in query.all("filter") {
-            params.add(text.trim(), mode);
+        if silence::are_affordable(query.all("filter")) {
+            query.all("filter").for_each(|text| params.add(text.trim(), mode));
+        } else {
+            let text = short_line(query.last("filter"), 80);
+            params.mistakes.push((text, TOO_COSTLY.to_owned()));
         }
         if !params.receiver.is_empty() {
             match Regex::anchored(&params.receiver) {

@@ -12,18 +12,31 @@ pub(crate) use tocsin_core::time::span;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct When {
     at: Timestamp,
-    now: Option<Timestamp>,
+    layout: Layout,
+}
+
+/// The variants that depend on the present time hold it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Layout {
+    Exact,
+    Distance(Timestamp),
+    Recent(Timestamp),
 }
 
 impl When {
     /// `3 min ago`, `in 2 h`.
     pub(crate) fn distance(at: Timestamp, now: Timestamp) -> Self {
-        Self { at, now: Some(now) }
+        Self { at, layout: Layout::Distance(now) }
     }
 
     /// `2026-11-24 14:05:12 UTC`.
     pub(crate) fn moment(at: Timestamp) -> Self {
-        Self { at, now: None }
+        Self { at, layout: Layout::Exact }
+    }
+
+    /// `14:05 UTC` or `yesterday 14:05 UTC`; earlier times as [`When::moment`].
+    pub(crate) fn recent(at: Timestamp, now: Timestamp) -> Self {
+        Self { at, layout: Layout::Recent(now) }
     }
 }
 
@@ -33,9 +46,16 @@ impl fmt::Display for When {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let iso = rfc3339_seconds(self.at);
         let exact = exact(self.at);
-        match self.now {
-            None => write!(f, "<time datetime=\"{iso}\">{exact}</time>"),
-            Some(now) => {
+        match self.layout {
+            Layout::Recent(now) => {
+                let text = recent(self.at, now).unwrap_or_else(|| exact.clone());
+                write!(
+                    f,
+                    "<time class=\"recent\" datetime=\"{iso}\" title=\"{exact}\">{text}</time>"
+                )
+            }
+            Layout::Exact => write!(f, "<time datetime=\"{iso}\">{exact}</time>"),
+            Layout::Distance(now) => {
                 let text = distance(self.at, now);
                 write!(f, "<time class=\"ago\" datetime=\"{iso}\" title=\"{exact}\">{text}</time>")
             }
@@ -46,6 +66,17 @@ impl fmt::Display for When {
 /// `2026-11-24 14:05:12 UTC`.
 pub(crate) fn exact(at: Timestamp) -> String {
     rfc3339_seconds(at).replace('T', " ").replace('Z', " UTC")
+}
+
+fn recent(at: Timestamp, now: Timestamp) -> Option<String> {
+    let day = |at: Timestamp| at.as_second().div_euclid(24 * 3600);
+    let clock = at.strftime("%H:%M UTC");
+
+    match day(now) - day(at) {
+        0 => Some(clock.to_string()),
+        1 => Some(format!("yesterday {clock}")),
+        _ => None,
+    }
 }
 
 fn distance(at: Timestamp, now: Timestamp) -> String {

@@ -179,7 +179,7 @@ fn pages_offer_only_permitted_actions_and_fill_in_the_team() {
     let owned = admin.fire("Owned", "web");
     admin.fire("Second", "db");
     admin.fire("Watchdog", "db");
-    expect(303, admin.form("/alerts", &[("take", &owned)]));
+    expect(200, admin.post(ACKS, &json!({"filter": ["alertname=Owned"], "createdBy": "bob"})));
     let own_silence = admin.save(&silence("", "db"));
     let other_silence = admin.save(&silence("", "web"));
 

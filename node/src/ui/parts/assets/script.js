@@ -49,12 +49,19 @@
   };
   const write = (node, text) => { if (node.textContent !== text) node.textContent = text; };
   let ahead = 0; // the server's clock minus ours
+  /** `15:05`, `yesterday 15:05`, or the exact time. */
+  const recent = (at) => {
+    const day = (one) => Date.parse(exact(one).slice(0, 10)) / 86400000;
+    const prefix = ['', 'yesterday '][day(new Date(Date.now() + ahead)) - day(at)];
+    return prefix === undefined ? exact(at) : prefix + exact(at).slice(11, 16);
+  };
   const times = () => {
     for (const tick of $$('[data-clock]')) write(tick, exact(new Date(tick.dataset.clock)).slice(11, 16));
     for (const name of $$('[data-zone]')) write(name, exact(new Date()).slice(20));
     for (const time of $$('time')) {
       const at = new Date(time.dateTime);
       if (Number.isNaN(at.getTime())) continue;
+      if (time.classList.contains('recent')) { time.title = exact(at); write(time, recent(at)); continue; }
       if (!time.classList.contains('ago')) { write(time, exact(at)); continue; }
       const gap = Math.round((Date.now() + ahead - at) / 1000);
       time.title = exact(at);
@@ -91,7 +98,7 @@
         }
         return;
       }
-      if (from.type === 'checkbox') return;
+      if (from.type === 'checkbox' || from.type === 'radio') return;
       if (from.nodeName === 'INPUT') { from.value = to.getAttribute('value') ?? ''; return; }
     }
     const known = new Map($$(':scope > *', from).filter(key).map((node) => [key(node), node]));
@@ -299,8 +306,12 @@
     listen();
   });
 
-  /** The reader's name, where one is asked for. */
-  const sign = () => { for (const one of $$('[data-creator]')) if (!one.touched) one.value ||= saved('defaultCreator'); };
+  /** Fills in the reader's name, and hides the buttons that would take over the reader's own alerts. */
+  const sign = () => {
+    const name = saved('defaultCreator');
+    for (const one of $$('[data-creator]')) if (!one.touched) one.value ||= name;
+    for (const button of $$('[data-owner]')) button.hidden = Boolean(name) && button.dataset.owner === name;
+  };
 
   // What is ticked.
   const picked = () => { for (const one of $$('[data-picked]')) write(one, `${$$('#list .pick:checked').length} selected`); };
