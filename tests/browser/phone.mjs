@@ -55,18 +55,19 @@ async function checkHostSilence(page) {
 
   const scopes = page.locator('.scopes label');
   await scopes.first().waitFor();
-  assert.deepEqual(await scopes.allInnerTexts(), ['Only these alerts (1 firing)', 'Everything with node=worker-07 (2 firing)']);
+  assert.deepEqual(await scopes.allInnerTexts(), ['Only these alerts (1 firing)', 'Everything with node=worker-07 or instance=worker-07:* (2 firing)']);
   assert.ok(await page.locator('[name=scope][value=own]').isChecked());
   assert.ok((await box(page, '.scopes')).y < (await box(page, '[value=save]')).y);
 
   await page.locator('[name=creator]').fill('ann');
   await page.locator('[name=scope][value=host]').check();
   await page.locator('[value=save]').click();
-  await page.waitForURL(/done=created/);
+  await page.waitForURL(/silences$/);
 
-  const [{ id, matchers }] = (await json('silences')).filter(({ status }) => status.state === 'active');
-  assert.deepEqual(matchers.map(({ name, value }) => `${name}=${value}`), ['node=worker-07']);
-  await fetch(`${base}/api/v2/silence/${id}`, { method: 'DELETE' });
+  const active = (await json('silences')).filter(({ status }) => status.state === 'active');
+  const texts = active.map(({ matchers }) => matchers.map(({ name, value }) => `${name}=${value}`).join());
+  assert.deepEqual(texts.sort(), ['instance=worker-07(:[0-9]+)?', 'node=worker-07']);
+  for (const { id } of active) await fetch(`${base}/api/v2/silence/${id}`, { method: 'DELETE' });
 }
 
 await test(async (t) => {

@@ -6,6 +6,7 @@ pub mod rules;
 pub mod schedule;
 mod silencer;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -163,16 +164,6 @@ impl Silence {
         self.matcher_sets.len() == sets.len() && self.matcher_sets.iter().zip(sets).all(is_same)
     }
 
-    /// Whether the two have the same matchers, in any order.
-    fn has_matchers_of(&self, other: &Self) -> bool {
-        let sorted = |silence: &Self| {
-            let mut sets = silence.matcher_sets.clone();
-            sets.iter_mut().for_each(Matchers::sort);
-            sets
-        };
-        sorted(self) == sorted(other)
-    }
-
     /// When it may be deleted.
     #[must_use]
     pub fn expires_at(&self, retention: Duration) -> Timestamp {
@@ -254,6 +245,21 @@ pub struct SilenceInput {
 }
 
 impl SilenceInput {
+    /// Grafana and older versions of amtool post a silence back without its annotations. An
+    /// acknowledgement with unchanged matchers gets them again.
+    pub fn keep_acknowledgement(&mut self, stored: &Silence) {
+        let texts = |input: &Self| {
+            BTreeSet::from_iter(input.matcher_sets.iter().flatten().map(RawMatcher::to_string))
+        };
+
+        if stored.is_acknowledgement()
+            && self.annotations.is_empty()
+            && texts(self) == texts(&stored.into())
+        {
+            self.annotations = stored.annotations.clone();
+        }
+    }
+
     /// Says that somebody has taken the alert with these labels. `why` may be empty.
     #[must_use]
     pub fn acknowledgement(labels: &Labels, by: &str, why: &str, ends_at: Timestamp) -> Self {
@@ -526,7 +532,7 @@ pub fn edit(
     if !input.id.is_empty() && current.is_none() {
         return Err(InvalidSilence::NotFound);
     }
-    let mut posted = Silence {
+    let posted = Silence {
         id: input.id,
         matcher_sets,
         receiver_matcher_sets: current
@@ -540,14 +546,6 @@ pub fn edit(
         annotations: input.annotations,
         logins: Logins::default(),
     };
-    // Grafana and older versions of amtool post a silence back without its annotations.
-    if let Some(old) =
-        current.filter(|old| old.is_acknowledgement() && posted.annotations.is_empty())
-        && old.has_matchers_of(&posted)
-    {
-        posted.annotations = old.annotations.clone();
-    }
-
     Ok(match current {
         Some(old) if old.keeps_identity(&posted, now) => {
             let logins = old.logins.clone();
@@ -774,6 +772,7 @@ mod tests {
             let mut edited = SilenceInput { annotations: Labels::default(), ..(&old).into() };
             edited.ends_at = Some(at(500));
             change(&mut edited.matcher_sets[0]);
+            edited.keep_acknowledgement(&old);
             post(edited, Some(&old), 50).unwrap().silence().is_acknowledgement()
         };
 

@@ -124,14 +124,22 @@ pub(super) async fn post(
     let bytes = read_body(app, body).await?;
     let mut input = read_silence(&super::json::text(&bytes))?;
     check_times(&input, request.now).map_err(ApiError::bad)?;
-    if let Some(name) = request.vouched_creator() {
-        input.created_by = name.into();
-    }
+    complete(app, request, &mut input);
     let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;
     let body = format!("{{\"silenceID\":{}}}\n", tocsin_go::json::string(&set.id));
     let mut answer = json_response(StatusCode::OK, body);
     mark_degraded(&mut answer, set.degraded);
     Ok(answer)
+}
+
+/// Adds to a posted silence what the node knows better than the client.
+pub(super) fn complete(app: &App, request: &HttpRequest<'_>, input: &mut SilenceInput) {
+    if let Some(name) = request.vouched_creator() {
+        input.created_by = name.into();
+    }
+    if let Some(stored) = app.engine.silence(&input.id) {
+        input.keep_acknowledgement(&stored);
+    }
 }
 
 /// Checks that only the API makes. An unset start is before every end.

@@ -377,9 +377,7 @@ pub(super) async fn post_silence(
     if input.ends_at.unwrap_or(Timestamp::MIN) < request.now {
         return Err(ApiError::BadData("end time can't be in the past".to_owned()));
     }
-    if let Some(name) = request.vouched_creator() {
-        input.created_by = name.into();
-    }
+    super::silences::complete(app, request, &mut input);
     let set = app.engine.set_silence_as(request.actor, input).await.map_err(refusal)?;
     let mut answer =
         success(Some(format!("{{\"silenceId\":{}}}", tocsin_go::json::string(&set.id)).into()));

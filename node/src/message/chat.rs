@@ -24,26 +24,51 @@ pub(crate) enum ChatMarkup {
 
 /// Follows a text character by character, and knows whether it is within a URL.
 #[derive(Default)]
-pub(super) struct UrlTracker {
-    /// Within a URL: its open square brackets.
-    brackets: Option<usize>,
+pub(super) struct UrlTracker(Option<OpenUrl>);
+
+struct OpenUrl {
+    /// The quotation mark or asterisk before the URL, which ends it too.
+    enclosure: Option<char>,
+    brackets: usize,
+    has_path: bool,
 }
 
 impl UrlTracker {
     /// Returns whether `c` belongs to a URL. Letters and digits may be skipped.
     pub(super) fn advance(&mut self, before: &str, c: char) -> bool {
-        let ends_scheme = || before.ends_with("http:/") || before.ends_with("https:/");
-
-        self.brackets = match (self.brackets, c) {
-            (None, '/') if ends_scheme() => Some(0),
-            (_, '<' | '>' | '"') => None,
-            _ if c.is_whitespace() => None,
-            (Some(open), '[') => Some(open + 1),
-            (Some(open), ']') => open.checked_sub(1),
-            (brackets, _) => brackets,
+        let Some(url) = &mut self.0 else {
+            self.0 = before_scheme(before).filter(|_| c == '/').map(|text| OpenUrl {
+                enclosure: text.chars().next_back().filter(|c| matches!(c, '"' | '*')),
+                brackets: 0,
+                has_path: false,
+            });
+            return self.0.is_some();
         };
-        self.brackets.is_some()
+
+        match c {
+            '[' => url.brackets += 1,
+            ']' if url.brackets > 0 => url.brackets -= 1,
+            '/' | '?' | '#' => url.has_path = true,
+            ']' | '<' | '>' | '`' => self.0 = None,
+            _ if c.is_whitespace() || url.enclosure == Some(c) => self.0 = None,
+            _ => {}
+        }
+        self.0.is_some()
     }
+
+    /// Whether the URL has come beyond its host and port.
+    pub(super) fn has_path(&self) -> bool {
+        self.0.as_ref().is_some_and(|url| url.has_path)
+    }
+}
+
+/// What precedes the `http:/` or `https:/` with which a text ends.
+fn before_scheme(text: &str) -> Option<&str> {
+    let text = text.strip_suffix(":/")?;
+    let text = text.strip_suffix(['s', 'S']).unwrap_or(text);
+
+    let (before, scheme) = text.split_at_checked(text.len().checked_sub(4)?)?;
+    scheme.eq_ignore_ascii_case("http").then_some(before)
 }
 
 impl ChatMarkup {
@@ -182,6 +207,7 @@ mod tests {
             (Markdown, "http://a/@Channel /@ann", "http://a/%40Channel /@·ann"),
             (Slack, "http://a/#('@timestamp')+@b", "http://a/#('%40timestamp')+%40b"),
             (Markdown, "http://a/b[c](d)&#64;&#e", "http://a/b[c%5D(d)%26#64;&#e"),
+            (Slack, r#"HTTP://a/?q="@b" "http://a"@c"#, r#"HTTP://a/?q="%40b" "http://a"@·c"#),
             (Markdown, "[http://a](http://b) <?php", "[http://a]·(http://b) <·?php"),
         ] {
             assert_eq!(markup.escaped(text).unwrap().replace('\u{200b}', "·"), expected);

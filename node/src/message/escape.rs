@@ -53,7 +53,7 @@ enum Escape {
 
 /// CommonMark, and the extensions of Discord, Mattermost and Rocket.Chat.
 pub(super) fn markdown(line: &str) -> String {
-    escaped(line, "`*", |place| {
+    escaped(line, "*", |place| {
         let is_markup = match place.c {
             '`' | '~' => true,
             '*' => !place.is_between(char::is_whitespace),
@@ -68,7 +68,7 @@ pub(super) fn markdown(line: &str) -> String {
 
 /// The Markdown of services that have no escapes.
 pub(super) fn basic_markdown(line: &str) -> String {
-    escaped(line, "`", |place| match place.c {
+    escaped(line, "", |place| match place.c {
         '`' | '~' | '*' | '_' if place.is_doubled() => Escape::Isolated,
         _ if place.begins_block() => Escape::Isolated,
         _ => Escape::None,
@@ -77,7 +77,7 @@ pub(super) fn basic_markdown(line: &str) -> String {
 
 /// Slack decodes entities. Services that accept Slack's messages read them as Markdown.
 pub(super) fn slack(line: &str) -> String {
-    escaped(line, "`", |place| match place.c {
+    escaped(line, "", |place| match place.c {
         '`' | '~' if place.is_doubled() => Escape::Isolated,
         '>' if place.begins_block() => Escape::Entity("&gt;"),
         _ if place.begins_entity() => Escape::Entity("&amp;"),
@@ -94,13 +94,16 @@ pub(super) fn wiki(line: &str) -> String {
         }
         '?' if place.is_doubled() => Escape::Backslash,
         '#' if place.begins_block() => Escape::Backslash,
+        '.' if matches!(place.before.as_bytes(), [b'h', b'1'..=b'6'] | b"bq") => {
+            Escape::Entity("&#46;")
+        }
         '\\' => Escape::Entity("&#92;"),
         _ if place.begins_entity() => Escape::Entity("&amp;"),
         _ => Escape::None,
     })
 }
 
-/// Within a URL, only the characters of `encoded` are replaced, by percent-encoding.
+/// Within a URL's path, only the characters of `encoded` are replaced, by percent-encoding.
 fn escaped(line: &str, encoded: &str, escape: impl Fn(Place<'_>) -> Escape) -> String {
     let mut text = String::with_capacity(line.len());
     let mut url = UrlTracker::default();
@@ -110,7 +113,7 @@ fn escaped(line: &str, encoded: &str, escape: impl Fn(Place<'_>) -> Escape) -> S
         let is_in_url = url.advance(place.before, c);
 
         match if is_in_url { Escape::None } else { escape(place) } {
-            Escape::None if is_in_url && encoded.contains(c) => {
+            Escape::None if url.has_path() && encoded.contains(c) => {
                 text += &format!("%{:02X}", u32::from(c));
             }
             Escape::None => text.push(c),
@@ -134,6 +137,8 @@ mod tests {
             (markdown, "# 1. a &lt; b || c", r"\# 1. a \&lt; b \|| c"),
             (markdown, "12. disk", r"12\. disk"),
             (markdown, "see http://a/_b_?i=logs-*", "see http://a/_b_?i=logs-%2A"),
+            (markdown, "`http://a/b` *http://c/d*", r"\`http://a/b\` \*http://c/d\*"),
+            (wiki, "h1. http://[fd00::2]/a", "h1&#46; http://[fd00::2]/a"),
             (basic_markdown, "# **a", "·#· ·*·*a"),
             (slack, "> 5 &lt; ```", "&gt; 5 &amp;lt; ·`··`·`"),
             (wiki, "[~admin] [a|http://b] {code}", r"\[\~admin\] \[a\|http://b\] \{code\}"),

@@ -217,16 +217,23 @@ fn news(data: &Data, alerts: &[&Alert], shared: &Kv) -> Option<String> {
     let is_added = |alert: &&&Alert| data.situation.added.contains(&alert.fingerprint);
     let added = Vec::from_iter(alerts.iter().filter(is_added));
 
-    let describe = |alert: &&&Alert| {
+    let describe = |alert: &Alert, count| {
         let name = short_line(alert.labels.get("alertname"), 50);
-        let labels = own_labels(alert, shared);
-        match labels.iter().find(|(name, _)| !NOT_IN_TITLE.contains(name)) {
-            Some((_, value)) if name.is_empty() => short_line(value, 50),
-            Some((_, value)) => format!("{name} ({})", short_line(value, 50)),
-            None => name,
+        let labels = own_labels(alert, shared).into_iter();
+        let labels = labels.filter(|(name, _)| !NOT_IN_TITLE.contains(name)).take(count);
+
+        match Vec::from_iter(labels.map(|(_, value)| short_line(value, 50))).join(", ") {
+            values if values.is_empty() || name.is_empty() => name + &values,
+            values => format!("{name} ({values})"),
         }
     };
-    let names = Vec::from_iter(added.iter().take(VALUES_MAX).map(describe)).join(", ");
+
+    // As few labels as tell the alerts apart.
+    let texts =
+        |count| Vec::from_iter(added.iter().take(VALUES_MAX).map(|alert| describe(alert, count)));
+    let are_distinct = |texts: &Vec<String>| BTreeSet::from_iter(texts).len() == texts.len();
+    let names =
+        (1..=VALUES_MAX).map(texts).find(are_distinct).unwrap_or_else(|| texts(1)).join(", ");
 
     match added.len().saturating_sub(VALUES_MAX) {
         _ if names.is_empty() => None,

@@ -105,7 +105,9 @@ fn a_follow_up_names_the_new_alert_and_its_link_later_shows_the_outage() {
         texts[1].split("http://a.example").nth(1).and_then(|rest| rest.split(['|', '"']).next());
     let link = link.expect("a link");
 
-    until(from_ref(&pod), "the link shows the end", |pod| pod.get(link).contains("have resolved"));
+    until(from_ref(&pod), "the link shows the end", |pod| {
+        pod.get(link).contains("resolved by its source")
+    });
     assert!(pod.get(link).contains("db-1, db-2"), "{}", pod.get(link));
 }
 

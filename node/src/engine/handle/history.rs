@@ -80,7 +80,13 @@ impl Handle {
         };
 
         let found = since(message.at);
-        if found.outages.is_empty() { since(time::sub(message.at, LATE_END_MAX)) } else { found }
+        if !found.outages.is_empty() {
+            return found;
+        }
+
+        let mut earlier = since(time::sub(message.at, LATE_END_MAX));
+        earlier.outages.retain(|outage| !outage.is_incomplete);
+        earlier
     }
 
     /// The labels of an alert of an outage; `None` if its timeline has expired meanwhile.

@@ -10,6 +10,7 @@ use tocsin_template::{TemplateError, html_escaped};
 
 use super::built_in;
 use super::call::Call;
+use crate::message::cut::is_blank;
 use crate::message::{Alert, Data, Rendering, most_severe_first};
 use crate::notify::WarningKind;
 
@@ -80,7 +81,7 @@ impl Call<'_> {
     /// out blank, as one made of `.CommonAnnotations` does for two different alerts.
     pub(crate) fn heading(&self, template: &str) -> String {
         let title = self.title("title", template);
-        if template.contains("{{") { self.required("title", title) } else { title }
+        if template.contains("{{") && is_blank(&title) { self.headline() } else { title }
     }
 
     /// Renders the main text of a message as plain text.

@@ -193,10 +193,13 @@ impl<'a> AcknowledgePage<'a> {
         if self.rows.iter().all(|row| row.description().is_empty()) { 2 } else { 1 }
     }
 
-    /// The heading when no alert fires any more.
+    /// The heading when no alert fires any more. An outage knows how its last alert has ended.
     fn ending(&self) -> &'static str {
         let rows = &self.list.rows;
-        let all_are = |state| !rows.is_empty() && rows.iter().all(|row| row.view.state == state);
+        let all_are = |state| {
+            !rows.is_empty()
+                && rows.iter().all(|row| row.view.alerts == 1 && row.view.state == state)
+        };
 
         if all_are("resolved") {
             "These alerts have resolved"

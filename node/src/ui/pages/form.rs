@@ -146,6 +146,7 @@ impl SilenceForm {
             form.further = others.to_vec();
             form.host.clear();
             form.chosen.clear();
+            form.mistakes.retain(|(field, _)| *field != "matchers");
         }
         form
     }
@@ -360,11 +361,8 @@ fn prefill(app: &App, request: &HttpRequest<'_>, form: &mut SilenceForm) {
         form.further = further.iter().map(ToString::to_string).collect();
     }
 
-    for matcher in host::matchers(&sets) {
-        let mut silence = SilenceForm { rows: vec![row_of(&matcher)], ..SilenceForm::default() };
-        add_team(&request.actor.rights, &mut silence);
-        form.host.push(silence.filled().filter_map(compile).collect::<Matchers>().to_string());
-    }
+    form.host =
+        host::silences(&sets, &request.actor.rights).iter().map(Matchers::to_string).collect();
 
     form.creator = query.last("creator").to_owned();
     form.comment = query.last("comment").to_owned();
@@ -499,7 +497,7 @@ fn read(sent: &Query<'_>, mode: Mode, current: Option<&Silence>, now: Timestamp)
             .take(ROWS_MAX + 1)
             .collect(),
         further: Vec::from_iter(further.map(|(_, text)| text.to_owned()).take(FURTHER_MAX)),
-        host: sent.all("host").map(str::to_owned).take(host::MATCHERS_MAX).collect(),
+        host: sent.all("host").map(str::to_owned).take(host::SILENCES_MAX).collect(),
         is_host_chosen: sent.last("scope") == "host",
         starts: text("starts"),
         length: text("length"),
@@ -548,6 +546,10 @@ fn pasted(row: &MatcherRow) -> Option<&str> {
 fn read_pasted(form: &mut SilenceForm, mode: Mode) {
     for row in std::mem::take(&mut form.rows) {
         match pasted(&row).map(|text| parse_matchers(text, mode)) {
+            Some(Ok(parsed)) if lacks_commas(&row, &parsed.value) => {
+                form.mistakes.push(("matchers", "Put commas between matchers".to_owned()));
+                form.rows.push(row);
+            }
             Some(Ok(parsed)) => form.rows.extend(parsed.value.iter().map(row_of)),
             Some(Err(error)) => {
                 form.mistakes
@@ -558,6 +560,12 @@ fn read_pasted(form: &mut SilenceForm, mode: Mode) {
         }
     }
     form.rows.truncate(ROWS_MAX + 1);
+}
+
+/// Whether a text such as `a=b c=d` was read as one matcher.
+fn lacks_commas(row: &MatcherRow, parsed: &Matchers) -> bool {
+    let is_quoted = row.name.contains('"') || row.value.contains('"');
+    !is_quoted && parsed.iter().any(|one| one.value().contains(' ') && one.value().contains('='))
 }
 
 /// The silence to store; `None` with the mistakes noted in the form.
@@ -777,7 +785,7 @@ fn preview(
         let silences = Vec::from_iter(form.host.iter().map(|text| further(app, text)));
         let of_host = Coverage::of(app, &silences, None);
 
-        host = Some((in_words(&silences), of_host.count));
+        host = Some((host::in_words(&silences), of_host.count));
         if form.is_host_chosen {
             covers = of_host;
         }
@@ -786,17 +794,6 @@ fn preview(
     let change = if is_fresh { "" } else { change(app, id, form, &matchers, request.now) };
     let left_out = chosen.map_or(0, |chosen| chosen.left_out);
     Some(Preview { covers, change, left_out, own_count, host, pattern })
-}
-
-/// Such as `node=worker-07 or instance=worker-07:9100`.
-fn in_words(silences: &[Matchers]) -> String {
-    let of_silence = |matchers: &Matchers| {
-        let pairs = matchers
-            .iter()
-            .map(|one| format!("{}{}{}", one.name(), one.op().as_str(), one.value()));
-        Vec::from_iter(pairs).join(" and ")
-    };
-    Vec::from_iter(silences.iter().map(of_silence)).join(" or ")
 }
 
 /// What storing would do to the edited silence, decided by the function that stores it.
@@ -868,6 +865,7 @@ mod tests {
         assert_eq!(rows, [r#"a=~"b.*""#, r#"c="d""#, r#"e="f=g""#]);
 
         assert_ne!(sent("length=1h&name=a=~\"(\"&op=%3D&value=").mistake("matchers"), "");
+        assert_ne!(sent("length=1h&name=a=b+c=d&op=%3D&value=").mistake("matchers"), "");
     }
 
     #[test]

@@ -192,10 +192,13 @@ fn row(
     chips.truncate(CHIPS_MAX);
 
     let notified = run.iter().filter(|outage| !outage.notified.is_empty()).count();
+    let escalated = run.iter().filter(|outage| !escalations.places(outage).is_empty()).count();
+
     Some(OutageRow {
         notified: match run.len() {
             1 => view.notified_text() + &escalations.text(engine, lead),
-            all => format!("in {notified} of {all} outages"),
+            all if escalated == 0 => format!("in {notified} of {all} outages"),
+            all => format!("in {notified} of {all} outages; {escalated} escalated"),
         },
         count: run.len(),
         starts: When::recent(view.starts_at, now),
