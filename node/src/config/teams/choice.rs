@@ -156,8 +156,9 @@ pub(super) fn config(
             choices.iter_mut().for_each(|choice| choice.known = None);
         }
 
-        let changed = (0..choices.len()).filter(|index| choices[*index].is_changed());
-        let Some(suspect) = changed.max_by_key(|index| choices[*index].growth(main)) else {
+        let changed = Vec::from_iter((0..choices.len()).filter(|at| choices[*at].is_changed()));
+        let growth = |at: &usize| if changed.len() > 1 { choices[*at].growth(main) } else { 0 };
+        let Some(suspect) = changed.iter().copied().max_by_key(growth) else {
             return Err(mistakes);
         };
 
