@@ -113,9 +113,10 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
         let has_mistakes = reloader.problems.lock().has_load_problems();
 
         let is_due = match changes.observe(version) {
-            Some(Occasion::Change) => version.is_some(),
+            // The files may have changed between the first load and the first look.
+            Some(Occasion::Start | Occasion::Change) => version.is_some(),
             Some(Occasion::Time) => version.is_some() && has_mistakes,
-            Some(Occasion::Start) | None => false,
+            None => false,
         };
         if is_due {
             let loaded = this_node::load_again(shared, Vec::new()).await;
