@@ -70,7 +70,12 @@ pub fn run(flags: Flags) -> Result<(), LbError> {
         None => {}
     }
     // Before anything else opens a descriptor.
-    let mut inherited = Inherited::from_environment().map_err(LbError::Start)?;
+    let inherited = Inherited::from_environment().map_err(LbError::Start)?;
+    let report_failure = inherited.failure_reporter();
+    run_with(flags, inherited).inspect_err(|error| report_failure(&error::report(error)))
+}
+
+fn run_with(flags: Flags, mut inherited: Inherited) -> Result<(), LbError> {
     let thread = MainThread::new(flags.serves())?;
     let mut config = load(&flags)?;
     if flags.config_show {

@@ -5,6 +5,12 @@ use std::time::Duration;
 
 use super::keys::Keys;
 
+/// Short, because the ports are closed until a restarted process binds them. A post of alerts can
+/// still time out at one server and succeed at the next.
+const STOP_DRAIN: Duration = Duration::from_secs(4);
+/// The new process serves meanwhile.
+const HANDOVER_DRAIN: Duration = Duration::from_secs(30);
+
 /// Limits and identity of the process.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Global {
@@ -24,8 +30,8 @@ pub struct Global {
     pub group: Option<String>,
     /// Directory out of which nothing can be opened once the sockets are bound.
     pub chroot: Option<PathBuf>,
-    /// Longest drain on stop.
-    pub hard_stop_after: Duration,
+    /// Longest drain; see [`Global::drain_limit`].
+    pub hard_stop_after: Option<Duration>,
     /// Version reported to tools that ask for HAProxy's.
     pub compat_version: String,
     /// Called when the alerting path is broken.
@@ -43,7 +49,7 @@ impl Default for Global {
             user: None,
             group: None,
             chroot: None,
-            hard_stop_after: Duration::from_secs(30),
+            hard_stop_after: None,
             compat_version: "2.6.12".to_owned(),
             watchdog: None,
         }
@@ -51,6 +57,11 @@ impl Default for Global {
 }
 
 impl Global {
+    /// The time that running requests get when the process ends.
+    pub(crate) fn drain_limit(&self, is_handover: bool) -> Duration {
+        self.hard_stop_after.unwrap_or(if is_handover { HANDOVER_DRAIN } else { STOP_DRAIN })
+    }
+
     pub(super) fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.most("maxconn", &mut self.maxconn);
         keys.number("threads", &mut self.threads);
@@ -60,7 +71,7 @@ impl Global {
         keys.word_or_none("user", &mut self.user);
         keys.word_or_none("group", &mut self.group);
         keys.path_or_none("chroot", &mut self.chroot);
-        keys.limit("hard_stop_after", &mut self.hard_stop_after);
+        keys.limit_if_any("hard_stop_after", &mut self.hard_stop_after);
         keys.text("compat_version", &mut self.compat_version);
     }
 }

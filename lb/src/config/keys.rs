@@ -22,6 +22,14 @@ pub(super) enum Keys<'a> {
 /// What a limit of 0 in a file stands for: longer than anything waits.
 pub(super) const NO_LIMIT: Duration = Duration::from_secs(365 * 86_400);
 
+fn read_limit(field: &Field<'_>) -> Option<Duration> {
+    field.duration().map(|limit| if limit.is_zero() { NO_LIMIT } else { limit })
+}
+
+fn show_limit(limit: &Duration) -> Tree {
+    Tree::from(if *limit == NO_LIMIT { Duration::ZERO } else { *limit })
+}
+
 impl<'a> Keys<'a> {
     /// What `keys` names, to be shown.
     pub(super) fn show(keys: impl FnOnce(&mut Keys<'a>)) -> Tree {
@@ -169,14 +177,13 @@ impl<'a> Keys<'a> {
 
     /// The longest that something may take; 0 is no limit.
     pub(super) fn limit(&mut self, key: &'static str, value: &mut Duration) {
-        let read = |field: &Field<'a>| {
-            field.duration().map(|limit| if limit.is_zero() { NO_LIMIT } else { limit })
-        };
-        let show = |limit: &Duration| match *limit {
-            NO_LIMIT => Tree::from(Duration::ZERO),
-            limit => Tree::from(limit),
-        };
-        self.value(key, value, read, show);
+        self.value(key, value, read_limit, show_limit);
+    }
+
+    /// As [`Keys::limit`], where the default depends on the occasion. It is shown as `null`.
+    pub(super) fn limit_if_any(&mut self, key: &'static str, value: &mut Option<Duration>) {
+        let show = |limit: &Option<Duration>| limit.as_ref().map_or_else(Tree::null, show_limit);
+        self.value(key, value, |field| read_limit(field).map(Some), show);
     }
 
     /// One of the words that a type has for its values.

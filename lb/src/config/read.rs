@@ -169,7 +169,7 @@ stats: {maxconn: 0}
         let (attempt, deadline) = (back.alerts.try_timeout, back.alerts.deadline);
         let limits = [http_request, http_keep_alive, client, connect, queue, server, attempt];
         assert_eq!(limits, [NO_LIMIT; 7]);
-        let stop = config.global.hard_stop_after;
+        let stop = config.global.drain_limit(false);
         assert_eq!([back.connect_try, deadline, socket.timeout, stop], [NO_LIMIT; 4]);
         assert_eq!((check, front.timeouts), (Duration::ZERO, back.timeouts));
         let most = (config.global.maxconn, front.maxconn, socket.maxconn);

@@ -135,8 +135,18 @@ fn length(value: &[u8]) -> Option<u64> {
 }
 
 impl Head {
+    /// With room for the fields of an ordinary message.
+    pub(crate) fn new() -> Self {
+        Head { fields: Vec::with_capacity(16), ..Head::default() }
+    }
+
     pub(crate) fn method<'a>(&self, raw: &'a [u8]) -> &'a str {
-        std::str::from_utf8(&raw[self.method.0..self.method.1]).unwrap_or_default()
+        // The common methods need no validation.
+        match &raw[self.method.0..self.method.1] {
+            b"GET" => "GET",
+            b"POST" => "POST",
+            other => std::str::from_utf8(other).unwrap_or_default(),
+        }
     }
 
     pub(crate) fn target<'a>(&self, raw: &'a [u8]) -> &'a str {
@@ -196,7 +206,9 @@ impl Head {
             return Err(Refusal::Bad("line ends without CR"));
         }
         let text = text.unwrap_or(line);
-        if !text.iter().all(|b| is_value(*b)) {
+
+        // Without an early exit, the compiler checks many bytes at once.
+        if !text.iter().fold(true, |is_valid, byte| is_valid & is_value(*byte)) {
             return Err(Refusal::Bad("control byte in header"));
         }
         Ok(start + text.len())
@@ -325,7 +337,7 @@ impl Head {
         if self.has_host && self.values(raw, "host").any(|host| host.contains(&b'@')) {
             return Err(Refusal::Bad("user in Host"));
         }
-        if let Some(authority) = absolute_authority(self.target(raw).as_bytes())
+        if let Some(authority) = absolute_authority(&raw[self.target.0..self.target.1])
             && self.values(raw, "host").any(|h| h != authority)
         {
             return Err(Refusal::Bad("Host differs from target"));
@@ -373,7 +385,7 @@ impl Head {
 
     /// Writes the request header for a server into `out`.
     pub(crate) fn forward(&self, raw: &[u8], to: &Forward<'_>, out: &mut Vec<u8>) {
-        let target = self.target(raw).as_bytes();
+        let target = &raw[self.target.0..self.target.1];
         out.extend_from_slice(&raw[self.method.0..self.method.1]);
         out.push(b' ');
         match absolute_authority(target) {

@@ -1,10 +1,16 @@
 //! Timeouts of connections without a timer for each read: a connection says in which phase it is, and a sweep ten times a
 //! second wakes those whose phase takes too long.
 
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Duration;
+
+use super::wire::WeakWire;
+
+/// A stop gives a new connection this long to begin its first request.
+const FIRST_REQUEST_GRACE_MS: u64 = 250;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -50,13 +56,19 @@ pub(crate) struct Watch {
     serving: AtomicU64,
     waker: Mutex<Option<Waker>>,
     info: Mutex<ConnectionInfo>,
+    /// The client has not begun its first request.
+    is_unused: AtomicBool,
+    /// Nobody reads the response to this HTTP/2 stream any more.
+    is_cancelled: AtomicBool,
+    client: OnceLock<WeakWire>,
 }
 
 /// A connection as `show sess` lists it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConnectionInfo {
     pub id: u64,
-    pub client: String,
+    /// `None` until the client speaks HTTP.
+    pub client: Option<SocketAddr>,
     pub frontend: String,
     /// Uptime when the client connected.
     pub since_ms: u64,
@@ -69,8 +81,39 @@ impl Watch {
         lock(&self.info).clone()
     }
 
-    pub(crate) fn set_info(&self, info: ConnectionInfo) {
-        *lock(&self.info) = info;
+    /// Notes a new connection to `frontend`.
+    pub(crate) fn accepted(&self, frontend: &str) {
+        frontend.clone_into(&mut lock(&self.info).frontend);
+        self.is_unused.store(true, Relaxed);
+        self.enter(Phase::Free, Duration::ZERO);
+    }
+
+    /// Notes the client that is served on `wire`.
+    pub(crate) fn serves(&self, wire: WeakWire, describe: impl FnOnce(&mut ConnectionInfo)) {
+        describe(&mut lock(&self.info));
+        self.client.get_or_init(|| wire);
+    }
+
+    /// Notes the first byte of a request. A stop may have woken the connection in the same instant.
+    pub(crate) fn request_begins(&self) {
+        self.is_unused.store(false, Relaxed);
+
+        if self.is_idle() || self.fired() == Some(Fired::Drained) {
+            self.reset();
+        }
+    }
+
+    pub(crate) fn cancel_stream(&self) {
+        self.is_cancelled.store(true, Relaxed);
+    }
+
+    /// Whether a request has begun that has no response yet.
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.is_idle() && !self.is_unused.load(Relaxed)
+    }
+
+    fn has_client_left(&self) -> bool {
+        self.is_cancelled.load(Relaxed) || self.client.get().is_some_and(WeakWire::has_hung_up)
     }
 
     /// Sets the key of the server in use; 0 for none.
@@ -239,10 +282,20 @@ impl Register {
         gone
     }
 
-    /// Wakes every idle connection while the balancer stops.
-    pub(crate) fn drain(&self) {
-        for entry in lock(&self.entries).iter().flatten().filter(|e| e.watch.is_idle()) {
-            entry.watch.fire(Fired::Drained);
+    /// Ends the connections that a stop need not wait for: those without a request, and those whose
+    /// client has left.
+    pub(crate) fn drain(&self, now_ms: u64) {
+        for entry in lock(&self.entries).iter().flatten() {
+            let watch = &entry.watch;
+            let is_silent = watch.is_unused.load(Relaxed)
+                && watch.state.load(Relaxed) == entry.state
+                && now_ms.saturating_sub(entry.since_ms) >= FIRST_REQUEST_GRACE_MS;
+
+            if watch.is_idle() || is_silent {
+                watch.fire(Fired::Drained);
+            } else if watch.is_busy() && watch.has_client_left() {
+                watch.fire(Fired::Killed);
+            }
         }
     }
 
@@ -322,12 +375,29 @@ mod tests {
     }
 
     #[test]
+    fn drain_gives_a_new_connection_a_moment_for_its_request() {
+        let register = Arc::new(Register::default());
+        let [silent, speaking] = [register.add(), register.add()];
+        silent.watch.accepted("f");
+        speaking.watch.accepted("f");
+
+        register.drain(9000);
+        register.sweep(9000);
+        register.drain(9100);
+        assert_eq!(silent.watch.fired(), None);
+
+        speaking.watch.request_begins();
+        register.drain(9000 + FIRST_REQUEST_GRACE_MS);
+        assert_eq!((silent.watch.fired(), speaking.watch.fired()), (Some(Fired::Drained), None));
+    }
+
+    #[test]
     fn drain_wakes_only_the_idle() {
         let register = Arc::new(Register::default());
         let (idle, busy) = (register.add(), register.add());
         idle.watch.enter(Phase::Idle, Duration::from_secs(1));
         busy.watch.enter(Phase::Server, Duration::from_secs(1));
-        register.drain();
+        register.drain(0);
         assert_eq!((idle.watch.fired(), busy.watch.fired()), (Some(Fired::Drained), None));
         drop(idle);
         assert_eq!(register.all().len(), 1);

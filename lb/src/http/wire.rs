@@ -6,7 +6,7 @@ use std::future::{Future, poll_fn};
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -16,6 +16,8 @@ use pingora_core::protocols::{
     GetProxyDigest, GetSocketDigest, GetTimingDigest, Peek, Shutdown, SocketDigest, Ssl,
     TimingDigest, UniqueID, UniqueIDType,
 };
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::net::SendFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -25,8 +27,23 @@ use crate::http::incoming::RequestFilter;
 use crate::http::tls::TlsClient;
 use crate::http::watch::{Phase, Watch};
 
-trait Duplex: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Duplex for T {}
+/// A stream other than plain TCP.
+pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {
+    /// The connection to the client below the stream.
+    fn client_socket(&self) -> Option<&TcpStream> {
+        None
+    }
+}
+
+impl Duplex for tokio_rustls::server::TlsStream<TcpStream> {
+    fn client_socket(&self) -> Option<&TcpStream> {
+        Some(self.get_ref().0)
+    }
+}
+
+impl Duplex for tokio_rustls::client::TlsStream<TcpStream> {}
+
+impl Duplex for tokio::io::DuplexStream {}
 
 enum Io {
     Tcp(TcpStream),
@@ -37,6 +54,27 @@ enum Io {
 #[derive(Clone)]
 pub(crate) struct Wire(Arc<Mutex<WireState>>);
 
+/// Looks at a connection without keeping it open.
+#[derive(Debug)]
+pub(crate) struct WeakWire(Weak<Mutex<WireState>>);
+
+impl WeakWire {
+    /// Whether the client has closed its side, also behind unread bytes.
+    pub(crate) fn has_hung_up(&self) -> bool {
+        let Some(wire) = self.0.upgrade().map(Wire) else { return false };
+        let state = wire.lock();
+        let socket = match &state.io {
+            Io::Tcp(socket) => Some(socket),
+            Io::Other(io) => io.client_socket(),
+        };
+
+        socket.is_some_and(|socket| {
+            let mut events = [PollFd::new(socket, PollFlags::RDHUP)];
+            rustix::event::poll(&mut events, Some(&Timespec::default())) == Ok(1)
+        })
+    }
+}
+
 struct WireState {
     io: Io,
     watch: Arc<Watch>,
@@ -45,6 +83,8 @@ struct WireState {
     written_bytes: u64,
     /// First bytes read since the counts were taken, for `show errors`.
     first_bytes: Vec<u8>,
+    /// The sending side is closed.
+    is_closed: bool,
 }
 
 /// Limits and progress of the request header that is being read.
@@ -67,22 +107,28 @@ impl Wire {
     }
 
     /// A connection over another stream, such as TLS.
-    pub(crate) fn other(
-        io: impl AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static,
-        watch: Arc<Watch>,
-    ) -> Self {
+    pub(crate) fn other(io: impl Duplex, watch: Arc<Watch>) -> Self {
         Wire::new(Io::Other(Box::new(io)), watch)
     }
 
     fn new(io: Io, watch: Arc<Watch>) -> Self {
-        let head = HeadReader::default();
-        let (read_bytes, written_bytes, first_bytes) = (0, 0, Vec::new());
-        let inner = WireState { io, watch, head, read_bytes, written_bytes, first_bytes };
-        Wire(Arc::new(Mutex::new(inner)))
+        Wire(Arc::new(Mutex::new(WireState {
+            io,
+            watch,
+            head: HeadReader::default(),
+            read_bytes: 0,
+            written_bytes: 0,
+            first_bytes: Vec::new(),
+            is_closed: false,
+        })))
     }
 
     fn lock(&self) -> MutexGuard<'_, WireState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakWire {
+        WeakWire(Arc::downgrade(&self.0))
     }
 
     /// Sets the watch that can end its waits.
@@ -175,6 +221,17 @@ impl Wire {
         .await
     }
 
+    /// Sends the last bytes before the connection is closed. They share a packet with the FIN.
+    pub(crate) async fn send_last(&self, bytes: &[u8]) -> io::Result<()> {
+        let sent = self.lock().write_held_back(bytes);
+        self.send::<&[u8]>(&bytes[sent..], &[]).await?;
+
+        if sent > 0 {
+            self.close().await;
+        }
+        Ok(())
+    }
+
     /// Whether an idle connection can be used again: open, and nothing received.
     pub(crate) fn is_reusable(&self) -> bool {
         let mut byte = [0];
@@ -196,11 +253,7 @@ impl Wire {
 
     /// Closes the sending side.
     pub(crate) async fn close(&self) {
-        let _ = poll_fn(|cx| match &mut self.lock().io {
-            Io::Tcp(io) => Pin::new(io).poll_shutdown(cx),
-            Io::Other(io) => Pin::new(io).poll_shutdown(cx),
-        })
-        .await;
+        let _ = poll_fn(|cx| self.lock().poll_shutdown(cx)).await;
     }
 
     /// Discards what the peer sends until it closes; the caller limits the time.
@@ -278,8 +331,8 @@ impl WireState {
     fn head_bytes(&mut self, n: usize) {
         if self.head.first_byte.is_none() {
             self.head.first_byte = Some(Instant::now());
+            self.watch.request_begins();
             if self.watch.is_idle() {
-                self.watch.reset();
                 self.watch.enter(Phase::Head, self.head.deadline);
             }
         }
@@ -317,6 +370,29 @@ impl WireState {
             }
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
         }
+    }
+
+    /// Gives the kernel as many bytes as it takes at once, to be sent with the next ones.
+    fn write_held_back(&mut self, bytes: &[u8]) -> usize {
+        let Io::Tcp(socket) = &self.io else { return 0 };
+        let flags = SendFlags::MORE | SendFlags::NOSIGNAL;
+        let sent = rustix::net::send(socket, bytes, flags).unwrap_or(0);
+
+        self.written_bytes += sent as u64;
+        sent
+    }
+
+    fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.is_closed {
+            return Poll::Ready(Ok(()));
+        }
+
+        let result = ready!(match &mut self.io {
+            Io::Tcp(io) => Pin::new(io).poll_shutdown(cx),
+            Io::Other(io) => Pin::new(io).poll_shutdown(cx),
+        });
+        self.is_closed = true;
+        Poll::Ready(result)
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -376,10 +452,7 @@ impl AsyncWrite for Wire {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.lock().io {
-            Io::Tcp(io) => Pin::new(io).poll_shutdown(cx),
-            Io::Other(io) => Pin::new(io).poll_shutdown(cx),
-        }
+        self.lock().poll_shutdown(cx)
     }
 }
 

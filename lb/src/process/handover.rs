@@ -20,6 +20,9 @@ use crate::state::{Balancer, saved};
 
 /// Longest wait for the new process.
 const LIMIT: Duration = Duration::from_secs(10);
+/// Longest wait for the exit of a new process that has failed.
+const EXIT_LIMIT: Duration = Duration::from_secs(2);
+const REASON_MAX: u64 = 4096;
 
 /// Why nobody took over.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +41,7 @@ pub(crate) enum HandoverError {
     System(#[from] std::io::Error),
     /// It ended, or did not serve in time.
     #[error("the new process did not serve: {0}")]
-    Failed(&'static str),
+    Failed(String),
 }
 
 /// Starts a new process and waits until it serves. Returns its number; this process has then to stop accepting.
@@ -78,21 +81,35 @@ async fn attempt(lb: &Arc<Balancer>) -> Result<u32, HandoverError> {
     let start = Job::new(subject, LIMIT, move || spawn(&balancer, says_ready.as_fd()));
     let mut child = start.run().await.map_err(std::io::Error::from)??;
 
-    let mut byte = [0];
-    let waited = tokio::time::timeout(LIMIT, ready.read_exact(&mut byte)).await;
-    let why = match waited {
-        Ok(Ok(_)) => {
-            let pid = child.id().ok_or(HandoverError::Failed("it has ended"))?;
+    let why = match tokio::time::timeout(LIMIT, ready.read_u8()).await {
+        Ok(Ok(inherit::READY)) => {
+            let pid = child.id().ok_or(HandoverError::Failed("it has ended".to_owned()))?;
 
             // The new process outlives this one.
             std::mem::forget(child);
             return Ok(pid);
         }
-        Ok(Err(_)) => "it has ended, its log says why",
-        Err(_) => "it took longer than 10 seconds",
+        Ok(_) => reason_of_end(ready, &mut child).await,
+        Err(_) => "it took longer than 10 seconds".to_owned(),
     };
     let _ = child.kill().await;
     Err(HandoverError::Failed(why))
+}
+
+/// A release that sends no reason gets the time to log it.
+async fn reason_of_end(pipe: Receiver, child: &mut Child) -> String {
+    let mut reason = Vec::new();
+    let end = async {
+        let _broken = pipe.take(REASON_MAX).read_to_end(&mut reason).await;
+        child.wait().await
+    };
+    let status = tokio::time::timeout(EXIT_LIMIT, end).await;
+
+    match status {
+        _ if !reason.is_empty() => String::from_utf8_lossy(&reason).into_owned(),
+        Ok(Ok(status)) => format!("it has ended ({status}), see its log"),
+        _ => "it has given up, see its log".to_owned(),
+    }
 }
 
 /// Starts the program again with copies of all sockets; the copies here are closed on return.
@@ -108,6 +125,7 @@ fn spawn(lb: &Balancer, ready: impl AsFd) -> Result<Child, HandoverError> {
     let given = inherit::write(ready.as_raw_fd(), memory.as_raw_fd(), &numbers);
     let mut command = Command::new(&lb.process.program);
     command.args(std::env::args_os().skip(1)).env(inherit::VARIABLE, given).stdin(Stdio::null());
+    command.env(inherit::WANTS_REASON, std::process::id().to_string());
     // A process that starts after the deadline must not serve.
     command.kill_on_drop(true);
     for name in ["WATCHDOG_PID", "LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"] {

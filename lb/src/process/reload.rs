@@ -21,6 +21,8 @@ use crate::state::{Balancer, saved};
 
 /// The time that a reload's files and names may take.
 const DEADLINE: Duration = Duration::from_secs(20);
+/// Short, because both processes accept clients meanwhile.
+const FOLLOW_DEADLINE: Duration = Duration::from_secs(2);
 
 /// Everything that a new configuration needs from the host. Nothing of it is in effect.
 struct Prepared {
@@ -132,6 +134,22 @@ fn swap(
         lb.admin.replace(token);
     }
 
+    let old = swap_topology(lb, fresh, resolved);
+    let stats = lb.sockets.open(sockets)?;
+    stats.into_iter().for_each(|accepting| drop(tokio::spawn(page::listen(lb.clone(), accepting))));
+    let topology = lb.topology.load();
+    lb.sockets.close_others(&topology.config);
+    if let Some((sink, writer)) = sink {
+        lb.log.switch(sink, writer);
+    }
+    switch_socket(lb, &old.config, &topology.config, socket);
+    lb.admission.freed.notify_waiters();
+    lb.changed.notify_one();
+    Ok(lb.warn_of_dropped(&old.added_servers(), who))
+}
+
+/// Returns the previous topology.
+fn swap_topology(lb: &Balancer, fresh: Topology, resolved: &Resolved) -> Arc<Topology> {
     let old = lb.topology.load_full();
     let now_ms = lb.clock.now_ms();
     let merged = fresh.backends.iter().map(|b| merge(&old, b, lb.threads.count, now_ms));
@@ -148,22 +166,32 @@ fn swap(
         })
     });
     let frontends = frontends.collect();
+
     let new = Topology { frontends, backends, ..fresh };
     if new.config.global.maxconn != old.config.global.maxconn {
         lb.admission.maxconn.store(new.config.global.maxconn, Relaxed);
     }
     lb.topology.store(Arc::new(new));
-    let stats = lb.sockets.open(sockets)?;
-    stats.into_iter().for_each(|accepting| drop(tokio::spawn(page::listen(lb.clone(), accepting))));
-    let topology = lb.topology.load();
-    lb.sockets.close_others(&topology.config);
-    if let Some((sink, writer)) = sink {
-        lb.log.switch(sink, writer);
-    }
-    switch_socket(lb, &old.config, &topology.config, socket);
-    lb.admission.freed.notify_waiters();
-    lb.changed.notify_one();
-    Ok(lb.warn_of_dropped(&old.added_servers(), who))
+    old
+}
+
+/// After a handover, the remaining clients get the servers that the new process has read. Sockets,
+/// logs and the state file are not touched. Returns `false` if this release cannot read the file.
+pub(crate) async fn follow_successor(lb: &Arc<Balancer>) -> bool {
+    let Some(flags) = lb.process.flags.clone() else { return true };
+    let subject = Subject::File(flags.config_file.clone().unwrap_or_default());
+    let workers = lb.threads.count;
+    let read = move || load(&flags).map(|config| Topology::new(config, workers));
+
+    let follow = async {
+        let fresh = Job::new(subject, FOLLOW_DEADLINE, read).run().await.ok()?.ok()?;
+        let resolved = Resolved::of(&changed_servers(&lb.topology.load_full(), &fresh)).await;
+
+        swap_topology(lb, fresh, &resolved);
+        lb.changed.notify_one();
+        Some(())
+    };
+    tokio::time::timeout(FOLLOW_DEADLINE, follow).await == Ok(Some(()))
 }
 
 /// Files are opened again at each reload, so that they can be moved away before.

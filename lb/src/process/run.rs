@@ -2,6 +2,7 @@
 
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tocsin_service::host;
@@ -338,6 +339,8 @@ async fn hand_over(lb: &Arc<Balancer>, who: &str) -> Result<(), HandoverError> {
     if lb.process.is_service {
         Notifier::from_environment().main_process(pid);
     }
+
+    lb.process.knows_new_servers.store(reload::follow_successor(lb).await, Relaxed);
     lb.process.handed_over.cancel();
     Ok(())
 }
@@ -399,32 +402,42 @@ async fn reload_on_signal(lb: Arc<Balancer>, mut signal: Watched, system: Arc<No
     }
 }
 
-/// Stops accepting, closes idle clients, and lets running streams finish. Says whether they did so in time.
+/// Stops accepting and lets running requests finish. Returns whether they did so in time.
 async fn drain(lb: &Balancer) -> bool {
-    lb.process.draining.cancel();
+    let is_handover = lb.process.handed_over.is_cancelled();
     let topology = lb.topology.load_full();
-    if !lb.process.handed_over.is_cancelled() {
+
+    lb.process.draining.cancel();
+    if !is_handover {
         let delay = topology.frontends.iter().map(|f| f.options.shutdown_delay).max();
         tokio::time::sleep(delay.unwrap_or_default()).await;
     }
     lb.process.closed.cancel();
     lb.sockets.close(|owner| owner.frontend.is_some());
+
+    // An idle client may be about to send its next request. Nobody should notice a handover, so
+    // that request is served, unless the servers of the new process are unknown.
+    let serves_idle = is_handover && lb.process.knows_new_servers.load(Relaxed);
     let gone = async {
         while !lb.process.accepting.is_empty() || lb.clients() > 0 {
-            // A client may be about to send its next request: after a handover, which nobody should notice, it gets an
-            // answer that says it is the last.
-            if !lb.process.handed_over.is_cancelled() {
-                lb.threads.registers.iter().for_each(|r| r.drain());
+            if !serves_idle {
+                let now_ms = lb.clock.now_ms();
+                lb.threads.registers.iter().for_each(|register| register.drain(now_ms));
             }
             tokio::time::sleep(DRAIN_LOOK).await;
         }
     };
-    tokio::time::timeout(topology.config.global.hard_stop_after, gone).await.is_ok()
+    tokio::time::timeout(topology.config.global.drain_limit(is_handover), gone).await.is_ok()
 }
 
 async fn cut_clients(lb: &Balancer) {
-    tracing::warn!(clients = lb.clients(), "clients were cut at the end of the drain");
-    for watch in lb.threads.registers.iter().flat_map(|r| r.all()) {
+    let watches = Vec::from_iter(lb.threads.registers.iter().flat_map(|register| register.all()));
+    let clients = watches.iter().filter(|watch| watch.is_busy()).count();
+    if clients > 0 {
+        tracing::warn!(clients, "clients were cut at the end of the drain");
+    }
+
+    for watch in watches {
         watch.fire(Fired::Killed);
     }
     tokio::time::sleep(DRAIN_LOOK).await;

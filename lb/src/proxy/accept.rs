@@ -227,5 +227,7 @@ fn begin(
     stream: TcpStream,
     peer: SocketAddr,
 ) {
-    tokio::spawn(connection::serve(worker.clone(), front, place, bind.clone(), stream, peer));
+    // The future has several kilobytes, which tokio would copy at each step of spawning it.
+    let serving = connection::serve(worker.clone(), front, place, bind.clone(), stream, peer);
+    tokio::spawn(Box::pin(serving));
 }

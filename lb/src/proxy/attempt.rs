@@ -28,6 +28,8 @@ const GATHER: usize = 64 << 10;
 
 /// What one attempt sends, and how long it may take.
 pub(super) struct Plan<'a> {
+    /// When the connection to the server was ready.
+    pub began: Instant,
     /// Length of the body where all of it is at hand.
     pub length: Option<u64>,
     /// Longest wait for the header of the answer.
@@ -114,7 +116,6 @@ impl Request<'_> {
         head: &[u8],
     ) -> Result<Passed, Failure> {
         let server = visit.server();
-        let began = Instant::now();
         let client = &mut *self.client;
         let timeouts = self.frontend.options.timeouts;
         let is_head = client.head.method(&self.raw) == "HEAD";
@@ -151,7 +152,7 @@ impl Request<'_> {
         let status = answered.as_ref().map(|answered| answered.status).map_err(|f| *f);
         client.worker.observe_answer(self.backend, server, status, upstream.reused);
         let Answered { status, raw, mut session } = answered?;
-        self.record.response_us = Some(us(began.elapsed()));
+        self.record.response_us = Some(us(plan.began.elapsed()));
         if plan.repeated.contains(&status) {
             return Err(Failure::RetryStatus);
         }
@@ -178,6 +179,7 @@ impl Request<'_> {
             client: timeouts.client,
             server: self.backend.options.timeouts.server,
             chunked: framing == Framing::Chunked,
+            is_last: !keep && uploading.has_succeeded(),
         };
         let result = {
             let mut copying = pin!(download.run(&mut session, &mut out, has_body));
@@ -423,6 +425,8 @@ struct Download<'a> {
     client: Duration,
     server: Duration,
     chunked: bool,
+    /// The connection is closed after this response.
+    is_last: bool,
 }
 
 impl Download<'_> {
@@ -433,7 +437,7 @@ impl Download<'_> {
         has_body: bool,
     ) -> Result<(), Broken> {
         if !has_body {
-            return self.flush(out).await;
+            return self.finish(out).await;
         }
         loop {
             let piece = match poll_once(server.read_body_ref()) {
@@ -460,7 +464,16 @@ impl Download<'_> {
         if self.chunked {
             out.extend_from_slice(b"0\r\n\r\n");
         }
-        self.flush(out).await
+        self.finish(out).await
+    }
+
+    async fn finish(&self, out: &mut Vec<u8>) -> Result<(), Broken> {
+        if !self.is_last || out.is_empty() {
+            return self.flush(out).await;
+        }
+
+        self.watch.enter(Phase::Client, self.client);
+        self.to.send_last(out).await.map_err(|_| Broken::Client)
     }
 
     async fn flush(&self, out: &mut Vec<u8>) -> Result<(), Broken> {

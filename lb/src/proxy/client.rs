@@ -15,7 +15,7 @@ use super::request::Request;
 use crate::backend::{Backend, Server};
 use crate::http::captured::Captured;
 use crate::http::head::{Head, Refusal};
-use crate::http::watch::{ConnectionInfo, Fired, Phase, Registered, Watch};
+use crate::http::watch::{Fired, Phase, Registered, Watch};
 use crate::http::wire::Wire;
 use crate::state::proxies::Frontend;
 
@@ -78,13 +78,14 @@ impl Client {
         registered: &Registered,
     ) -> Self {
         let id = worker.lb.next_id.fetch_add(1, Relaxed);
-        registered.watch.set_info(ConnectionInfo {
-            id,
-            client: format!("{}:{}", origin.ip, origin.port),
-            frontend: frontend.options.name.clone(),
-            since_ms: worker.lb.clock.about_now_ms(),
-            protocol: if origin.h2 { "h2" } else { "h1" },
+        registered.watch.serves(wire.downgrade(), |info| {
+            info.id = id;
+            info.client = Some((origin.address, origin.port).into());
+            info.frontend.clone_from(&frontend.options.name);
+            info.since_ms = worker.lb.clock.about_now_ms();
+            info.protocol = if origin.h2 { "h2" } else { "h1" };
         });
+
         Client {
             wire,
             watch: registered.watch.clone(),
@@ -92,22 +93,22 @@ impl Client {
             id,
             served: 0,
             is_last: false,
-            head: Head::default(),
-            answer: Head::default(),
-            out: Vec::with_capacity(2048),
-            back: Vec::with_capacity(2048),
+            head: Head::new(),
+            answer: Head::new(),
+            out: Vec::with_capacity(1024),
+            back: Vec::with_capacity(1024),
             worker,
             frontend,
         }
     }
 
     /// Serves requests until the connection ends.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(&mut self) {
         let mut read = BytesMut::new();
         while let Some(arrived) = self.next(read).await {
             self.served = self.served.saturating_add(1);
             let frontend = self.frontend.clone();
-            let mut request = Request::new(&mut self, &frontend, arrived);
+            let mut request = Request::new(self, &frontend, arrived);
             let keep = request.serve().await;
             request.finish();
             let rest = std::mem::take(&mut request.rest);
@@ -136,7 +137,7 @@ impl Client {
         if ends && self.served > 0 && read.is_empty() {
             return None;
         }
-        let accepted = Instant::now();
+        let accepted = (self.served == 0).then(Instant::now);
         let limit = self.frontend.options.limits.header_bytes;
         self.wire.begin_head(limit, timeouts.http_request, Some(&mut read));
 
@@ -150,7 +151,7 @@ impl Client {
 
         let illegal = self.wire.head_illegal();
         if let (Ok(Some(_)), false) = (&read, illegal) {
-            let first_byte = self.wire.end_head().unwrap_or(accepted);
+            let first_byte = self.wire.end_head().unwrap_or_else(Instant::now);
             let raw = session.get_headers_raw_bytes();
             let judged = self.judge(&session, &raw);
             let rest = Rest::new(session);
@@ -184,11 +185,12 @@ impl Client {
     }
 
     /// Ends a connection whose request header did not come or cannot be read.
-    async fn unreadable(&mut self, malformed: bool, accepted: Instant) {
+    async fn unreadable(&mut self, malformed: bool, accepted: Option<Instant>) {
         let (bytes, first_byte) = self.wire.head_progress();
         let fired = self.watch.fired();
         let silent = bytes == 0 && (self.served > 0 || fired != Some(Fired::Timeout));
-        if silent && (self.served > 0 || self.frontend.options.dont_log_null) {
+        let is_ordinary = self.served > 0 || fired == Some(Fired::Drained);
+        if silent && (is_ordinary || self.frontend.options.dont_log_null) {
             return;
         }
         let (refusal, term) = match fired {
@@ -211,7 +213,8 @@ impl Client {
         }
         let is_logged = bytes > 0 || !self.frontend.options.dont_log_null;
         let frontend = self.frontend.clone();
-        let mut request = Request::unread(self, &frontend, first_byte.unwrap_or(accepted));
+        let began = first_byte.or(accepted).unwrap_or_else(Instant::now);
+        let mut request = Request::unread(self, &frontend, began);
         request.record.term = term;
         match refusal {
             Some((status, text)) => {
@@ -324,8 +327,8 @@ mod tests {
             posts_alerts: AtomicBool::new(false),
         };
         let worker = Arc::new(Worker::new(0, lb.clone()));
-        let client = Client::new(worker, front, wire, Arc::new(origin), &registered);
-        tokio::spawn(client.run());
+        let mut client = Client::new(worker, front, wire, Arc::new(origin), &registered);
+        tokio::spawn(async move { client.run().await });
         (lb, registered, ours)
     }
 

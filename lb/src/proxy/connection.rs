@@ -13,7 +13,7 @@ use super::{Worker, h2};
 use crate::http::head::client_text;
 use crate::http::proxied::{self, ProxyHeader};
 use crate::http::tls::handshake;
-use crate::http::watch::ConnectionInfo;
+use crate::http::watch::Watch;
 use crate::http::wire::Wire;
 use crate::state::admit::Place;
 use crate::state::proxies::{Bind, Frontend, bind_called};
@@ -83,10 +83,9 @@ pub(crate) async fn serve(
     frontend.counters.begin_as_one_of(frontend.state.open.load(Relaxed).into(), worker.id);
     let _counted = Counted { worker: worker.clone(), frontend: frontend.clone(), _place: place };
     let registered = worker.lb.threads.registers[worker.id].add();
-    registered.watch.set_info(ConnectionInfo {
-        frontend: frontend.options.name.clone(),
-        ..ConnectionInfo::default()
-    });
+    let watch = &registered.watch;
+    watch.accepted(&frontend.options.name);
+
     let Some(bind) = bind_called(&frontend.binds, &bind) else { return };
     let refused = |why: Option<String>| {
         if why.is_none() && frontend.options.dont_log_null {
@@ -98,9 +97,10 @@ pub(crate) async fn serve(
         let ip = client_text(peer.ip());
         worker.lb.log.refused(worker.id, (&ip, peer.port()), &place, why);
     };
-    let peer = match client_of(&frontend, bind, &stream, peer).await {
-        Ok(client) => client,
-        Err(why) => return refused(why),
+    let peer = match unless_ended(watch, client_of(&frontend, bind, &stream, peer)).await {
+        Some(Ok(client)) => client,
+        Some(Err(why)) => return refused(why),
+        None => return,
     };
     let mut origin = Origin {
         ip: client_text(peer.ip()),
@@ -118,9 +118,11 @@ pub(crate) async fn serve(
         Some(offer) => {
             let limit = frontend.options.timeouts.http_request;
             let handshakes = &worker.lb.admission.handshakes;
-            let stream = match handshake(offer, stream, peer, limit, handshakes).await {
-                Ok(stream) => stream,
-                Err(why) => return refused(why),
+            let shaking = Box::pin(handshake(offer, stream, peer, limit, handshakes));
+            let stream = match unless_ended(watch, shaking).await {
+                Some(Ok(stream)) => stream,
+                Some(Err(why)) => return refused(why),
+                None => return,
             };
             let (_, session) = stream.get_ref();
             origin.identity = offer.client_header.as_ref().and_then(|header| {
@@ -137,6 +139,15 @@ pub(crate) async fn serve(
     Client::new(worker, frontend, wire, Arc::new(origin), &registered).run().await;
 }
 
+/// `None` if a stop or an operator ends the connection first.
+pub(super) async fn unless_ended<T>(watch: &Watch, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        result = work => Some(result),
+        () = watch.woken() => None,
+    }
+}
+
 /// The client: the peer itself, or whom a balancer in front names in its PROXY header, which it must send.
 /// # Errors
 /// What is wrong with the header, in HAProxy's words; nothing where no byte came.
@@ -150,6 +161,12 @@ async fn client_of(
     if !bind.options.accept_proxy || !proxies.iter().any(|block| block.contains(peer.ip())) {
         return Ok(peer);
     }
+
+    // Boxed, so that other connections need no room for the header.
+    Ok(Box::pin(read_proxy_header(stream)).await?.unwrap_or(peer))
+}
+
+async fn read_proxy_header(stream: &TcpStream) -> Result<Option<SocketAddr>, Option<String>> {
     let refused = |why: &str| Err(Some(why.to_owned()));
     let (mut space, mut seen) = ([0; proxied::PROXY_MAX], 0);
     let header = async {
@@ -180,5 +197,5 @@ async fn client_of(
         stream.readable().await.map_err(|_| None)?;
         len -= stream.try_read(&mut space[..len]).ok().filter(|n| *n > 0).ok_or(None)?;
     }
-    Ok(client.unwrap_or(peer))
+    Ok(client)
 }

@@ -16,7 +16,7 @@ use tokio_rustls::server::TlsStream;
 
 use super::Worker;
 use super::client::{Client, LINGER};
-use super::connection::Origin;
+use super::connection::{Origin, unless_ended};
 use crate::http::watch::{Phase, Registered};
 use crate::http::wire::Wire;
 use crate::state::proxies::Frontend;
@@ -49,8 +49,9 @@ pub(super) async fn serve(
         .initial_connection_window_size(WINDOW)
         .max_send_buffer_size(PIPE);
     let limit = options.timeouts.http_request;
-    let shaken = tokio::time::timeout(limit, builder.handshake(stream)).await;
-    let Ok(Ok(connection)) = shaken else { return };
+    let shaking = tokio::time::timeout(limit, builder.handshake(stream));
+    let Some(Ok(Ok(connection))) = unless_ended(&registered.watch, shaking).await else { return };
+
     let origin = Arc::new(origin);
     H2Connection { worker, frontend, origin, registered, resets: 0, ended: 0 }
         .run(connection)
@@ -79,7 +80,7 @@ struct H2Connection {
 impl H2Connection {
     async fn run(mut self, mut connection: Connection<TlsStream<TcpStream>, Bytes>) {
         let keep_alive = self.frontend.options.timeouts.http_keep_alive;
-        let draining = self.worker.lb.process.draining.clone();
+        let closed = self.worker.lb.process.closed.clone();
         let watch = self.registered.watch.clone();
         let mut streams = JoinSet::new();
         let mut closing = false;
@@ -102,6 +103,7 @@ impl H2Connection {
                 // Always: it is this that reads and writes for all streams.
                 accepted = connection.accept() => match accepted {
                     Some(Ok((request, respond))) if streams.len() < SERVED_MAX => {
+                        watch.request_begins();
                         streams.spawn(self.stream(request, respond));
                     }
                     Some(Ok((_, mut respond))) => {
@@ -119,7 +121,7 @@ impl H2Connection {
                     }
                 }
                 () = watch.woken(), if !is_over => {}
-                () = draining.cancelled(), if !closing => {
+                () = closed.cancelled(), if !closing => {
                     connection.graceful_shutdown();
                     closing = true;
                 }
@@ -158,10 +160,16 @@ impl H2Connection {
             let (ours, theirs) = tokio::io::duplex(PIPE);
             let registered = worker.lb.threads.registers[worker.id].add();
             let wire = Wire::other(theirs, registered.watch.clone());
-            let client = Client::new(worker, frontend, wire, origin, &registered);
+            let mut client = Client::new(worker, frontend, wire, origin, &registered);
             let patience = client.frontend.options.timeouts.client;
-            let pumping = pump(request, respond, Wire::other(ours, Arc::default()), patience);
-            tokio::join!(client.run(), pumping).1
+            let pumping = async {
+                let end = pump(request, respond, Wire::other(ours, Arc::default()), patience).await;
+                registered.watch.cancel_stream();
+                end
+            };
+
+            // The end of the client closes the pipe.
+            tokio::join!(async move { client.run().await }, pumping).1
         })
     }
 }

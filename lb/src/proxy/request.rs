@@ -112,9 +112,9 @@ impl<'c> Request<'c> {
         self.record.reached = true;
         backend.counters.begin(id);
         backend.counters.shard(id).requests.add(1);
-        let (method, target) =
-            (self.client.head.method(&self.raw), self.client.head.target(&self.raw));
-        let keep = match is_alert_post(method, target) {
+
+        let head = &self.client.head;
+        let keep = match is_alert_post(head.method(&self.raw), head.target(&self.raw)) {
             true => self.alerts().await,
             false => self.stream().await,
         };
@@ -322,19 +322,22 @@ impl<'c> Request<'c> {
             Ok(place) => place,
             Err((status, term)) => return Turn::Unplaced(status, term),
         };
-        let left = policy.time_left(backend, tries.began.elapsed());
-        let limit = || policy.connect_limit(backend, others, avoided.len(), left);
+        let limit = || {
+            let left = policy.time_left(backend, tries.began.elapsed());
+            policy.connect_limit(backend, others, avoided.len(), left)
+        };
         let upstream = self.connect(&visit, tries.reuse, limit).await;
         let reused = upstream.as_ref().is_ok_and(|upstream| upstream.reused);
         let connected = Instant::now();
         let attempted = match &upstream {
             Ok(upstream) => {
-                let left = policy.time_left(backend, tries.began.elapsed());
+                let left = policy.time_left(backend, connected - tries.began);
                 let limit = policy.answer_limit(backend, others, avoided.len(), left);
                 let method = self.client.head.method(&self.raw);
                 let repeated = policy.repeated(backend, method, self.record.retries, left);
                 let repeated = if has_rivals { &SERVER_ERRORS } else { repeated };
-                let plan = Plan { length: policy.length(&self.body), limit, repeated, progress };
+                let length = policy.length(&self.body);
+                let plan = Plan { began: connected, length, limit, repeated, progress };
                 self.attempt(&mut visit, upstream, plan).await
             }
             Err(failure) => Err(*failure),

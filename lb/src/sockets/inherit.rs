@@ -12,6 +12,11 @@ use crate::sockets::{Owner, listen};
 /// Set by a balancer for the process that takes over. Lines: its process ID; `ready FD`; `state FD`;
 /// `FD`, frontend and bind, separated by tabs, with an empty frontend for the stats listener.
 pub(crate) const VARIABLE: &str = "TOCSIN_LB_INHERIT";
+/// Set to its process ID by a balancer that reads a reason from the `ready` pipe. Earlier releases
+/// take any byte there for [`READY`].
+pub(crate) const WANTS_REASON: &str = "TOCSIN_LB_WANTS_REASON";
+/// The first byte in the `ready` pipe. After any other byte follows the reason of a failure.
+pub(crate) const READY: u8 = b'1';
 /// Longest state that is read.
 const STATE_MAX: u64 = 64 << 20;
 
@@ -36,9 +41,8 @@ impl Inherited {
     /// # Errors
     /// When a descriptor is not of the expected kind.
     pub(crate) fn from_environment() -> std::io::Result<Self> {
-        let parent = rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get());
         if let Ok(text) = std::env::var(VARIABLE)
-            && let Some(given) = read(&text, parent)
+            && let Some(given) = read(&text, parent_id())
         {
             return given.open();
         }
@@ -96,9 +100,24 @@ impl Inherited {
     pub(crate) fn ready(&mut self) {
         if let Some(mut file) = self.ready.take() {
             // An error means that it has ended already.
-            let _ = file.write_all(b"1");
+            let _ = file.write_all(&[READY]);
         }
     }
+
+    /// Returns a function that tells the previous balancer why this process does not take over.
+    pub(crate) fn failure_reporter(&self) -> impl FnOnce(&str) + use<> {
+        let is_wanted = std::env::var(WANTS_REASON) == Ok(parent_id().to_string());
+        let pipe = self.ready.as_ref().filter(|_| is_wanted).and_then(|pipe| pipe.try_clone().ok());
+
+        |reason| {
+            // After a successful handover, nobody reads the pipe.
+            let _closed = pipe.map(|mut pipe| write!(pipe, "0{reason}"));
+        }
+    }
+}
+
+fn parent_id() -> i32 {
+    rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get())
 }
 
 /// Descriptors as listed in [`VARIABLE`].

@@ -26,6 +26,8 @@ pub(crate) struct Process {
     pub commands: Commands,
     /// A process that takes over is being started.
     pub handing_over: AtomicBool,
+    /// After a handover, this process has the same servers as the new one.
+    pub knows_new_servers: AtomicBool,
     /// Another process has taken over.
     pub handed_over: CancellationToken,
     /// Drain has begun: no keep-alive, not ready.
@@ -51,6 +53,7 @@ impl Process {
             program: std::env::current_exe().unwrap_or_default(),
             commands,
             handing_over: AtomicBool::new(false),
+            knows_new_servers: AtomicBool::new(false),
             handed_over: CancellationToken::new(),
             draining: CancellationToken::new(),
             closed: CancellationToken::new(),

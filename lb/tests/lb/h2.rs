@@ -9,6 +9,7 @@ use tocsin_lb::config::{Config, TlsBind};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::harness::*;
+use crate::stop::{stop_and_await_end, without_timeouts};
 use crate::tls::{Pems, pems};
 
 struct Secure {
@@ -234,6 +235,45 @@ impl Raw {
 /// `GET /` as a header block: three entries of the static table, and the name.
 fn get() -> Vec<u8> {
     [&[0x82, 0x87, 0x84, 0x01, 10][..], b"lb.example"].concat()
+}
+
+#[test]
+fn a_new_connection_is_not_sent_away_during_the_shutdown_delay() {
+    let fake = Fake::new(|_| ok("x"));
+    let s = secure(&[&fake], |config| config.frontends[0].shutdown_delay = SOON * 2);
+
+    s.lb.stop();
+    eventually("the delay has begun", || {
+        let response = s.curl(&["--http1.1", "-i"], "/");
+        response.contains("Connection: close").then_some(())
+    });
+
+    run(async {
+        let mut raw = Raw::connect(&s, &[]).await;
+        raw.writing.write_all(&frame(HEADERS, WHOLE, 1, &get())).await.unwrap();
+
+        loop {
+            let (kind, ..) = Raw::next(&mut raw.reading).await.expect("a response");
+            assert_ne!(kind, GOAWAY);
+            if kind == HEADERS {
+                break;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_request_whose_client_has_left_holds_no_stop_over_tls() {
+    for version in ["--http2", "--http1.1"] {
+        let fake = Fake::new(|_| Act::Hang);
+        let s = secure(&[&fake], without_timeouts);
+        eventually("a client has given up", || {
+            s.curl(&[version, "-m", "1"], "/");
+            fake.seen().first().map(drop)
+        });
+
+        stop_and_await_end(&s.lb);
+    }
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod reload;
 mod repeat;
 mod smuggle;
 mod stats;
+mod stop;
 mod timing;
 mod tls;
 mod traffic;

@@ -97,7 +97,7 @@ fn an_event_stream_holds_neither_a_slot_nor_the_stop() {
     let mut config = config(&[fake.address]);
     config.backends[0].servers[0].maxconn = 1;
     config.backends[0].timeouts.server = PATIENCE * 2;
-    config.global.hard_stop_after = PATIENCE * 2;
+    config.global.hard_stop_after = Some(PATIENCE * 2);
     let lb = Lb::start(config);
 
     let mut page = lb.connect();

@@ -134,6 +134,25 @@ fn the_admin_token_stays() {
 }
 
 #[test]
+fn after_a_handover_a_kept_connection_posts_to_the_new_server() {
+    let [removed, added] = [Sink::start(), Sink::start()];
+    let balancer = Balancer::start(&[removed.port]);
+    let mut kept = TcpStream::connect(("127.0.0.1", balancer.port)).expect("it accepts");
+    let mut post = |body: &str| {
+        let head = "POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: 5\r\n\r\n";
+        write!(kept, "{head}{body:?}").expect("it reads");
+        Message::read(&mut kept, &mut Vec::new()).expect("a response").status()
+    };
+    assert_eq!(post("old"), 200);
+
+    balancer.configure(&[added.port]);
+    assert_eq!(balancer.say("upgrade").trim(), "");
+
+    assert_eq!(post("new"), 200);
+    assert!(added.heard().contains("new") && !removed.heard().contains("new"));
+}
+
+#[test]
 fn the_new_process_keeps_the_state_file() {
     let servers = [server(), server()];
     let mut balancer = Balancer::start(&servers);
@@ -269,10 +288,15 @@ fn a_new_process_that_cannot_serve_changes_nothing() {
     let file = balancer.directory.path().join("lb.yml");
     let good = std::fs::read_to_string(&file).expect("readable");
     // The second is found out late, when addresses and socket are bound.
-    for bad in [good.clone() + "nonsense: 1\n", good.replace("/log}", "/nowhere/log}")] {
+    let mistakes = [
+        (good.clone() + "nonsense: 1\n", "nonsense"),
+        (good.replace("/log}", "/nowhere/log}"), "/nowhere/log"),
+    ];
+    for (bad, reason) in mistakes {
         std::fs::write(&file, bad).expect("writable");
         let answer = balancer.say("upgrade");
         assert!(answer.contains("the new process did not serve"), "{answer}");
+        assert!(answer.contains(reason), "{answer}");
         assert_eq!(balancer.pid(), pid);
         assert_eq!(http::get(balancer.port, "/").expect("it answers").status, 200);
     }

@@ -166,9 +166,9 @@ fn sessions(lb: &Balancer, id: Option<&str>) -> String {
     let mut out = String::new();
     for watch in lb.threads.registers.iter().flat_map(|r| r.all()) {
         let about = watch.info();
-        if about.client.is_empty() || id.is_some_and(|id| id != Some(about.id)) {
-            continue;
-        }
+        let is_wanted = id.is_none_or(|id| id == Some(about.id));
+        let Some(client) = about.client.filter(|_| is_wanted) else { continue };
+
         let serving = watch.serving();
         let served = topology.backends.iter().find_map(|b| {
             let server = b.servers.iter().find(|s| s.key == serving)?;
@@ -180,7 +180,7 @@ fn sessions(lb: &Balancer, id: Option<&str>) -> String {
             "{:#x}: proto={} src={} fe={} be={} srv={} age={}s",
             about.id,
             if about.protocol == "h2" { "tcpv4-h2" } else { "tcpv4" },
-            about.client,
+            format_args!("{}:{}", client.ip().to_canonical(), client.port()),
             about.frontend,
             backend,
             server,
