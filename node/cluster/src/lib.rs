@@ -34,7 +34,6 @@ mod tests;
 mod wire;
 mod writes;
 
-pub use base::change::Renewal;
 pub use base::clocks::Clocks;
 pub use base::error::{ClusterError, StoreError};
 pub use base::hlc::hlc_ms;

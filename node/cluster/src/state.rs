@@ -9,7 +9,7 @@ use tocsin_service::metrics::{Counter, Registry, Summary};
 use tracing::warn;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::change::{Change, Renewal};
+use crate::base::change::Change;
 use crate::base::hlc::{Hlc, from_ms, hlc_ms};
 use crate::base::lock::lock;
 use crate::base::mono;
@@ -54,8 +54,9 @@ pub trait Table: Send + Sync + 'static {
     fn kept_until(&self, _record: &Record, _now_ms: i64) -> Option<i64> {
         None
     }
-    /// For kinds whose records are repeated with a later end.
-    fn renewal(&self, _body: &[u8]) -> Option<Renewal> {
+    /// For kinds whose records are repeated with a later end: the bytes at the start of the body
+    /// that a repeat does not change. The log stores them once for each segment.
+    fn fixed_len(&self, _body: &[u8]) -> Option<usize> {
         None
     }
     /// Visits removed records that are still needed: they are stored, and passed to [`Table::kept_until`] at the next start.
@@ -445,8 +446,8 @@ impl Slot {
     }
 
     fn change(&self, record: Record) -> Change {
-        let renewal = self.table.renewal(&record.body);
-        Change::new(record, renewal)
+        let fixed_len = self.table.fixed_len(&record.body);
+        Change::new(record, fixed_len)
     }
 
     fn put(

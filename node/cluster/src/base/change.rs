@@ -5,34 +5,25 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::record::{Record, key_hash};
 
-/// The part of a record that its writer repeats to move its end; the log then gets little more than the rest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Renewal {
-    /// Bytes at the start of the body that such a repeat leaves as they are.
-    pub fixed_len: usize,
-    /// Wall time in milliseconds until which the record holds without a repeat.
-    pub ends_at_ms: i64,
-}
-
 /// A record that has been stored in its table.
 #[derive(Clone, Debug)]
 pub(crate) struct Change {
     pub(crate) record: Record,
-    /// For kinds that are renewed, with its [`fixed_hash`].
-    pub(crate) renewal: Option<(Renewal, u64)>,
+    /// For kinds that are renewed: [`crate::Table::fixed_len`], and the [`fixed_hash`].
+    pub(crate) fixed: Option<(usize, u64)>,
     /// It replaces no record.
     pub(crate) is_new: bool,
 }
 
 impl Change {
-    pub(crate) fn new(record: Record, renewal: Option<Renewal>) -> Self {
-        let renewal = renewal.and_then(|one| Some((one, fixed_hash(&record, one.fixed_len)?)));
-        Self { record, renewal, is_new: false }
+    pub(crate) fn new(record: Record, fixed_len: Option<usize>) -> Self {
+        let fixed = fixed_len.and_then(|len| Some((len, fixed_hash(&record, len)?)));
+        Self { record, fixed, is_new: false }
     }
 
     /// The body after its fixed part.
     pub(crate) fn rest(&self) -> Bytes {
-        self.record.body.slice(self.renewal.map_or(0, |(renewal, _)| renewal.fixed_len)..)
+        self.record.body.slice(self.fixed.map_or(0, |(len, _)| len)..)
     }
 }
 
@@ -60,12 +51,11 @@ pub(crate) mod tests {
     }
 
     /// Knows the bodies of [`repeated`].
-    pub(crate) fn renewal(body: &[u8]) -> Option<Renewal> {
-        let ends_at_ms = i64::from_le_bytes(body.get(400..)?.try_into().ok()?);
-        Some(Renewal { fixed_len: 400, ends_at_ms })
+    fn fixed_len(body: &[u8]) -> Option<usize> {
+        (body.len() == 408).then_some(400)
     }
 
     pub(crate) fn changes(records: &[Record]) -> Vec<Change> {
-        records.iter().map(|record| Change::new(record.clone(), renewal(&record.body))).collect()
+        records.iter().map(|record| Change::new(record.clone(), fixed_len(&record.body))).collect()
     }
 }

@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 
 use bytes::Bytes;
 
-/// First bytes of every file. Format 2 has those of format 1, whose reader can open it: see `short.rs`.
+/// First bytes of every file. Formats 1 and 2 have the same.
 pub(crate) const MAGIC: &[u8; 8] = b"tocsin01";
 /// Bytes before an entry's batch.
 pub(super) const HEAD: usize = 8;

@@ -1,15 +1,11 @@
 //! Short records, which format 2 adds to segments of the log: a record that only moves the end of an earlier one in its segment is written as
 //! the number of that one, its own stamp and the last bytes of its body. Whole records are as in format 1.
-//!
-//! A reader of format 1 skips short records. So that it finds nothing ended that still holds, a record is written whole again well before
-//! its last whole version ends.
 
 use bytes::Bytes;
 use hashbrown::HashMap;
 use prost::Message;
 
 use crate::base::change::Change;
-use crate::base::hlc::hlc_ms;
 use crate::base::record::{self, Record, Stamp};
 
 /// What format 2 adds to a [`record::Batch`].
@@ -40,16 +36,10 @@ struct ShortRecord {
 /// Encodes the records of one segment.
 #[derive(Default)]
 pub(super) struct ShortWriter {
-    /// By the hash of their fixed part.
-    bases: HashMap<u64, Base>,
+    /// The numbers of whole records, by the hash of their fixed part.
+    bases: HashMap<u64, u32>,
     /// Whole records so far.
     count: u32,
-}
-
-struct Base {
-    number: u32,
-    /// In seconds since 1970.
-    ends_at: u32,
 }
 
 impl ShortWriter {
@@ -77,27 +67,15 @@ impl ShortWriter {
     /// `None`: the record is written whole, and is a base from now on.
     fn shorten(&mut self, change: &Change) -> Option<ShortRecord> {
         let Record { stamp: Stamp { hlc, node, .. }, expires_at_ms, .. } = change.record;
-        let (renewal, hash) = change.renewal?;
-        let (now, ends_at) = (seconds(hlc_ms(hlc)), seconds(renewal.ends_at_ms));
-        let Some(base) = self.bases.get(&hash).filter(|base| base.stands_for(ends_at, now)) else {
-            self.bases.insert(hash, Base { number: self.count, ends_at });
+        let (fixed_len, hash) = change.fixed?;
+        let Some(&base) = self.bases.get(&hash) else {
+            self.bases.insert(hash, self.count);
             return None;
         };
-        let (fixed_len, rest) = (renewal.fixed_len as u64, change.rest());
-        Some(ShortRecord { base: base.number, fixed_len, hlc, node, expires_at_ms, rest })
-    }
-}
 
-impl Base {
-    /// Whether the end moves on by less than the time that the base has left: the base then outlasts the next repeat, too. Of the repeats of
-    /// one Prometheus every other one is short.
-    fn stands_for(&self, ends_at: u32, now: u32) -> bool {
-        self.ends_at <= ends_at && ends_at - self.ends_at < self.ends_at.saturating_sub(now)
+        let fixed_len = fixed_len as u64;
+        Some(ShortRecord { base, fixed_len, hlc, node, expires_at_ms, rest: change.rest() })
     }
-}
-
-fn seconds(ms: i64) -> u32 {
-    u32::try_from(ms.max(0) / 1000).unwrap_or(u32::MAX)
 }
 
 /// Reads the short records of one segment. It takes two passes, so that no whole record is kept meanwhile.
@@ -150,14 +128,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::base::change::tests::{changes, renewal, repeated};
+    use crate::base::change::tests::{changes, repeated};
 
     fn batches(writes: &[Vec<Record>]) -> Vec<Bytes> {
         let mut writer = ShortWriter::default();
         writes.iter().flat_map(|records| writer.encode(changes(records))).collect()
     }
 
-    fn read_as_format_1(batches: &[Bytes]) -> Vec<Record> {
+    fn whole_records(batches: &[Bytes]) -> Vec<Record> {
         batches.iter().flat_map(|batch| record::decode(batch.clone()).unwrap().0).collect()
     }
 
@@ -177,16 +155,15 @@ mod tests {
     }
 
     #[test]
-    fn every_other_repeat_of_prometheus_is_short() {
-        check(&Vec::from_iter((0..7).map(|minute| (0, minute * 60, minute * 60 + 240))), "WsWsWsW");
+    fn every_repeat_is_short_whatever_its_end() {
+        let repeats = Vec::from_iter((0..7).map(|minute| (0, minute * 60, minute * 60 + 240)));
+        check(&repeats, "Wssssss");
+        check(&[(0, 0, 240), (0, 1, 200), (0, 300, 7200)], "Wss");
     }
 
     #[test]
-    fn other_texts_an_earlier_or_much_later_end_and_a_base_that_has_ended_are_written_whole() {
+    fn another_text_is_written_whole() {
         check(&[(0, 0, 240), (1, 1, 241), (1, 2, 242)], "WWs");
-        check(&[(0, 0, 240), (0, 1, 200)], "WW");
-        check(&[(0, 0, 3600), (0, 1, 7200)], "WW");
-        check(&[(0, 0, 10), (0, 10, 10), (0, 11, 10)], "WWW");
     }
 
     proptest! {
@@ -209,20 +186,10 @@ mod tests {
             for end in 0..=writes.len() {
                 let mut reader = ShortReader::default();
                 prop_assert!(batches[..end].iter().all(|batch| reader.collect(batch.clone())));
-                let whole = read_as_format_1(&batches[..end]);
+                let whole = whole_records(&batches[..end]);
                 let renewed: Vec<_> = whole.iter().filter_map(|base| reader.renewed(base.clone())).collect();
                 prop_assert!(reader.is_empty());
                 prop_assert_eq!(newest([whole, renewed].concat()), newest(writes[..end].concat()));
-            }
-        }
-
-        #[test]
-        fn a_reader_of_format_1_finds_nothing_ended_at_the_next_repeat(every in 1..600i64, more in 1..2000i64) {
-            let write = |round| vec![repeated(0, 0, round * every, (round + 1) * every + more)];
-            let batches = batches(&Vec::from_iter((0..20).map(write)));
-            for (end, next) in (1..=batches.len()).zip(1..) {
-                let last = read_as_format_1(&batches[..end]).pop().unwrap();
-                prop_assert!(next * every * 1000 < renewal(&last.body).unwrap().ends_at_ms);
             }
         }
 

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 use prost::encoding::{self, message};
-use tocsin_cluster::{Malformed, Renewal};
+use tocsin_cluster::Malformed;
 use tocsin_core::alert::{Alert, Times};
 use tocsin_core::firing_period::{Continuity, Gap};
 use tocsin_core::label;
@@ -182,7 +182,7 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
             message::encode(15, &Time::from(gap.expired_at), out);
             message::encode(16, &Time::from(gap.posted_at), out);
         }
-        // Last, since a repeat moves them: see [`alert_renewal`].
+        // Last, since a repeat moves them: see [`fixed_len`].
         for (tag, at) in [(ENDS_AT, ends_at), (6, updated_at)] {
             message::encode(tag, &Time::from(at), out);
         }
@@ -190,13 +190,12 @@ impl<'a, P: Iterator<Item = PairRef<'a>>> AlertParts<'a, P> {
 }
 
 /// A repeated alert differs from its end on.
-pub(in crate::engine) fn alert_renewal(body: &[u8]) -> Option<Renewal> {
+pub(in crate::engine) fn fixed_len(body: &[u8]) -> Option<usize> {
     let mut rest = body;
     loop {
         let fixed_len = body.len() - rest.len();
-        if let (ENDS_AT, Some(time)) = next_field(&mut rest).ok()? {
-            let ends_at_ms = Time::decode(time).ok()?.seconds.saturating_mul(1000);
-            return Some(Renewal { fixed_len, ends_at_ms });
+        if let (ENDS_AT, Some(_)) = next_field(&mut rest).ok()? {
+            return Some(fixed_len);
         }
     }
 }
@@ -260,8 +259,8 @@ mod tests {
         assert_eq!((&read.labels[..], &read.annotations[..]), (&labels[..], &annotations[..]));
         assert_eq!((read.generator_url, read.times), ("http://p", times));
         let repeat = encode(Times { ends_at: at(1_800_000_000, 5), updated_at: at(5, 5), ..times });
-        let Renewal { fixed_len, ends_at_ms } = alert_renewal(&repeat).unwrap();
-        assert_eq!((&repeat[..fixed_len], ends_at_ms), (&bytes[..fixed_len], 1_800_000_000_000));
+        let fixed = fixed_len(&repeat).unwrap();
+        assert_eq!(&repeat[..fixed], by_prost[..3].concat());
     }
 
     #[test]
@@ -287,7 +286,7 @@ mod tests {
     fn a_malformed_body_is_no_alert() {
         for body in [&b"\xff"[..], b"\x0a\x01a", b"\x0a\x02a", b"\x08\x01\x08\x01"] {
             assert!(AlertParts::decode(body).is_err(), "{body:?}");
-            assert!(alert_renewal(body).is_none(), "{body:?}");
+            assert!(fixed_len(body).is_none(), "{body:?}");
         }
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use hashbrown::HashSet;
 use jiff::Timestamp;
 use parking_lot::Mutex;
-use tocsin_cluster::{Draft, Malformed, Record, Renewal, Stamp, Table, Writer, kind};
+use tocsin_cluster::{Draft, Malformed, Record, Stamp, Table, Writer, kind};
 use tocsin_core::alert::{Alert, NameLimit, Times};
 use tocsin_core::consumer::LoadedTeams;
 use tocsin_core::inhibit::{Inhibitor, Rule};
@@ -370,8 +370,8 @@ impl Table for AlertTable {
         unresolved.contains(&hash_xx(alert.labels)).then(|| now_ms.saturating_add(keep))
     }
 
-    fn renewal(&self, body: &[u8]) -> Option<Renewal> {
-        alert_body::alert_renewal(body)
+    fn fixed_len(&self, body: &[u8]) -> Option<usize> {
+        alert_body::fixed_len(body)
     }
 
     /// Expired alerts that a group still holds: not every receiver has been notified of their end.
