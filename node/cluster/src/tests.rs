@@ -266,6 +266,16 @@ async fn three_nodes_find_each_other_and_a_write_reaches_all() {
 
 /// As that of a notification of half a million alerts.
 #[tokio::test]
+async fn a_node_that_joins_a_quiet_cluster_finds_all_members() {
+    let [a, b, c] = three().await;
+    let d = start(options("d", &[&c])).await;
+
+    for node in [&a, &b, &c, &d] {
+        node.live(4).await;
+    }
+}
+
+#[tokio::test]
 async fn a_large_record_is_pushed_and_synced() {
     let a = start(options("a", &[])).await;
     let b = start(options("b", &[&a])).await;
@@ -319,7 +329,7 @@ async fn an_empty_node_has_everything_before_it_is_ready() {
     c.ready().await;
     assert!(keys.iter().all(|key| c.has(key)));
     a.live(3).await;
-    assert_eq!(a.cluster.facts().digests, c.cluster.facts().digests);
+    assert_eq!(a.cluster.digests(), c.cluster.digests());
 }
 
 #[tokio::test]
@@ -423,7 +433,7 @@ async fn a_partition_is_noticed_and_heals() {
         node.gets("from a").await;
         node.gets("from b").await;
     }
-    assert_eq!(a.cluster.facts().digests, b.cluster.facts().digests);
+    assert_eq!(a.cluster.digests(), b.cluster.digests());
 }
 
 #[tokio::test]

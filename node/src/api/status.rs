@@ -113,7 +113,7 @@ pub(super) fn ha(app: &App) -> Response<Body> {
         push_member(out, member, &view, peer);
     });
     push(&mut out, ",\"digests\":");
-    push_array(&mut out, &facts.digests, |out, (kind, digest)| {
+    push_array(&mut out, &cluster.digests(), |out, (kind, digest)| {
         push(out, &format!("{{\"kind\":{kind},\"digest\":\"{digest:016x}\"}}"));
     });
     push(&mut out, "}\n");

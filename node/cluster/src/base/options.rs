@@ -117,7 +117,7 @@ pub struct Options {
     /// Timeout for DNS lookups of peers
     #[arg(long = "cluster.peers-resolve-timeout", value_name = "TIME", default_value = "15s", value_parser = duration)]
     pub resolve_timeout: Duration,
-    /// How often to gossip
+    /// How often to gossip while members are joining
     #[arg(long = "cluster.gossip-interval", value_name = "TIME", default_value = "200ms", value_parser = duration)]
     pub gossip_interval: Duration,
     /// How often to compare the whole state with a peer

@@ -279,6 +279,12 @@ impl Cluster {
         self.core.facts()
     }
 
+    /// The root digest of each kind. Equal states have equal digests.
+    #[must_use]
+    pub fn digests(&self) -> Vec<(Kind, u64)> {
+        self.core.state.roots()
+    }
+
     /// Takes the current content of the credential files, or why they cannot be read. Invalid
     /// credentials are reported in [`Credentials::error`], and the previous ones stay in use.
     pub fn update_trust(&self, read: Result<Trust, String>) {

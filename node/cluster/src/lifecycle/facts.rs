@@ -44,7 +44,6 @@ impl Core {
             health_score: peers.iter().filter(late).count() as u64,
             messages_queued: links.values().map(|link| link.queued as u64).sum(),
             claims_in_flight: self.claims.in_flight(),
-            digests: self.state.roots(),
             store: self.store.facts(),
             refusals,
             peers,

@@ -327,8 +327,6 @@ pub struct ClusterFacts {
     pub peers: Vec<PeerFacts>,
     /// Hosts with which a handshake failed over a certificate in the last minute, and why.
     pub refusals: Vec<(std::net::IpAddr, String)>,
-    /// Root digest of each kind.
-    pub digests: Vec<(Kind, u64)>,
     /// The disk.
     pub store: StoreFacts,
 }

@@ -1,5 +1,9 @@
 //! Gossip by chitchat: finds members that are not configured on this node. Pings decide whether they live.
+//!
+//! Gossip is the largest cost of a quiet cluster. So chitchat's own rounds are rare, and a node
+//! gossips at `--cluster.gossip-interval` only while some member may be missing.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +15,21 @@ use chitchat::{
 use tracing::warn;
 
 use crate::base::lock::lock;
+use crate::base::mono;
 use crate::core::Core;
+use crate::members::view::MemberState;
 use crate::mesh;
 use crate::wire::bridge::{Bridge, BridgeTransport};
 
 /// chitchat sends the whole digest in one datagram: dead generations must go soon.
 const DEAD_GRACE: Duration = Duration::from_secs(10 * 60);
 const TOMBSTONE_GRACE: Duration = Duration::from_secs(60);
-/// Interval of the search for new members.
-const SEARCH_EVERY: Duration = Duration::from_millis(500);
+/// Rounds while all members agree.
+const ROUND_EVERY: Duration = Duration::from_secs(5);
+/// How soon a node notices that it should search.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Many rounds, but less than the silence after which a member can be forgotten.
+const ADVANCE_WITHIN: Duration = Duration::from_secs(120);
 
 /// Runs chitchat over the bridge; restarts it when it ends.
 pub(crate) async fn run(core: &Arc<Core>, bridge: &Arc<Bridge>) {
@@ -57,7 +67,7 @@ async fn start(
     let config = ChitchatConfig {
         chitchat_id: ChitchatId::new(core.identity.id.as_str(), generation, address),
         cluster_id: core.options.label.clone(),
-        gossip_interval: core.options.gossip_interval,
+        gossip_interval: core.options.gossip_interval.max(ROUND_EVERY),
         listen_addr: address,
         seed_nodes: Vec::new(),
         failure_detector_config: FailureDetectorConfig {
@@ -67,41 +77,105 @@ async fn start(
         marked_for_deletion_grace_period: TOMBSTONE_GRACE,
         catchup_callback: None,
         extra_liveness_predicate: None,
-        protocol_version: ProtocolVersion::V1,
+        // Digests of a few members are too small to compress. Every release reads both versions.
+        protocol_version: ProtocolVersion::V0,
     };
     spawn_chitchat(config, Vec::new(), &BridgeTransport(Arc::clone(bridge))).await
 }
 
 /// Dials members that chitchat finds.
 async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &ChitchatHandle) {
-    let mut every = tokio::time::interval(SEARCH_EVERY);
+    let mut heartbeats = Heartbeats::default();
     loop {
-        every.tick().await;
-        connect_new(core, bridge, chitchat).await;
+        let running = chitchat.with_chitchat(|chitchat| {
+            let states = chitchat.node_states().iter();
+            heartbeats
+                .observe(states.map(|(id, state)| (id, state.heartbeat().into())), mono::now())
+        });
+        for id in running.await {
+            let is_known = lock(&core.members).peers.contains_key(&*id.node_id);
+            if !is_known && *id.node_id != core.identity.id {
+                mesh::ensure(core, id.gossip_advertise_addr, false);
+            }
+        }
+
+        if !is_searching(core) {
+            tokio::time::sleep(LOOK_EVERY).await;
+            continue;
+        }
+
+        for peer in bridge.peers() {
+            // The command channel ends with the task, which is watched.
+            let _ = chitchat.gossip(peer);
+        }
+        tokio::time::sleep(core.options.gossip_interval).await;
     }
 }
 
-async fn connect_new(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &ChitchatHandle) {
-    let own = core.identity.id.as_str();
-    let live: Vec<(String, SocketAddr)> = chitchat
-        .with_chitchat(|chitchat| {
-            chitchat
-                .live_nodes()
-                .filter(|id| &*id.node_id != own)
-                .map(|id| (id.node_id.to_string(), id.gossip_advertise_addr))
-                .collect()
-        })
-        .await;
-    for (id, address) in &live {
-        let known = lock(&core.members).peers.contains_key(id);
-        if !known {
-            mesh::ensure(core, *address, false);
+/// Whether this node or a live peer may be missing a member.
+fn is_searching(core: &Core) -> bool {
+    let own = core.status();
+    let members = lock(&core.members);
+    let mut live = members.peers.values().filter(|peer| peer.state == MemberState::Live);
+
+    !own.ready
+        || live.any(|peer| !peer.status.ready || peer.status.ready_members != own.ready_members)
+}
+
+/// Tells running nodes from dead ones, which gossip also names. chitchat's own verdict would come
+/// only with its next round.
+#[derive(Default)]
+struct Heartbeats {
+    /// With the time of the last advance.
+    last: HashMap<ChitchatId, (u64, Option<Duration>)>,
+}
+
+impl Heartbeats {
+    /// Returns the nodes whose heartbeat has advanced again. A single advance may be old news.
+    fn observe<'a>(
+        &mut self,
+        nodes: impl Iterator<Item = (&'a ChitchatId, u64)>,
+        now: Duration,
+    ) -> Vec<ChitchatId> {
+        let last = std::mem::take(&mut self.last);
+        let mut running = Vec::new();
+
+        for (id, heartbeat) in nodes {
+            let (before, mut advanced_at) = last.get(id).copied().unwrap_or((heartbeat, None));
+            if heartbeat > before
+                && advanced_at.replace(now).is_some_and(|at| now < at + ADVANCE_WITHIN)
+            {
+                running.push(id.clone());
+            }
+            self.last.insert(id.clone(), (heartbeat, advanced_at));
         }
+        running
     }
-    for peer in bridge.peers() {
-        if !live.iter().any(|(_, address)| *address == peer) {
-            // The command channel ends with the task, which is watched.
-            let _ = chitchat.gossip(peer);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_heartbeat_that_advances_twice_shows_a_running_node() {
+        let id = ChitchatId::new("a", 1, ([127, 0, 0, 1], 1).into());
+        let mut heartbeats = Heartbeats::default();
+        let looks = [
+            (0, 7, false),
+            (1, 7, false),
+            (2, 8, false),
+            (3, 9, true),
+            (4, 9, false),
+            // After a partition, the last heartbeat of a node that died meanwhile.
+            (400, 50, false),
+            (401, 50, false),
+        ];
+
+        for (second, heartbeat, is_running) in looks {
+            let nodes = std::iter::once((&id, heartbeat));
+            let running = heartbeats.observe(nodes, Duration::from_secs(second));
+            assert_eq!(!running.is_empty(), is_running, "at {second} s");
         }
     }
 }

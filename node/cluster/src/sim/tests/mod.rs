@@ -196,7 +196,7 @@ impl Sim {
     /// Whether all running nodes are connected, ready and have the same records.
     fn is_whole(&self) -> bool {
         let up = self.up();
-        let first = self.node(up[0]).cluster.facts().digests;
+        let first = self.node(up[0]).cluster.digests();
         up.iter().all(|node| {
             let cluster = &self.node(*node).cluster;
             let view = cluster.view();
@@ -205,7 +205,7 @@ impl Sim {
                 && *cluster.caught_up().borrow()
                 && view.live == up.len()
                 && up.len() <= ready
-                && cluster.facts().digests == first
+                && cluster.digests() == first
         })
     }
 
@@ -242,7 +242,7 @@ impl Sim {
                 "{node}: {:?} caught up={} {:x?} {members:?}\n  {:?}",
                 *cluster.ready().borrow(),
                 *cluster.caught_up().borrow(),
-                cluster.facts().digests,
+                cluster.digests(),
                 lock(&cluster.core.members).peers,
             )
         };
