@@ -142,6 +142,29 @@ def alerts(name: str, count: int, start: int = 0, **labels: str) -> bytes:
     return json.dumps(body).encode()
 
 
+def ordinary_alert(number: int, groups: int) -> dict[str, object]:
+    """As Prometheus sends it, without times. Name and cluster divide alerts into `groups`."""
+    rule = number % groups % 100
+    labels = {
+        "alertname": f"Rule{rule}",
+        "cluster": f"zone{number % groups // 100}",
+        "instance": f"host-{number}.example.com:9100",
+        "job": "node",
+        "severity": ("critical", "warning", "info")[number % 3],
+        "namespace": f"space{number % 50}",
+        "pod": f"pod-{number}",
+        "team": f"team{number % 7}",
+    }
+    annotations = {
+        "summary": f"The disk of host {number} is nearly full",
+        "runbook_url": f"https://runbooks.example.com/rule/{rule}",
+        "description": "Less than a tenth of the file system has been free for the last quarter "
+                       "of an hour.",
+    }
+    source = f"http://prometheus.example.com/graph?g0.expr=rule{rule}+%3C+0.1&g0.tab=1"
+    return {"labels": labels, "annotations": annotations, "generatorURL": source}
+
+
 async def until(what: str, seconds: float, condition: Callable[[], Awaitable[object]]) -> None:
     deadline = time.monotonic() + seconds
     while not await condition():
