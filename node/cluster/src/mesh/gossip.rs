@@ -26,7 +26,7 @@ const DEAD_GRACE: Duration = Duration::from_secs(10 * 60);
 const TOMBSTONE_GRACE: Duration = Duration::from_secs(60);
 /// Rounds while all members agree.
 const ROUND_EVERY: Duration = Duration::from_secs(5);
-/// How soon a node notices that it should search.
+/// How soon a node notices a reason to search that does not change its view of the members.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Many rounds, but less than the silence after which a member can be forgotten.
 const ADVANCE_WITHIN: Duration = Duration::from_secs(120);
@@ -86,6 +86,7 @@ async fn start(
 /// Dials members that chitchat finds.
 async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &ChitchatHandle) {
     let mut heartbeats = Heartbeats::default();
+    let mut view = core.view.subscribe();
     loop {
         let running = chitchat.with_chitchat(|chitchat| {
             let states = chitchat.node_states().iter();
@@ -100,7 +101,7 @@ async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &Chit
         }
 
         if !is_searching(core) {
-            tokio::time::sleep(LOOK_EVERY).await;
+            let _unchanged = tokio::time::timeout(LOOK_EVERY, view.changed()).await;
             continue;
         }
 
