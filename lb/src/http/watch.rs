@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::wire::WeakWire;
 
 /// A stop gives a new connection this long to begin its first request.
-const FIRST_REQUEST_GRACE_MS: u64 = 250;
+const FIRST_REQUEST_GRACE_MS: u64 = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -60,6 +60,8 @@ pub(crate) struct Watch {
     is_unused: AtomicBool,
     /// Nobody reads the response to this HTTP/2 stream any more.
     is_cancelled: AtomicBool,
+    /// The client has posted alerts, which are worth waiting for even if it has closed its side.
+    posts_alerts: AtomicBool,
     client: OnceLock<WeakWire>,
 }
 
@@ -84,8 +86,21 @@ impl Watch {
     /// Notes a new connection to `frontend`.
     pub(crate) fn accepted(&self, frontend: &str) {
         frontend.clone_into(&mut lock(&self.info).frontend);
+        self.awaits_first_request();
+    }
+
+    /// Starts the time that a stop allows for the first request.
+    pub(crate) fn awaits_first_request(&self) {
         self.is_unused.store(true, Relaxed);
         self.enter(Phase::Free, Duration::ZERO);
+    }
+
+    pub(crate) fn is_unused(&self) -> bool {
+        self.is_unused.load(Relaxed)
+    }
+
+    pub(crate) fn set_posts_alerts(&self) {
+        self.posts_alerts.store(true, Relaxed);
     }
 
     /// Notes the client that is served on `wire`.
@@ -109,11 +124,12 @@ impl Watch {
 
     /// Whether a request has begun that has no response yet.
     pub(crate) fn is_busy(&self) -> bool {
-        !self.is_idle() && !self.is_unused.load(Relaxed)
+        !self.is_idle() && !self.is_unused()
     }
 
     fn has_client_left(&self) -> bool {
-        self.is_cancelled.load(Relaxed) || self.client.get().is_some_and(WeakWire::has_hung_up)
+        let has_hung_up = || self.client.get().is_some_and(WeakWire::has_hung_up);
+        self.is_cancelled.load(Relaxed) || (!self.posts_alerts.load(Relaxed) && has_hung_up())
     }
 
     /// Sets the key of the server in use; 0 for none.
@@ -287,11 +303,11 @@ impl Register {
     pub(crate) fn drain(&self, now_ms: u64) {
         for entry in lock(&self.entries).iter().flatten() {
             let watch = &entry.watch;
-            let is_silent = watch.is_unused.load(Relaxed)
-                && watch.state.load(Relaxed) == entry.state
+            let is_silent = watch.state.load(Relaxed) == entry.state
                 && now_ms.saturating_sub(entry.since_ms) >= FIRST_REQUEST_GRACE_MS;
 
-            if watch.is_idle() || is_silent {
+            let is_waiting = if watch.is_unused() { is_silent } else { watch.is_idle() };
+            if is_waiting {
                 watch.fire(Fired::Drained);
             } else if watch.is_busy() && watch.has_client_left() {
                 watch.fire(Fired::Killed);

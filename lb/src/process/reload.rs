@@ -176,7 +176,8 @@ fn swap_topology(lb: &Balancer, fresh: Topology, resolved: &Resolved) -> Arc<Top
 }
 
 /// After a handover, the remaining clients get the servers that the new process has read. Sockets,
-/// logs and the state file are not touched. Returns `false` if this release cannot read the file.
+/// logs and the state file are not touched. Returns whether that has worked for all clients: this
+/// release may be unable to read the file, and a frontend may be gone.
 pub(crate) async fn follow_successor(lb: &Arc<Balancer>) -> bool {
     let Some(flags) = lb.process.flags.clone() else { return true };
     let subject = Subject::File(flags.config_file.clone().unwrap_or_default());
@@ -187,11 +188,13 @@ pub(crate) async fn follow_successor(lb: &Arc<Balancer>) -> bool {
         let fresh = Job::new(subject, FOLLOW_DEADLINE, read).run().await.ok()?.ok()?;
         let resolved = Resolved::of(&changed_servers(&lb.topology.load_full(), &fresh)).await;
 
-        swap_topology(lb, fresh, &resolved);
+        let old = swap_topology(lb, fresh, &resolved);
         lb.changed.notify_one();
-        Some(())
+
+        let new = lb.topology.load();
+        Some(old.frontends.iter().all(|frontend| new.successor(frontend).is_some()))
     };
-    tokio::time::timeout(FOLLOW_DEADLINE, follow).await == Ok(Some(()))
+    tokio::time::timeout(FOLLOW_DEADLINE, follow).await == Ok(Some(true))
 }
 
 /// Files are opened again at each reload, so that they can be moved away before.

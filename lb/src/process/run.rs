@@ -255,10 +255,9 @@ async fn control_loop(
         system.stopping();
     }
     if !at_once {
-        let hurried = async { while !signals::HURRY.contains(&signals.stop.next().await) {} };
         let is_drained = tokio::select! {
             is_drained = drain(lb) => is_drained,
-            () = hurried => false,
+            () = hurried(lb, &mut signals.stop) => false,
         };
         if !is_drained {
             cut_clients(lb).await;
@@ -340,7 +339,7 @@ async fn hand_over(lb: &Arc<Balancer>, who: &str) -> Result<(), HandoverError> {
         Notifier::from_environment().main_process(pid);
     }
 
-    lb.process.knows_new_servers.store(reload::follow_successor(lb).await, Relaxed);
+    lb.process.serves_idle.store(reload::follow_successor(lb).await, Relaxed);
     lb.process.handed_over.cancel();
     Ok(())
 }
@@ -415,12 +414,9 @@ async fn drain(lb: &Balancer) -> bool {
     lb.process.closed.cancel();
     lb.sockets.close(|owner| owner.frontend.is_some());
 
-    // An idle client may be about to send its next request. Nobody should notice a handover, so
-    // that request is served, unless the servers of the new process are unknown.
-    let serves_idle = is_handover && lb.process.knows_new_servers.load(Relaxed);
     let gone = async {
         while !lb.process.accepting.is_empty() || lb.clients() > 0 {
-            if !serves_idle {
+            if !lb.process.serves_idle.load(Relaxed) {
                 let now_ms = lb.clock.now_ms();
                 lb.threads.registers.iter().for_each(|register| register.drain(now_ms));
             }
@@ -428,6 +424,21 @@ async fn drain(lb: &Balancer) -> bool {
         }
     };
     tokio::time::timeout(topology.config.global.drain_limit(is_handover), gone).await.is_ok()
+}
+
+/// Returns when a further signal cuts the drain short. A stop after a handover gets a stop's time.
+async fn hurried(lb: &Balancer, stops: &mut Watched) {
+    let is_handover = lb.process.handed_over.is_cancelled();
+    if is_handover && signals::HURRY.contains(&stops.next().await) {
+        return;
+    }
+    lb.process.serves_idle.store(false, Relaxed);
+
+    let limit = lb.topology.load().config.global.drain_limit(false);
+    tokio::select! {
+        () = async { while !signals::HURRY.contains(&stops.next().await) {} } => {}
+        () = tokio::time::sleep(limit), if is_handover => {}
+    }
 }
 
 async fn cut_clients(lb: &Balancer) {

@@ -124,6 +124,8 @@ pub(crate) async fn serve(
                 Some(Err(why)) => return refused(why),
                 None => return,
             };
+            watch.awaits_first_request();
+
             let (_, session) = stream.get_ref();
             origin.identity = offer.client_header.as_ref().and_then(|header| {
                 let leaf = session.peer_certificates()?.first()?;

@@ -121,7 +121,8 @@ impl H2Connection {
                     }
                 }
                 () = watch.woken(), if !is_over => {}
-                () = closed.cancelled(), if !closing => {
+                // Go fails a post whose new connection is sent away.
+                () = closed.cancelled(), if !closing && !watch.is_unused() => {
                     connection.graceful_shutdown();
                     closing = true;
                 }

@@ -26,6 +26,8 @@ use crate::state::proxies::Frontend;
 
 /// Bytes of a streamed request that are kept so that it can be sent again.
 const KEPT_MAX: u64 = 64 << 10;
+/// A post of alerts must get past several frozen servers before a stop cuts it.
+const TRY_WHILE_STOPPING: Duration = Duration::from_millis(500);
 
 /// A request while it is served.
 pub(super) struct Request<'c> {
@@ -178,6 +180,7 @@ impl<'c> Request<'c> {
     async fn alerts(&mut self) -> Keep {
         let lb = self.client.worker.lb.clone();
         self.client.origin.posts_alerts.store(true, Relaxed);
+        self.client.watch.set_posts_alerts();
         lb.alerts.last_ms.store(lb.clock.about_now_ms(), Relaxed);
         let mut memory = Reserved::new(&lb.alerts.kept_bytes, self.backend.options.alerts.memory);
         let read = self.read_body(|n| memory.take(n)).await;
@@ -333,6 +336,8 @@ impl<'c> Request<'c> {
             Ok(upstream) => {
                 let left = policy.time_left(backend, connected - tries.began);
                 let limit = policy.answer_limit(backend, others, avoided.len(), left);
+                let is_hurried = policy.kind == Kind::Alerts && others && self.is_stopping();
+                let limit = if is_hurried { limit.min(TRY_WHILE_STOPPING) } else { limit };
                 let method = self.client.head.method(&self.raw);
                 let repeated = policy.repeated(backend, method, self.record.retries, left);
                 let repeated = if has_rivals { &SERVER_ERRORS } else { repeated };
@@ -381,6 +386,11 @@ impl<'c> Request<'c> {
             tries.slow = Some(SlowAttempt { visit, wire, began: connected, limit });
         }
         Turn::Failed(failure, pause)
+    }
+
+    fn is_stopping(&self) -> bool {
+        let process = &self.client.worker.lb.process;
+        process.closed.is_cancelled() && !process.handed_over.is_cancelled()
     }
 
     /// Takes a place on a server, waiting in the queue where all are full.

@@ -26,8 +26,9 @@ pub(crate) struct Process {
     pub commands: Commands,
     /// A process that takes over is being started.
     pub handing_over: AtomicBool,
-    /// After a handover, this process has the same servers as the new one.
-    pub knows_new_servers: AtomicBool,
+    /// Idle connections get one more request. Nobody should notice a handover, and their clients
+    /// may be about to send.
+    pub serves_idle: AtomicBool,
     /// Another process has taken over.
     pub handed_over: CancellationToken,
     /// Drain has begun: no keep-alive, not ready.
@@ -53,7 +54,7 @@ impl Process {
             program: std::env::current_exe().unwrap_or_default(),
             commands,
             handing_over: AtomicBool::new(false),
-            knows_new_servers: AtomicBool::new(false),
+            serves_idle: AtomicBool::new(false),
             handed_over: CancellationToken::new(),
             draining: CancellationToken::new(),
             closed: CancellationToken::new(),
