@@ -183,6 +183,11 @@ fn level_name(level: Level) -> &'static str {
 }
 
 /// As the kernel numbers them, `sd-daemon(3)`.
+/// Makes the journal show the next line as an error.
+pub(crate) fn error_prefix() -> &'static str {
+    if systemd::is_journal(std::io::stderr()) { severity(Level::ERROR) } else { "" }
+}
+
 fn severity(level: Level) -> &'static str {
     match level {
         Level::ERROR => "<3>",

@@ -75,7 +75,7 @@ fn say(text: &str) {
 
 /// Says why there is no run.
 fn fail(text: &str) -> ExitCode {
-    say(text);
+    say(&format!("{}{text}", logging::error_prefix()));
     ExitCode::FAILURE
 }
 

@@ -60,7 +60,7 @@ use tocsin_service::clock::Clock;
 use tocsin_service::host::Loops;
 use tocsin_service::log;
 use tocsin_service::memory;
-use tocsin_service::systemd::Notifier;
+use tocsin_service::systemd::{self, Notifier};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -373,9 +373,11 @@ async fn engine_until(
 
 /// Reloads at each SIGHUP; signals during a reload cause one more.
 async fn reload_on_signal(mut hangups: Signal, handle: Handle) {
+    systemd::record_load(true).await;
+
     while hangups.recv().await.is_some() {
         // Logged where it failed.
-        let _ = handle.reload().await;
+        systemd::record_load(handle.reload().await.is_ok()).await;
     }
 }
 

@@ -12,26 +12,51 @@ save_server_state() {
         printf '%s\n' "$servers" >/var/lib/tocsin-lb/servers.state
 }
 
-# A balancer passes its sockets to the new program, so that no request fails.
+main_pid() { systemctl show --value -p MainPID "$1.service"; }
+
+# A balancer passes its sockets to the new program, so that no request fails. If the new program
+# cannot serve, a restart would only end the working one.
 hand_over() {
-    [ "$1" = tocsin-lb ] && tocsin lb --upgrade --config.file=/etc/tocsin/lb.yml
+    save_server_state || echo "warning: drained servers will be in use again" >&2
+    old=$(main_pid tocsin-lb)
+    systemctl kill --kill-who=main --signal=USR2 tocsin-lb.service || return 1
+
+    for _ in $(seq 75); do
+        [ "$(main_pid tocsin-lb)" = "$old" ] || return 0
+        sleep 0.2
+    done
+    return 1
 }
 
-# After an upgrade: what ran runs the new program, unless that would end it. To reload, a unit has its files checked first.
+keeps_old_program() {
+    echo "warning: $1 keeps running the previous version: $2" >&2
+    echo "warning: correct what journalctl -u $1 shows, then run: systemctl restart $1" >&2
+}
+
+# After an upgrade, running services get the new program, unless that would end them.
 restart_what_ran() {
     manager || return 0
     systemctl daemon-reload || true
+
     for unit in tocsin-node tocsin-lb; do
         systemctl is-active --quiet "$unit.service" || continue
-        [ "$unit" != tocsin-lb ] || save_server_state || echo "warning: drained servers will be in use again" >&2
-        if systemctl reload "$unit.service"; then
-            hand_over "$unit" || systemctl restart "$unit.service" ||
-                echo "warning: $unit did not restart: journalctl -u $unit" >&2
+
+        # The reload also has the new program check the files.
+        if ! systemctl reload "$unit.service"; then
+            keeps_old_program "$unit" "its configuration does not load"
+        elif [ "$unit" = tocsin-lb ]; then
+            hand_over || keeps_old_program "$unit" "the new version did not take over"
         else
-            echo "warning: this version does not accept the configuration of $unit: journalctl -u $unit" >&2
-            echo "warning: the old process goes on; mend the file, then: systemctl restart $unit" >&2
+            systemctl restart "$unit.service" ||
+                echo "warning: $unit did not restart: journalctl -u $unit" >&2
         fi
     done
+}
+
+# A running firewalld reads new services only at a reload.
+load_firewalld_services() {
+    manager && systemctl is-active --quiet firewalld.service || return 0
+    firewall-cmd --info-service=tocsin-node >/dev/null 2>&1 || firewall-cmd --quiet --reload || true
 }
 
 stop_all() {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tocsin_service::host;
-use tocsin_service::systemd::Notifier;
+use tocsin_service::systemd::{self, Notifier};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::SignalKind;
 use tokio::sync::mpsc;
@@ -392,12 +392,16 @@ fn bind_admin(config: &Config) -> Result<Option<socket::BoundSocket>, LbError> {
 
 /// Reads the configuration again on each SIGHUP.
 async fn reload_on_signal(lb: Arc<Balancer>, mut signal: Watched, system: Arc<Notifier>) {
+    systemd::record_load(true).await;
+
     loop {
         signal.next().await;
         system.reloading();
+
         // The reason is logged where it is found.
-        let _ = lb.process.commands.carry_out(Command::Reload, "SIGHUP").await;
+        let result = lb.process.commands.carry_out(Command::Reload, "SIGHUP").await;
         system.ready();
+        systemd::record_load(result.is_ok()).await;
     }
 }
 

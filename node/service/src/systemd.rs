@@ -5,6 +5,8 @@ use std::os::fd::AsFd;
 use std::os::unix::{fs::MetadataExt, net::UnixDatagram};
 use std::{env, io, time::Duration};
 
+use crate::host::{Job, Subject, files};
+
 /// Whether what is written there goes to the journal, by `JOURNAL_STREAM`.
 #[must_use]
 pub fn is_journal(stream: impl AsFd) -> bool {
@@ -84,6 +86,18 @@ impl Notifier {
             let _ = socket.send(message.as_bytes());
         }
     }
+}
+
+/// Writes whether the start or the last SIGHUP has loaded the configuration. The packaged units wait
+/// for that file, because systemd has no message with which a service can fail its own reload.
+pub async fn record_load(is_loaded: bool) {
+    let Some(directories) = env::var_os("RUNTIME_DIRECTORY") else { return };
+    let Some(directory) = env::split_paths(&directories).next() else { return };
+    let path = directory.join(format!("load.{}", std::process::id()));
+
+    let subject = Subject::File(path.clone());
+    let write = move || std::fs::write(path, if is_loaded { "loaded\n" } else { "failed\n" });
+    let _unwritable = Job::new(subject, files::WRITE_DEADLINE, write).run().await;
 }
 
 fn connect(path: &str) -> io::Result<UnixDatagram> {

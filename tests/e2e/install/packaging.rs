@@ -210,6 +210,41 @@ fn hears(manager: &UnixDatagram, status: &str) {
 }
 
 #[test]
+fn a_service_writes_the_result_of_each_reload_for_its_unit() {
+    let node = ["--web.listen-address=127.0.0.1:0", "--cluster.listen-address="];
+    let balancer = ["--listen-address=127.0.0.1:0", "--stats.listen-address=", "--admin.socket="];
+    let services = [
+        ("node", &node[..], "{route: {receiver: a}, receivers: [{name: a}]}"),
+        ("lb", &balancer[..], "backends: [{servers: [{address: '127.0.0.1:1', check: false}]}]"),
+    ];
+
+    for (mode, flags, config) in services {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let file = directory.path().join("config.yml");
+        std::fs::write(&file, config).expect("writable");
+
+        let mut command = tocsin();
+        command.args([mode, "--config.file=config.yml"]).args(flags);
+        command.current_dir(directory.path()).env("RUNTIME_DIRECTORY", directory.path());
+        let service = Process::start(mode, &mut command);
+
+        let result = directory.path().join(format!("load.{}", service.pid()));
+        let says = |word: &str| {
+            eventually(word, Duration::from_secs(60), || {
+                std::fs::read_to_string(&result).ok().filter(|text| text.trim() == word)
+            });
+        };
+        says("loaded");
+
+        for (text, word) in [("nonsense: 1", "failed"), (config, "loaded")] {
+            std::fs::write(&file, text).expect("writable");
+            service.signal("HUP");
+            says(word);
+        }
+    }
+}
+
+#[test]
 fn status_line_of_a_service_follows_nodes_and_servers() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let ports = [free_port(), free_port(), free_port(), free_port()];
