@@ -20,6 +20,12 @@ pub(super) fn text(found: &Found) -> String {
                     .to_owned(),
             );
         }
+        if let Some(port) = low_port(found) {
+            switch.push(format!(
+                "Let the nodes bind port {port}: see \"Ports below 1024\" in \
+                 /usr/share/doc/tocsin/manual/guides/operate.md"
+            ));
+        }
         switch.extend([
             format!("On all nodes, stop Alertmanager: systemctl disable --now {unit}"),
             "On all nodes, import its latest state: tocsin migrate".to_owned(),
@@ -64,6 +70,33 @@ pub(super) fn text(found: &Found) -> String {
     )
 }
 
+/// A port that the packaged unit of a node may not bind.
+fn low_port(found: &Found) -> Option<u16> {
+    let addresses = found.flags.iter().filter(|flag| flag.contains(".listen-address="));
+    let mut ports = addresses.filter_map(|flag| flag.rsplit_once(':')?.1.parse().ok());
+    ports.find(|port| (1..1024).contains(port))
+}
+
 fn numbered(steps: &[String]) -> String {
     (1..).zip(steps).map(|(number, step)| format!("  {number}. {step}\n")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_low_port_that_the_node_binds_needs_a_step() {
+        let flags = [
+            ("--web.listen-address=[::]:443", Some(443)),
+            ("--cluster.listen-address=:994", Some(994)),
+            ("--web.listen-address=:9093", None),
+            ("--web.external-url=https://a:443", None),
+        ];
+
+        for (flag, port) in flags {
+            let found = Found { flags: vec![flag.to_owned()], ..Found::default() };
+            assert_eq!(low_port(&found), port, "{flag}");
+        }
+    }
 }

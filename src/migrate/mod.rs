@@ -130,6 +130,10 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
         outcome.failed = true;
         return outcome;
     }
+    // The playbooks of packaging/ansible read this line.
+    if let (Some(unit), Some(state)) = (found.unit, &found.state) {
+        say(&format!("Alertmanager is {unit}, and stores in {}", state.display()));
+    }
     if let Some(why) = &found.unknown_flags {
         let unit = found.unit.unwrap_or_default();
         say(&format!(

@@ -560,6 +560,78 @@ fn uninstall_goes_back_to_the_start() {
 }
 
 #[test]
+fn uninstall_stops_a_service_that_a_later_run_has_restarted() {
+    let host = Host::debian();
+    let before = host.state();
+    host.succeeds(&GUIDE);
+    host.succeeds(&["--node-id", "renamed"]);
+
+    assert!(host.succeeds(&["--uninstall"]).contains("stopping tocsin-node"));
+    assert_eq!(host.state(), before);
+}
+
+#[test]
+fn only_a_file_that_has_changed_since_the_last_run_gets_a_warning() {
+    let host = Host::debian();
+    let file = host.path("given.yml");
+    let installed = host.path("root/etc/tocsin/alertmanager.yml");
+    let arguments = ["--config", file.to_str().expect("text")];
+    let write = |path: &Path, name: &str| {
+        let config = format!("route: {{receiver: {name}}}\nreceivers: [{{name: {name}}}]\n");
+        std::fs::write(path, config).expect("writable");
+    };
+
+    for name in ["first", "second"] {
+        write(&file, name);
+        assert!(!host.succeeds(&arguments).contains("has changed"));
+    }
+
+    write(&installed, "edited");
+    let said = host.succeeds(&arguments);
+    let backup = said.split("the changed file is ").nth(1).and_then(|rest| rest.lines().next());
+    assert!(std::fs::read_to_string(backup.expect(&said)).expect("kept").contains("edited"));
+    assert!(host.read("etc/tocsin/alertmanager.yml").contains("second"));
+}
+
+#[test]
+fn a_peer_list_may_name_the_node_itself() {
+    let host = Host::debian();
+    host.stub(
+        "ip",
+        "#!/bin/sh\ncase $4 in 10.0.0.1) echo local 10.0.0.1 dev lo src 10.0.0.1;;\n\
+         10.*) echo $4 dev eth1 src 10.0.0.9;; *) echo $4 dev eth0 src 203.0.113.10;; esac\n",
+    );
+
+    for (peers, own) in [("10.0.0.1,10.0.0.2", "10.0.0.1"), ("127.0.1.1,10.0.0.2", "10.0.0.9")] {
+        host.succeeds(&["--node-id", "a", "--cluster-peers", peers]);
+        let end = format!("={own}:9094 --cluster.peer-name=a --cluster.peer=10.0.0.2:9094\"\n");
+        let settings = host.read("etc/default/tocsin-node");
+        assert!(settings.ends_with(&end), "{settings}");
+
+        host.succeeds(&["--uninstall"]);
+    }
+}
+
+#[test]
+fn a_flags_file_replaces_further_flags_and_variables_but_not_the_identity() {
+    let host = Host::debian();
+    let file = host.path("flags");
+    let arguments = ["--flags-file", file.to_str().expect("text")];
+    host.succeeds(&GUIDE);
+
+    let other_node = "A=1\nARGS=\"--cluster.peer-name=other --log.level=warn\"\n";
+    std::fs::write(&file, other_node).expect("writable");
+    host.succeeds(&arguments);
+    let expected = format!("A=1\n{} --log.level=warn\"\n", FLAGS.trim_end_matches('"'));
+    assert_eq!(host.read("etc/default/tocsin-node"), expected);
+    assert!(host.succeeds(&arguments).contains("Nothing to change"));
+
+    std::fs::write(&file, "").expect("writable");
+    host.succeeds(&arguments);
+    assert_eq!(host.read("etc/default/tocsin-node"), format!("{FLAGS}\n"));
+}
+
+#[test]
 fn wrong_configuration_changes_nothing() {
     let host = Host::debian();
     let file = host.path("bad.yml");
