@@ -1,0 +1,48 @@
+---
+- name: Find the way back
+  hosts: tocsin_nodes:tocsin_balancers
+  become: true
+  gather_facts: false
+  strategy: linear
+  any_errors_fatal: true
+  vars_files: [vars/main.yml]
+  tasks:
+    # Files that have been edited since the migration may fail the check.
+    - name: Ask tocsin migrate
+      ansible.builtin.command:
+        argv: "{{ migrate_command + ['--check'] }}"
+      register: migration_check
+      failed_when: false
+      changed_when: false
+      when: is_node
+
+    - name: Find Alertmanager
+      ansible.builtin.import_tasks: tasks/find_alertmanager.yml
+      when: is_node
+
+    - name: Make sure that HAProxy is installed
+      ansible.builtin.systemd:
+        name: haproxy
+      register: haproxy
+      failed_when: haproxy.status.LoadState != 'loaded'
+      when: is_balancer
+
+- name: Go back to Alertmanager and HAProxy
+  hosts: tocsin_nodes:tocsin_balancers
+  become: true
+  gather_facts: false
+  strategy: linear
+  vars_files: [vars/main.yml]
+  tasks:
+    - name: Switch the services
+      ansible.builtin.import_tasks: tasks/go_back.yml
+
+    - name: Name the remaining steps
+      ansible.builtin.debug:
+        msg:
+          - List every Alertmanager as a target in Prometheus, instead of the balancer.
+          - Alertmanager has its own configuration. Copy any changes since the migration.
+          - >-
+            Acknowledgements are now plain silences. Expire those whose comment begins with
+            "I'm on it", or they also mute the next outage.
+      run_once: true

@@ -1,0 +1,13 @@
+---
+- name: Run tocsin doctor
+  ansible.builtin.command: tocsin doctor
+  register: doctor
+  until: doctor.rc == 0
+  retries: "{{ doctor_seconds | default(60) // 5 }}"
+  delay: 5
+  changed_when: false
+
+- name: Show the verdict
+  ansible.builtin.debug:
+    msg: "{{ doctor.stdout_lines }}"
+  run_once: true

@@ -1,0 +1,41 @@
+---
+# The secret exists only on the nodes, so no run can bring back a rotated one. Nodes outside
+# --limit are asked too.
+- name: Look for the cluster secret
+  ansible.builtin.command:
+    argv: [sh, -c, '[ ! -e "$0" ] || cat "$0"', "{{ secret_file }}"]
+  delegate_to: "{{ item }}"
+  loop: "{{ all_nodes }}"
+  register: secrets
+  changed_when: false
+  ignore_unreachable: true
+  no_log: true
+  run_once: true
+
+- name: Create a secret for a new cluster
+  when: secrets.results | map(attribute='stdout', default='') | select | list | length == 0
+  run_once: true
+  block:
+    - name: Make sure that no node has a secret
+      ansible.builtin.assert:
+        that: secrets.results | selectattr('unreachable', 'defined') | list | length == 0
+        fail_msg: No reachable node has {{ secret_file }}, but an unreachable node may have it.
+        quiet: true
+
+    - name: Generate the secret
+      ansible.builtin.command: tocsin secret new
+      register: new_secret
+      changed_when: false
+      no_log: true
+
+- name: Install the secret where it is missing
+  ansible.builtin.copy:
+    content: >
+      {{ secrets.results | map(attribute='stdout', default='') | select | first
+      | default(new_secret.stdout) }}
+    dest: "{{ secret_file }}"
+    group: tocsin
+    mode: "0640"
+    force: false
+  no_log: true
+  when: is_node

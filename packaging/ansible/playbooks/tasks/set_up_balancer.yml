@@ -1,0 +1,22 @@
+---
+- name: Install lb.yml and the files that it names
+  ansible.builtin.copy:
+    src: "{{ config_dir }}/lb/"
+    dest: /etc/tocsin/
+    group: tocsin
+    mode: "0640"
+    directory_mode: "0750"
+  diff: false
+  when: has_lb_file
+
+- name: Reload the balancer
+  ansible.builtin.import_tasks: reload.yml
+  vars:
+    unit: tocsin-lb
+    runtime_directory: /run/tocsin-lb
+
+- name: Set up the balancer
+  ansible.builtin.command:
+    argv: "{{ balancer_setup + ['--package', package_file] }}"
+  register: balancer_result
+  changed_when: "'Nothing to change' not in balancer_result.stdout"
