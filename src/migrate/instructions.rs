@@ -20,7 +20,7 @@ pub(super) fn text(found: &Found) -> String {
                     .to_owned(),
             );
         }
-        if let Some(port) = low_port(found) {
+        if let Some(port) = low_port(&found.flags) {
             switch.push(format!(
                 "Let the nodes bind port {port}: see \"Ports below 1024\" in \
                  /usr/share/doc/tocsin/manual/guides/operate.md"
@@ -71,8 +71,8 @@ pub(super) fn text(found: &Found) -> String {
 }
 
 /// A port that the packaged unit of a node may not bind.
-fn low_port(found: &Found) -> Option<u16> {
-    let addresses = found.flags.iter().filter(|flag| flag.contains(".listen-address="));
+fn low_port(flags: &[String]) -> Option<u16> {
+    let addresses = flags.iter().filter(|flag| flag.contains(".listen-address="));
     let mut ports = addresses.filter_map(|flag| flag.rsplit_once(':')?.1.parse().ok());
     ports.find(|port| (1..1024).contains(port))
 }
@@ -95,8 +95,7 @@ mod tests {
         ];
 
         for (flag, port) in flags {
-            let found = Found { flags: vec![flag.to_owned()], ..Found::default() };
-            assert_eq!(low_port(&found), port, "{flag}");
+            assert_eq!(low_port(&[flag.to_owned()]), port, "{flag}");
         }
     }
 }
