@@ -182,12 +182,12 @@ fn level_name(level: Level) -> &'static str {
     }
 }
 
-/// As the kernel numbers them, `sd-daemon(3)`.
 /// Makes the journal show the next line as an error.
 pub(crate) fn error_prefix() -> &'static str {
     if systemd::is_journal(std::io::stderr()) { severity(Level::ERROR) } else { "" }
 }
 
+/// As the kernel numbers them, `sd-daemon(3)`.
 fn severity(level: Level) -> &'static str {
     match level {
         Level::ERROR => "<3>",

@@ -138,6 +138,28 @@
         foreign: alertmanager.yml
       when: is_balancer
 
+    - name: Sum up the flags, except for those that tocsin-setup gives each node
+      ansible.builtin.shell:
+        cmd: |
+          set -o pipefail
+          { grep -hs '^[^#]' /etc/default/tocsin-node /etc/sysconfig/tocsin-node || true; } |
+              sed -E 's/--(web|cluster)[.](peer|advertise-address|listen-address)[^ "]* ?//g' | cksum
+        executable: /bin/bash
+      register: flag_sum
+      changed_when: false
+      when: is_node
+
+    - name: Compare the flags
+      ansible.builtin.set_fact:
+        have_equal_flags: >-
+          {{ all_nodes | map('extract', hostvars, ['flag_sum', 'stdout']) | unique | length == 1 }}
+
+    - name: Report different flags
+      ansible.builtin.debug:
+        msg: The nodes have different flags, so none are fetched. Each node keeps its own.
+      when: not have_equal_flags
+      run_once: true
+
     # The unit reads both files, and the later one wins.
     - name: Fetch the flags
       ansible.builtin.fetch:
@@ -146,7 +168,7 @@
         flat: true
         fail_on_missing: false
       loop: [default, sysconfig]
-      when: inventory_hostname == all_nodes | first
+      when: have_equal_flags and inventory_hostname == all_nodes | first
 
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml

@@ -59,9 +59,6 @@
           register: saved_flags
           changed_when: false
 
-        - name: Stop the node
-          ansible.builtin.systemd: {name: tocsin-node, state: stopped}
-
         # First, because the flags decide which files the restore installs.
         - name: Restore the flags
           ansible.builtin.command:
@@ -70,6 +67,9 @@
               + (['--flags-file', saved_flags.stdout_lines | last] if saved_flags.stdout else []) }}
           register: node_result
           changed_when: "'Nothing to change' not in node_result.stdout"
+
+        - name: Stop the node
+          ansible.builtin.systemd: {name: tocsin-node, state: stopped}
 
         - name: Restore the data and the files, but keep the host's own certificates
           ansible.builtin.shell: |

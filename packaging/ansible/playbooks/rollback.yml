@@ -7,6 +7,9 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   tasks:
+    - name: Begin
+      ansible.builtin.import_tasks: tasks/begin.yml
+
     # Files that have been edited since the migration may fail the check.
     - name: Ask tocsin migrate
       ansible.builtin.command:

@@ -8,12 +8,16 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   vars:
-    old_lines: "{{ (old_file.content | b64decode).splitlines() | select | list }}"
+    own_lines: >-
+      {{ (old_file.content | b64decode).splitlines() | map('trim') | select
+      | reject('match', '#|; |// ') | list }}
     before: "{{ (credentials_before.stdout | from_json).members }}"
-    newest_before: "{{ before | map(attribute='accepts') | flatten | max }}"
   tasks:
+    - name: Begin
+      ansible.builtin.import_tasks: tasks/begin.yml
+
     - name: Ask for the present credentials
-      ansible.builtin.command: tocsin amtool cluster credentials --output=json
+      ansible.builtin.shell: "{{ ask_credentials }}"  # noqa: command-instead-of-shell
       register: credentials_before
       failed_when: not credentials_before.stdout
       changed_when: false
@@ -36,6 +40,19 @@
       register: old_file
       no_log: true
 
+    - name: Note them
+      ansible.builtin.set_fact:
+        own_secrets: "{{ own_lines }}"
+      no_log: true
+
+    # They differ after an interrupted run.
+    - name: Add those of the other nodes
+      ansible.builtin.set_fact:
+        old_lines: >-
+          {{ (own_secrets + all_nodes | map('extract', hostvars, 'own_secrets') | flatten)
+          | unique(case_sensitive=true) }}
+      no_log: true
+
     - name: Generate the new secret
       ansible.builtin.command: tocsin secret new
       register: new
@@ -46,17 +63,21 @@
     - name: Accept the new secret
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
-        phase: {number: 1, lines: "{{ old_lines + [new.stdout] }}", field: accepts, test: superset}
+        phase: {number: 1, lines: "{{ old_lines + [new.stdout] }}"}
+
+    - name: Note which secrets are still in use
+      ansible.builtin.set_fact:
+        old_uses: "{{ (credentials.stdout | from_json).members | map(attribute='uses') | list }}"
 
     - name: Use the new secret
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
-        phase: {number: 2, lines: "{{ [new.stdout] + old_lines }}", field: uses, test: eq}
+        phase: {number: 2, lines: "{{ [new.stdout] + old_lines }}"}
 
     - name: Refuse the old secrets
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
-        phase: {number: 3, lines: ["{{ new.stdout }}"], field: accepts, test: eq}
+        phase: {number: 3, lines: ["{{ new.stdout }}"]}
 
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml

@@ -37,6 +37,10 @@
     - name: Install the package
       ansible.builtin.import_tasks: tasks/install.yml
 
+    - name: Check the ports in lb.yml, which only the installed program can read
+      ansible.builtin.import_tasks: tasks/check_hosts.yml
+      when: is_balancer and has_lb_file
+
     - name: Provide the cluster secret
       ansible.builtin.import_tasks: tasks/secret.yml
 
@@ -81,6 +85,7 @@
         path: /etc/tocsin/{{ item }}
         state: absent
       loop: "{{ deletions }}"
+      register: deleted
       diff: false
 
     - name: Find out whether the node runs
@@ -106,6 +111,8 @@
       vars:
         unit: tocsin-node
         runtime_directory: /run/tocsin
+        must_reload: "{{ deleted.changed }}"
+        foreign: lb.yml
       when: not gets_new_flags
 
     - name: Start the node
@@ -125,13 +132,14 @@
       when: was_running and needs_setup
       block:
         - name: Ask the other nodes whether they are ready
-          ansible.builtin.command: tocsin doctor --output=json
+          ansible.builtin.shell: "{{ ask_node }} --output=json"  # noqa: command-instead-of-shell
           delegate_to: "{{ item }}"
           loop: "{{ all_nodes | reject('eq', inventory_hostname) | list }}"
           register: others
           failed_when: false
           changed_when: false
           ignore_unreachable: true
+          any_errors_fatal: false
 
         - name: Never restart the only ready node
           ansible.builtin.assert:
@@ -152,6 +160,10 @@
         - name: Apply the changes
           ansible.builtin.import_tasks: tasks/set_up_node.yml
 
+    # Also without a restart, so that a repeated run stops at the same node.
+    - name: Wait until the node is ready
+      ansible.builtin.import_tasks: tasks/wait_ready.yml
+
 - name: Set up one balancer at a time
   hosts: tocsin_balancers
   become: true
@@ -169,6 +181,7 @@
   become: true
   gather_facts: false
   strategy: linear
+  vars_files: [vars/main.yml]
   tasks:
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml

@@ -602,13 +602,11 @@ fn a_peer_list_may_name_the_node_itself() {
          10.*) echo $4 dev eth1 src 10.0.0.9;; *) echo $4 dev eth0 src 203.0.113.10;; esac\n",
     );
 
-    for (peers, own) in [("10.0.0.1,10.0.0.2", "10.0.0.1"), ("127.0.1.1,10.0.0.2", "10.0.0.9")] {
+    for (peers, own) in [("127.0.1.1,10.0.0.2", "10.0.0.9"), ("10.0.0.1,10.0.0.2", "10.0.0.1")] {
         host.succeeds(&["--node-id", "a", "--cluster-peers", peers]);
         let end = format!("={own}:9094 --cluster.peer-name=a --cluster.peer=10.0.0.2:9094\"\n");
         let settings = host.read("etc/default/tocsin-node");
         assert!(settings.ends_with(&end), "{settings}");
-
-        host.succeeds(&["--uninstall"]);
     }
 }
 
@@ -619,7 +617,7 @@ fn a_flags_file_replaces_further_flags_and_variables_but_not_the_identity() {
     let arguments = ["--flags-file", file.to_str().expect("text")];
     host.succeeds(&GUIDE);
 
-    let other_node = "A=1\nARGS=\"--cluster.peer-name=other --log.level=warn\"\n";
+    let other_node = "A=1\r\nARGS=\"--cluster.peer-name other --log.level=warn\"\r\n";
     std::fs::write(&file, other_node).expect("writable");
     host.succeeds(&arguments);
     let expected = format!("A=1\n{} --log.level=warn\"\n", FLAGS.trim_end_matches('"'));

@@ -1,6 +1,6 @@
 ---
 - name: Run tocsin doctor
-  ansible.builtin.command: tocsin doctor
+  ansible.builtin.shell: "{{ ask_node if is_node else 'tocsin doctor' }}"  # noqa: command-instead-of-shell
   register: doctor
   until: doctor.rc == 0
   retries: "{{ doctor_seconds | default(60) // 5 }}"

@@ -1,6 +1,5 @@
 ---
-# Brings the package and the setup command to the host, without installing anything. Staged
-# files count as no change.
+# Brings the package to the host, without installing it. Staged files count as no change.
 - name: Check the inventory
   ansible.builtin.assert:
     that:
@@ -12,19 +11,8 @@
       .rpm file. A URL also needs tocsin_package_sha256.
     quiet: true
 
-- name: Create the staging directory
-  ansible.builtin.file:
-    path: "{{ stage }}"
-    state: directory
-    mode: "0700"
-
-# The installed command may be that of an earlier release.
-- name: Copy tocsin-setup
-  ansible.builtin.copy:
-    src: "{{ playbook_dir }}/files/tocsin-setup"
-    dest: "{{ stage }}/tocsin-setup"
-    mode: "0600"
-  changed_when: false
+- name: Begin
+  ansible.builtin.import_tasks: begin.yml
 
 - name: Copy the package
   ansible.builtin.copy:

@@ -7,17 +7,19 @@
     mode: "0640"
   no_log: true
 
-# The node that is asked numbers the secrets in the order in which it has seen them.
+# The node that is asked shows a number for each secret.
 - name: Wait until every node has completed phase {{ phase.number }}
-  ansible.builtin.command: tocsin amtool cluster credentials --output=json
+  ansible.builtin.shell: "{{ ask_credentials }}"  # noqa: command-instead-of-shell
   register: credentials
   vars:
     members: "{{ (credentials.stdout | default('{}', true) | from_json).members | default([]) }}"
     loaded: "{{ members | selectattr('state', 'eq', 'loaded') | list }}"
-    newest: "{{ (loaded | map(attribute='accepts') | flatten + [0]) | max }}"
+    accepted: "{{ loaded | map(attribute='accepts') | map('sort') | unique }}"
+    used: "{{ loaded | map(attribute='uses') | unique }}"
     is_complete: >-
-      {{ loaded | length == all_nodes | length and newest | int > newest_before | int
-      and loaded | selectattr(phase.field, phase.test, [newest | int]) | list == members }}
+      {{ loaded | length == all_nodes | length
+      and accepted | length == 1 and accepted[0] | length == phase.lines | length
+      and (phase.number == 1 or used | length == 1 and used[0] not in old_uses) }}
   until: is_complete
   retries: 30
   delay: 1

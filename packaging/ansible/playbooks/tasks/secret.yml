@@ -9,6 +9,7 @@
   register: secrets
   changed_when: false
   ignore_unreachable: true
+  ignore_errors: true
   no_log: true
   run_once: true
 
@@ -18,8 +19,8 @@
   block:
     - name: Make sure that no node has a secret
       ansible.builtin.assert:
-        that: secrets.results | selectattr('unreachable', 'defined') | list | length == 0
-        fail_msg: No reachable node has {{ secret_file }}, but an unreachable node may have it.
+        that: secrets.results | map(attribute='rc', default=1) | select | list | length == 0
+        fail_msg: A node could not be asked for {{ secret_file }}, and no other node has it.
         quiet: true
 
     - name: Generate the secret

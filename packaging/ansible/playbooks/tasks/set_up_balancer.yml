@@ -1,4 +1,9 @@
 ---
+- name: Keep the present lb.yml
+  ansible.builtin.command: cp -p /etc/tocsin/lb.yml {{ stage }}/lb.yml.before
+  changed_when: false
+  when: has_lb_file
+
 - name: Install lb.yml and the files that it names
   ansible.builtin.copy:
     src: "{{ config_dir }}/lb/"
@@ -14,6 +19,13 @@
   vars:
     unit: tocsin-lb
     runtime_directory: /run/tocsin-lb
+    must_reload: false
+    foreign: alertmanager.yml
+    # Only the running balancer notices a port that is taken. Its next start must still work.
+    after_failure: >-
+      {% if has_lb_file %}
+      cp -p {{ stage }}/lb.yml.before /etc/tocsin/lb.yml && systemctl reload tocsin-lb
+      {% endif %}
 
 - name: Set up the balancer
   ansible.builtin.command:

@@ -4,6 +4,3 @@
     argv: "{{ site_setup }}"
   register: node_result
   changed_when: "'Nothing to change' not in node_result.stdout"
-
-- name: Wait until the node is ready
-  ansible.builtin.import_tasks: wait_ready.yml

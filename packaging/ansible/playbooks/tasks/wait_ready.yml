@@ -1,6 +1,6 @@
 ---
 - name: Ask the node whether it is ready
-  ansible.builtin.command: tocsin doctor --output=json
+  ansible.builtin.shell: "{{ ask_node }} --output=json"  # noqa: command-instead-of-shell
   register: own_report
   vars:
     report: "{{ own_report.stdout | default('{}', true) | from_json }}"

@@ -43,4 +43,11 @@ any_failure: >-
   {{ ansible_play_hosts | length < ansible_play_hosts_all | length
   or ansible_play_hosts | map('extract', hostvars) | selectattr('failure', 'defined') | list
   | length > 0 }}
+# Shell code. The URL stays empty if amtool's configuration has one, which then applies.
+find_url: >-
+  url=$(grep -qs '^alertmanager.url' /etc/amtool/config.yml
+  || sh {{ stage }}/tocsin-setup --print-url 2>/dev/null)
+ask_node: "{{ find_url }}; tocsin doctor $url"
+ask_credentials: >-
+  {{ find_url }}; tocsin amtool ${url:+--alertmanager.url=$url} cluster credentials --output=json
 migrate_command: "{{ ['tocsin', 'migrate'] + tocsin_migrate_options | default([]) }}"
