@@ -30,7 +30,7 @@ pub struct Global {
     pub group: Option<String>,
     /// Directory out of which nothing can be opened once the sockets are bound.
     pub chroot: Option<PathBuf>,
-    /// Longest drain; see [`Global::drain_limit`].
+    /// Longest drain. The default differs between a stop and a handover.
     pub hard_stop_after: Option<Duration>,
     /// Version reported to tools that ask for HAProxy's.
     pub compat_version: String,

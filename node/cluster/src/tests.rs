@@ -270,6 +270,13 @@ async fn a_node_that_joins_a_quiet_cluster_finds_all_members() {
     let [a, b, c] = three().await;
     let d = start(options("d", &[&c])).await;
 
+    // Otherwise it could repeat what a peer has notified since the sync with the seed.
+    d.ready().await;
+    let view = d.cluster.view();
+    let is_synced =
+        |member: &crate::Member| member.me || d.cluster.core.net.rounds.is_synced(&member.name);
+    assert!(view.members.iter().filter(|member| member.ready).all(is_synced));
+
     for node in [&a, &b, &c, &d] {
         node.live(4).await;
     }

@@ -205,6 +205,7 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         }
         return None;
     }
+    let configured = lock(&core.net.configured).clone();
     let is_early = elapsed < ALONE_AFTER.min(settle);
     let members = lock(&core.members);
     let live: Vec<_> =
@@ -223,6 +224,17 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         if elapsed < DISCOVER && Some(live.len() as u64) < expected {
             return Some("joining members that a peer knows".into());
         }
+
+        // Such a peer connects later than the configured ones, and may have notified meanwhile.
+        let is_discovered =
+            |address: &str| address.parse().is_ok_and(|address| !configured.contains_key(&address));
+        let unsynced = live
+            .iter()
+            .find(|(id, peer)| peer.status.ready && !synced(id) && is_discovered(&peer.address));
+        if let Some((id, _)) = unsynced.filter(|_| elapsed < 2 * DISCOVER) {
+            return Some(format!("first digest sync with {id}"));
+        }
+
         return match (untried, connecting) {
             (Some(address), _) if first => Some(format!("joining {address}")),
             (_, Some((id, _))) if first => Some(format!("joining {id}")),
