@@ -71,7 +71,7 @@ impl Global {
         keys.word_or_none("user", &mut self.user);
         keys.word_or_none("group", &mut self.group);
         keys.path_or_none("chroot", &mut self.chroot);
-        keys.limit_if_any("hard_stop_after", &mut self.hard_stop_after);
+        keys.limit_or_auto("hard_stop_after", &mut self.hard_stop_after);
         keys.text("compat_version", &mut self.compat_version);
     }
 }

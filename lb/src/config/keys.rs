@@ -180,10 +180,15 @@ impl<'a> Keys<'a> {
         self.value(key, value, read_limit, show_limit);
     }
 
-    /// As [`Keys::limit`], where the default depends on the occasion. It is shown as `null`.
-    pub(super) fn limit_if_any(&mut self, key: &'static str, value: &mut Option<Duration>) {
-        let show = |limit: &Option<Duration>| limit.as_ref().map_or_else(Tree::null, show_limit);
-        self.value(key, value, |field| read_limit(field).map(Some), show);
+    /// As [`Keys::limit`], with `auto` for a limit that depends on the occasion.
+    pub(super) fn limit_or_auto(&mut self, key: &'static str, value: &mut Option<Duration>) {
+        let read = |field: &Field<'a>| match field.text()?.as_str() {
+            "auto" => Some(None),
+            _ => read_limit(field).map(Some),
+        };
+        let show = |limit: &Option<Duration>| limit.as_ref().map_or(Tree::from("auto"), show_limit);
+
+        self.value(key, value, read, show);
     }
 
     /// One of the words that a type has for its values.

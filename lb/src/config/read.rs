@@ -148,6 +148,20 @@ admin_socket: {path: /tmp/x, mode: '0600', level: user}
     }
 
     #[test]
+    fn only_an_automatic_drain_differs_between_stop_and_handover() {
+        let limits = |value: &str| {
+            let text =
+                format!("global: {{hard_stop_after: {value}}}\nbackends: [{{servers: ['a:1']}}]");
+            let global = parse(&text, "lb.yml").unwrap().global;
+            [false, true].map(|is_handover| global.drain_limit(is_handover))
+        };
+
+        assert_eq!(limits("auto"), [4, 30].map(Duration::from_secs));
+        assert_eq!(limits("30s"), [Duration::from_secs(30); 2]);
+        assert_eq!(limits("null"), [NO_LIMIT; 2]);
+    }
+
+    #[test]
     fn a_limit_of_0_is_none_and_a_count_of_0_the_default() {
         let text = "
 global: {maxconn: 0, hard_stop_after: 0s}
