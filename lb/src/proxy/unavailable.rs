@@ -10,7 +10,8 @@ impl Request<'_> {
     /// Nothing for programs, and for requests that a browser could not repeat by itself.
     pub(super) fn unavailable_page(&self, why: &str) -> Option<String> {
         let (head, raw) = (&self.client.head, &self.raw);
-        // Browsers list further types. The script of the nodes' pages asks for HTML alone, and reports an outage itself.
+        // Browsers list further types. The script of the nodes' pages asks for HTML alone, and
+        // reports a downtime itself.
         let wants_html = |accept: &[u8]| accept.starts_with(b"text/html,");
         if raw.is_empty()
             || head.method(raw) != "GET"

@@ -10,13 +10,13 @@ use crate::alert::Times;
 use crate::resolution::{self, IngestCoverage};
 use crate::time;
 
-/// An alert that has been resolved for this long fires as a new outage.
+/// An alert that has been resolved for this long begins a new firing period.
 pub const GAP: Duration = Duration::from_secs(15 * 60);
 
 /// What an alert's record keeps of earlier posts. All fields are usually `None`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Continuity {
-    /// When the outage was first posted, if that differs from `received_at`.
+    /// When the firing period was first posted, if that differs from `received_at`.
     pub since: Option<Timestamp>,
     /// When the alert was last known to fire, if that is after its end: a second Prometheus replica
     /// may resend an old resolution.
@@ -77,7 +77,7 @@ impl Continuity {
     }
 }
 
-/// When the alert's outage was first posted.
+/// When the alert's firing period was first posted.
 #[must_use]
 pub fn began_at(alert: &Times) -> Timestamp {
     alert.continuity.since.unwrap_or(alert.received_at)
@@ -90,7 +90,7 @@ pub fn is_over(alert: &Times, coverage: &IngestCoverage, now: Timestamp) -> bool
     (alert.explicit_end || coverage.is_complete()) && time::add(quiet_since(alert), GAP) <= now
 }
 
-/// Whether a post begins a new outage of the stored alert.
+/// Whether a post begins a new firing period of the stored alert.
 pub fn is_new(
     stored: &Times,
     post: &Times,

@@ -126,7 +126,8 @@ impl HeartbeatSource {
         })
     }
 
-    /// Whether the heartbeat has ended, and its source had time to repeat it after every outage and split.
+    /// Whether the heartbeat has ended, and its source had time to repeat it after every downtime
+    /// and split.
     fn is_silent(
         &self,
         coverage: &IngestCoverage,

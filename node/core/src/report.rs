@@ -54,7 +54,8 @@ impl Tally {
     }
 }
 
-/// Tallies by day since 1970, oldest first, of a week at most. An outage's time counts on the day of its end.
+/// Tallies by day since 1970, oldest first, of a week at most. An episode's time counts on the day
+/// of its end.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Days(pub Vec<(i64, Tally)>);
 
@@ -76,7 +77,7 @@ impl Days {
         let first = day(now) - DAYS + 1;
         let mut week = Tally::default();
         for (day, tally) in self.0.iter().filter(|(day, _)| first <= *day) {
-            // An outage may have begun before the week.
+            // An episode may have begun before the week.
             let end = day.saturating_add(1).saturating_mul(DAY_SECONDS).min(now.as_second());
             let longest = Duration::from_secs(end.abs_diff(first * DAY_SECONDS));
             week = week.plus(Tally { firing: tally.firing.min(longest), ..*tally });
@@ -119,13 +120,13 @@ impl ReportRow {
         self.messages.total()
     }
 
-    /// The median time from the start of an outage to its first acknowledgement.
+    /// The median time from the start of an episode to its first acknowledgement.
     #[must_use]
     pub fn time_to_acknowledge(&self) -> Option<Duration> {
         median(&self.times.to_acknowledge)
     }
 
-    /// The median length of the outages that have ended.
+    /// The median length of the episodes that have ended.
     #[must_use]
     pub fn time_to_resolve(&self) -> Option<Duration> {
         median(&self.times.to_resolve)
@@ -190,7 +191,7 @@ impl Report {
         &self.by
     }
 
-    /// The noisiest first: by notifications, then by outages.
+    /// The noisiest first: by notifications, then by episodes.
     #[must_use]
     pub fn rows(&self) -> Vec<&ReportRow> {
         let mut rows: Vec<_> = self.rows.values().collect();
@@ -247,10 +248,10 @@ mod tests {
         Timestamp::from_second(100 * DAY_SECONDS + second).unwrap()
     }
 
-    /// Outages as start, acknowledgement and end. Each is notified at its start.
-    fn timeline(outages: impl IntoIterator<Item = (i64, Option<i64>, i64)>) -> Timeline {
+    /// Episodes as start, acknowledgement and end. Each is notified at its start.
+    fn timeline(episodes: impl IntoIterator<Item = (i64, Option<i64>, i64)>) -> Timeline {
         let mut timeline = Timeline::default();
-        for (start, acknowledged, end) in outages {
+        for (start, acknowledged, end) in episodes {
             let observation = |second, ended_at, mute| Observation {
                 at: at(second),
                 fired_at: at(start),
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn outages_count_once_for_all_groups_and_messages_once_for_all_alerts() {
+    fn episodes_count_once_for_all_groups_and_messages_once_for_all_alerts() {
         let mut report = Report::new("", at(9000));
         add(&mut report, "Down", &["db", "pager"], &timeline([(0, Some(10), 60)]));
         add(&mut report, "Down", &["db"], &timeline([(0, Some(30), 100), (200, None, 1200)]));
@@ -322,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_week_is_seven_days_and_no_outage_is_longer() {
+    fn a_week_is_seven_days_and_no_episode_is_longer() {
         let noon = |day| Timestamp::from_second(day * DAY_SECONDS + DAY_SECONDS / 2).unwrap();
         let mut days = Days::default();
         (100..110).for_each(|day| days.add(noon(day), tally(1, 0, 0)));

@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_ends_a_quarter_of_an_hour_after_its_alert() {
+    fn a_firing_period_ends_a_quarter_of_an_hour_after_its_alert() {
         let ends = |alert, coverage: IngestCoverage, now| {
             crate::firing_period::is_over(&alert, &coverage, at(now))
         };

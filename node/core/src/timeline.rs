@@ -18,8 +18,8 @@ use crate::time;
 /// Events that are kept in any case: the first one, and the last ones.
 const KEPT: usize = 16;
 
-/// The last outages of an alert, whose main events are kept too.
-pub const OUTAGES_KEPT: usize = 5;
+/// The last episodes of an alert, whose main events are kept too.
+pub const EPISODES_KEPT: usize = 5;
 
 /// Timelines that a node keeps; alerts beyond have none.
 pub const TIMELINES_MAX: usize = 200_000;
@@ -57,7 +57,7 @@ pub struct Timeline {
     events: Vec<Event>,
     /// How many events after the first one are no longer kept.
     dropped: u32,
-    /// How many of these were minor events of an outage that was kept.
+    /// How many of these were minor events of an episode that was kept.
     thinned: u32,
     /// The tallies of all events, once some are dropped; empty until then.
     days: Days,
@@ -184,13 +184,13 @@ impl Timeline {
         Self { thinned, ..self }
     }
 
-    /// How many of the dropped events were minor events of an outage that was kept.
+    /// How many of the dropped events were minor events of an episode that was kept.
     #[must_use]
     pub fn thinned(&self) -> u32 {
         self.thinned
     }
 
-    /// Whether the main events of early outages are no longer kept.
+    /// Whether the main events of early episodes are no longer kept.
     #[must_use]
     pub fn has_gap(&self) -> bool {
         self.dropped > self.thinned
@@ -243,7 +243,8 @@ impl Timeline {
         match kind {
             EventKind::Fired => Tally { fired: 1, ..none },
             EventKind::Ended(_) => {
-                // An older version has dropped events and kept no tallies: this may not be the end of the first outage.
+                // An older version has dropped events and kept no tallies: this may not be the end
+                // of the first episode.
                 let is_after_gap = self.days.is_empty() && self.dropped != 0;
                 let since = self
                     .fired_at(place)
@@ -723,7 +724,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_is_told_from_start_to_end() {
+    fn an_episode_is_told_from_start_to_end() {
         check(
             vec![
                 (fires(1, 0, None), vec![notified(1, "slack", false), notified(2, "email", false)]),
@@ -855,7 +856,7 @@ mod tests {
     }
 
     #[test]
-    fn no_outage_is_counted_across_what_an_older_version_has_dropped() {
+    fn no_episode_is_counted_across_what_an_older_version_has_dropped() {
         let events = [(0, EventKind::Fired), (500, ENDED), (510, EventKind::Fired), (512, ENDED)];
         let timeline = Timeline::new(
             events.map(|(minute, kind)| Event { at: at(minute), kind }).into(),
@@ -910,7 +911,7 @@ mod tests {
                 timeline.note(observation.clone(), messages);
                 prop_assert_eq!(timeline.sum(), found);
                 prop_assert!(!timeline.note(observation, []));
-                prop_assert!(timeline.events().len() <= KEPT + OUTAGES_KEPT * (2 * 20 + 6) + 20);
+                prop_assert!(timeline.events().len() <= KEPT + EPISODES_KEPT * (2 * 20 + 6) + 20);
                 prop_assert!(timeline.events().is_sorted_by_key(|event| event.at));
                 prop_assert_eq!(timeline.lines("ops").count(), timeline.events().len());
             }

@@ -12,7 +12,7 @@ const RESOLVED_RETENTION: Ms = 15 * MINUTE;
 
 /// A time during which the condition of an alert holds.
 #[derive(Clone, Debug)]
-pub(super) struct Outage {
+pub(super) struct Episode {
     pub(super) alert: usize,
     pub(super) during: Range<Ms>,
     /// Prometheus forgets the alert instead of resolving it, as when it restarts.
@@ -36,7 +36,7 @@ struct ActiveAlert {
 }
 
 impl Prometheus {
-    pub(super) fn posts(&self, outages: &[Outage], until: Ms) -> Vec<Post> {
+    pub(super) fn posts(&self, episodes: &[Episode], until: Ms) -> Vec<Post> {
         let mut active = BTreeMap::new();
         let mut posts = Vec::new();
 
@@ -47,7 +47,7 @@ impl Prometheus {
                 continue;
             }
 
-            evaluate(&mut active, outages, now);
+            evaluate(&mut active, episodes, now);
             let alerts = self.take_due(&mut active, now);
             if !alerts.is_empty() {
                 posts.push(Post { at: now, node: None, alerts });
@@ -74,9 +74,9 @@ impl Prometheus {
     }
 }
 
-fn evaluate(active: &mut BTreeMap<usize, ActiveAlert>, outages: &[Outage], now: Ms) {
-    let current = outages.iter().filter(|outage| outage.during.contains(&now));
-    let firing = BTreeMap::from_iter(current.map(|outage| (outage.alert, outage.expires)));
+fn evaluate(active: &mut BTreeMap<usize, ActiveAlert>, episodes: &[Episode], now: Ms) {
+    let current = episodes.iter().filter(|episode| episode.during.contains(&now));
+    let firing = BTreeMap::from_iter(current.map(|episode| (episode.alert, episode.expires)));
 
     active.retain(|index, alert| match alert.resolved_at {
         Some(at) => !firing.contains_key(index) && now < at + RESOLVED_RETENTION,

@@ -31,7 +31,7 @@ impl Dialer for Receivers {
     fn dial(self: Arc<Self>, host: &str) -> Option<io::Result<Wire>> {
         let endpoint = Endpoint::index_in(host).unwrap();
         let now = self.stage.now();
-        let next_outage = self
+        let next_downtime = self
             .faults(endpoint)
             .filter(|(_, how)| matches!(how, Behaviour::RefuseConnections | Behaviour::DropPackets))
             .filter(|(fault, _)| now < fault.during.end)
@@ -39,16 +39,16 @@ impl Dialer for Receivers {
             .min_by_key(|(start, _)| *start);
 
         let reset = self.exited.child_token();
-        match next_outage {
+        match next_downtime {
             Some((start, Behaviour::DropPackets)) if start <= now => return None,
             Some((start, _)) if start <= now => {
                 return Some(Err(io::ErrorKind::ConnectionRefused.into()));
             }
             Some((start, _)) => {
-                let outage = self.stage.sleep_until(start);
+                let downtime = self.stage.sleep_until(start);
                 let reset = reset.clone();
                 tokio::spawn(async move {
-                    outage.await;
+                    downtime.await;
                     reset.cancel();
                 });
             }

@@ -119,7 +119,7 @@ impl Follower {
         Ok(Self { old, new, is_json: flags.output == "json" })
     }
 
-    /// Never ends. An outage of either side is reported and waited out.
+    /// Never ends. A downtime of either side is reported and waited out.
     async fn poll(&self, every: Duration, mut comparison: Option<&mut Comparison>) {
         loop {
             let mut result = self.copy_silences().await;

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_balancer_is_told_from_a_delay_and_an_outage() {
+    fn a_balancer_is_told_from_a_delay_and_a_downtime() {
         assert!(is_spread(|post| post % 3 == 0) && is_spread(|post| post % 2 == 0));
         assert!(!is_spread(|_| true) && !is_spread(|post| !(10..14).contains(&post)));
     }

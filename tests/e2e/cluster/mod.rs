@@ -1,4 +1,5 @@
-//! Three nodes behind the balancer: notifications through outages, restarts and failing receivers.
+//! Three nodes behind the balancer: notifications through node failures, restarts and failing
+//! receivers.
 
 mod blocked_port;
 mod escalation;

@@ -1,4 +1,4 @@
-//! Every outage is notified, and every end, through the balancer: over silences, restarts and the death of a node.
+//! Every outage and its end are notified, across silences, restarts and the death of a node.
 
 use std::time::Duration;
 

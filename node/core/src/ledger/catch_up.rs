@@ -53,7 +53,7 @@ impl Ledger {
             return None;
         }
 
-        // An alert that fires again is listed too: its previous outage is over.
+        // An alert that fires again is listed too: its previous episode is over.
         let resolved = group.hashes(|member| {
             self.opened_at(member.hash) == self.catch_up_at
                 && self.is_open(member.hash)

@@ -212,18 +212,18 @@ struct Heard {
     firing: BTreeSet<AlertHash>,
     /// The last notification listed something that fires.
     is_open: bool,
-    /// For each alert, the outage of which it was notified last; 0 is none.
-    outages: [usize; ALERTS],
+    /// For each alert, the episode of which it was notified last; 0 is none.
+    episodes: [usize; ALERTS],
 }
 
 impl Heard {
-    fn hear(&mut self, content: &Content, outages: &[usize; ALERTS]) {
+    fn hear(&mut self, content: &Content, episodes: &[usize; ALERTS]) {
         self.firing.retain(|hash| !content.resolved.contains(hash));
         self.firing.extend(&content.firing);
         self.is_open = !content.firing.is_empty();
         for hash in &content.firing {
             let alert = index(*hash);
-            self.outages[alert] = outages[alert];
+            self.episodes[alert] = episodes[alert];
         }
     }
 }
@@ -248,7 +248,7 @@ struct Flushed<'a> {
     before: &'a Heard,
     heard: &'a Heard,
     /// How often each alert has begun to fire.
-    outages: &'a [usize; ALERTS],
+    episodes: &'a [usize; ALERTS],
 }
 
 impl Flushed<'_> {
@@ -257,8 +257,8 @@ impl Flushed<'_> {
         self.states.iter().all(|state| !state.fires && state.mute != Some(MuteCause::Inhibited))
     }
 
-    fn is_outage_known(&self, alert: usize) -> bool {
-        self.heard.outages[alert] == self.outages[alert]
+    fn is_episode_known(&self, alert: usize) -> bool {
+        self.heard.episodes[alert] == self.episodes[alert]
     }
 
     /// Whether an alert that nothing mutes is known as it is.
@@ -268,7 +268,7 @@ impl Flushed<'_> {
             return true;
         }
         if state.fires {
-            return self.is_outage_known(alert);
+            return self.is_episode_known(alert);
         }
         !policy.send_resolved || !self.heard.firing.contains(&hash(alert))
     }
@@ -290,10 +290,10 @@ fn play(
 ) {
     let mut ledger = Ledger::default();
     let mut heard = Heard::default();
-    let (mut outages, mut fired) = ([0; ALERTS], [false; ALERTS]);
+    let (mut episodes, mut fired) = ([0; ALERTS], [false; ALERTS]);
     for (look, states) in life.iter().enumerate() {
         for (alert, state) in states.iter().enumerate() {
-            outages[alert] += usize::from(state.fires && !fired[alert]);
+            episodes[alert] += usize::from(state.fires && !fired[alert]);
             fired[alert] = state.fires;
         }
         let delivery = deliveries.get(look).copied().unwrap_or(Delivery::Arrives);
@@ -301,14 +301,14 @@ fn play(
         let content = messages.last();
         let before = heard.clone();
         for message in messages.iter().filter(|_| delivery.arrives()) {
-            heard.hear(message, &outages);
+            heard.hear(message, &episodes);
         }
-        let (before, heard, outages) = (&before, &heard, &outages);
-        check(&Flushed { look, states, content, before, heard, outages });
+        let (before, heard, episodes) = (&before, &heard, &episodes);
+        check(&Flushed { look, states, content, before, heard, episodes });
     }
 }
 
-/// A notification: which outage of which alert, and which ends.
+/// A notification: which episode of which alert, and which ends.
 struct Sent {
     look: usize,
     firing: Vec<(AlertHash, usize)>,
@@ -319,7 +319,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
     #[test]
-    fn every_outage_is_notified_and_every_end(life in life(), policy in any_policy()) {
+    fn every_episode_is_notified_and_every_end(life in life(), policy in any_policy()) {
         let mut last: Option<Sent> = None;
         let is_taken = |state: &State| state.mute == Some(MuteCause::Acknowledged);
         let has_taken = life.iter().flatten().any(is_taken);
@@ -344,8 +344,8 @@ proptest! {
             }
             let all_muted = states.iter().all(|state| state.mute.is_some());
             assert!(!all_muted || policy.keeps_incidents || policy.muted_ends_now, "muted is muted");
-            let outage = |alert: &AlertHash| (*alert, flushed.outages[index(*alert)]);
-            let firing: Vec<_> = content.firing.iter().map(outage).collect();
+            let episode = |alert: &AlertHash| (*alert, flushed.episodes[index(*alert)]);
+            let firing: Vec<_> = content.firing.iter().map(episode).collect();
             let sent = Sent { look: flushed.look, firing, resolved: content.resolved.clone() };
             if let Some(last) = last.as_ref().filter(|last| sent.look - last.look <= REPEAT) {
                 let is_same = (&last.firing, &last.resolved) == (&sent.firing, &sent.resolved);
@@ -362,7 +362,7 @@ proptest! {
         policy in any_policy(),
     ) {
         play(&life, &deliveries, &policy, |flushed| {
-            // The close of a catch-up resolves the previous outage of an alert that fires again.
+            // The close of a catch-up resolves the previous episode of an alert that fires again.
             let is_ordinary = |one: &&Content| !one.firing.is_empty() || one.urgency != Urgency::News;
             for alert in flushed.content.filter(is_ordinary).iter().flat_map(|one| &one.resolved) {
                 assert!(!flushed.states[index(*alert)].fires, "resolved only what is over");
@@ -419,7 +419,7 @@ fn an_end_within_a_silence_closes_the_incident_and_reaches_people_after_it() {
 }
 
 #[test]
-fn an_outage_after_one_that_ended_while_muted_is_new() {
+fn an_episode_after_one_that_ended_while_muted_is_new() {
     let life = ["F Fs -s Fs F", "- - - - -", "- - - - -"];
     for send_resolved in [true, false] {
         check(&policy(false, send_resolved, false), life, &["F0", ".", ".", ".", "F0"]);

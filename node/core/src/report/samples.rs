@@ -56,7 +56,7 @@ impl MessageCount {
     }
 }
 
-/// Times since the start of each outage.
+/// Times since the start of each episode.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ResponseTimes {
     pub(super) to_acknowledge: Vec<Duration>,
@@ -64,7 +64,7 @@ pub(super) struct ResponseTimes {
 }
 
 impl ResponseTimes {
-    /// Adds the outages of one alert, from the timeline that knows most about them.
+    /// Adds the episodes of one alert, from the timeline that knows most about them.
     pub(super) fn add<'a>(
         &mut self,
         timelines: impl Iterator<Item = &'a Timeline>,
@@ -83,7 +83,7 @@ impl ResponseTimes {
         let mut unacknowledged_since = None;
         let mut has_owner = false;
 
-        // Events are dropped after the first one, so the end of its outage may be missing.
+        // Events are dropped after the first one, so the end of its episode may be missing.
         for Event { at, kind } in timeline.events().iter().skip(usize::from(timeline.has_gap())) {
             let elapsed = |since: Option<Timestamp>| {
                 since.filter(|_| is_in_week(*at)).map(|since| time::since(*at, since))

@@ -2,14 +2,14 @@
 
 use std::collections::HashSet;
 
-use super::{Event, EventKind, KEPT, MutedBy, OUTAGES_KEPT, Timeline};
+use super::{EPISODES_KEPT, Event, EventKind, KEPT, MutedBy, Timeline};
 
-/// Enough for the last outages of an alert with a hundred integrations.
+/// Enough for the last episodes of an alert with a hundred integrations.
 const EVENTS_MAX: usize = 1100;
-/// Owners that an outage keeps.
+/// Owners that an episode keeps.
 const OWNERS_MAX: usize = 5;
 
-/// What an event says about its outage. The first event that says it is a main event.
+/// What an event says about its episode. The first event that says it is a main event.
 #[derive(PartialEq, Eq, Hash)]
 enum Fact<'a> {
     Fired,
@@ -20,12 +20,12 @@ enum Fact<'a> {
 }
 
 impl Timeline {
-    /// Keeps the first event, the last ones, and the main events of the last outages.
+    /// Keeps the first event, the last ones, and the main events of the last episodes.
     pub(super) fn drop_events(&mut self) {
         let events = &self.events;
         let starts =
             Vec::from_iter((0..events.len()).filter(|at| events[*at].kind == EventKind::Fired));
-        let starts = &starts[starts.len().saturating_sub(OUTAGES_KEPT)..];
+        let starts = &starts[starts.len().saturating_sub(EPISODES_KEPT)..];
         let first_start = starts.first().copied().unwrap_or_default();
 
         let mut is_kept = vec![false; events.len()];
@@ -34,7 +34,7 @@ impl Timeline {
             mark_main_events(&events[start..end], &mut is_kept[start..end]);
         }
 
-        // A mute outlasts an outage, and the next look would add the current one again.
+        // A mute outlasts an episode, and the next look would add the current one again.
         for end in starts.iter().copied().chain([events.len()]) {
             if let Some(place) = events[..end].iter().rposition(|event| event.kind.is_of_mute()) {
                 is_kept[place] = true;
@@ -60,11 +60,11 @@ impl Timeline {
     }
 }
 
-fn mark_main_events(outage: &[Event], is_main: &mut [bool]) {
+fn mark_main_events(episode: &[Event], is_main: &mut [bool]) {
     let mut known = HashSet::new();
     let mut owners = 0;
 
-    for (event, is_main) in outage.iter().zip(is_main) {
+    for (event, is_main) in episode.iter().zip(is_main) {
         let fact = match &event.kind {
             EventKind::Fired => Fact::Fired,
             EventKind::Ended(_) => Fact::Ended,
@@ -97,8 +97,8 @@ mod tests {
         Timestamp::from_second(minute * 60).unwrap()
     }
 
-    /// An outage of which each integration is notified, and which its owner takes several times.
-    fn add_outage(timeline: &mut Timeline, number: i64, integrations: usize) {
+    /// An episode of which each integration is notified, and which its owner takes several times.
+    fn add_episode(timeline: &mut Timeline, number: i64, integrations: usize) {
         let now = at(number * 10);
         let notify = |timeline: &mut Timeline, resolved| {
             for integration in (0..integrations).map(|index| index.to_string().into()) {
@@ -131,19 +131,19 @@ mod tests {
     }
 
     #[test]
-    fn the_last_five_outages_stay_whole_with_any_number_of_integrations() {
+    fn the_last_five_episodes_stay_whole_with_any_number_of_integrations() {
         for integrations in [1, 3, 20] {
             let mut timeline = Timeline::default();
 
             for number in 0..12 {
-                add_outage(&mut timeline, number, integrations);
+                add_episode(&mut timeline, number, integrations);
                 assert_eq!(timeline.has_gap(), number >= 5);
-                assert!(timeline.events().len() <= KEPT + OUTAGES_KEPT * (2 * integrations + 5));
+                assert!(timeline.events().len() <= KEPT + EPISODES_KEPT * (2 * integrations + 5));
 
                 let found = outages(&timeline);
-                assert!(found.len() >= usize::try_from(number + 1).unwrap().min(OUTAGES_KEPT));
+                assert!(found.len() >= usize::try_from(number + 1).unwrap().min(EPISODES_KEPT));
 
-                for (outage, number) in found.iter().take(OUTAGES_KEPT).zip((0..=number).rev()) {
+                for (outage, number) in found.iter().take(EPISODES_KEPT).zip((0..=number).rev()) {
                     assert_eq!((outage.starts_at, outage.is_incomplete), (at(number * 10), false));
                     assert_eq!(outage.notified.len(), integrations);
                     assert_eq!(outage.owners, [format!("owner {number}").into()].into());

@@ -162,7 +162,7 @@ fn falls_back_at(flush: &Flush, integration: &ActiveIntegration, streak: &Streak
     streak.falls_back_at(shared.options.notify_fallback_after, nodes, latest.sent)
 }
 
-/// Removes the alerts whose present outage a route of its own has brought to the fallback.
+/// Removes the alerts whose present episode a route of its own has brought to the fallback.
 fn remove_notified(flush: &Flush, fallback: &ActiveIntegration, alerts: &mut HashSet<AlertHash>) {
     let Flush { shared, active, batch, .. } = flush;
     let routes = active.routes();

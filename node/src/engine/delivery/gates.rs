@@ -1,4 +1,4 @@
-//! Deliveries that wait for the same outage or the same rate limit. A gate releases them one at a
+//! Deliveries that wait for the same downtime or the same rate limit. A gate releases them one at a
 //! time and in order, so that they neither flood the service nor race for its next message.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ const PROBE_EVERY: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum GateKey {
     /// By the integration, and the address if it took no connection.
-    Outage(u64),
+    Downtime(u64),
     /// By the destination that the service counts requests for.
     RateLimit(u64),
 }
@@ -84,17 +84,17 @@ impl<T: Copy> Gates<T> {
     }
 
     /// The request of a released delivery was not refused for a rate limit. Returns all deliveries,
-    /// in order, if its success has ended an outage.
+    /// in order, if its success has ended a downtime.
     pub(super) fn count_request(&mut self, ticket: Ticket, is_accepted: bool) -> Vec<T> {
         let Some(gate) = self.by_key.get_mut(&ticket.gate) else { return Vec::new() };
         gate.order.count_turn(ticket.place);
 
         match ticket.gate {
-            GateKey::Outage(_) if is_accepted => {
+            GateKey::Downtime(_) if is_accepted => {
                 let all = std::iter::from_fn(|| gate.order.pop(|_| true));
                 return all.map(|(_, delivery)| delivery).collect();
             }
-            GateKey::Outage(_) => {}
+            GateKey::Downtime(_) => {}
             GateKey::RateLimit(_) => {
                 // From the second success in a row, the number of concurrent requests grows.
                 gate.accepted = gate.accepted.saturating_add(is_accepted.into());

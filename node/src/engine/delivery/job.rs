@@ -163,7 +163,7 @@ impl Job {
     fn conclude_request(&mut self, request: &Request, has_new_flush: bool, now: Instant) -> Next {
         let Request { ref result, shape, urgency, is_partial, has_hung, duration } = *request;
 
-        // Without a connection, the outage's probes leave room for the peers.
+        // Without a connection, the downtime's probes leave room for the peers.
         let was_connected = result.as_ref().is_err_and(|error| error.unreachable().is_none());
         self.progress.note_request(has_hung && was_connected, now);
         self.tally.retries.note(&self.flush.integrations()[self.index].name, result);

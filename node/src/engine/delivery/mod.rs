@@ -365,9 +365,9 @@ impl Deliveries {
                 self.rows.remove(&id);
             }
             Next::Wait(until) => self.wait(id, until, None),
-            Next::Retry { class, outage, at, is_unreachable } => {
+            Next::Retry { class, downtime, at, is_unreachable } => {
                 // One delivery is enough to find out whether an address takes connections again.
-                let gate = GateKey::Outage(outage);
+                let gate = GateKey::Downtime(downtime);
                 let relies_on_gate = is_unreachable && self.gates.has_waiters(gate);
                 let until = if relies_on_gate { now + GATE_WAIT_MAX } else { at };
                 let ticket = Ticket { gate, place: place(class) };

@@ -18,7 +18,7 @@ use crate::notify::WAIT_MAX;
 /// After any node's failure, a node whose own request has hung waits once to twice this time.
 const HEAD_START: Duration = Duration::from_secs(1);
 /// A maintenance page may ask for hours, although the service is back in minutes.
-const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(30);
+const DOWNTIME_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The wait after a rate limit that names no time grows within these bounds.
 const RATE_LIMIT_WAITS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 
@@ -30,10 +30,10 @@ pub(super) enum Next {
     Attempt(Class),
     /// For a peer, a pause, or as a fallback for a failure; until then at the latest.
     Wait(Instant),
-    /// At that time, or sooner if the outage ends.
+    /// At that time, or sooner if the downtime ends.
     Retry {
         class: Class,
-        outage: u64,
+        downtime: u64,
         at: Instant,
         is_unreachable: bool,
     },
@@ -236,11 +236,11 @@ impl Progress {
             return Next::Review;
         }
 
-        self.not_before = now + error.retry_after().min(OUTAGE_WAIT_MAX);
+        self.not_before = now + error.retry_after().min(DOWNTIME_WAIT_MAX);
         let address = error.unreachable();
         Next::Retry {
             class: self.class_of(shape, urgency),
-            outage: xxh3_64_with_seed(address.unwrap_or_default().as_bytes(), lane),
+            downtime: xxh3_64_with_seed(address.unwrap_or_default().as_bytes(), lane),
             at: self.not_before.max(now + backoff),
             is_unreachable: address.is_some(),
         }

@@ -159,7 +159,8 @@ impl Flush {
         evaluation.content.members
     }
 
-    /// Ends acknowledgements that have ended with their alerts, so that a new outage is notified.
+    /// Ends acknowledgements that have ended with their alerts, so that a new firing period is
+    /// notified.
     fn end_acknowledgements(&self) {
         if self.found.acknowledgements_over.is_empty() || !self.is_owner() {
             return;

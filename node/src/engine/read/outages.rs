@@ -179,7 +179,7 @@ impl Shared {
         if outages.iter().any(|outage| outage.is_incomplete) {
             gaps.push(format!(
                 "Earlier outages of alerts that change often are missing, because each alert keeps its last {}.",
-                timeline::OUTAGES_KEPT
+                timeline::EPISODES_KEPT
             ));
         }
         gaps

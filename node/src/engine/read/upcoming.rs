@@ -20,7 +20,7 @@ use crate::engine::tables::alerts::AlertRef;
 /// Alerts that are read under one lock of the groups.
 const CHUNK: usize = 1024;
 
-/// A receiver that will be notified of an alert for the first time in an outage.
+/// A receiver that will be notified of an alert for the first time in an episode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpcomingNotification {
     /// The alert.

@@ -49,7 +49,7 @@ struct TimesBody {
     settled: bool,
     /// See [`Continuity`].
     #[prost(message, optional, tag = "13")]
-    outage_since: Option<Time>,
+    period_since: Option<Time>,
     #[prost(message, optional, tag = "14")]
     fired_at: Option<Time>,
     /// See [`Gap`]. Releases before 1.0.0 ignore both fields.
@@ -111,7 +111,7 @@ pub(in crate::engine) fn decode_times(bytes: &[u8]) -> Result<Times, Malformed> 
         updated_at: moment(times.updated_at, "updatedAt")?,
         received_at: moment(times.received_at, "receivedAt")?,
         continuity: Continuity {
-            since: optional_moment(times.outage_since, "outageSince")?,
+            since: optional_moment(times.period_since, "periodSince")?,
             fired_at: optional_moment(times.fired_at, "firedAt")?,
             gap,
         },
@@ -240,7 +240,7 @@ mod tests {
             received_at: time(times.received_at),
             timeout: true,
             starts_offset: -150,
-            outage_since: time(at(1, 2)),
+            period_since: time(at(1, 2)),
             fired_at: time(at(3, 4)),
             gap_expired_at: time(at(5, 6)),
             gap_posted_at: time(at(7, 8)),

@@ -53,7 +53,7 @@ pub(in crate::engine) struct TimelineStory {
     /// The beginning of the alert's summary.
     #[prost(string, tag = "5")]
     pub(in crate::engine) summary: String,
-    /// How many of the dropped events were minor events of an outage that was kept.
+    /// How many of the dropped events were minor events of an episode that was kept.
     #[prost(uint32, tag = "6")]
     pub(in crate::engine) thinned: u32,
 }

@@ -21,7 +21,7 @@ fn configure_with(world: &World, integrations: &str) {
 }
 
 /// At second 40, `Down/a` has been due and has resolved, and the receiver is still down.
-async fn missed_outage(world: &World) -> TestNode {
+async fn missed_episode(world: &World) -> TestNode {
     world.sink.refuse_connections(true);
     let mut options = world.options();
     options.notify_max_delay = hms(0, 3, 0);
@@ -62,7 +62,7 @@ async fn check_dropped(world: &World, node: &TestNode, cause: &str, text: &str) 
 async fn a_catch_up_is_marked_in_its_annotations_and_in_the_built_in_title() {
     let world = World::new().await;
     configure_with(&world, "webhook_configs: [url: URL/a], discord_configs: [webhook_url: URL/b]");
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     world.sink.refuse_connections(false);
     world.run(&[&node], hms(0, 0, 10)).await;
 
@@ -83,7 +83,7 @@ async fn a_catch_up_is_marked_in_its_annotations_and_in_the_built_in_title() {
 async fn flaps_collapse_into_one_catch_up_that_survives_a_restart() {
     let world = World::new().await;
     configure(&world, &["a"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     for _ in 0..2 {
         world.run(&[&node], hms(0, 1, 0)).await;
         node.fire(&["Down/a"]).await;
@@ -100,7 +100,7 @@ async fn flaps_collapse_into_one_catch_up_that_survives_a_restart() {
 async fn a_refused_catch_up_does_not_block_the_current_state() {
     let world = World::new().await;
     configure(&world, &["a"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     node.fire(&["Down/b"]).await;
     world.run(&[&node], hms(0, 1, 0)).await;
     world.sink.answer([400]);
@@ -113,7 +113,7 @@ async fn a_refused_catch_up_does_not_block_the_current_state() {
 async fn a_firing_that_is_resolved_and_muted_is_dropped_and_reported() {
     let world = World::new().await;
     configure(&world, &["a"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     node.silence("Down", hms(0, 2, 0)).await;
     check_dropped(&world, &node, "muted", "resolved and muted").await;
 }
@@ -122,7 +122,7 @@ async fn a_firing_that_is_resolved_and_muted_is_dropped_and_reported() {
 async fn a_firing_beyond_the_maximum_delay_is_dropped_and_reported() {
     let world = World::new().await;
     configure(&world, &["a"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     world.run(&[&node], hms(0, 3, 1)).await;
     check_dropped(&world, &node, "max_delay", "--notify.max-delay").await;
 }
@@ -131,7 +131,7 @@ async fn a_firing_beyond_the_maximum_delay_is_dropped_and_reported() {
 async fn a_firing_whose_integration_is_removed_is_dropped_and_reported() {
     let world = World::new().await;
     configure(&world, &["a"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     node.handle.reload().await.unwrap();
     world.run(&[&node], hms(0, 0, 1)).await;
 
@@ -170,7 +170,7 @@ async fn a_removal_is_reported_once_also_after_a_refusal_or_a_restart() {
 async fn a_corrected_url_inherits_what_is_owed() {
     let world = World::new().await;
     configure(&world, &["typo"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     configure(&world, &["a"]);
     node.handle.reload().await.unwrap();
 
@@ -185,7 +185,7 @@ async fn a_corrected_url_inherits_what_is_owed() {
 async fn a_url_that_is_changed_back_drops_nothing() {
     let world = World::new().await;
     configure(&world, &["a"]);
-    let node = missed_outage(&world).await;
+    let node = missed_episode(&world).await;
     for path in ["typo", "a"] {
         configure(&world, &[path]);
         node.handle.reload().await.unwrap();

@@ -131,9 +131,9 @@ async fn nodes_that_miss_different_peers_notify_an_end_once() {
     assert_eq!(notified(&world), firing.chain(resolved).collect::<Vec<_>>());
 }
 
-/// Nobody was notified of it before the outage, and its source may still mean it.
+/// Nobody was notified of it before the downtime, and its source may still mean it.
 #[tokio::test(start_paused = true)]
-async fn an_alert_that_ends_during_an_outage_before_it_was_notified_is_notified() {
+async fn an_alert_that_ends_during_a_downtime_before_it_was_notified_is_notified() {
     let world = World::new().await;
     world.configure(INHIBITED);
     let node = world.node_on_disk("one").await;

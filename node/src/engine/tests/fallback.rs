@@ -104,7 +104,7 @@ async fn a_route_to_the_fallback_replaces_it_only_after_a_notification() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_digest_about_an_earlier_outage_does_not_replace_the_fallback() {
+async fn a_digest_about_an_earlier_episode_does_not_replace_the_fallback() {
     let digest = "{receiver: backup, continue: true, group_wait: 10s, group_interval: 6h},";
     let (world, node) = start(digest, &["team=backup"]).await;
     assert_eq!(heard(&world, &node, 1).await, ["10 /backup: firing Down/a"]);

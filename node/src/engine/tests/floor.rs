@@ -208,7 +208,7 @@ async fn an_alert_that_a_reload_routes_into_a_notified_group_is_sent_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_integration_does_not_change_the_timing_of_the_next_outage() {
+async fn a_broken_integration_does_not_change_the_timing_of_the_next_episode() {
     for fires_at in [95, 145] {
         let world = World::new().await;
         configure(
@@ -299,7 +299,7 @@ async fn a_muted_twin_route_keeps_its_own_pace_in_a_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outage_is_notified_after_a_change_of_the_url_was_taken_back() {
+async fn an_episode_is_notified_after_a_change_of_the_url_was_taken_back() {
     let world = World::new().await;
     let receiver =
         |path| format!("{{name: r, webhook_configs: [{{url: URL/{path}, send_resolved: false}}]}}");

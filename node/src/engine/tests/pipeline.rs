@@ -728,7 +728,7 @@ async fn the_history_lists_attempts() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_alert_that_fires_again_while_its_end_is_notified_is_a_new_outage() {
+async fn an_alert_that_fires_again_while_its_end_is_notified_is_a_new_episode() {
     let world = World::new().await;
     world.configure(PLAIN);
     let node = world.node().await;

@@ -89,7 +89,7 @@ async fn a_reload_and_a_stop_end_all_waits_at_once() {
 
 /// Only the flush that waits knows that the alert was over.
 #[tokio::test(start_paused = true)]
-async fn a_new_outage_during_a_wait_is_notified_after_group_wait_despite_a_reload() {
+async fn a_new_episode_during_a_wait_is_notified_after_group_wait_despite_a_reload() {
     let world = World::new().await;
     configure(&world, "URL/a");
     let node = world.node().await;

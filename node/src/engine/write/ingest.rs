@@ -126,7 +126,7 @@ pub(in crate::engine) fn store(
             Alert { continuity, ..merged }
         }
         None => {
-            // The record of an earlier outage may have expired before its acknowledgement.
+            // The record of an earlier firing period may have expired before its acknowledgement.
             let made_before = time::sub(posted.starts_at.min(now), firing_period::GAP);
             silence_edits::end_acknowledgements(shared, writer, fingerprint, made_before, now);
             posted

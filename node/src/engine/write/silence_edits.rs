@@ -187,7 +187,8 @@ pub(in crate::engine) async fn expire(
     is_any_known.then_some(written).ok_or(SilenceError::NotFound)
 }
 
-/// Ends the acknowledgements of an alert's earlier outage, in the write that begins the next one.
+/// Ends the acknowledgements of an alert's earlier firing period, in the write that begins the next
+/// one.
 pub(super) fn end_acknowledgements(
     shared: &Shared,
     writer: &mut Writer<'_>,

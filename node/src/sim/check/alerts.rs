@@ -18,8 +18,8 @@ pub(super) const EXPIRY_HOLD: Ms = 5 * MINUTE;
 const LONE_HOLD: Ms = 60 * MINUTE;
 /// After a cold start, a held alert inhibits for this long.
 const INHIBITION_HOLD: Ms = 2 * MINUTE;
-/// An alert that has been resolved for this long fires as a new outage.
-const OUTAGE_GAP: Ms = 15 * MINUTE;
+/// An alert that has been resolved for this long begins a new firing period.
+const FIRING_PERIOD_GAP: Ms = 15 * MINUTE;
 
 /// The times at which each state is certain or, where the name says so, possible.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +33,7 @@ pub(super) struct AlertFacts {
     pub(super) unmuted: Spans,
     pub(super) may_be_inhibited: Spans,
     pub(super) may_be_acknowledged: Spans,
-    /// A post may begin a new outage.
+    /// A post may begin a new firing period.
     pub(super) may_fire_anew: Spans,
     pub(super) reports: Vec<Report>,
     /// See [`Membership`].
@@ -107,14 +107,16 @@ impl AlertFacts {
     }
 }
 
-/// The spans that are long enough to end an outage.
+/// The spans that are long enough to end a firing period.
 fn gaps(resolved: &Spans) -> impl Iterator<Item = Range<Ms>> {
-    resolved.iter().filter(|span| span.start + OUTAGE_GAP <= span.end)
+    resolved.iter().filter(|span| span.start + FIRING_PERIOD_GAP <= span.end)
 }
 
-/// When the outage ends that is under way `at` that time.
-fn outage_end(resolved: &Spans, at: Ms) -> Ms {
-    gaps(resolved).find(|gap| at < gap.end).map_or(NEVER, |gap| gap.start.max(0) + OUTAGE_GAP)
+/// When the firing period ends that is under way `at` that time.
+fn firing_period_end(resolved: &Spans, at: Ms) -> Ms {
+    gaps(resolved)
+        .find(|gap| at < gap.end)
+        .map_or(NEVER, |gap| gap.start.max(0) + FIRING_PERIOD_GAP)
 }
 
 pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) -> Vec<AlertFacts> {
@@ -256,8 +258,8 @@ fn add_silences(
         // To a clock that is behind, a very short silence ends before it has begun.
         let began_at = created.confirmed_at.filter(|at| at + faults.margin < earliest_end);
         if silence.target == Target::Acknowledge(alert) {
-            latest_end = latest_end.min(outage_end(&facts.resolved, created.at));
-            earliest_end = earliest_end.min(outage_end(&facts.firing.not(), created.at));
+            latest_end = latest_end.min(firing_period_end(&facts.resolved, created.at));
+            earliest_end = earliest_end.min(firing_period_end(&facts.firing.not(), created.at));
             facts.acknowledged_at.extend(began_at.map(|_| created.at));
         }
 

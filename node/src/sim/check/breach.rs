@@ -10,7 +10,7 @@ const DUPLICATES_MAX: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::sim) enum Breach {
-    /// An alert fired unmuted when its group was due, and the receiver never heard of that outage.
+    /// An alert fired unmuted when its group was due, and the receiver never heard of that episode.
     LostFiring,
     /// A receiver got firing, and no resolution while the alert was resolved.
     LostResolution,
@@ -50,7 +50,7 @@ pub(in crate::sim) enum Breach {
     Early,
 
     Duplicate,
-    /// A catch-up for an outage that the receiver had been notified of.
+    /// A catch-up for an episode that the receiver had been notified of.
     NeedlessCatchUp,
     /// A resolution that neither follows a firing notification nor closes an incident.
     NeedlessResolution,

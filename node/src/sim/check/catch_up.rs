@@ -7,7 +7,7 @@ use crate::sim::trace::Request;
 
 impl Stream<'_> {
     /// Whether the message closes what may be the incident of a catch-up. Such a message precedes
-    /// the live alerts, and resolves the past outage of an alert that fires again.
+    /// the live alerts, and resolves the past episode of an alert that fires again.
     pub(super) fn closes_catch_up(&self, request: &Request, earlier: &[&Request]) -> bool {
         let is_live = |other: &&Request| has_live_alert(other) && self.is_known_to(other, request);
         let last_live = earlier.iter().rposition(is_live);

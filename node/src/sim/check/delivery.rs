@@ -25,7 +25,7 @@ pub(super) struct DeliveryFaults {
     /// The time for which a node must wait for a response.
     pub(super) shortest_timeout: Ms,
     /// The endpoint fails for all nodes, or has just recovered.
-    pub(super) outages: Spans,
+    pub(super) downtimes: Spans,
     /// The endpoint fails for one node.
     pub(super) partial: Spans,
     /// The endpoint fails on some messages, or has just stopped doing so.
@@ -104,7 +104,7 @@ impl DeliveryFaults {
             }
         }
 
-        faults.outages = faults.outages.or(&unreachable(scenario, &partial));
+        faults.downtimes = faults.downtimes.or(&unreachable(scenario, &partial));
         faults.partial = partial.into_iter().map(|(_, span)| span).collect();
         faults.refusals = faults.refusals.without(&faults.partial);
 
@@ -127,7 +127,7 @@ impl DeliveryFaults {
     /// Adds a fault towards all nodes, which overrides earlier faults. `span` includes the
     /// recovery.
     fn add(&mut self, during: &Range<Ms>, span: Range<Ms>, behaviour: Behaviour, rounds: Ms) {
-        let is_overlapped = self.outages.touches(span.start, span.end);
+        let is_overlapped = self.downtimes.touches(span.start, span.end);
         let affected = Spans::from(span.clone());
         self.refusals = self.refusals.without(&affected);
         self.throttled = self.throttled.without(&affected);
@@ -145,9 +145,9 @@ impl DeliveryFaults {
                 self.longest_pause = self.longest_pause.max(delay);
             }
             Behaviour::Throttle => {
-                self.throttled = Spans::from(during.clone()).without(&self.outages);
+                self.throttled = Spans::from(during.clone()).without(&self.downtimes);
                 self.longest_pause = self.longest_pause.max(span.end - during.end);
-                self.outages = self.outages.or(&affected);
+                self.downtimes = self.downtimes.or(&affected);
             }
             Behaviour::LimitSize { .. } | Behaviour::RejectResolved { .. } => {
                 self.delays.push((span, SHEDDING));
@@ -164,7 +164,7 @@ impl DeliveryFaults {
                     self.longest_pause = self.longest_pause.max(span.end - during.end);
                 }
                 self.failures = self.failures.or(&during.clone().into());
-                self.outages = self.outages.or(&affected);
+                self.downtimes = self.downtimes.or(&affected);
             }
         }
     }
@@ -179,7 +179,7 @@ impl DeliveryFaults {
     /// When a notification that became due at `due` must have arrived. The endpoint may fail on
     /// this particular message during `unacceptable`.
     pub(super) fn deadline(&self, due: Ms, witness: &Witness, unacceptable: &Spans) -> Ms {
-        let mut blocked = witness.blocked.or(&self.outages).or(unacceptable);
+        let mut blocked = witness.blocked.or(&self.downtimes).or(unacceptable);
         if witness.node.is_some() {
             // No peer may be able to step in.
             blocked = blocked.or(&self.partial);
@@ -207,7 +207,7 @@ impl DeliveryFaults {
 
     /// The endpoint fails for at least one node.
     pub(super) fn failing(&self) -> Spans {
-        self.outages.or(&self.partial)
+        self.downtimes.or(&self.partial)
     }
 
     /// The times at which a fallback may be owed the endpoint's alerts.

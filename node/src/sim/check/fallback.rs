@@ -79,7 +79,7 @@ impl Stream<'_> {
         }
     }
 
-    /// Whether a route of its own has brought the outage of that time to the fallback's endpoint.
+    /// Whether a route of its own has brought the episode of that time to the fallback's endpoint.
     fn is_told_by_route(&self, alert: usize, at: Ms, deadline: Ms) -> bool {
         let began = self.alerts[&alert].resolved.not().around(at).map_or(at, |span| span.start);
         self.trace.requests.iter().any(|request| {

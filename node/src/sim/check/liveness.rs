@@ -86,7 +86,7 @@ impl Stream<'_> {
         }
     }
 
-    /// Firing is owed `from` that time. It is `lost` if at most a later outage gets through.
+    /// Firing is owed `from` that time. It is `lost` if at most a later episode gets through.
     pub(super) fn firing_arrives(
         &self,
         alert: usize,
@@ -94,14 +94,14 @@ impl Stream<'_> {
         deadline: Ms,
         lost: Breach,
     ) -> Option<Finding> {
-        let is_of_later_outage = |request: &Request| {
+        let is_of_later_episode = |request: &Request| {
             !request.catch_up.contains(&alert)
                 && self.last_certain_resolution(alert, request.at) > from
         };
 
         match self.accepted().find(|one| one.at >= from && one.firing.contains(&alert)) {
             Some(request) if request.at <= deadline => None,
-            Some(request) if !is_of_later_outage(request) => {
+            Some(request) if !is_of_later_episode(request) => {
                 Some(Finding::new(Breach::Late, deadline, alert).overdue_until(request.at))
             }
             _ => Some(Finding::new(lost, deadline, alert)),
@@ -140,7 +140,7 @@ impl Stream<'_> {
     pub(super) fn is_news(&self, alert: usize, at: Ms, witness: &Witness) -> bool {
         let acknowledged = self.alerts[&alert].acknowledged_at.iter().copied();
         let fresh_starts = acknowledged.chain(self.gap_ends(alert)).filter(|began| *began < at);
-        let outage_start = fresh_starts.fold(self.last_certain_resolution(alert, at), Ms::max);
+        let episode_start = fresh_starts.fold(self.last_certain_resolution(alert, at), Ms::max);
 
         let last = match witness.node {
             None => self.incident(at),
@@ -153,7 +153,7 @@ impl Stream<'_> {
                 || (self.cluster.divergent.contains(last.at)
                     && self.mentions(alert).any(may_be_later))
         };
-        last.is_none_or(|last| !is_listed(last) || last.at < outage_start)
+        last.is_none_or(|last| !is_listed(last) || last.at < episode_start)
     }
 
     /// When the alert fires anew after it has been expired for a `group_interval`, held or not.
@@ -221,7 +221,7 @@ impl Stream<'_> {
     }
 
     /// The start of the last resolution that a flush must have seen, muted or not. What fires later
-    /// is a new outage.
+    /// is a new episode.
     fn last_certain_resolution(&self, alert: usize, before: Ms) -> Ms {
         let facts = &self.alerts[&alert];
         let whole = &self.cluster.witnesses[0];

@@ -66,7 +66,7 @@ impl Stream<'_> {
         state.covers(self.delivery.rendered_from(request.at), request.at)
     }
 
-    /// Whether the first message of an outage comes before `group_wait` has passed.
+    /// Whether the first message of an episode comes before `group_wait` has passed.
     fn is_early(&self, request: &Request, earlier: &[&Request]) -> bool {
         let Some(began) = self.vacancy_ends().filter(|at| *at <= request.at).last() else {
             return false;
@@ -74,12 +74,12 @@ impl Stream<'_> {
         let reports = || self.alerts.values().flat_map(|facts| &facts.reports);
 
         // An escalation continues across a short gap, and debts may be sent at any time.
-        let is_first_outage = reports().all(|one| one.exchange.at >= began);
+        let is_first_episode = reports().all(|one| one.exchange.at >= began);
         let may_continue = self.escalates || self.delivery.failing().contains(began);
         let is_first_message = earlier.last().is_none_or(|last| {
             last.at < began || (last.firing.is_empty() && !self.was_close_of_catch_up(earlier))
         });
-        if (may_continue && !is_first_outage)
+        if (may_continue && !is_first_episode)
             || !is_first_message
             || self.id.key.is_fallback
             || !request.resolved.is_empty()
@@ -129,7 +129,7 @@ impl Stream<'_> {
             || !(is_known || self.may_be_owed(request, alert, earlier))
     }
 
-    /// Whether a catch-up is about an outage that the receiver has been notified of.
+    /// Whether a catch-up is about an episode that the receiver has been notified of.
     fn repeats_as_catch_up(&self, request: &Request, alert: usize) -> bool {
         let was_notified = self.mentions(alert).any(|(at, fires)| fires && at < request.at);
         request.catch_up.contains(&alert) && was_notified && self.has_fired_recently(request, alert)

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Generator, TEAMS};
 use crate::sim::config::{INHIBITOR, RESOLVE_TIMEOUT, Route};
-use crate::sim::prometheus::{Outage, Prometheus};
+use crate::sim::prometheus::{Episode, Prometheus};
 use crate::sim::scenario::{
     Alert, Behaviour, Change, FaultKind, MINUTE, Ms, Post, SECOND, Silence, Target,
 };
@@ -37,7 +37,7 @@ impl Generator {
                     if self.random.one_in(8) { start..FOREVER } else { self.period(start) };
                 let expires = self.random.one_in(6);
                 start = self.period(during.end).end;
-                self.outages.push(Outage { alert, during, expires });
+                self.episodes.push(Episode { alert, during, expires });
             }
         }
     }
@@ -49,7 +49,7 @@ impl Generator {
             let alert = self.add_alert(labels);
             let start = self.time(self.active());
             let during = start..start + self.time(SECOND..MINUTE);
-            self.outages.push(Outage { alert, during, expires: false });
+            self.episodes.push(Episode { alert, during, expires: false });
         }
         self.scenario.has_annotations = true;
     }
@@ -76,7 +76,7 @@ impl Generator {
         self.scenario.config.routes.insert(0, route);
 
         let alert = self.add_alert(WATCHDOG);
-        self.outages.push(Outage { alert, during: self.active().start..FOREVER, expires: false });
+        self.episodes.push(Episode { alert, during: self.active().start..FOREVER, expires: false });
     }
 
     /// Hundreds of groups on a route of their own, whose receiver other routes may share.
@@ -93,7 +93,7 @@ impl Generator {
         let during = start..start + self.time(15 * SECOND..90 * SECOND);
         for _ in 0..self.time(200..500) {
             let alert = self.add_alert(STORM);
-            self.outages.push(Outage { alert, during: during.clone(), expires: false });
+            self.episodes.push(Episode { alert, during: during.clone(), expires: false });
         }
 
         if !self.random.one_in(3) {
@@ -105,7 +105,7 @@ impl Generator {
 
     pub(super) fn silences(&mut self) {
         for _ in 0..=self.random.below(3) {
-            let alert = self.random.choose(&self.outages).alert;
+            let alert = self.random.choose(&self.episodes).alert;
             let by_name = Target::Name(self.scenario.alerts[alert].name);
             let target = self.random.choose(&[by_name, Target::Alert(alert)]);
 
@@ -122,10 +122,10 @@ impl Generator {
         self.scenario.has_wider_alert = true;
 
         for _ in 0..=self.random.below(3) {
-            let outage = self.random.choose(&self.outages);
-            let start = outage.during.start + self.time(15 * SECOND..MINUTE);
+            let episode = self.random.choose(&self.episodes);
+            let start = episode.during.start + self.time(15 * SECOND..MINUTE);
             let during = self.period(start);
-            self.silence(Target::Acknowledge(outage.alert), during);
+            self.silence(Target::Acknowledge(episode.alert), during);
         }
     }
 
@@ -161,7 +161,7 @@ impl Generator {
             let first_evaluation = self.time(0..evaluation_interval);
             let down = self.prometheus_down.clone();
             let replica = Prometheus { first_evaluation, evaluation_interval, resend_delay, down };
-            self.scenario.posts.extend(replica.posts(&self.outages, self.scenario.length));
+            self.scenario.posts.extend(replica.posts(&self.episodes, self.scenario.length));
         }
         self.scenario.posts.sort_by_key(|post| post.at);
     }

@@ -99,7 +99,7 @@ impl Generator {
             3 => Edit::HalveIntervals { route },
             4 => Edit::RotateToken { endpoint },
             5 => Edit::Remove { endpoint },
-            _ => Edit::Discard { alert: self.random.choose(&self.outages).alert },
+            _ => Edit::Discard { alert: self.random.choose(&self.episodes).alert },
         };
 
         let edited = config.edited(Some(edit));

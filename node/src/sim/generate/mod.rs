@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use tocsin_service::sim::Random;
 
-use super::prometheus::Outage;
+use super::prometheus::Episode;
 use super::scenario::{Fault, FaultKind, MINUTE, Ms, SECOND, Scenario};
 
 const TEAMS: [&str; 2] = ["db", "web"];
@@ -22,7 +22,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
         scale: if random.one_in(100) { LONG_SCALE } else { 1 },
         random,
         scenario: Scenario { seed, ..Scenario::default() },
-        outages: Vec::new(),
+        episodes: Vec::new(),
         prometheus_down: 0..0,
     };
     generator.nodes();
@@ -68,12 +68,12 @@ struct Generator {
     /// The factor by which periods are stretched.
     scale: Ms,
     scenario: Scenario,
-    outages: Vec<Outage>,
+    episodes: Vec<Episode>,
     prometheus_down: Range<Ms>,
 }
 
 impl Generator {
-    /// Outages and faults begin in this time.
+    /// Episodes and faults begin in this time.
     fn active(&self) -> Range<Ms> {
         15 * SECOND..5 * MINUTE * self.scale
     }
@@ -88,10 +88,10 @@ impl Generator {
         start..start + self.time(SECOND..longest)
     }
 
-    /// A period that begins around the start of an outage, when there is something to send.
+    /// A period that begins around the start of an episode, when there is something to send.
     fn busy_period(&mut self) -> Range<Ms> {
-        let outage = self.random.choose(&self.outages);
-        let start = outage.during.start + self.time(-10 * SECOND..30 * SECOND);
+        let episode = self.random.choose(&self.episodes);
+        let start = episode.during.start + self.time(-10 * SECOND..30 * SECOND);
         self.period(start)
     }
 

@@ -24,7 +24,7 @@ fn violations(
 }
 
 /// An alert fires from second 20 to second 60. The trace has a firing and a resolved request.
-fn one_outage() -> Scenario {
+fn one_episode() -> Scenario {
     plain(1, 1, &[seconds(20, 60)], false)
 }
 
@@ -44,7 +44,7 @@ fn silence(target: Target, from: Ms) -> Silence {
 
 #[track_caller]
 fn finds(expected: &[Breach], tamper: impl FnOnce(&mut Scenario, &mut Trace)) {
-    let found = Vec::from_iter(violations(one_outage(), tamper).iter().map(|one| one.breach));
+    let found = Vec::from_iter(violations(one_episode(), tamper).iter().map(|one| one.breach));
     assert_eq!(found, expected);
 }
 
@@ -75,10 +75,10 @@ fn missing_and_late_notifications_are_found() {
 }
 
 #[test]
-fn a_later_outage_does_not_make_up_for_a_lost_message() {
-    let two_outages = || plain(1, 1, &[seconds(20, 40), seconds(60, 80)], false);
-    finds_in(two_outages(), Breach::LostFiring, |_, trace| drop(trace.requests.drain(..2)));
-    finds_in(two_outages(), Breach::LostResolution, |_, trace| drop(trace.requests.remove(1)));
+fn a_later_episode_does_not_make_up_for_a_lost_message() {
+    let two_episodes = || plain(1, 1, &[seconds(20, 40), seconds(60, 80)], false);
+    finds_in(two_episodes(), Breach::LostFiring, |_, trace| drop(trace.requests.drain(..2)));
+    finds_in(two_episodes(), Breach::LostResolution, |_, trace| drop(trace.requests.remove(1)));
 }
 
 #[test]
@@ -113,8 +113,8 @@ fn faults_of_the_incident_are_found() {
         trace.requests.push(Request { at: 70 * SECOND, catch_up: vec![0], ..first });
     });
 
-    let two_outages = plain(1, 1, &[seconds(20, 40), seconds(60, 80)], false);
-    finds_in(two_outages, Breach::NotFirst, |_, trace| trace.requests[2].is_first = false);
+    let two_episodes = plain(1, 1, &[seconds(20, 40), seconds(60, 80)], false);
+    finds_in(two_episodes, Breach::NotFirst, |_, trace| trace.requests[2].is_first = false);
 }
 
 #[test]

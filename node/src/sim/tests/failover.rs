@@ -123,7 +123,7 @@ fn only_notifications_of_a_dying_node_are_repeated_and_only_once() {
 
 /// The node that dies may be the one that saw the resolution.
 #[test]
-fn an_outage_after_a_muted_resolution_is_notified_once() {
+fn an_episode_after_a_muted_resolution_is_notified_once() {
     let script = |random: &mut Random| {
         let mut scenario = plain(3, GROUPS, &[seconds(20, 30), seconds(50, 120)], true);
         scenario.config.endpoints[0].send_resolved = false;

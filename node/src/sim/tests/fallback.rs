@@ -101,7 +101,7 @@ fn an_alert_that_resolves_before_the_fallback_takes_over_gets_one_catch_up() {
 }
 
 #[test]
-fn a_second_short_outage_reaches_the_fallback_too() {
+fn a_second_short_episode_reaches_the_fallback_too() {
     let mut scenario = firing(1, 1, 10 * SECOND);
     scenario.length = 4 * MINUTE;
     scenario.posts.extend([

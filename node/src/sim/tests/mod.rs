@@ -13,7 +13,7 @@ mod seeds;
 use std::ops::Range;
 
 use super::config::{Config, Endpoint, Route};
-use super::prometheus::{Outage, Prometheus};
+use super::prometheus::{Episode, Prometheus};
 use super::scenario::{Alert, MINUTE, Ms, SECOND, Scenario};
 
 /// A scenario without faults, with one endpoint. Each alert is a group and fires `during` those
@@ -27,8 +27,8 @@ fn plain(nodes: usize, alerts: usize, during: &[Range<Ms>], expires: bool) -> Sc
     };
     let endpoint = Endpoint { send_resolved: true, ..Endpoint::default() };
 
-    let outages = Vec::from_iter((0..alerts).flat_map(|alert| {
-        during.iter().map(move |during| Outage { alert, during: during.clone(), expires })
+    let episodes = Vec::from_iter((0..alerts).flat_map(|alert| {
+        during.iter().map(move |during| Episode { alert, during: during.clone(), expires })
     }));
     let prometheus = Prometheus {
         evaluation_interval: 2 * SECOND,
@@ -42,7 +42,7 @@ fn plain(nodes: usize, alerts: usize, during: &[Range<Ms>], expires: bool) -> Sc
         skews: vec![0; nodes],
         latency: 1,
         alerts: vec![Alert { name: "Down", team: "db" }; alerts],
-        posts: prometheus.posts(&outages, 2 * MINUTE),
+        posts: prometheus.posts(&episodes, 2 * MINUTE),
         ..Scenario::default()
     }
 }

@@ -56,7 +56,7 @@ fn an_acknowledgement_that_ends_between_two_flushes_notifies_again() {
 }
 
 #[test]
-fn an_outage_is_new_15_minutes_after_the_resolution_although_no_flush_has_seen_that() {
+fn a_firing_period_is_new_15_minutes_after_the_resolution_although_no_flush_has_seen_that() {
     for (second, expected) in [(939, &["22 [0]"][..]), (941, &["22 [0]", "943 [0]"])] {
         let mut scenario = half_an_hour(1);
         scenario.silences.push(acknowledge(0, seconds(30, 3_600)));

@@ -19,18 +19,24 @@ fn arrival(requests: &[Request], alert: usize) -> Ms {
 
 #[test]
 fn new_alerts_overtake_catch_ups_under_a_rate_limit() {
-    let outages = [Behaviour::Unavailable, Behaviour::ServerError(502)];
-    for (nodes, outage) in [1, 3].into_iter().flat_map(|nodes| outages.map(|how| (nodes, how))) {
+    let downtimes = [Behaviour::Unavailable, Behaviour::ServerError(502)];
+    for (nodes, downtime) in [1, 3].into_iter().flat_map(|nodes| downtimes.map(|how| (nodes, how)))
+    {
         let mut scenario = firing(nodes, 40, 5 * MINUTE);
         scenario.posts.push(post(25, 0..40, seconds(20, 25)));
-        scenario.faults =
-            vec![receiver(outage, seconds(0, 30)), receiver(Behaviour::Throttle, seconds(30, 120))];
+        scenario.faults = vec![
+            receiver(downtime, seconds(0, 30)),
+            receiver(Behaviour::Throttle, seconds(30, 120)),
+        ];
         let pages = [40, 45, 50, 55, 60].map(|second| (add_alert(&mut scenario, second), second));
 
         let requests = delivered(scenario);
         let delays = pages.map(|(alert, second)| arrival(&requests, alert) - (second + 2) * SECOND);
-        assert!(delays.iter().all(|delay| *delay < 3 * SECOND), "{nodes}, {outage:?}: {delays:?}");
-        assert!(requests.len() > 70, "{nodes}, {outage:?}: {} messages", requests.len());
+        assert!(
+            delays.iter().all(|delay| *delay < 3 * SECOND),
+            "{nodes}, {downtime:?}: {delays:?}"
+        );
+        assert!(requests.len() > 70, "{nodes}, {downtime:?}: {} messages", requests.len());
     }
 }
 

@@ -1,6 +1,6 @@
 //! The checker's power: how often it fails a run whose trace has been damaged in one place.
 //!
-//! Not every damage can be detected. An outage may be too short to be certain of a flush, and a
+//! Not every damage can be detected. An episode may be too short to be certain of a flush, and a
 //! fault may excuse a missing message. A rate below its record means that the checker has been
 //! widened.
 
@@ -109,12 +109,12 @@ impl Faults {
 impl Damage {
     /// Spares the runs of scenarios that have no place for the damage.
     fn may_apply(self, scenario: &Scenario) -> bool {
-        let has_long_outage = scenario.faults.iter().any(|fault| {
+        let has_long_downtime = scenario.faults.iter().any(|fault| {
             matches!(fault.kind, FaultKind::Receiver { only_node: None, .. })
                 && fault.during.end - fault.during.start > MINUTE
         });
         match self {
-            Self::LoseFallback => scenario.config.fallback_after.is_some() && has_long_outage,
+            Self::LoseFallback => scenario.config.fallback_after.is_some() && has_long_downtime,
             _ => !scenario.silences.is_empty(),
         }
     }

@@ -79,7 +79,7 @@ fn what_each_side_of_a_partition_has_notified_is_resolved() {
 }
 
 #[test]
-fn a_new_outage_is_notified_again_after_a_late_resolution_from_across_a_partition() {
+fn a_new_episode_is_notified_again_after_a_late_resolution_from_across_a_partition() {
     let mut scenario = firing(2, 1, 10 * SECOND);
     let fires_again = Post { node: Some(0), ..post(55, 0..1, seconds(55, 3_600)) };
     scenario.posts.extend([post(26, 0..1, seconds(20, 26)), fires_again]);

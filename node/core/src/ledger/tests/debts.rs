@@ -121,7 +121,7 @@ fn a_resolution_is_owed_for_the_retention_not_counting_mutes() {
 }
 
 #[test]
-fn an_old_copy_neither_revives_a_pruned_row_nor_hides_a_new_outage() {
+fn an_old_copy_neither_revives_a_pruned_row_nor_hides_a_new_episode() {
     let old = after(Delivery::Arrives);
     let mut ledger = old.clone();
     flush(&mut ledger, 1, &[resolved(1)], &chat(), Delivery::Arrives);

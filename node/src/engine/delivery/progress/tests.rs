@@ -87,7 +87,7 @@ fn waits_for_a_claim_double_to_a_bound_and_start_again_after_a_request() {
 }
 
 #[test]
-fn an_outage_is_retried_after_the_backoff_or_a_bounded_retry_after() {
+fn a_downtime_is_retried_after_the_backoff_or_a_bounded_retry_after() {
     for (asked, expected) in [(0, 2), (10, 10), (3600, 30)] {
         let (mut progress, now) = start();
         let next = retry(&mut progress, &status(503, asked), LIVE, now);

@@ -1,5 +1,5 @@
 //! The notification log for an Alertmanager that takes over. It says what receivers know now, which
-//! may differ from their last messages: an outage can end without one.
+//! may differ from their last messages: an episode can end without one.
 
 use std::sync::Arc;
 

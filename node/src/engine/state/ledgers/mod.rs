@@ -115,10 +115,10 @@ fn pending_attempt(ledger: &Ledger) -> Option<Moment> {
 }
 
 /// Whether the ledger of a predecessor by position was in use after the integration's own last
-/// message. Otherwise the predecessor's view is stale, and could hide a new outage.
+/// message. Otherwise the predecessor's view is stale, and could hide a new episode.
 fn supersedes(predecessor: &Ledger, own: &Ledger) -> bool {
     let attempted_at = predecessor.attempt.as_ref().map_or(Moment::NEVER, |attempt| attempt.moment);
-    // A flush can end an outage without any message, for instance without `send_resolved`.
+    // A flush can end an episode without any message, for instance without `send_resolved`.
     let changes = predecessor.rows.values().map(|row| row.touched);
     let used_at = changes.fold(attempted_at.max(predecessor.confirmed_at()), Moment::max);
 

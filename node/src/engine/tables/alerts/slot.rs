@@ -128,7 +128,7 @@ impl Slot {
             && self.flags & EXPLICIT_END == 0
             && self.starts_at == alert.starts_at.into()
             && self.ends_at.get() <= alert.ends_at
-            // Past its end, it would be a new outage.
+            // Past its end, it would be a new firing period.
             && alert.updated_at <= self.ends_at.get()
     }
 }
