@@ -81,7 +81,7 @@ fn supply_chain_is_the_registry_and_locked() {
 }
 
 /// Libraries that are there in two versions, with what keeps the old one. A new pair needs a line here.
-const TWICE: [&str; 17] = [
+const TWICE: [&str; 18] = [
     "base64",         // rsasl through rskafka, sfv through pingora-core
     "cpufeatures",    // rsasl through rskafka
     "crypto-common",  // the same
@@ -96,7 +96,8 @@ const TWICE: [&str; 17] = [
     "synstructure",   // the same
     "thiserror",      // pingora-core's tree
     "thiserror-impl", // the same
-    "windows-sys",    // not on Linux
+    "windows-link",   // not on Linux
+    "windows-sys",    // the same
     "zstd",           // pingora-core and chitchat
     "zstd-safe",      // the same
 ];

@@ -122,7 +122,7 @@ async fn agreed(s: &Secure) -> tokio_rustls::client::TlsStream<tokio::net::TcpSt
     let pem = std::fs::read(&s.own.certificate).unwrap();
     use rustls::pki_types::pem::PemObject;
     roots.add(rustls::pki_types::CertificateDer::from_pem_slice(&pem).unwrap()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tocsin_service::trust::crypto_provider());
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -28,6 +28,13 @@ pub use peers::Peers;
 pub use refused::RefusedHandshakes;
 pub use servers::Servers;
 
+/// The algorithms of all TLS connections.
+#[must_use]
+#[expect(deprecated, reason = "only for lack of post-quantum key exchange; see SECURITY.md")]
+pub fn crypto_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 fn roots(certificates: &[CertificateDer<'static>]) -> Result<RootCertStore, rustls::Error> {
     let mut roots = RootCertStore::empty();
     certificates.iter().try_for_each(|certificate| roots.add(certificate.clone()))?;

@@ -86,7 +86,7 @@ fn parse(text: &str) -> Result<Intercept, BuildError> {
     let scheme = if SCHEMES.contains(&&*scheme) { &scheme } else { "http" };
     let url = Url::parse(&format!("{scheme}://{place}"))
         .map_err(|error| BuildError::new("proxy", error))?;
-    let proxy = Matcher::builder().all(String::from(url)).build();
+    let proxy = Matcher::builder().all(String::from(url)).build_lossy();
     let proxy = proxy.intercept(&Uri::from_static("http://any.invalid/"));
     proxy.ok_or_else(|| BuildError::plain("proxy: the address has no host"))
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, SupportedProtocolVersion};
@@ -86,7 +86,7 @@ pub(crate) fn client_config(
     config: &TlsConfig,
     material: &Material,
 ) -> Result<ClientConfig, BuildError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(tocsin_service::trust::crypto_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(config)?)
         .map_err(|error| BuildError::new("TLS versions", error))?

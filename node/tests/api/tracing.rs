@@ -301,7 +301,7 @@ fn only<'a>(spans: &'a [Span], name: &str) -> &'a Span {
 fn certificate() -> (TlsAcceptor, String) {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let ring = Arc::new(rustls::crypto::ring::default_provider());
+    let ring = Arc::new(tocsin_service::trust::crypto_provider());
     let mut tls = rustls::ServerConfig::builder_with_provider(ring)
         .with_safe_default_protocol_versions()
         .unwrap()

@@ -339,6 +339,7 @@ pub struct Authority {
 pub fn authority(name: &str, clients: bool) -> Authority {
     let CertifiedKey { cert, signing_key } =
         rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+    #[expect(deprecated, reason = "tests need no post-quantum key exchange")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()

@@ -190,7 +190,7 @@ fn check_own(section: &str, chain: &str, key: &str) -> Result<(), ClusterError> 
 }
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(tocsin_service::trust::crypto_provider())
 }
 
 struct SeedLength;

@@ -4,7 +4,6 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 
 use super::servers::TrustStore;
@@ -33,7 +32,8 @@ pub fn certificates() -> Vec<CertificateDer<'static>> {
 pub fn load() -> bool {
     if is_due() {
         let (certificates, is_complete) = read();
-        if let Ok(store) = TrustStore::new(certificates, &Arc::new(ring::default_provider())) {
+        if let Ok(store) = TrustStore::new(certificates, &Arc::new(crate::trust::crypto_provider()))
+        {
             let retry_at = (!is_complete).then(|| host::real_uptime() + RETRY_PARTIAL_AFTER);
             *loaded() = Some(Loaded { store: Arc::new(store), retry_at });
         }

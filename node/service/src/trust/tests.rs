@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rcgen::{
     CertificateParams, CustomExtension, GeneralSubtree, KeyPair, NameConstraints, date_time_ymd,
 };
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::server::NoClientAuth;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -22,7 +22,7 @@ const NAME: &str = "a.example";
 const WRONG_KEY: Result<(), &str> = Err("\"a.example\" does not match the key");
 
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(crate::trust::crypto_provider())
 }
 
 fn usual(_: &mut CertificateParams) {}

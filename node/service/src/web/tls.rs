@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::{
     CipherSuite, Error, NamedGroup, ServerConfig,
-    crypto::{CryptoProvider, SupportedKxGroup, ring},
+    crypto::{CryptoProvider, SupportedKxGroup},
     sign::SingleCertAndKey,
 };
 
@@ -55,7 +55,7 @@ pub(super) fn server_config(settings: &TlsSettings, http2: bool) -> Result<Serve
 
 /// Ring's provider with the suites for TLS 1.2 and the groups that the settings name.
 fn provider(settings: &TlsSettings) -> CryptoProvider {
-    let mut provider = ring::default_provider();
+    let mut provider = crate::trust::crypto_provider();
     if !settings.cipher_suites.is_empty() {
         let wanted: Vec<_> = settings.cipher_suites.iter().filter_map(|name| suite(name)).collect();
         provider

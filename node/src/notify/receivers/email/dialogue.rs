@@ -324,7 +324,7 @@ mod tests {
             server(&["220 x\r\n", "250-x\r\n250 STARTTLS\r\n", "220 go\r\n250 evil\r\n"]);
         let dialogue = Dialogue::open(wire, "me").await.unwrap();
         let config = rustls::ClientConfig::builder_with_provider(std::sync::Arc::new(
-            rustls::crypto::ring::default_provider(),
+            tocsin_service::trust::crypto_provider(),
         ));
         let config = config.with_safe_default_protocol_versions().unwrap();
         let config = config.with_root_certificates(rustls::RootCertStore::empty());
