@@ -10,7 +10,7 @@
 
 Name: tocsin
 Version: @VERSION@
-Release: 1
+Release: @REVISION@
 Summary: Alert notifications that survive machines
 License: Apache-2.0
 URL: @HOMEPAGE@

@@ -699,13 +699,15 @@ fn wrong_words_and_hosts_are_refused_by_code() {
 fn systems_are_told_apart() {
     let cases = [
         ("debian", "", "12", "apt-get"),
-        ("debian", "", "11", ""),
+        ("debian", "", "11", "apt-get"),
+        ("debian", "", "10", ""),
         ("ubuntu", "debian", "22.04", "apt-get"),
-        ("ubuntu", "debian", "20.04", ""),
+        ("ubuntu", "debian", "20.04", "apt-get"),
+        ("ubuntu", "debian", "18.04", ""),
         ("ubuntu", "debian", "24.04", "apt-get"),
         ("rhel", "fedora", "9.4", "dnf"),
         ("almalinux", "rhel centos fedora", "9.3", "dnf"),
-        ("rocky", "rhel centos fedora", "8.9", ""),
+        ("rocky", "rhel centos fedora", "8.9", "dnf"),
         ("rocky", "rhel centos fedora", "9.0", "dnf"),
         ("ol", "fedora", "9.2", "dnf"),
         ("centos", "rhel fedora", "7", ""),
@@ -775,8 +777,11 @@ fn no_test_alert_is_sent_while_a_node_lacks_the_test_silence() {
 #[test]
 fn old_c_library_is_refused() {
     let host = Host::debian();
-    host.stub("getconf", "#!/bin/sh\necho glibc 2.31\n");
-    host.ends_with(&GUIDE, 3, "glibc 2.34");
+    host.stub("getconf", "#!/bin/sh\necho glibc 2.27\n");
+    host.ends_with(&GUIDE, 3, "glibc 2.28");
+
+    host.stub("getconf", "#!/bin/sh\necho glibc 2.28\n");
+    host.succeeds(&GUIDE);
 }
 
 /// Killed after any command that it calls, a run is completed by the next one, or undone by `--uninstall`.
