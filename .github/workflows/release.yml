@@ -7,15 +7,21 @@ on:
 permissions:
   contents: read
 
+env:
+  TOCSIN_MAINTAINER: ${{ vars.TOCSIN_MAINTAINER }}
+  TOCSIN_HOMEPAGE: ${{ github.server_url }}/${{ github.repository }}
+
 jobs:
+  # The build runs the code of dependencies, so it gets no permission to publish.
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    container: rust:1.95-bookworm
-    env:
-      TOCSIN_MAINTAINER: ${{ vars.TOCSIN_MAINTAINER }}
-      TOCSIN_HOMEPAGE: ${{ github.server_url }}/${{ github.repository }}
+    container: rust:1.94.0-bookworm
     steps:
+      - if: vars.TOCSIN_MAINTAINER == ''
+        run: |
+          echo "::error::Set the repository variable TOCSIN_MAINTAINER to 'Name <address>'"
+          exit 1
       - uses: actions/checkout@v5
       # The checkout belongs to the runner's user, and the container runs as root.
       - run: git config --global --add safe.directory "$PWD"
@@ -26,19 +32,28 @@ jobs:
           name: packages
           path: target/packages
 
-  image:
+  publish:
     needs: packages
     runs-on: ubuntu-24.04
     timeout-minutes: 30
+    permissions:
+      attestations: write
+      contents: write
+      id-token: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
     steps:
       - uses: actions/checkout@v5
       - uses: actions/download-artifact@v4
         with:
           name: packages
           path: target/packages
-      - run: docker buildx create --use
-      - run: .ci/release image "$GITHUB_REF_NAME"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/attest-build-provenance@v3
         with:
-          name: release
-          path: target/packages
+          subject-checksums: target/packages/SHA256SUMS
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+      - run: docker buildx create --use
+      - run: .ci/release image "$GITHUB_REF_NAME" "ghcr.io/$GITHUB_REPOSITORY"
+      # Last, because every earlier step can be repeated.
+      - run: .ci/release publish "$GITHUB_REF_NAME"
