@@ -106,12 +106,13 @@ class History:
             if delivery.node == node.name and started < delivery.at < ready - 0.5
         ]
 
-    def story(self):
+    def story(self, nodes):
         """All that was acknowledged and told, in order, for whoever looks for a reason."""
         events = [(at, f"acknowledged firing {key}") for key, at in self.fired.items()]
         events += [(at, f"source ends {key}") for key, at in self.ending.items()]
         events += [(at, f"acknowledged ended {key}") for key, at in self.ended.items()]
-        events += [(at, f"{node} started, ready after {ready - at:.1f} s") for node, at, ready in self.ready]
+        for node in nodes:
+            events += [(at, f"{node.name} started, ready after {ready - at:.1f} s") for at, ready in node.startups]
         events += [(d.at, f"{d.node} tells {d.receiver} {d.status} {d.group} {d.alerts}") for d in self.deliveries]
         for began, ended, count, first, firing, answer in self.calls:
             events.append((began, f"{count} {'firing' if firing else 'ended'} from {first}: {answer} after {ended - began:.2f} s"))

@@ -163,5 +163,5 @@ def play(scenario, directory, binary, balancer, short, regions, keep):
         shutil.rmtree(directory, ignore_errors=True)
     elif run:
         with open(os.path.join(directory, "history.txt"), "w", encoding="utf-8") as out:
-            out.write(run.history.story())
+            out.write(run.history.story(run.cluster.nodes))
     return result
