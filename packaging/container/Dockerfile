@@ -6,7 +6,7 @@ COPY target/packages/tocsin_*_${TARGETARCH}.deb /tmp/tocsin.deb
 COPY packaging/container/layout /tmp/layout
 RUN dpkg-deb -x /tmp/tocsin.deb /package && /tmp/layout /package /image
 
-# glibc, libgcc and certificates; no shell.
+# Has glibc and certificates; no shell.
 FROM gcr.io/distroless/cc-debian12
 COPY --from=files /image/ /
 ENV TOCSIN_CONFIG_FILE=/etc/tocsin/alertmanager.yml TOCSIN_STORAGE_PATH=/data TOCSIN_LB_CONFIG_FILE=/etc/tocsin/lb.yml
