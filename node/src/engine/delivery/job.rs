@@ -88,8 +88,8 @@ impl Job {
 
     fn let_peers_go_first(&mut self, ledger: &Ledger, now: Instant) -> Option<Next> {
         let failed = ledger.attempt.as_ref().filter(|attempt| attempt.failure.is_some())?;
-        let has_peers = self.flush.shared.cluster.view().notifying().count() > 1;
-        self.progress.let_peers_go_first(failed.moment, has_peers, now, random_unit)
+        let peers = self.flush.shared.cluster.view().notifying().count().saturating_sub(1);
+        self.progress.let_peers_go_first(failed.moment, peers, now, random_unit)
     }
 
     pub(super) fn take_turn(&mut self, class: Class, now: Instant) -> Next {

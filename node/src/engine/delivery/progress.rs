@@ -66,6 +66,15 @@ pub(super) struct Retryable<'a> {
     pub(super) destination: Option<u64>,
 }
 
+/// The time in which the peers go first.
+struct HeadStart {
+    /// The failed attempt, of any node, that the head start follows.
+    after: Moment,
+    until: Instant,
+    /// Head starts since this node's last request.
+    count: usize,
+}
+
 pub(super) struct Progress {
     /// Since when a message has been due; `None` while a fallback stands by.
     began: Option<Instant>,
@@ -75,9 +84,8 @@ pub(super) struct Progress {
     limited_destination: Option<u64>,
     /// Covers the messages that may have failed for their content since the last success.
     failed: Option<Shape>,
-    /// Set if this node's last request has hung: the last failed attempt of any node, and until
-    /// when the peers go first.
-    head_start: Option<(Moment, Instant)>,
+    /// Set if this node's last request has hung.
+    head_start: Option<HeadStart>,
     /// How often in a row the claim was refused.
     refused_claims: u8,
     /// Set after a failure that old debts may have caused: the widest scope to try next.
@@ -156,17 +164,19 @@ impl Progress {
     }
 
     /// Keeps nodes whose requests hang from winning every claim over a peer that gets through.
-    /// `failed`: the last attempt of any node, which has failed.
+    /// There is one head start for each peer, because by now this node may be the only one that
+    /// gets through. `failed`: the last attempt of any node, which has failed.
     pub(super) fn let_peers_go_first(
         &mut self,
         failed: Moment,
-        has_peers: bool,
+        peers: usize,
         now: Instant,
         random: impl FnOnce() -> f64,
     ) -> Option<Next> {
-        let (moment, until) = self.head_start.as_mut()?;
-        if has_peers && *moment != failed {
-            *moment = failed;
+        let HeadStart { after, until, count } = self.head_start.as_mut()?;
+        if *count < peers && *after != failed {
+            *after = failed;
+            *count += 1;
             *until = now + HEAD_START.mul_f64(1.0 + random());
         }
         (now < *until).then_some(Next::Wait(*until))
@@ -201,7 +211,8 @@ impl Progress {
 
     /// A request has ended, in whatever way. `has_hung`: on an open connection.
     pub(super) fn note_request(&mut self, has_hung: bool, now: Instant) {
-        self.head_start = has_hung.then_some((Moment::NEVER, now));
+        self.head_start =
+            has_hung.then_some(HeadStart { after: Moment::NEVER, until: now, count: 0 });
         self.refused_claims = 0;
         self.limited_destination = None;
     }

@@ -26,6 +26,12 @@ fn a_muted_twin_drops_nothing_that_its_sibling_has_let_go() {
     check_all([140_762, 141_258].map(scenario).into());
 }
 
+/// One request of a node hangs, while its only peer cannot connect for minutes.
+#[test]
+fn a_node_whose_request_has_hung_once_gets_another_turn() {
+    check_all(vec![scenario(901_320)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);

@@ -144,18 +144,19 @@ fn after_a_refusal_the_widest_scope_waits_for_the_next_flush() {
 }
 
 #[test]
-fn a_node_whose_request_has_hung_waits_once_for_each_failure_if_it_has_peers() {
+fn a_node_whose_request_has_hung_waits_after_as_many_failures_as_it_has_peers() {
     let (mut progress, now) = start();
-    let wait = |progress: &mut Progress, failed, has_peers, at| {
-        progress.let_peers_go_first(Moment(failed), has_peers, at, || 0.5)
+    let wait = |progress: &mut Progress, failed, peers, at| {
+        progress.let_peers_go_first(Moment(failed), peers, at, || 0.5)
     };
-    assert_eq!(wait(&mut progress, 1, true, now), None);
+    assert_eq!(wait(&mut progress, 1, 2, now), None);
 
     progress.note_request(true, now);
-    assert_eq!(wait(&mut progress, 1, false, now), None);
+    assert_eq!(wait(&mut progress, 1, 0, now), None);
 
     let until = now + Duration::from_millis(1500);
-    assert_eq!(wait(&mut progress, 1, true, now), Some(Next::Wait(until)));
-    assert_eq!(wait(&mut progress, 1, true, until), None);
-    assert!(wait(&mut progress, 2, true, until).is_some());
+    assert_eq!(wait(&mut progress, 1, 2, now), Some(Next::Wait(until)));
+    assert_eq!(wait(&mut progress, 1, 2, until), None);
+    assert!(wait(&mut progress, 2, 2, until).is_some());
+    assert_eq!(wait(&mut progress, 3, 2, now + Duration::from_secs(15)), None);
 }
