@@ -25,6 +25,8 @@ pub(super) struct ClusterFaults {
     pub(super) incomplete: Spans,
     /// A node starts, or finds its peers again.
     pub(super) arrivals: Spans,
+    /// A node starts with a clock that is behind, and so backdates its stored alerts.
+    pub(super) backdating: Spans,
     /// Running nodes may have different states.
     pub(super) divergent: Spans,
     /// No node is running, or a node has started without finding one.
@@ -68,6 +70,7 @@ impl ClusterFaults {
         let mut partitions = Vec::new();
         let mut has_wrong_clock = false;
         let mut arrivals = Vec::new();
+        let mut backdating = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             if !matches!(kind, FaultKind::FullDisk { .. } | FaultKind::Receiver { .. }) {
                 arrivals.push(during.end..during.end + REJOIN);
@@ -80,6 +83,7 @@ impl ClusterFaults {
                     down[node] = down[node].or(&(during.start..during.end + REJOIN).into());
                     failovers = failovers.or(&(during.start..during.start + FAILOVER).into());
                     has_wrong_clock |= clock_error != 0;
+                    backdating.extend((clock_error < 0).then_some(during.end..during.end + 1));
                 }
                 FaultKind::Partition { side, .. } => {
                     partitions.push((during.clone(), side.clone()));
@@ -128,6 +132,7 @@ impl ClusterFaults {
             margin,
             incomplete,
             arrivals: arrivals.into_iter().collect(),
+            backdating: backdating.into_iter().collect(),
             divergent,
             cold: blackouts.or(&any_down.and(&split)),
             alone: at_least(down.len().max(2) - 1, down.iter().cloned()).or(&split),
