@@ -34,6 +34,8 @@ pub(crate) struct RequestFilter {
     part: RequestPart,
     chunked: bool,
     illegal: bool,
+    /// The request line has reached a CR, which only its LF may follow.
+    after_return: bool,
 }
 
 impl RequestFilter {
@@ -71,6 +73,9 @@ impl RequestFilter {
     }
 
     fn first_line(&mut self, line: &[u8], mut spaces: usize) -> Option<Vec<u8>> {
+        self.illegal |= self.after_return && !line.is_empty();
+        self.after_return |= line.ends_with(b"\r");
+
         let text = line.strip_suffix(b"\r").unwrap_or(line);
         let before = spaces;
         spaces += memchr::memchr_iter(b' ', text).count();
@@ -197,6 +202,13 @@ mod tests {
         passes("\r\n\r\nGET /a?b HTTP/1.1\r\nHost: a b c d\r\n\r\nGET / HTTP/1.1\r\n\r\n");
         passes("POST / HTTP/1.1\r\nContent-Length: 4\r\n\r\n\r\n\r\n");
         check("GET / a HTTP/1.1\r\n\r\n", "GET / a HTTP/1.1\r\n\r\n", false);
+    }
+
+    #[test]
+    fn a_carriage_return_inside_the_request_line_is_illegal_wherever_a_read_ends() {
+        for text in ["GET /a\rb HTTP/1.1\r\n\r\n", "GET / HTTP/1.1\r\r\n\r\n"] {
+            check(text, text, false);
+        }
     }
 
     #[test]
