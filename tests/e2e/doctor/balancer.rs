@@ -25,7 +25,7 @@ fn mistakes_in_the_balancers_file_are_named_at_every_address() {
     site.restart_balancer(2, "path: /health", "");
     site.finds(site.frontend, "no_server", "503");
     site.finds(site.stats, "check_path", "/health returned L7STS/404");
-    ports.iter().for_each(|port| site.finds(*port, "check_path", "s0"));
+    ports.iter().for_each(|port| site.finds(*port, "check_path", "n0"));
 
     site.restart_balancer(1, "", "");
     ports.iter().for_each(|port| site.finds(*port, "member_not_listed", "n1"));
