@@ -67,6 +67,18 @@ impl FailureReason {
     }
 }
 
+/// Whether a secret file has caused an error. Such an error is retried, because the file may be
+/// repaired at any time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileFault {
+    /// No file is involved.
+    None,
+    /// The cause is either a file or the alerts.
+    Possible,
+    /// No message can be sent until the file changes.
+    Certain,
+}
+
 /// An attempt that failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
@@ -85,17 +97,21 @@ pub enum SendError {
         uncertain: bool,
         /// The least wait before the next attempt, if the service has asked for one.
         retry_after: Duration,
+        /// Whether a mail server has refused the login.
+        is_login_refused: bool,
     },
     /// No request was made, because of a wait that the service has asked for; holds what is left of it.
     #[error("too many requests: the service has asked to wait")]
     Waiting(Duration),
-    /// A refusal that a retry would not change.
+    /// A refusal that a retry would not change, unless a file is at fault.
     #[error("{what}")]
     Refused {
         /// The answer.
         what: String,
         /// Label of the metric.
         reason: FailureReason,
+        /// Whether a secret file is the cause.
+        file_fault: FileFault,
     },
     /// The message or its address cannot be made, because of a template, a file or a limit.
     #[error("{what}")]
@@ -104,6 +120,8 @@ pub enum SendError {
         what: String,
         /// The cause, such as an error of the template.
         source: Option<BoxError>,
+        /// Whether a secret file is the cause.
+        file_fault: FileFault,
     },
 }
 
@@ -117,15 +135,38 @@ impl SendError {
     /// Whether another attempt may succeed.
     #[must_use]
     pub fn retry(&self) -> bool {
-        matches!(self, Self::Unavailable { .. } | Self::Waiting(_))
+        match self {
+            Self::Unavailable { .. } | Self::Waiting(_) => true,
+            Self::Refused { file_fault, .. } | Self::Invalid { file_fault, .. } => {
+                *file_fault != FileFault::None
+            }
+        }
     }
 
-    /// Whether a message with fewer alerts might succeed. Not so after 401, 403, 429 or 503, or
-    /// without a connection.
+    /// Whether the error counts as a refusal for the fallback. Refused credentials and unusable
+    /// secret files count even if they are retried.
+    #[must_use]
+    pub fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused { .. } | Self::Invalid { .. })
+            || self.reason() == FailureReason::AuthError
+    }
+
+    /// Whether a mail server has refused the login, so that frequent retries may lock the account.
+    #[must_use]
+    pub fn may_lock_account(&self) -> bool {
+        matches!(self, Self::Unavailable { is_login_refused: true, .. })
+    }
+
+    /// Whether a message with fewer alerts might succeed. Not so after 401, 403, 429 or 503,
+    /// without a connection, or without a usable secret file.
     pub(crate) fn may_depend_on_content(&self) -> bool {
+        if matches!(self, Self::Invalid { file_fault: FileFault::Certain, .. }) {
+            return false;
+        }
+
         match self.reason() {
             FailureReason::AuthError | FailureReason::RateLimited => false,
-            FailureReason::ServerError => self.is_uncertain() || !self.retry(),
+            FailureReason::ServerError => self.is_uncertain() || self.is_refusal(),
             _ => self.unreachable().is_none(),
         }
     }
@@ -190,6 +231,22 @@ impl SendError {
         self
     }
 
+    /// Adds whether a mail server has refused the login.
+    pub(crate) fn of_login_if(mut self, is_refused: bool) -> Self {
+        if let Self::Unavailable { is_login_refused, .. } = &mut self {
+            *is_login_refused = is_refused;
+        }
+        self
+    }
+
+    /// Adds whether a secret file is the cause.
+    pub(crate) fn with_file_fault(mut self, fault: FileFault) -> Self {
+        if let Self::Refused { file_fault, .. } | Self::Invalid { file_fault, .. } = &mut self {
+            *file_fault = fault;
+        }
+        self
+    }
+
     /// Adds that the service wants no attempt before that time has passed.
     pub(crate) fn after(mut self, wait: Duration) -> Self {
         if let Self::Unavailable { retry_after, .. } = &mut self {
@@ -246,26 +303,31 @@ impl SendError {
             unreachable: None,
             uncertain: false,
             retry_after: Duration::ZERO,
+            is_login_refused: false,
         }
     }
 
     /// An answer that allows no retry.
     pub(crate) fn refused(what: impl Into<String>, reason: FailureReason) -> Self {
-        Self::Refused { what: what.into(), reason }
+        Self::Refused { what: what.into(), reason, file_fault: FileFault::None }
     }
 
     pub(crate) fn invalid_by(what: impl Into<String>, source: impl Into<BoxError>) -> Self {
-        Self::Invalid { what: what.into(), source: Some(source.into()) }
+        Self::Invalid {
+            what: what.into(),
+            source: Some(source.into()),
+            file_fault: FileFault::None,
+        }
     }
 
     pub(crate) fn invalid(what: impl Into<String>) -> Self {
-        Self::Invalid { what: what.into(), source: None }
+        Self::Invalid { what: what.into(), source: None, file_fault: FileFault::None }
     }
 
     /// Applies `scrub` to the text and to the causes.
     pub(crate) fn scrubbed(mut self, scrub: impl Fn(&str) -> String) -> Self {
         let (what, source) = match &mut self {
-            Self::Unavailable { what, source, .. } | Self::Invalid { what, source } => {
+            Self::Unavailable { what, source, .. } | Self::Invalid { what, source, .. } => {
                 (what, source.as_mut())
             }
             Self::Refused { what, .. } => (what, None),

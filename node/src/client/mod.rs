@@ -10,6 +10,7 @@ mod oauth;
 mod proxy;
 mod redirect;
 pub(crate) mod scrub;
+pub(crate) mod secret_files;
 pub(crate) mod tls;
 mod tunnel;
 mod wire;
@@ -33,7 +34,7 @@ pub(crate) use connect::{Connections, Version};
 pub use deny::{BadNetwork, Deny};
 pub(crate) use descriptors::DescriptorShare;
 pub(crate) use error::BoxError;
-pub use error::{BuildError, FailureReason, SendError, report};
+pub use error::{BuildError, FailureReason, FileFault, SendError, report};
 pub(crate) use message::retry_after;
 pub use message::{Answer, Request};
 pub(crate) use oauth::Tokens;
@@ -339,8 +340,13 @@ impl Client {
                 format!("{scheme} {}", read_secret(credentials).await?)
             }
         };
-        let value = secret_header(&value)
-            .map_err(|_| SendError::invalid("the credentials of http_config are no header"))?;
+        let value = secret_header(&value).map_err(|_| {
+            let error = SendError::invalid("the credentials of http_config are no header");
+            match &self.config.auth {
+                Auth::Header { credentials, .. } => error.of_secret(credentials),
+                _ => error,
+            }
+        })?;
         request.headers.insert(AUTHORIZATION, value);
         Ok(())
     }
@@ -361,8 +367,9 @@ impl Client {
             let key = HeaderName::from_bytes(name.as_bytes())
                 .map_err(|error| SendError::invalid_by(format!("http header {name}"), error))?;
             for value in values {
-                let value = secret_header(&read_secret(value).await?)
-                    .map_err(|error| SendError::invalid_by(format!("http header {name}"), error))?;
+                let value = secret_header(&read_secret(value).await?).map_err(|error| {
+                    SendError::invalid_by(format!("http header {name}"), error).of_secret(value)
+                })?;
                 request.headers.append(key.clone(), value);
             }
         }
@@ -433,6 +440,7 @@ pub(crate) async fn read_source(source: &Source) -> Result<String, Unreadable> {
     };
 
     scrub::note(&secret);
+    secret_files::note(source, &secret);
     Ok(secret)
 }
 

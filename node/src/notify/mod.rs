@@ -21,6 +21,7 @@ use tocsin_core::nflog::{DataValue, Reason};
 use tocsin_core::notification::Pace;
 use tocsin_service::clock::Clock;
 use tocsin_service::host::files;
+use tocsin_service::secret::Secret;
 use tocsin_service::yaml::Expanded;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -43,7 +44,7 @@ pub(crate) use tests::testing;
 
 use crate::client::{
     BuildError, Client, Deny, FailureReason, SECRET_STAND_IN, SendError, UnusableFile, read_source,
-    report, scrub,
+    report, scrub, secret_files,
 };
 use crate::config_reader::http::{HttpConfig, Source};
 use crate::message::{
@@ -231,13 +232,14 @@ impl NotifierEnv {
         }
     }
 
-    /// A secret that is read when the configuration is loaded. A file that hangs at that time is
-    /// read for each attempt instead.
+    /// A secret that is read when the configuration is loaded. A file that hangs or is empty at
+    /// that time is read for each attempt instead.
     fn read_once(&self, source: &Source, key: &str) -> Result<Source, BuildError> {
         let source = self.source(source, SECRET_STAND_IN).into_owned();
         let Source::File(path) = &source else { return Ok(source) };
 
-        match files::read_blocking(path) {
+        match files::read_blocking::<Secret>(path) {
+            Ok(secret) if secret.is_empty() => Ok(source),
             Ok(secret) => Ok(Source::Inline(secret)),
             Err(error) if error.is_transient() => Ok(source),
             Err(_) if self.unusable_file == UnusableFile::FailsRequests => Ok(source),
@@ -555,7 +557,7 @@ impl Notifier {
             Err(error) if Built::is(&error) => Ok(Sent::default()),
             result => result.map_err(|error| error.scrubbed(|text| self.parts.scrub(text))),
         };
-        let result = scrub::scope(work.map(outcome)).await;
+        let result = scrub::scope(secret_files::scope(work).map(outcome)).await;
 
         if let Err(SendError::Unavailable {
             reason: FailureReason::RateLimited, retry_after, ..
@@ -610,12 +612,12 @@ fn parse_url(text: &str) -> Result<Url, SendError> {
     Ok(url)
 }
 
-/// Reads a secret. Unlike those of `http_config`, an unreadable file ends the attempts of this
-/// flush, unless the host is at fault.
+/// Reads a secret. Unlike those of `http_config`, an unreadable file counts as a refusal for the
+/// fallback, unless the host is at fault.
 async fn secret(source: &Source) -> Result<String, SendError> {
     read_source(source).await.map_err(|error| match error.is_transient() {
         true => error.into(),
-        false => SendError::invalid_by(error.to_string(), error.source),
+        false => SendError::invalid_by(error.to_string(), error.source).of_secret(source),
     })
 }
 
@@ -626,6 +628,7 @@ mod tests {
     mod large;
     mod recipes;
     mod rehearsal;
+    mod secret_files;
     mod services;
     mod styles;
     pub(crate) mod testing;

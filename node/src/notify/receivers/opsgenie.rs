@@ -188,6 +188,7 @@ impl Notify for Sender {
         for (method, path, body) in self.requests(&call)? {
             let request = Request::json(method, self.url(&path), body)
                 .secret(AUTHORIZATION, &authorization)
+                .map_err(|error| error.of_secret(&self.config.api_key))
                 .map_err(|error| error.prefixed(&self.config.api_key.key("api_key")))?;
             call.send(&self.client, request).await?.check()?;
         }

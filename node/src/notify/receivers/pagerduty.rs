@@ -400,9 +400,12 @@ fn severity(call: &Call<'_>, template: &str) -> &'static str {
 }
 
 async fn key(call: &Call<'_>, source: &Source, name: &str) -> Result<String, SendError> {
-    let key = call.secret(name, source).await?;
+    let template = call.read(source).await?;
+    let key = call.render_secret(name, source, &template)?;
+
     if key.is_empty() {
-        return Err(SendError::invalid(format!("the {} is empty", name.replace('_', " "))));
+        let error = SendError::invalid(format!("the {} is empty", name.replace('_', " ")));
+        return Err(error.of_secret_template(source, &template));
     }
     Ok(key)
 }

@@ -245,8 +245,10 @@ impl Sender {
 
         call.check_wait(&self.client, (&url, &user))?;
         let request = Request::json(Method::POST, url, json::body(&message)?)
-            .secret(TOKEN, &token)?
-            .secret(USER, &user)?;
+            .secret(TOKEN, &token)
+            .map_err(|error| error.of_secret(&self.token))?
+            .secret(USER, &user)
+            .map_err(|error| error.of_secret(&self.user))?;
         let answer =
             call.send(&self.client, request).await.map_err(|error| error.prefixed(&channel))?;
         read_reply(&answer).map_err(|error| error.after(asked_wait(&answer)).prefixed(&channel))?;

@@ -131,10 +131,12 @@ impl Notify for Sender {
         let (call, dropped) = call.first(self.config.max_alerts);
         let key = if let Source::File(_) = self.config.url { "url_file" } else { "url" };
         let template = secret(&call.parts.source(&self.config.url, URL_STAND_IN)).await?;
-        let url = call.exact_url(key, &template)?;
+        let of_url = |error: SendError| error.of_secret_template(&self.config.url, &template);
+
+        let url = call.exact_url(key, &template).map_err(of_url)?;
         scrub::note(&url);
         if url.is_empty() {
-            return Err(SendError::invalid("the webhook's URL is empty"));
+            return Err(of_url(SendError::invalid("the webhook's URL is empty")));
         }
         let body = match &self.config.payload {
             Some(payload) => {
@@ -147,7 +149,7 @@ impl Notify for Sender {
                 Document { acknowledge_url, ..Document::new(&call, dropped, "4") }.body()
             }
         };
-        let url = self.address(url).map_err(|error| error.prefixed(key))?;
+        let url = self.address(url).map_err(|error| of_url(error.prefixed(key)))?;
         directory::check_template("url", &template, &url)?;
 
         call.check_wait(&self.client, &url)?;

@@ -115,7 +115,7 @@ impl Call<'_> {
             "" => Err(SendError::invalid("the webhook's URL is empty")),
             text => parse_url(text),
         };
-        url.map_err(|error| error.prefixed(&source.key(key)))
+        url.map_err(|error| error.prefixed(&source.key(key)).of_secret(source))
     }
 
     /// Reads and renders a credential.
@@ -123,6 +123,20 @@ impl Call<'_> {
     /// As [`Call::read`] and [`Call::exact`].
     pub(crate) async fn secret(&self, key: &str, source: &Source) -> Result<String, SendError> {
         let template = self.read(source).await?;
-        self.exact(&source.key(key), &template).inspect(|value| scrub::note(value))
+        self.render_secret(key, source, &template)
+    }
+
+    /// Renders a credential that was read from `source`.
+    /// # Errors
+    /// As [`Call::exact`].
+    pub(crate) fn render_secret(
+        &self,
+        key: &str,
+        source: &Source,
+        template: &str,
+    ) -> Result<String, SendError> {
+        self.exact(&source.key(key), template)
+            .inspect(|value| scrub::note(value))
+            .map_err(|error| error.of_secret_template(source, template))
     }
 }

@@ -610,12 +610,16 @@ pub(super) mod tests {
     }
 
     #[tokio::test]
-    async fn a_wrong_password_is_tried_again() {
-        let server = Smtp::start(&["--auth", "PLAIN"]);
-        let login = "  auth_username: user\n  auth_password: wrong\n";
-        let error =
-            send(&server.notifier(&format!("{PLAIN}{login}")), &firing()).await.unwrap_err();
-        assert!(error.retry() && !crate::client::report(&error).contains("wrong"), "{error:?}");
+    async fn a_wrong_password_is_tried_again_but_may_lock_the_account() {
+        for offered in ["PLAIN", "LOGIN", "CRAM-MD5"] {
+            let server = Smtp::start(&["--auth", offered]);
+            let login = "  auth_username: user\n  auth_password: wrong\n  auth_secret: wrong\n";
+            let notifier = server.notifier(&format!("{PLAIN}{login}"));
+
+            let error = send(&notifier, &firing()).await.unwrap_err();
+            assert!(error.retry() && error.is_refusal() && error.may_lock_account(), "{error:?}");
+            assert!(!crate::client::report(&error).contains("wrong"), "{error:?}");
+        }
     }
 
     fn certificate() -> (tempfile::TempDir, String) {
@@ -640,7 +644,7 @@ pub(super) mod tests {
         let mut server = Smtp::start(&arguments);
         let config = format!("  to: ops@example.org\n{}", config.replace("CERT", &cert));
         send(&server.notifier(&config), &firing()).await.map_err(|error| {
-            assert!(error.retry(), "{error:?}");
+            assert!(error.retry() && !error.may_lock_account(), "{error:?}");
             crate::client::report(&error)
         })?;
         Ok(server.mail())

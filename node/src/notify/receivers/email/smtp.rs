@@ -20,7 +20,7 @@ use super::dialogue::{Dialogue, DialogueError, SmtpReply};
 use super::limits::SmtpLimits;
 use crate::client::DescriptorShare;
 use crate::client::tls::{self, Material};
-use crate::client::{Tokens, Wire, scrub};
+use crate::client::{FileFault, Tokens, Wire, scrub};
 use crate::config_reader::http::TlsConfig;
 use crate::notify::{BuildError, Deny, FailureReason, SendError};
 
@@ -108,7 +108,7 @@ impl MailDelivery {
 impl MailServer<'_> {
     /// Delivers to all recipients that the server accepts, perhaps none.
     /// # Errors
-    /// Retryable whatever the server replies; not on TLS settings that cannot be used.
+    /// Retryable whatever the server replies; not on inline TLS settings that cannot be used.
     pub(super) async fn deliver(
         &self,
         deny: &Deny,
@@ -227,7 +227,11 @@ impl MailServer<'_> {
         mail: &[u8],
     ) -> Result<MailDelivery, SendError> {
         if let Some(login) = &self.login {
-            self.authenticate(dialogue, login).await?;
+            self.authenticate(dialogue, login).await.map_err(|error| {
+                // Servers also use other codes than 535 for a wrong password.
+                let is_refused = refusal(&error).is_some_and(|reply| !reply.is_connection_limit());
+                error.of_login_if(is_refused)
+            })?;
         }
         let mut delivery = self.transaction(dialogue, from, to, mail).await?;
         let mut goes_on = delivery.delivered;
@@ -534,15 +538,18 @@ async fn current_connector(
     config: &TlsConfig,
     host: &str,
 ) -> Result<(TlsConnector, ServerName<'static>), SendError> {
+    let fault = if tls::has_files(config) { FileFault::Certain } else { FileFault::None };
+    let unusable = |error: BuildError| SendError::invalid_by("email", error).with_file_fault(fault);
+
     let material = Material::read(config).await.map_err(|error| match error.is_transient() {
         true => SendError::network("email", tls::unreadable(error)),
-        false => SendError::invalid_by("email", tls::unreadable(error)),
+        false => unusable(tls::unreadable(error)),
     })?;
 
     if tls::uses_system_store(config) {
         trust::system::prepare().await;
     }
-    connector(config, &material, host).map_err(|error| SendError::invalid_by("email", error))
+    connector(config, &material, host).map_err(unusable)
 }
 
 /// TLS settings and the name that the server's certificate must have: `host` unless configured.
