@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub use compute::{Computation, compute, offload};
 pub use job::{HostError, Job, Subject};
-pub use lookup::{Resolver, lookup};
+pub use lookup::{Resolver, last_addresses, lookup};
 pub use loops::{Loops, STUCK_AFTER, progress};
 
 /// Starts one permanent thread for each kind of work, so that the process keeps working while the

@@ -33,7 +33,7 @@ pub(crate) async fn resolve_host(
     bound: Duration,
 ) -> io::Result<Vec<SocketAddr>> {
     let found = timeout(bound, host::lookup(host, port)).await;
-    found.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    found.unwrap_or_else(|_| host::last_addresses(host, port).ok_or(io::ErrorKind::TimedOut.into()))
 }
 
 /// The local address on the way to a peer. Peers of a family that is not listened to do not count, and loopback ones only without
