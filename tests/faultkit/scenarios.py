@@ -23,6 +23,8 @@ ALL = {}
 
 # Liveness of a silent peer (4 s) and what follows; of a killed process (0.5 s).
 SILENT, KILLED = 6.0, 2.0
+# When a request is overdue: after fast successes of its node, and without any success.
+OVERDUE, OVERDUE_WITHOUT_SUCCESS = 15.0, 30.0
 
 
 def scenario(name, invariants, minutes=1, short=None, **needs):
@@ -225,6 +227,22 @@ def one_way(run):
 def partial(run):
     """Two nodes are cut from each other and both see the third, which carries records between them."""
     partition(run, lambda: run.place.part([0], [1]), run.long(45, 20), repeats=run.long(95, 45))
+
+
+@scenario("cut-link", "I1 I2 I5 I6 I7", cuts=True)
+def cut_link(run):
+    """The link between two nodes stays cut: once they have noticed, every change is notified exactly once."""
+    # With an instant response, the record of a notification could overtake its duplicate.
+    run.sink.delay = 0.3
+    run.place.part([0], [1])
+    run.pause(10)
+
+    done = trickle(run, "Cut", run.long(30, 15))
+    done()
+    run.finish(bound=SILENT)
+
+    run.place.heal()
+    run.settle(bound=6.0)
 
 
 @scenario("all-apart", "I1 I3 I5 I6 I7", minutes=2, cuts=True)
@@ -624,13 +642,30 @@ def other_configuration(run):
     run.check("I2", not by_other, f"{len(by_other)} tellings by the node that ranks behind")
 
 
+@scenario("hung-request", "I1 I2 I5 I6")
+def hung_request(run):
+    """The first request for each group gets no response: when it is overdue, one other node notifies."""
+    run.source.fire(*names("Fast", 40))
+    run.wait_told(GROUP_WAIT + 15)
+
+    run.sink.hangs_once.update(names("Hung", 12))
+    run.source.fire(*names("Hung", 12))
+    run.finish(bound=OVERDUE + 2.0)
+
+
 @scenario("hung-receiver", "I1 I3 I5", minutes=2)
 def hung_receiver(run):
-    """The receiver never answers one of the nodes: after the timeout of the request another node notifies."""
+    """The receiver never answers one of the nodes: when its request is overdue, another node notifies."""
     run.sink.hung.add("node1")
     run.source.fire(*names("Hung", 30))
-    # Without a configured timeout a request gets a minute, and no peer repeats it meanwhile.
-    run.finish(bound=60.0 + 2.0, repeats=0)
+    run.wait_told(GROUP_WAIT + OVERDUE_WITHOUT_SUCCESS + 15)
+
+    # A request that times out after its group has resolved is corrected by a second resolution.
+    hung = run.sink.attempts - len(run.history.deliveries)
+    run.finish(bound=OVERDUE_WITHOUT_SUCCESS + 2.0, repeats=hung)
+
+    pages = [delivery for delivery in run.history.repeated() if delivery.status == "firing"]
+    run.check("I3", not pages, f"{len(pages)} told firing again: {pages[:3]}")
     run.figures["hung_attempts"] = run.sink.attempts - len(run.history.deliveries)
 
 

@@ -17,6 +17,7 @@ class Sink:
         self.delay = 0.0
         self.status = 200
         self.hung = set()
+        self.hangs_once = set()  # alert names whose next request gets no response
         self.attempts = 0
         self.speaking = {}    # group: how many requests are being answered
         self.at_once = 0      # the most that one group ever had
@@ -66,7 +67,9 @@ class Sink:
     def answer(self, body, path, now, connection):
         """Told is what is answered with 200."""
         node = body["externalURL"].split("//")[1].split(":")[0].rstrip("/")
-        if node in self.hung:
+        name = body["groupLabels"].get("alertname")
+        if node in self.hung or name in self.hangs_once:
+            self.hangs_once.discard(name)
             self.stop.wait(600)
             return 503
         status = self.status
