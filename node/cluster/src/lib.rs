@@ -49,5 +49,6 @@ pub use members::owner::{Rank, RankPenalty};
 pub use members::view::{ClusterStatus, ConfigHash, Member, MemberState, Ready, View};
 pub use state::{Malformed, OpaqueTable, Table, Writer};
 pub use store::{StoreFacts, backup};
-pub use writes::claim::{Busy, Claim, ClaimRequest, Grant, Release, TurnChange};
+pub use writes::claim::{Busy, Claim, ClaimRequest, Grant, TurnChange};
+pub use writes::turn::{Release, Turns};
 pub use writes::wait::{DegradedReason, Durability, Outcome};

@@ -496,7 +496,7 @@ async fn a_second_claim_is_busy_then_done() {
 async fn after_a_failed_attempt_the_next_rank_may_try() {
     let nodes = by_rank(three().await);
     let rank = nodes[1].cluster.rank(b"group");
-    assert!(!nodes[1].cluster.all_better_failed(b"sent", &rank));
+    assert!(nodes[1].cluster.turns_of(b"sent").is_none());
     let mut turns = nodes[1].cluster.turns();
     let Claim::Granted(grant) = nodes[0].cluster.claim(request("sent")).await else {
         panic!("nobody else claims it");
@@ -505,7 +505,7 @@ async fn after_a_failed_attempt_the_next_rank_may_try() {
     grant.release(Release::Failed);
     let failed = async { while turns.recv().await != Ok(TurnChange::Failed("sent".into())) {} };
     assert!(tokio::time::timeout(LIMIT, failed).await.is_ok());
-    assert!(nodes[1].cluster.all_better_failed(b"sent", &rank));
+    assert_eq!(nodes[1].cluster.turns_of(b"sent").unwrap().nodes_before(&rank), 0);
     assert!(matches!(nodes[1].cluster.claim(request("sent")).await, Claim::Granted(_)));
 }
 

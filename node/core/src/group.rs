@@ -416,7 +416,7 @@ impl Groups {
 
         self.retime(id, |timer, route| match (former, last_tick) {
             (Some(former), _) => timer.inherit(&former, route, now),
-            (None, Some(tick)) => timer.continue_from(tick, route, now),
+            (None, Some(tick)) => timer.continue_from(tick, &first, route, now),
             (None, None) => timer.start(&first, route, now),
         });
 
@@ -434,6 +434,16 @@ impl Groups {
         self.retime(id, |timer, route| {
             if timer.activity == Activity::Ended && !timer.is_flushing() {
                 timer.start(member, route, now);
+            }
+        });
+    }
+
+    /// A firing alert has joined the group. A backdated first member must not make this alert wait
+    /// for `group_interval`.
+    pub fn resume_skipped_wait(&mut self, id: GroupId, joined: &Member) {
+        self.retime(id, |timer, route| {
+            if !route.is_escalation() {
+                timer.resume_skipped_wait(joined);
             }
         });
     }
@@ -742,6 +752,27 @@ mod tests {
             self.0.finish(batch.id);
             self.0.remove(batch.id, &removed);
             self.0.get(batch.id).is_none()
+        }
+    }
+
+    #[test]
+    fn an_alert_that_joins_during_a_skipped_wait_is_due_at_the_end_of_that_wait() {
+        // The group's interval, the second alert's arrival, and the next flush.
+        for (interval, joins_at, expected) in [(300, 105, 130), (300, 131, 400), (10, 105, 110)] {
+            let spec = RouteSpec { group_interval: Some(Duration::from_secs(interval)), ..root() };
+            let mut world =
+                World(Groups::new(Arc::new(Routes::new(spec).unwrap()), Arc::default()));
+            world.load("g=1,a=1", (50, 100), None, 100);
+            let batch = world.take(100);
+            world.finish(&batch, &[]);
+
+            let joined = Member {
+                fingerprint: Fingerprint(2),
+                starts_at: at(50),
+                received_at: at(joins_at),
+            };
+            world.0.resume_skipped_wait(batch.id, &joined);
+            world.due(expected);
         }
     }
 

@@ -89,13 +89,22 @@ impl History {
     /// Adds an attempt, cuts its text, and drops one from the middle.
     pub fn push(&mut self, mut attempt: Attempt) {
         attempt.text = cut(&attempt.text, TEXT_MAX_BYTES).into();
-        self.failing_since = match attempt.outcome {
-            Outcome::Sent => None,
-            Outcome::Retried | Outcome::Failed => self.failing_since.or(Some(attempt.at)),
-            Outcome::Dropped => self.failing_since,
-        };
         let expired = time::sub(attempt.at, EXPIRY);
-        self.attempts.push_back(attempt);
+
+        // An overdue request may fail after a later attempt has delivered its message.
+        let newer = self.attempts.iter().rev().take_while(|other| other.at > attempt.at);
+        if attempt.has_failed() && newer.clone().any(|other| other.outcome == Outcome::Sent) {
+            let index = self.attempts.len() - newer.count();
+            self.attempts.insert(index, attempt);
+        } else {
+            self.failing_since = match attempt.outcome {
+                Outcome::Sent => None,
+                Outcome::Retried | Outcome::Failed => self.failing_since.or(Some(attempt.at)),
+                Outcome::Dropped => self.failing_since,
+            };
+            self.attempts.push_back(attempt);
+        }
+
         if self.attempts.len() <= KEPT {
             return;
         }
@@ -191,6 +200,15 @@ mod tests {
 
     fn seconds(history: &History) -> Vec<i64> {
         history.iter().map(|attempt| attempt.at.as_second()).collect()
+    }
+
+    #[test]
+    fn a_failure_that_a_success_has_overtaken_is_not_the_last_attempt() {
+        let mut history = History::default();
+        history.push(attempt(15, ""));
+        history.push(Attempt { outcome: Outcome::Retried, ..attempt(0, "") });
+
+        assert_eq!((seconds(&history), history.failing_since()), (vec![0, 15], None));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod attempt;
 mod catch_up;
+mod correction;
 mod due;
 mod fallback;
 mod flush;
@@ -43,6 +44,8 @@ pub struct Ledger {
     pub sent: Option<Confirmed>,
     /// The last attempt that may have delivered a message whose firing alerts were all catch-ups.
     pub catch_up_at: Moment,
+    /// When an overdue request last ended that a different message had overtaken.
+    pub stale_at: Moment,
     /// Of an integration with a [`Pace`](crate::notification::Pace): when the last request ended.
     pub ended_at: Option<Timestamp>,
     /// Of an integration that has a fallback: the failures since that message.
@@ -128,6 +131,7 @@ impl Ledger {
         self.flushed_at = self.flushed_at.max(other.flushed_at);
         self.withheld_at = self.withheld_at.max(other.withheld_at);
         self.catch_up_at = self.catch_up_at.max(other.catch_up_at);
+        self.stale_at = self.stale_at.max(other.stale_at);
         self.ended_at = self.ended_at.max(other.ended_at);
         if let Some(attempt) = other.attempt.take() {
             self.merge_attempt(attempt);

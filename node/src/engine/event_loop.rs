@@ -199,6 +199,7 @@ impl Engine {
     }
 
     fn make_groups(&self) {
+        self.shared.tables.alerts.trust_clock();
         self.shared.tables.alerts.with_quotas(|quotas| {
             quotas.count.restore_reserve();
             quotas.bytes.restore_reserve();
@@ -314,14 +315,14 @@ impl Engine {
             LoopEvent::Due => self.flush(),
             LoopEvent::LargeFlushEnded(flush) => self.end_flush(*flush),
             LoopEvent::TaskEnded(task) => self.deliveries.conclude(task),
-            LoopEvent::Turn(TurnChange::Failed(key)) => self.peer_progressed(group_key_of(&key)),
+            LoopEvent::Turn(TurnChange::Failed(key)) => self.peer_failed(group_key_of(&key)),
             LoopEvent::Turn(TurnChange::Ranks) => self.deliveries.peer_progressed(None, PEER_DELAY),
             LoopEvent::Reload((active, done)) => {
                 let old = self.shared.activate(active);
                 self.update_listed();
                 self.rebuild(Occasion::Load);
                 old.stop.cancel();
-                self.deliveries.clear();
+                self.deliveries.clear(&self.shared.active.load());
                 // The request for the reload may be gone.
                 let _ = done.send(());
             }
@@ -351,10 +352,30 @@ impl Engine {
     /// on.
     fn follow_peers(&mut self) {
         let active = self.shared.active.load_full();
+        let mut stale = BTreeSet::new();
         for group_key in self.shared.tables.ledgers.take_changed() {
-            self.shared.dispatch.follow_ledgers(&group_key, &self.grouping(&active));
+            if self.shared.dispatch.follow_ledgers(&group_key, &self.grouping(&active)) {
+                stale.insert(Arc::clone(&group_key));
+            }
             self.peer_progressed(&group_key);
             self.changed_by_peers.insert(group_key);
+        }
+
+        if !stale.is_empty() {
+            self.correct(&stale, &active);
+        }
+    }
+
+    /// Starts the corrections of late requests. The alerts may have left their groups by now.
+    fn correct(&mut self, group_keys: &BTreeSet<Arc<str>>, active: &Arc<ActiveConfig>) {
+        self.rejoin_needed();
+        self.insert(self.changed_between_writes().min(FLUSH_INSERTS_MAX));
+
+        for key in group_keys {
+            for batch in self.shared.dispatch.last_batches(key, &self.grouping(active)) {
+                let flush = Flush::new(Arc::clone(&self.shared), Arc::clone(active), batch);
+                flush.into_iter().for_each(|flush| self.deliveries.correct(flush));
+            }
         }
     }
 
@@ -370,6 +391,13 @@ impl Engine {
         let active = self.shared.active.load_full();
         let postponed = self.shared.rejoin_needed(group_keys, &self.grouping(&active));
         self.awaiting_one_config.extend(postponed);
+    }
+
+    fn peer_failed(&mut self, group_key: &str) {
+        for group in self.shared.dispatch.ids_by_key(group_key) {
+            self.deliveries.peer_failed(group);
+        }
+        self.peer_progressed(group_key);
     }
 
     fn peer_progressed(&mut self, group_key: &str) {
@@ -439,7 +467,7 @@ impl Engine {
     async fn drain(mut self) {
         drop(self.inbox);
         drop(self.large_flushes);
-        self.deliveries.clear();
+        self.deliveries.clear(&self.shared.active.load());
         self.shared.tasks.close();
 
         let ended = async {

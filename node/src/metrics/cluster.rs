@@ -124,7 +124,7 @@ impl ClusterMetrics {
             info.with(&[&view.name]).set(1.0);
         }
         let me = view.me().and_then(|me| me.behind);
-        for why in [RankPenalty::Config, RankPenalty::Clock, RankPenalty::Disk] {
+        for why in [RankPenalty::Config, RankPenalty::Clock, RankPenalty::Disk, RankPenalty::Link] {
             self.behind.with(&[why.label()]).set(flag(me == Some(why)));
         }
         self.show_peers(facts);

@@ -269,6 +269,8 @@ pub struct Context {
     destination: Mutex<Option<u64>>,
     /// See [`Context::keep`].
     kept: Mutex<Option<ReceiverData>>,
+    /// When the last request has left this node's own queue, or will leave it at the latest.
+    queued_until: Mutex<Option<Instant>>,
 }
 
 impl Context {
@@ -291,6 +293,17 @@ impl Context {
     /// What the service counted the last attempt's requests by.
     pub(crate) fn destination(&self) -> Option<u64> {
         *self.destination.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// How long the request of the attempt that `began` then has run. The time in a queue for the
+    /// connections of a mail server does not count.
+    pub(crate) fn request_age(&self, began: Instant) -> Duration {
+        let queued_until = *self.queued_until.lock().unwrap_or_else(PoisonError::into_inner);
+        queued_until.map_or(began, |until| until.max(began)).elapsed()
+    }
+
+    fn set_queued_until(&self, until: Instant) {
+        *self.queued_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
     }
 
     /// Keeps a receiver's data for further attempts, though this one may fail.

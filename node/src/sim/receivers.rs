@@ -90,8 +90,9 @@ impl Receivers {
             other => other,
         });
         let (status, delay) = match behaviour {
-            Some(Behaviour::Slow(delay)) => (200, delay),
+            Some(Behaviour::Slow(delay) | Behaviour::Late(delay)) => (200, delay),
             Some(Behaviour::Hang) => (200, self.stage.scenario.length),
+            Some(Behaviour::Stuck) => (503, self.stage.scenario.length),
             Some(Behaviour::RateLimit(_)) => (429, RESPONSE_TIME),
             Some(Behaviour::Unavailable | Behaviour::Maintenance) => (503, RESPONSE_TIME),
             Some(Behaviour::Reject) => (400, RESPONSE_TIME),
@@ -106,11 +107,16 @@ impl Receivers {
             _ => (200, RESPONSE_TIME),
         };
 
-        let request = Request { at, node: self.node, endpoint, status, ..message };
+        let mut request = Request { at, node: self.node, endpoint, ..message };
+        if !matches!(behaviour, Some(Behaviour::Stuck | Behaviour::Late(_))) {
+            request.status = status;
+        }
+
         let open = OpenRequest { stage: &self.stage, index: self.stage.trace().requests.len() };
         self.stage.trace().requests.push(request);
         self.stage.sleep_until(at + delay).await;
         self.stage.trace().requests[open.index].has_response = true;
+        self.stage.trace().requests[open.index].status = status;
 
         let mut response = Response::builder().status(status);
         match behaviour {

@@ -220,10 +220,17 @@ impl Stage {
     }
 
     async fn partition(self: Arc<Self>, fault: Fault) {
-        let FaultKind::Partition { side, is_one_way } = fault.kind else { return };
+        let (side, others, is_one_way) = match fault.kind {
+            FaultKind::Partition { side, is_one_way } => {
+                let others = self.scenario.nodes().filter(|node| !side.contains(node)).collect();
+                (side, others, is_one_way)
+            }
+            FaultKind::CutLink { ends: [one, other] } => (vec![one], vec![other], false),
+            _ => return,
+        };
 
         self.sleep_until(fault.during.start).await;
-        for outside in self.scenario.nodes().filter(|node| !side.contains(node)) {
+        for outside in others {
             for inside in &side {
                 self.hub.cut(ip(*inside), ip(outside), true);
                 self.hub.cut(ip(outside), ip(*inside), !is_one_way);

@@ -122,6 +122,8 @@ pub(super) enum FaultKind {
     Join { node: usize },
     /// No packet gets from `side` to the other nodes; unless `is_one_way`, none gets back.
     Partition { side: Vec<usize>, is_one_way: bool },
+    /// Two nodes cannot reach each other, and both reach all other nodes.
+    CutLink { ends: [usize; 2] },
     /// The node's disk reports errors.
     FullDisk { node: usize },
     /// An endpoint misbehaves towards all nodes, or towards `only_node`.
@@ -142,6 +144,10 @@ pub(super) enum Behaviour {
     Slow(Ms),
     /// Accepts the message and never responds.
     Hang,
+    /// Neither accepts the message nor responds.
+    Stuck,
+    /// Accepts the message and responds after this time, unless the sender has given up.
+    Late(Ms),
     RefuseConnections,
     DropPackets,
     /// 429 with this `Retry-After`.
@@ -167,4 +173,11 @@ pub(super) enum Behaviour {
     RejectResolved {
         status: u16,
     },
+}
+
+impl Behaviour {
+    /// Whether the endpoint takes requests, and only delays its responses.
+    pub(super) fn may_be_overdue(self) -> bool {
+        matches!(self, Self::Slow(_) | Self::Hang | Self::Stuck | Self::Late(_))
+    }
 }

@@ -60,6 +60,7 @@ pub(super) struct Request {
     pub(super) catch_up: Vec<usize>,
     pub(super) resolved: Vec<usize>,
     /// With 200 or 504, a person got the message, whether or not the node got the response.
+    /// 0 if the receiver never got round to the request.
     pub(super) status: u16,
     /// When the response was sent or the connection closed.
     pub(super) closed_at: Option<Ms>,

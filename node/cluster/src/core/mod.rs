@@ -125,6 +125,9 @@ fn log_rank_change(before: &View, after: &View) {
         Some(RankPenalty::Disk) => {
             warn!(live, "storage failed: this node lets others notify first");
         }
+        Some(RankPenalty::Link) => {
+            warn!(live, "a peer reaches more members: this node lets that peer notify first");
+        }
         None => info!(live, "this node notifies in its turn again"),
     }
 }

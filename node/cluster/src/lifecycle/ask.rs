@@ -12,7 +12,8 @@ use crate::base::{mono, record};
 use crate::core::{Core, Replica};
 use crate::members::owner;
 use crate::wire::message::{self, ClaimAnswer, KeyStamp, Message};
-use crate::writes::claim::{self, Claim, ClaimRequest, EndedClaim, Grant, Release};
+use crate::writes::claim::{self, Claim, ClaimRequest, EndedClaim, Grant};
+use crate::writes::turn::Release;
 
 /// Slow peers get this fraction of the time to answer a claim. Never none: one of them may be sending.
 const SLOW_SHARE: u32 = 5;
@@ -156,7 +157,9 @@ impl Core {
         self.net.send_to_all(&Message::Release(message::WireRelease {
             kind: ended.kind,
             key: ended.key,
-            failed: ended.how == Release::Failed,
+            failed: matches!(ended.how, Release::Failed | Release::Overdue),
+            overdue: ended.how == Release::Overdue,
+            sent: ended.how == Release::Ok,
             record,
         }));
     }

@@ -26,6 +26,7 @@ use crate::state::{Table, Writer};
 use crate::store::Lock;
 use crate::wire::network::Tcp;
 use crate::writes::claim::{Claim, ClaimRequest, TurnChange};
+use crate::writes::turn::Turns;
 use crate::writes::wait::{DegradedReason, Durability, Outcome};
 
 /// Longer than the announcement's own timeouts.
@@ -117,10 +118,10 @@ impl Cluster {
         self.core.claim(request).await
     }
 
-    /// Whether all nodes of better rank released `key` (a [`ClaimRequest::key`]) as failed and have not claimed it since: then this node may try.
+    /// The failed and overdue attempts for a [`ClaimRequest::key`], if there are any.
     #[must_use]
-    pub fn all_better_failed(&self, key: &[u8], rank: &Rank) -> bool {
-        !rank.better.is_empty() && self.core.claims.all_failed(key, &rank.better)
+    pub fn turns_of(&self, key: &[u8]) -> Option<Turns> {
+        self.core.claims.turns_of(key)
     }
 
     /// What may make it this node's turn to notify, from now on.

@@ -25,6 +25,8 @@ const ALONE_AFTER: Duration = Duration::from_secs(10);
 const JOIN_ALL: Duration = Duration::from_secs(2);
 /// Time for gossip to name the members that were not configured.
 const DISCOVER: Duration = Duration::from_secs(5);
+/// Time from the start for syncs with all ready peers. Afterwards, one such sync is enough.
+const SYNC_ALL: Duration = Duration::from_secs(10);
 /// Interval of name lookups.
 pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
 /// The same while readiness waits for a name that has never resolved.
@@ -205,7 +207,6 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         }
         return None;
     }
-    let configured = lock(&core.net.configured).clone();
     let is_early = elapsed < ALONE_AFTER.min(settle);
     let members = lock(&core.members);
     let live: Vec<_> =
@@ -225,13 +226,9 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
             return Some("joining members that a peer knows".into());
         }
 
-        // Such a peer connects later than the configured ones, and may have notified meanwhile.
-        let is_discovered =
-            |address: &str| address.parse().is_ok_and(|address| !configured.contains_key(&address));
-        let unsynced = live
-            .iter()
-            .find(|(id, peer)| peer.status.ready && !synced(id) && is_discovered(&peer.address));
-        if let Some((id, _)) = unsynced.filter(|_| elapsed < 2 * DISCOVER) {
+        // The synced peer may have been starting too, and have lacked records during the sync.
+        let unsynced = live.iter().find(|(id, peer)| peer.status.ready && !synced(id));
+        if let Some((id, _)) = unsynced.filter(|_| elapsed < SYNC_ALL) {
             return Some(format!("first digest sync with {id}"));
         }
 
@@ -355,6 +352,7 @@ async fn expire(core: &Core) {
 
     let mut every = tokio::time::interval(Duration::from_secs(1));
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut saw_fewer = false;
     loop {
         every.tick().await;
         core.state.expire(core.now_ms());
@@ -363,9 +361,17 @@ async fn expire(core: &Core) {
         warn_of_clocks(core);
         // Borrowed once: a second borrow could deadlock with a waiting writer.
         let view = Arc::clone(&core.view.borrow());
+
+        // Twice in a row: a peer's count is up to a second old when a member joins or dies.
+        let ready_members = view.present().filter(|member| member.ready).count() as u64;
+        let sees_fewer = lock(&core.members).has_better_connected_peer(ready_members);
+        let has_cut_link = sees_fewer && saw_fewer;
+        saw_fewer = sees_fewer;
+
         core.set_status(|status| {
             status.disk_failed = !healthy;
-            status.ready_members = view.present().filter(|member| member.ready).count() as u64;
+            status.ready_members = ready_members;
+            status.has_cut_link = Some(has_cut_link && status.ready);
             // Every node passes on the ingest gap whose grace ends last, so that it reaches nodes
             // without a connection to its origin.
             status.ingest_gap = view.ingest_gap(core.now_ms()).unwrap_or(status.ingest_gap);

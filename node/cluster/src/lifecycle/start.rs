@@ -160,7 +160,7 @@ impl Cluster {
                 stored_ingest_gap: stored_ingest_gap.unwrap_or_default(),
                 started_at: mono::now(),
                 status_changed: watch::Sender::new(0),
-                claims: Arc::new(Claims::new(Box::new(on_release))),
+                claims: Arc::new(Claims::new(node, Box::new(on_release))),
                 net: Net::new(network),
                 stop: stop.clone(),
             }

@@ -38,6 +38,8 @@ pub(crate) struct Status {
     pub(crate) clock_offset_ms: i64,
     /// How many live, ready members the node sees. Older releases say 0.
     pub(crate) ready_members: u64,
+    /// See [`Member::has_cut_link`]. `None` from older releases, which do not rank by it.
+    pub(crate) has_cut_link: Option<bool>,
 }
 
 /// The connections between two nodes.
@@ -404,6 +406,18 @@ impl Members {
         median.map(|median| -median)
     }
 
+    /// Whether a ready peer sees more than `ready_members`. Always false beside an older release,
+    /// which would wait for this node while this node waits for the older release.
+    pub(crate) fn has_better_connected_peer(&self, ready_members: u64) -> bool {
+        let ready = || {
+            let live = self.peers.values().filter(|peer| peer.state == MemberState::Live);
+            live.map(|peer| &peer.status).filter(|status| status.ready)
+        };
+
+        ready().all(|status| status.has_cut_link.is_some())
+            && ready().any(|status| status.ready_members > ready_members)
+    }
+
     /// A configured name that has never resolved.
     pub(crate) fn unresolved(&self) -> Option<&str> {
         self.unresolved.keys().next().map(String::as_str)
@@ -498,6 +512,7 @@ impl Member {
         self.ready = status.ready && status.stuck_loop.is_none();
         self.stuck_loop.clone_from(&status.stuck_loop);
         self.leaving = status.leaving;
+        self.has_cut_link = status.has_cut_link == Some(true);
         self.config = status.config;
         self.disk_ok = !status.disk_failed;
         self.clock_offset_ms = status.clock_offset_ms;

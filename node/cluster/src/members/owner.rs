@@ -1,5 +1,7 @@
 //! Ranks: the order in which members notify for a group, by rendezvous hashing.
 
+use std::cmp::Reverse;
+
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::view::{ConfigHash, Member, MemberState, View};
@@ -16,6 +18,8 @@ pub enum RankPenalty {
     Clock,
     /// Its disk has failed.
     Disk,
+    /// It cannot reach a member that one of its peers reaches.
+    Link,
 }
 
 impl RankPenalty {
@@ -26,6 +30,7 @@ impl RankPenalty {
             Self::Config => "config",
             Self::Clock => "clock",
             Self::Disk => "disk",
+            Self::Link => "link",
         }
     }
 }
@@ -37,6 +42,8 @@ pub struct Rank {
     pub own: usize,
     /// These members ([`Member::node`]), best first.
     pub better: Vec<u64>,
+    /// The members after this node.
+    pub worse: Vec<u64>,
 }
 
 impl Rank {
@@ -54,29 +61,35 @@ pub(crate) fn score(node: u64, key: &[u8]) -> u64 {
 
 /// Ranks the live, ready, not leaving members for `group_key`. This node comes last when it is not among them, so that some node always notifies.
 pub(crate) fn rank(view: &View, group_key: &[u8]) -> Rank {
+    // A cut link outweighs the other penalties, on which the link's two ends may disagree.
     let place = |member: &Member| {
-        let score = score(member.node, group_key);
-        (member.behind.is_some(), std::cmp::Reverse((score, member.node)))
+        let has_cut_link = member.has_cut_link || member.state != MemberState::Live;
+        let is_behind = has_cut_link || member.behind.is_some();
+        (has_cut_link, is_behind, Reverse((score(member.node, group_key), member.node)))
     };
     let own = view.notifying().find(|member| member.me).map(place);
-    let others = view.notifying().filter(|member| !member.me);
-    let mut better: Vec<_> = others
-        .map(|member| (place(member), member.node))
-        .filter(|(place, _)| own.is_none_or(|own| *place < own))
-        .collect();
-    better.sort_unstable();
+
+    // No claim crosses a cut link, so its two ends must not have their turns at the same time.
+    let others = view.notifying().filter(|member| !member.me).chain(view.beyond_cut_link());
+    let mut others = Vec::from_iter(others.map(|member| (place(member), member.node)));
+    others.sort_unstable();
+    let own_index = others.partition_point(|(place, _)| own.is_none_or(|own| *place < own));
+    let mut others = others.into_iter().map(|(_, node)| node);
 
     // These members cannot ask this node before they send, so this node lets them go first.
     let one_way = view.notifying_one_way().map(|member| member.node);
-    let better: Vec<u64> = one_way.chain(better.into_iter().map(|(_, node)| node)).collect();
-    Rank { own: better.len(), better }
+    let better = Vec::from_iter(one_way.chain(others.by_ref().take(own_index)));
+    Rank { own: better.len(), better, worse: others.collect() }
 }
 
 /// Whether two views give the same [`rank`] for every group.
 pub(crate) fn have_same_ranks(one: &View, other: &View) -> bool {
     let places = |view: &View| {
-        let members = view.notifying().chain(view.notifying_one_way());
-        let place = |member: &Member| (member.node, member.is_one_way, member.behind.is_some());
+        let members =
+            view.notifying().chain(view.notifying_one_way()).chain(view.beyond_cut_link());
+        let place = |member: &Member| {
+            (member.node, member.state, member.has_cut_link, member.behind.is_some())
+        };
         Vec::from_iter(members.map(place))
     };
     places(one) == places(other)
@@ -110,6 +123,8 @@ pub(crate) fn mark_behind(members: &mut [Member]) -> Option<u64> {
             Some(RankPenalty::Clock)
         } else if foreign && leading.is_some() {
             Some(RankPenalty::Config)
+        } else if member.has_cut_link {
+            Some(RankPenalty::Link)
         } else {
             None
         };
@@ -192,6 +207,37 @@ mod tests {
         for key in 0..100_u8 {
             assert!((0..3).any(|me| rank(&view_of(me), &[key]).is_owner()), "{key}");
         }
+    }
+
+    #[test]
+    fn the_node_that_sees_both_ends_of_a_cut_link_goes_first_and_the_ends_go_in_turn() {
+        let view_of = |me: usize| {
+            let mut members: Vec<_> = ["a", "b", "c"].map(member).into();
+            members[2].disk_ok = false;
+            for (end, member) in members[..2].iter_mut().enumerate() {
+                member.has_cut_link = me == end || me == 2;
+                if !member.has_cut_link {
+                    member.state = MemberState::Unreachable;
+                }
+            }
+            view(members, me)
+        };
+
+        for key in 0..100_u8 {
+            let ranks = [0, 1, 2].map(|me| rank(&view_of(me), &[key]).own);
+            assert!(matches!(ranks, [1, 2, 0] | [2, 1, 0]), "{key}: {ranks:?}");
+        }
+    }
+
+    #[test]
+    fn an_end_of_a_cut_link_that_loses_its_last_peer_owns_every_group() {
+        let mut members: Vec<_> = ["a", "b", "c"].map(member).into();
+        members[0].has_cut_link = true;
+        members[1].state = MemberState::Unreachable;
+        members[2].state = MemberState::Dead;
+        let view = view(members, 0);
+
+        assert!((0..100_u8).all(|key| rank(&view, &[key]).is_owner()));
     }
 
     #[test]

@@ -57,6 +57,8 @@ pub struct Member {
     pub is_one_way: bool,
     /// Its pings arrive, but it is not live, because this node cannot connect to it.
     pub is_heard: bool,
+    /// It reports that one of its peers reaches more members than it does.
+    pub has_cut_link: bool,
     /// Whether it is ready and may notify.
     pub ready: bool,
     /// The name of its event loop that is stuck, if any.
@@ -89,6 +91,7 @@ impl Member {
             state: MemberState::Live,
             is_one_way: false,
             is_heard: false,
+            has_cut_link: false,
             ready: false,
             stuck_loop: None,
             leaving: false,
@@ -199,6 +202,18 @@ impl View {
         let is_alone = self.notifying().all(|member| member.me);
         let members = self.members.iter();
         members.filter(move |member| is_alone && member.is_one_way && member.takes_turns())
+    }
+
+    /// If this node has a cut link: the members that may notify at the link's other end.
+    pub(crate) fn beyond_cut_link(&self) -> impl Iterator<Item = &Member> {
+        let has_cut_link = self.me().is_some_and(|me| me.has_cut_link)
+            && self.notifying().any(|member| !member.has_cut_link);
+
+        self.members.iter().filter(move |member| {
+            has_cut_link
+                && member.takes_turns()
+                && matches!(member.state, MemberState::Unreachable | MemberState::Dead)
+        })
     }
 
     /// Whether the members whose ledgers reach this node have different configurations.

@@ -18,6 +18,7 @@ use crate::wire::message::{
     ClaimAnswer, KeyStamp, Leave, Message, Ping, WireClaim, WireRelease, WireStatus,
 };
 use crate::writes::claim::{Answer, PeerClaim};
+use crate::writes::turn::Release;
 
 /// A logged notification bears the time at which its request began.
 const USUAL_REQUEST_MAX: Duration = Duration::from_secs(60);
@@ -185,10 +186,17 @@ fn may_lack_outcome(core: &Core, peer: &str, logged: &Record) -> bool {
 }
 
 fn released(core: &Core, release: WireRelease, peer: &member::PeerInfo) {
+    let how = match release {
+        WireRelease { overdue: true, .. } => Release::Overdue,
+        WireRelease { failed: true, .. } => Release::Failed,
+        WireRelease { sent: true, .. } | WireRelease { record: Some(_), .. } => Release::Ok,
+        _ => Release::Abandoned,
+    };
+
     if let Some(Ok((records, _))) = release.record.map(record::decode) {
         core.receive(records);
     }
-    core.claims.released(&release.key, record::key_hash(peer.id.as_bytes()), release.failed);
+    core.claims.released(&release.key, record::key_hash(peer.id.as_bytes()), how);
 }
 
 #[cfg(test)]

@@ -41,6 +41,8 @@ pub(crate) struct WireStatus {
     ready_members: u64,
     #[prost(string, optional, tag = "12")]
     stuck_loop: Option<String>,
+    #[prost(bool, optional, tag = "13")]
+    has_cut_link: Option<bool>,
     #[prost(message, optional, tag = "40")]
     credentials: Option<CredentialDigests>,
 }
@@ -274,6 +276,12 @@ pub(crate) struct WireRelease {
     /// An encoded batch with the record that logs a success.
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub(crate) record: Option<Bytes>,
+    /// The request runs on. `failed` is set too, which gives older releases their turn.
+    #[prost(bool, tag = "5")]
+    pub(crate) overdue: bool,
+    /// Older releases report a success only by `record`.
+    #[prost(bool, tag = "6")]
+    pub(crate) sent: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -414,6 +422,7 @@ impl From<&Status> for WireStatus {
             hold_start_ms: status.ingest_gap.over_ms,
             clock_offset_ms: status.clock_offset_ms,
             ready_members: status.ready_members,
+            has_cut_link: status.has_cut_link,
             hold_first_start_ms: status.ingest_gap.first_start_ms,
         }
     }
@@ -437,6 +446,7 @@ impl From<WireStatus> for Status {
             },
             clock_offset_ms: wire.clock_offset_ms,
             ready_members: wire.ready_members,
+            has_cut_link: wire.has_cut_link,
         }
     }
 }

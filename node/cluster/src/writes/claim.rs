@@ -8,6 +8,7 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use tokio::sync::{broadcast, watch};
 
+use super::turn::{Release, TurnTable, Turns};
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::base::record::{Kind, Record, Stamp};
@@ -38,17 +39,6 @@ pub enum Claim {
     Done,
 }
 
-/// How an attempt ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Release {
-    /// Sent; the record is written.
-    Ok,
-    /// The receiver failed: another node may try.
-    Failed,
-    /// Not tried, or stopped.
-    Abandoned,
-}
-
 /// Permission for one attempt. Dropping it abandons the attempt.
 #[derive(Debug)]
 pub struct Grant {
@@ -70,6 +60,11 @@ impl Grant {
     pub fn sending(&self) {
         // A claim in flight is not taken over.
         self.claims.sending(&self.key, self.number);
+    }
+
+    /// Lets the peers try while the request runs on. This node's own claims stay refused.
+    pub fn mark_overdue(&self) {
+        self.claims.release(&self.key, self.number, Release::Overdue);
     }
 
     /// Ends the attempt and informs the peers.
@@ -114,7 +109,7 @@ pub(crate) struct EndedClaim {
 /// Why it may have become this node's turn to notify.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TurnChange {
-    /// A peer's attempt for this [`ClaimRequest::key`] has failed.
+    /// A peer's attempt for this [`ClaimRequest::key`] has failed, or is overdue.
     Failed(Bytes),
     /// [`crate::Cluster::rank`] has changed, for any group.
     Ranks,
@@ -123,13 +118,9 @@ pub enum TurnChange {
 /// A listener that is further behind learns that it has missed some.
 const TURN_CHANGES_MAX: usize = 1024;
 
-/// Keys whose failures are kept; beyond this the older half is dropped.
-const FAILURES_MAX: usize = 10_000;
-
 pub(crate) struct Claims {
     open: Mutex<HashMap<Bytes, Open>>,
-    /// Nodes that released a key as failed and have not claimed it since, with the time of the last.
-    failures: Mutex<Failures>,
+    turn_table: Mutex<TurnTable>,
     next: AtomicU64,
     /// Raised when a claim is released on any node, and when a member goes away.
     changed: watch::Sender<u64>,
@@ -175,10 +166,10 @@ pub(crate) enum Answer {
 }
 
 impl Claims {
-    pub(crate) fn new(on_release: Box<dyn Fn(EndedClaim) + Send + Sync>) -> Self {
+    pub(crate) fn new(own_node: u64, on_release: Box<dyn Fn(EndedClaim) + Send + Sync>) -> Self {
         Self {
             open: Mutex::default(),
-            failures: Mutex::default(),
+            turn_table: Mutex::new(TurnTable::new(own_node)),
             next: AtomicU64::new(1),
             changed: watch::Sender::new(0),
             turns: broadcast::Sender::new(TURN_CHANGES_MAX),
@@ -208,7 +199,10 @@ impl Claims {
         {
             return if is_small(&record) { Answer::Done(record) } else { Answer::Busy };
         }
-        self.clear_failure(&asked.key, asked.node);
+
+        // A node that asks has no request under way, even if its last release was lost.
+        lock(&self.turn_table).note(&asked.key, asked.node, Release::Abandoned, now);
+
         let mut open = lock(&self.open);
         let Some(claim) = open.get(&asked.key) else { return Answer::Grant };
         let in_flight = claim.sent_at.is_some_and(|at| now.saturating_sub(at) < claim.hold);
@@ -239,15 +233,20 @@ impl Claims {
     }
 
     pub(crate) fn release(&self, key: &Bytes, number: u64, how: Release) {
-        let ended = {
-            let mut open = lock(&self.open);
-            let ours = open.get(key).is_some_and(|claim| claim.number == number);
-            if ours { open.remove(key) } else { None }
-        };
-        if let Some(claim) = ended {
-            (self.on_release)(EndedClaim { key: key.clone(), kind: claim.kind, how });
-            self.wake_waiting();
+        let mut open = lock(&self.open);
+        let Some(claim) = open.get_mut(key).filter(|claim| claim.number == number) else { return };
+        let Open { kind, node, .. } = *claim;
+
+        if how == Release::Overdue {
+            claim.hold = Duration::ZERO;
+        } else {
+            open.remove(key);
         }
+        drop(open);
+
+        lock(&self.turn_table).note(key, node, how, mono::now());
+        (self.on_release)(EndedClaim { key: key.clone(), kind, how });
+        self.wake_waiting();
     }
 
     /// Wakes all that wait for a claim: one was released, or a member is gone.
@@ -256,41 +255,18 @@ impl Claims {
     }
 
     /// A peer released `key`.
-    pub(crate) fn released(&self, key: &Bytes, node: u64, failed: bool) {
-        if failed {
-            let mut failures = lock(&self.failures);
-            if FAILURES_MAX <= failures.len() {
-                let mut times = Vec::from_iter(failures.values().map(|(at, _)| *at));
-                let (_, median, _) = times.select_nth_unstable(FAILURES_MAX / 2);
-                failures.retain(|_, (at, _)| at > median);
-            }
-            let (at, nodes) = failures.entry(key.clone()).or_default();
-            *at = mono::now();
-            nodes.retain(|of| *of != node);
-            nodes.push(node);
+    pub(crate) fn released(&self, key: &Bytes, node: u64, how: Release) {
+        lock(&self.turn_table).note(key, node, how, mono::now());
+
+        if matches!(how, Release::Failed | Release::Overdue) {
             // Fails only when nobody listens.
             let _ = self.turns.send(TurnChange::Failed(key.clone()));
-        } else {
-            self.clear_failure(key, node);
         }
         self.wake_waiting();
     }
 
-    fn clear_failure(&self, key: &Bytes, node: u64) {
-        let mut failures = lock(&self.failures);
-        if let Some((_, nodes)) = failures.get_mut(key) {
-            nodes.retain(|of| *of != node);
-            if nodes.is_empty() {
-                failures.remove(key);
-            }
-        }
-    }
-
-    /// Whether all of `nodes` released `key` as failed and have not claimed it since.
-    pub(crate) fn all_failed(&self, key: &[u8], nodes: &[u64]) -> bool {
-        let failures = lock(&self.failures);
-        let failed = failures.get(key).map_or(&[][..], |(_, nodes)| nodes);
-        nodes.iter().all(|node| failed.contains(node))
+    pub(crate) fn turns_of(&self, key: &[u8]) -> Option<Turns> {
+        lock(&self.turn_table).get(key)
     }
 
     pub(crate) fn busy(&self, by: String) -> Busy {
@@ -309,14 +285,12 @@ pub(crate) fn is_small(record: &Record) -> bool {
     record.size() <= 256 * 1024
 }
 
-type Failures = HashMap<Bytes, (Duration, Vec<u64>)>;
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn claims() -> Arc<Claims> {
-        Arc::new(Claims::new(Box::new(|_| {})))
+        Arc::new(Claims::new(1, Box::new(|_| {})))
     }
 
     fn request() -> ClaimRequest {
@@ -349,14 +323,14 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_bounded_and_the_last_is_kept() {
+    fn an_overdue_attempt_holds_back_only_its_own_node() {
         let claims = claims();
-        for number in 0..=FAILURES_MAX {
-            claims.released(&number.to_string().into(), 2, true);
-        }
-        assert!(lock(&claims.failures).len() <= FAILURES_MAX);
-        assert!(!claims.all_failed(b"0", &[2]));
-        assert!(claims.all_failed(FAILURES_MAX.to_string().as_bytes(), &[2]));
+        let grant = grant(&claims, claims.begin(&request(), 10, 1));
+        assert!(grant.begin());
+        grant.mark_overdue();
+
+        assert_eq!(claims.answer(&asked(9), None, mono::now()), Answer::Grant);
+        assert!(claims.is_open(&request().key));
     }
 
     #[test]
@@ -404,24 +378,24 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_stands_until_its_node_tries_again() {
+    fn asking_for_a_claim_clears_no_failure() {
         let claims = claims();
-        let key = Bytes::from("key");
-        assert!(claims.all_failed(b"key", &[]));
-        claims.released(&key, 2, true);
-        assert!(claims.all_failed(b"key", &[2]));
-        assert!(!claims.all_failed(b"key", &[2, 3]));
+        claims.released(&request().key, 2, Release::Failed);
         claims.answer(&asked(1), None, mono::now());
-        assert!(!claims.all_failed(b"key", &[2]));
+
+        assert!(claims.turns_of(b"key").is_some());
     }
 
     #[test]
     fn a_dropped_grant_is_abandoned_and_wakes_waiting_claims() {
         let told = Arc::new(Mutex::new(Vec::new()));
         let sink = Arc::clone(&told);
-        let claims = Arc::new(Claims::new(Box::new(move |ended| {
-            sink.lock().unwrap().push(ended.how);
-        })));
+        let claims = Arc::new(Claims::new(
+            1,
+            Box::new(move |ended| {
+                sink.lock().unwrap().push(ended.how);
+            }),
+        ));
         let number = claims.begin(&request(), 10, 1);
         let busy = claims.busy("b".into());
         drop(grant(&claims, number));

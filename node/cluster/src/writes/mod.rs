@@ -2,4 +2,5 @@
 
 pub(crate) mod claim;
 pub(crate) mod push;
+pub(crate) mod turn;
 pub(crate) mod wait;

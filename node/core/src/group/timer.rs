@@ -45,6 +45,8 @@ pub(super) struct Timer {
     due: Nanos,
     /// The last tick if `has_ticked`, else when the first member was received.
     since: Nanos,
+    /// The end of the `group_wait` of the first member, even if the group has skipped that wait.
+    wait_end: Nanos,
     has_ticked: bool,
     pub(super) flushes: u32,
     pub(super) activity: Activity,
@@ -55,6 +57,7 @@ impl Timer {
         phase: Phase::Unarmed,
         due: Nanos::LAST,
         since: Nanos::LAST,
+        wait_end: Nanos::LAST,
         has_ticked: false,
         flushes: 0,
         activity: Activity::Active,
@@ -82,14 +85,21 @@ impl Timer {
             phase: Phase::Waiting,
             due: route.first_due(first.starts_at, first.received_at).max(now).into(),
             since: first.received_at.into(),
+            wait_end: Nanos::after(first.received_at, route.timer_wait()),
             flushes: self.flushes,
             ..Self::UNARMED
         };
     }
 
     /// Continues at the pace of a tick from before the start.
-    pub(super) fn continue_from(&mut self, tick: Timestamp, route: &Route, now: Timestamp) {
-        self.phase = Phase::Waiting;
+    pub(super) fn continue_from(
+        &mut self,
+        tick: Timestamp,
+        first: &Member,
+        route: &Route,
+        now: Timestamp,
+    ) {
+        self.start(first, route, now);
         self.due = time::next_step(tick, route.group_interval, now).into();
         self.since = tick.into();
         self.has_ticked = true;
@@ -121,6 +131,17 @@ impl Timer {
         } else if self.due == Nanos::after(self.since.get(), group_interval) {
             self.since = flush_at.into();
             self.due = Nanos::after(flush_at, group_interval);
+        }
+    }
+
+    /// An alert has joined. If the group has flushed before the end of its `group_wait`, and the
+    /// alert has arrived before that end too, the next flush is due then at the latest.
+    pub(super) fn resume_skipped_wait(&mut self, joined: &Member) {
+        let Some(tick) = self.last_tick() else { return };
+
+        if self.wait_end > tick.max(joined.received_at).into() {
+            // A closer flush would count as the previous one, and send nothing.
+            self.due = self.due.min(self.wait_end.max(Nanos::after(tick, TICKS_DIFFER)));
         }
     }
 

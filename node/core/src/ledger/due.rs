@@ -58,8 +58,9 @@ impl Ledger {
 
         let reason = self.reason(&firing, &resolved, group, policy)?;
         // A fallback gets its alerts between flushes, whenever an attempt has failed.
-        let is_urgent =
-            reason == Reason::First || (policy.is_fallback && reason == Reason::NewAlerts);
+        let is_urgent = reason == Reason::First
+            || self.needs_correction()
+            || (policy.is_fallback && reason == Reason::NewAlerts);
         if !is_urgent && self.is_served(group, policy) {
             return None;
         }
@@ -83,7 +84,9 @@ impl Ledger {
 
     fn urgency(&self, resolved: &[AlertHash], group: &GroupState<'_>, policy: &Policy) -> Urgency {
         let live = || group.members.iter().filter(|member| self.is_live(member, group, policy));
-        if live().any(|member| !self.knows(member.hash) || self.owes(member.hash)) {
+        let is_news = |hash| !self.knows(hash) || self.owes(hash) || self.needs_correction();
+
+        if live().any(|member| is_news(member.hash)) {
             Urgency::News
         } else if !resolved.is_empty() || (live().count() > 0 && self.is_repeat_due(group, policy))
         {
@@ -102,9 +105,10 @@ impl Ledger {
         policy: &Policy,
     ) -> Option<Reason> {
         let repeats = |member: &MemberState| member.is_active() && self.knows(member.hash);
+        let needs_repeat = self.is_repeat_due(group, policy) || self.needs_correction();
         let is_due = firing.iter().any(|hash| self.owes(*hash))
             || !resolved.is_empty()
-            || (self.is_repeat_due(group, policy) && group.members.iter().any(repeats));
+            || (needs_repeat && group.members.iter().any(repeats));
 
         is_due.then(|| {
             if firing.is_empty() {

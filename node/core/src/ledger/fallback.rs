@@ -109,7 +109,13 @@ impl Ledger {
 
     /// Adds one failed attempt to the streak.
     pub fn extend_streak(&mut self, mut failure: Streak) {
+        if failure.moment <= self.confirmed_at() {
+            return;
+        }
+
         if let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty()) {
+            // An overdue request may fail after the attempts that have followed it.
+            failure.moment = failure.moment.max(streak.moment);
             failure.since = failure.since.min(streak.since);
             failure.is_refused |= streak.is_refused;
             failure.nodes.extend(streak.nodes.iter().cloned());
@@ -145,6 +151,15 @@ impl Ledger {
 
         if self.rows.values().any(|row| row.touched == moment) {
             self.fallback_cause = Some((moment, cause.to_owned()));
+        }
+    }
+
+    /// An overdue request has succeeded. Ends the streak of its copies, although they began later.
+    pub fn end_delivered_streak(&mut self, moment: Moment) {
+        if let Some(streak) = &self.streak
+            && !streak.firing.iter().any(|hash| self.owes(*hash))
+        {
+            self.merge_streak(Some(Streak { moment, ..Streak::default() }));
         }
     }
 

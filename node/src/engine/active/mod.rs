@@ -156,9 +156,13 @@ impl ActiveConfig {
         &all[..all.partition_point(|integration| !integration.is_fallback())]
     }
 
+    pub(in crate::engine) fn all_integrations(&self) -> impl Iterator<Item = &ActiveIntegration> {
+        self.receivers.values().flatten()
+    }
+
     /// The integrations of all fallbacks, once for each receiver that they stand in for.
     pub(in crate::engine) fn fallbacks(&self) -> impl Iterator<Item = &ActiveIntegration> {
-        self.receivers.values().flatten().filter(|integration| integration.is_fallback())
+        self.all_integrations().filter(|integration| integration.is_fallback())
     }
 
     pub(in crate::engine) fn has_receiver(&self, name: &str) -> bool {

@@ -12,10 +12,11 @@ use tocsin_core::nflog::Reason;
 use tocsin_core::notification::{Content, GroupState, Policy, Scope, Urgency};
 use tocsin_service::host;
 use tokio::time::Instant;
-use tracing::error;
+use tracing::{error, warn};
 
 use super::claim::Permission;
 use super::fallback::Watch;
+use super::overdue::ResponseTimes;
 use super::record::RecordedAttempt;
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::active::integration::ActiveIntegration;
@@ -45,6 +46,7 @@ pub(super) struct AttemptTask {
     /// See [`due`].
     pub(super) limit: Option<Scope>,
     pub(super) takeover: Option<&'static str>,
+    pub(super) response_times: Arc<ResponseTimes>,
     pub(super) series: Option<Box<Series>>,
 }
 
@@ -213,7 +215,7 @@ impl AttemptTask {
         let Content { urgency, is_partial, .. } = attempt.content;
         let shape = Shape::of(&attempt.content);
         let began = Instant::now();
-        let result = Box::pin(self.send(&mut attempt, is_large)).await;
+        let result = Box::pin(self.send(&mut attempt, &permission, is_large)).await;
         let duration = began.elapsed();
         let has_hung = result.is_err() && duration >= HUNG_AFTER;
         drop(memory);
@@ -259,6 +261,7 @@ impl AttemptTask {
     async fn send(
         &mut self,
         attempt: &mut RecordedAttempt,
+        permission: &Permission,
         is_large: bool,
     ) -> Result<Sent, SendError> {
         let mut alerts = attempt.group.take_texts(&attempt.content, attempt.at);
@@ -288,11 +291,29 @@ impl AttemptTask {
         let request = self.request(&series.context, &span, batch, is_large).boxed();
 
         let began = Instant::now();
+        let age = || series.context.request_age(began);
+        let peer_timeout = self.flush.shared.options.cluster.peer_timeout;
+        let mut is_overdue = false;
+        let release_when_overdue = async {
+            self.response_times.wait_overdue(age, peer_timeout).await;
+            is_overdue = true;
+            permission.mark_overdue();
+
+            let group_key = &self.flush.batch.key;
+            warn!(integration = integration.name, %group_key, "request is overdue, a peer may send");
+            std::future::pending().await
+        };
+
         let result = tokio::select! {
             biased;
             result = request => result,
             error = self.interruption(attempt) => Err(error.uncertain()),
+            never = release_when_overdue => never,
         };
+        attempt.is_overdue = is_overdue;
+        if result.is_ok() {
+            self.response_times.add(age());
+        }
 
         if !matches!(result, Err(SendError::Waiting(_))) {
             self.flush.metrics(integration).attempt(began.elapsed(), result.is_err());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{OptionFuture, join};
-use tocsin_cluster::{Claim, ClaimRequest, Grant, Rank, Release, Table as _, kind};
+use tocsin_cluster::{Claim, ClaimRequest, Grant, Release, Table as _, Turns, kind};
 
 use crate::engine::active::integration::ActiveIntegration;
 use crate::engine::flush::Flush;
@@ -51,20 +51,29 @@ impl Permission {
         [first].into_iter().chain(second).map(begin).collect::<Option<_>>().map(Self)
     }
 
+    pub(super) fn mark_overdue(&self) {
+        self.0.iter().for_each(Grant::mark_overdue);
+    }
+
     pub(super) fn release(self, how: Release) {
         self.0.into_iter().for_each(|grant| grant.release(how));
     }
 }
 
-/// Whether the last attempts of all nodes before this one have failed.
-pub(super) fn all_better_failed(
-    flush: &Flush,
-    integration: &ActiveIntegration,
-    rank: &Rank,
-) -> bool {
-    let has_failed = |key: &str| flush.shared.cluster.all_better_failed(key.as_bytes(), rank);
-    has_failed(&destination_key(flush, integration))
-        || has_failed(integration.entry_key(&flush.batch.key).text())
+/// The nodes whose attempts have failed since the last success or are overdue, if there are any.
+pub(super) fn turns(flush: &Flush, integration: &ActiveIntegration) -> Option<Turns> {
+    let turns_of = |key: &str| flush.shared.cluster.turns_of(key.as_bytes());
+    let by_position = turns_of(integration.entry_key(&flush.batch.key).text());
+    let by_destination = turns_of(&destination_key(flush, integration));
+    if by_position.is_none() && by_destination.is_none() {
+        return None;
+    }
+
+    let view = flush.ledger(integration);
+    let turns = by_position.filter(|_| !view.has_moved).or(by_destination)?;
+
+    // The ledger also shows a success whose release has not reached this node.
+    if view.ledger.attempt.is_none() { turns.after_success() } else { Some(turns) }
 }
 
 /// The group that the key of a claim belongs to.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::ledger::Ledger;
+use tocsin_core::notification::Content;
 use tocsin_core::route::RouteIndex;
 use tocsin_core::time;
 use tocsin_service::host::random_unit;
@@ -12,10 +13,11 @@ use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due};
-use super::claim::all_better_failed;
+use super::claim::turns;
 use super::fallback::{Stall, Watch, has_fallback, record_stall};
 use super::order::Class;
-use super::progress::{Next, Progress, Retryable, Standing};
+use super::overdue::{OVERDUE_MIN, ResponseTimes};
+use super::progress::{Next, Position, Progress, Retryable, Standing};
 use super::retry::GiveUp;
 use super::tally::Tally;
 use crate::engine::active::integration::ActiveIntegration;
@@ -32,6 +34,8 @@ pub(super) struct Job {
     noted_from: Timestamp,
     pub(super) progress: Progress,
     tally: Tally,
+    /// A correction has become due since the last attempt began.
+    pub(super) has_correction: bool,
 }
 
 impl Job {
@@ -43,6 +47,7 @@ impl Job {
             index,
             progress: Progress::new(now),
             tally: Tally::new(now),
+            has_correction: false,
         }
     }
 
@@ -72,10 +77,13 @@ impl Job {
         let message = self.progress.choose(|limit| due(flush, integration, &ledger, &state, limit));
         if let Some(content) = message {
             let pause = ledger.pause(&content, integration.notifier.pace(), state.now);
-            let class = self.progress.class_of(Shape::of(&content), content.urgency);
+            let class = if self.is_copy(&content, &ledger) {
+                Class::Failed(content.urgency)
+            } else {
+                self.progress.class_of(Shape::of(&content), content.urgency)
+            };
 
             let wait = self.progress.wait_for_service(pause, now);
-            let wait = wait.or_else(|| self.let_peers_go_first(&ledger, now));
             return wait.unwrap_or_else(|| self.take_turn(class, now));
         }
 
@@ -86,22 +94,28 @@ impl Job {
         Next::Wait(now + time::since(until, state.now))
     }
 
-    fn let_peers_go_first(&mut self, ledger: &Ledger, now: Instant) -> Option<Next> {
-        let failed = ledger.attempt.as_ref().filter(|attempt| attempt.failure.is_some())?;
-        let peers = self.flush.shared.cluster.view().notifying().count().saturating_sub(1);
-        self.progress.let_peers_go_first(failed.moment, peers, now, random_unit)
+    /// Whether a live node's request under way lists the same firing alerts.
+    fn is_copy(&self, content: &Content, ledger: &Ledger) -> bool {
+        ledger.attempt.as_ref().is_some_and(|attempt| {
+            attempt.failure.is_none()
+                && attempt.firing.len() == content.firing.len()
+                && content.firing.iter().all(|hash| attempt.firing.binary_search(hash).is_ok())
+                && self.flush.shared.cluster.view().present().any(|one| one.name == *attempt.node)
+        })
     }
 
     pub(super) fn take_turn(&mut self, class: Class, now: Instant) -> Next {
         let cluster = &self.flush.shared.cluster;
         let rank = cluster.rank(self.flush.batch.key.as_bytes());
-        let standing = Standing {
-            is_owner: rank.is_owner(),
-            wait: cluster.rank_wait(rank.own),
-            have_better_failed: !rank.is_owner()
-                && all_better_failed(&self.flush, self.integration(), &rank),
+        let position = match turns(&self.flush, self.integration()) {
+            Some(turns) => Position::InTurn {
+                nodes_before: turns.nodes_before(&rank).try_into().unwrap_or(u32::MAX),
+                free_for: turns.free_for(),
+            },
+            None => Position::Ranked(cluster.rank_wait(rank.own)),
         };
-        self.progress.take_turn(class, standing, now)
+
+        self.progress.take_turn(class, Standing { is_owner: rank.is_owner(), position }, now)
     }
 
     pub(super) fn lane(&self) -> u64 {
@@ -133,12 +147,15 @@ impl Job {
         }
     }
 
-    pub(super) fn attempt(&mut self) -> AttemptTask {
+    pub(super) fn attempt(&mut self, response_times: Arc<ResponseTimes>) -> AttemptTask {
+        self.has_correction = false;
+
         AttemptTask {
             flush: Arc::clone(&self.flush),
             index: self.index,
             limit: self.progress.limit(),
             takeover: self.progress.takeover(),
+            response_times,
             series: self.tally.series.take(),
         }
     }
@@ -163,9 +180,7 @@ impl Job {
     fn conclude_request(&mut self, request: &Request, has_new_flush: bool, now: Instant) -> Next {
         let Request { ref result, shape, urgency, is_partial, has_hung, duration } = *request;
 
-        // Without a connection, the downtime's probes leave room for the peers.
-        let was_connected = result.as_ref().is_err_and(|error| error.unreachable().is_none());
-        self.progress.note_request(has_hung && was_connected, now);
+        self.progress.note_request();
         self.tally.retries.note(&self.flush.integrations()[self.index].name, result);
 
         match result {
@@ -202,11 +217,18 @@ impl Job {
     }
 
     fn review_if(&self, may_have_more: bool) -> Next {
-        if !may_have_more {
+        if !may_have_more && !self.has_correction {
             return Next::End;
         }
         self.note_timelines();
         Next::Review
+    }
+
+    /// Only the owner writes timelines, also of what peers send while its own request hangs.
+    pub(super) fn note_overtaking_message(&self, now: Instant) {
+        if self.progress.began().is_some_and(|began| now - began >= OVERDUE_MIN) {
+            self.note_timelines();
+        }
     }
 
     pub(super) fn end(&self) {

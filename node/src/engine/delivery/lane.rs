@@ -1,12 +1,14 @@
 //! The request slots of one integration.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use tocsin_core::route::RouteIndex;
 use tokio::time::Instant;
 
 use super::DeliveryId;
 use super::order::Order;
+use super::overdue::ResponseTimes;
 
 /// Attempts per integration that may be under way: a crash repeats no more than these.
 const REQUESTS_MAX: usize = 64;
@@ -20,6 +22,7 @@ pub(super) struct RequestLane {
     pub(super) silent_since: Option<Instant>,
     /// Deliveries with a fallback whose latest message waits for a slot or for an earlier request.
     pub(super) held_up: BTreeSet<DeliveryId>,
+    pub(super) response_times: Arc<ResponseTimes>,
     running: usize,
     /// Only routes with attempts under way.
     running_by_route: BTreeMap<RouteIndex, usize>,

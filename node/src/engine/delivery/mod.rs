@@ -11,6 +11,7 @@ mod gates;
 mod job;
 mod lane;
 mod order;
+mod overdue;
 mod progress;
 mod record;
 mod retry;
@@ -31,6 +32,7 @@ use tracing::error;
 
 pub(super) use claim::group_key_of;
 
+use super::active::ActiveConfig;
 use super::flush::{Flush, GroupContent};
 use crate::engine::state::losses::LossKind;
 use attempt::{AttemptReport, SLOW_REQUEST_MIN};
@@ -125,14 +127,43 @@ impl Deliveries {
                     None => Next::Review,
                 };
 
-                self.last_number += 1;
-                let number = self.last_number;
-                let delivery =
-                    Delivery { job, stage: Stage::Running, number, refusals: 0, released_by: None };
-                self.rows.insert(id, Box::new(delivery));
-                self.proceed(id, next);
+                self.start(id, job, next);
             }
         }
+    }
+
+    /// Delivers the corrections that a group's ledgers need. `flush` has not run, and only names
+    /// the group: the other integrations keep their pace.
+    pub(super) fn correct(&mut self, flush: Flush) {
+        let flush = Arc::new(flush);
+
+        for (index, integration) in flush.integrations().iter().enumerate() {
+            let ledger = flush.ledger(integration).ledger;
+            // After an attempt to correct, the usual retries apply.
+            let is_untried = ledger.attempt.as_ref().is_none_or(|one| one.moment < ledger.stale_at);
+            if !ledger.needs_correction() || !is_untried {
+                continue;
+            }
+
+            let id = (flush.batch.id, index);
+            match self.rows.get_mut(&id) {
+                Some(delivery) => delivery.job.has_correction = true,
+                None => {
+                    let job = Job::new(Arc::clone(&flush), index, Instant::now());
+                    self.start(id, job, Next::Review);
+                }
+            }
+        }
+    }
+
+    fn start(&mut self, id: DeliveryId, job: Job, next: Next) {
+        self.last_number += 1;
+        let number = self.last_number;
+        let delivery =
+            Delivery { job, stage: Stage::Running, number, refusals: 0, released_by: None };
+
+        self.rows.insert(id, Box::new(delivery));
+        self.proceed(id, next);
     }
 
     /// Hands the group's next flush to a delivery that has not finished.
@@ -164,27 +195,47 @@ impl Deliveries {
     pub(super) fn peer_progressed(&mut self, group: Option<GroupId>, delay: Duration) {
         let first = (group.unwrap_or(GroupId(0)), 0);
         let last = (group.unwrap_or(GroupId(u64::MAX)), usize::MAX);
-        let rows = self.rows.range(first..=last);
-        let waiting =
-            rows.filter(|(_, one)| matches!(one.stage, Stage::Waiting { ticket: None, .. }));
 
-        for id in Vec::from_iter(waiting.map(|(id, _)| *id)) {
+        let mut waiting = Vec::new();
+        for (id, delivery) in self.rows.range(first..=last) {
+            match delivery.stage {
+                Stage::Waiting { ticket: None, .. } => waiting.push(*id),
+                Stage::Running => delivery.job.note_overtaking_message(Instant::now()),
+                Stage::Waiting { .. } | Stage::Queued(_) => {}
+            }
+        }
+
+        for id in waiting {
             self.wake(id, Instant::now() + delay);
         }
     }
 
+    /// A peer's attempt has failed or is overdue, which may change the turn and the class of the
+    /// group's queued deliveries.
+    pub(super) fn peer_failed(&mut self, group: GroupId) {
+        let mut queued = Vec::new();
+        for (id, delivery) in self.rows.range_mut((group, 0)..=(group, usize::MAX)) {
+            delivery.job.progress.note_free_claim();
+            queued.extend(matches!(delivery.stage, Stage::Queued(_)).then_some(*id));
+        }
+
+        queued.into_iter().for_each(|id| self.review(id));
+    }
+
     /// Forgets all deliveries, at a reload or a stop. Attempts under way finish and keep their
-    /// slots.
-    pub(super) fn clear(&mut self) {
+    /// slots. The integrations of `active` keep their response times.
+    pub(super) fn clear(&mut self, active: &ActiveConfig) {
         for delivery in std::mem::take(&mut self.rows).into_values() {
             delivery.job.cancel(Instant::now());
         }
         self.timers.clear();
         self.gates = Gates::default();
-        self.lanes.retain(|_, lane| {
+
+        let configured = BTreeSet::from_iter(active.all_integrations().map(|one| one.lane));
+        self.lanes.retain(|key, lane| {
             lane.queue = Order::default();
             lane.held_up.clear();
-            !lane.is_idle()
+            !lane.is_idle() || configured.contains(key)
         });
     }
 
@@ -441,7 +492,7 @@ impl Deliveries {
             };
 
             delivery.stage = Stage::Running;
-            let attempt = delivery.job.attempt();
+            let attempt = delivery.job.attempt(Arc::clone(&lane.response_times));
             self.tasks.spawn(async move {
                 Finished::Attempt { id, lane: key, route, report: attempt.run().await }
             });

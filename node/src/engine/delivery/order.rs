@@ -14,7 +14,7 @@ const IN_A_ROW_MAX: u8 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Class {
     Due(Urgency),
-    /// The same message has failed, perhaps because of its content.
+    /// The same message has failed, perhaps because of its content, or a peer is sending it.
     Failed(Urgency),
 }
 

@@ -5,7 +5,6 @@ mod tests;
 
 use std::time::Duration;
 
-use tocsin_core::ledger::Moment;
 use tocsin_core::notification::{Scope, Urgency};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -15,8 +14,8 @@ use super::order::Class;
 use crate::client::{FailureReason, SendError};
 use crate::notify::WAIT_MAX;
 
-/// After any node's failure, a node whose own request has hung waits once to twice this time.
-const HEAD_START: Duration = Duration::from_secs(1);
+/// After a failed or overdue attempt, a node yields this long for each node before it.
+const TURN: Duration = Duration::from_secs(2);
 /// A maintenance page may ask for hours, although the service is back in minutes.
 const DOWNTIME_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The wait after a rate limit that names no time grows within these bounds.
@@ -49,9 +48,15 @@ pub(super) enum Next {
 #[derive(Clone, Copy)]
 pub(super) struct Standing {
     pub(super) is_owner: bool,
-    /// How long the node leaves the message to those that rank before it.
-    pub(super) wait: Duration,
-    pub(super) have_better_failed: bool,
+    pub(super) position: Position,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Position {
+    /// No attempt has failed. The node leaves the message to those that rank before it this long.
+    Ranked(Duration),
+    /// The nodes take turns since a failed or overdue attempt.
+    InTurn { nodes_before: u32, free_for: Duration },
 }
 
 /// A request that has failed, and may be repeated.
@@ -66,15 +71,6 @@ pub(super) struct Retryable<'a> {
     pub(super) destination: Option<u64>,
 }
 
-/// The time in which the peers go first.
-struct HeadStart {
-    /// The failed attempt, of any node, that the head start follows.
-    after: Moment,
-    until: Instant,
-    /// Head starts since this node's last request.
-    count: usize,
-}
-
 pub(super) struct Progress {
     /// Since when a message has been due; `None` while a fallback stands by.
     began: Option<Instant>,
@@ -84,8 +80,8 @@ pub(super) struct Progress {
     limited_destination: Option<u64>,
     /// Covers the messages that may have failed for their content since the last success.
     failed: Option<Shape>,
-    /// Set if this node's last request has hung.
-    head_start: Option<HeadStart>,
+    /// The end of the backoff after a refused login. Only a flush shortens this wait.
+    next_login: Option<Instant>,
     /// How often in a row the claim was refused.
     refused_claims: u8,
     /// Set after a failure that old debts may have caused: the widest scope to try next.
@@ -103,7 +99,7 @@ impl Progress {
             not_before: now,
             limited_destination: None,
             failed: None,
-            head_start: None,
+            next_login: None,
             refused_claims: 0,
             limit: None,
             is_refused: false,
@@ -129,6 +125,7 @@ impl Progress {
 
     pub(super) fn note_flush(&mut self) {
         self.is_refused = false;
+        self.next_login = None;
     }
 
     /// Finds the next message by `due`, which is given a limit. When nothing narrower is left, the
@@ -157,44 +154,30 @@ impl Progress {
     /// The gate of a rate limit keeps its own time.
     pub(super) fn wait_for_service(&mut self, pause: Duration, now: Instant) -> Option<Next> {
         let asked = if self.limited_destination.is_some() { now } else { self.not_before };
-        let until = asked.max(now + pause);
+        let until = asked.max(now + pause).max(self.next_login.unwrap_or(now));
 
         self.began.get_or_insert(now);
         (now < until).then_some(Next::Wait(until))
     }
 
-    /// Keeps nodes whose requests hang from winning every claim over a peer that gets through.
-    /// There is one head start for each peer, because by now this node may be the only one that
-    /// gets through. `failed`: the last attempt of any node, which has failed.
-    pub(super) fn let_peers_go_first(
-        &mut self,
-        failed: Moment,
-        peers: usize,
-        now: Instant,
-        random: impl FnOnce() -> f64,
-    ) -> Option<Next> {
-        let HeadStart { after, until, count } = self.head_start.as_mut()?;
-        if *count < peers && *after != failed {
-            *after = failed;
-            *count += 1;
-            *until = now + HEAD_START.mul_f64(1.0 + random());
-        }
-        (now < *until).then_some(Next::Wait(*until))
-    }
-
-    /// It is this node's turn if it owns the group, has waited for its rank, or is next to try.
+    /// Waits for the nodes that go before this node.
     pub(super) fn take_turn(&mut self, class: Class, standing: Standing, now: Instant) -> Next {
-        let turn_at = *self.began.get_or_insert(now) + standing.wait;
-        self.takeover = if standing.is_owner {
-            None
-        } else if turn_at <= now {
-            Some("waited")
-        } else if standing.have_better_failed {
-            Some("failed")
-        } else {
-            return Next::Wait(turn_at);
+        let due_for = now - *self.began.get_or_insert(now);
+        let (wait, takeover) = match standing.position {
+            Position::Ranked(wait) => (wait.saturating_sub(due_for), "waited"),
+            // Under a rate limit, the gate gives the turns.
+            Position::InTurn { .. } if self.limited_destination.is_some() => {
+                (Duration::ZERO, "failed")
+            }
+            Position::InTurn { nodes_before, free_for } => {
+                ((TURN * nodes_before).saturating_sub(free_for.min(due_for)), "failed")
+            }
         };
+        if !wait.is_zero() {
+            return Next::Wait(now + wait);
+        }
 
+        self.takeover = (!standing.is_owner).then_some(takeover);
         match self.limited_destination.filter(|_| now < self.not_before) {
             Some(destination) => Next::Throttled { class, destination, until: self.not_before },
             None => Next::Attempt(class),
@@ -209,10 +192,13 @@ impl Progress {
         Next::Wait(now + pause.mul_f64(0.75 + random / 2.0))
     }
 
-    /// A request has ended, in whatever way. `has_hung`: on an open connection.
-    pub(super) fn note_request(&mut self, has_hung: bool, now: Instant) {
-        self.head_start =
-            has_hung.then_some(HeadStart { after: Moment::NEVER, until: now, count: 0 });
+    /// A peer has released the claim, perhaps just after refusing it to this node.
+    pub(super) fn note_free_claim(&mut self) {
+        self.refused_claims = 0;
+    }
+
+    /// A request has ended, in whatever way.
+    pub(super) fn note_request(&mut self) {
         self.refused_claims = 0;
         self.limited_destination = None;
     }
@@ -245,6 +231,11 @@ impl Progress {
             self.limited_destination = Some(destination.unwrap_or(lane));
             // The message may have changed during the request.
             return Next::Review;
+        }
+
+        // The probes of a downtime would try the password far more often than the backoff does.
+        if error.may_lock_account() {
+            return Next::Wait(*self.next_login.insert(now + backoff));
         }
 
         self.not_before = now + error.retry_after().min(DOWNTIME_WAIT_MAX);

@@ -14,6 +14,7 @@ use tocsin_core::notification::Content;
 use tracing::warn;
 
 use super::attempt::{AttemptOutcome, AttemptTask, due};
+use super::claim::turns;
 use super::fallback::{has_fallback, key_suffix};
 use crate::client::{FailureReason, SendError, report};
 use crate::engine::flush::{Flush, GroupContent};
@@ -32,11 +33,15 @@ pub(super) struct RecordedAttempt {
     /// See [`Ledger::key_suffix`].
     pub(super) key_suffix: Box<str>,
     pub(super) at: Timestamp,
+    /// The peers were free to send while the request ran.
+    pub(super) is_overdue: bool,
     /// The message is more than a resolution.
     notifies_firing: bool,
     /// With a fallback: the firing alerts that do not get through if the attempt fails.
     pending: Vec<AlertHash>,
     moment: Moment,
+    /// The last confirmed message when the attempt began.
+    confirmed_at: Moment,
 }
 
 impl AttemptTask {
@@ -81,9 +86,15 @@ impl AttemptTask {
             view.ledger.choose_key_suffix(&key_suffix(&self.flush, integration), moment);
         }
         let key_suffix = view.ledger.key_suffix().into();
+        let confirmed_at = view.ledger.confirmed_at();
 
         view.ledger.owe_unlisted(&content, &state, &policy, moment);
         let orphan = view.ledger.begin(&content, shared.cluster.name(), at, moment);
+        // The sender of an overdue request will report the outcome itself.
+        let orphan = orphan.filter(|orphan| {
+            !turns(&self.flush, integration).is_some_and(|turns| turns.is_overdue(&orphan.node))
+        });
+
         let write = shared.cluster.write(Durability::Attempt, move |writer| {
             view.write(shared, route, writer);
             if let Some(orphan) = orphan {
@@ -101,9 +112,11 @@ impl AttemptTask {
             fallback_cause,
             key_suffix,
             at,
+            is_overdue: false,
             notifies_firing,
             pending,
             moment,
+            confirmed_at,
         })
     }
 
@@ -118,18 +131,23 @@ impl AttemptTask {
             notes.push(format!("warning: {}", warning.text));
         }
 
+        let mut view = self.flush.ledger(self.integration());
+        self.note_possible_arrival(&mut view.ledger, &attempt);
+
         let history = self.history_entry(&attempt, Outcome::Sent, notes.join("; "));
-        let RecordedAttempt { content, group, data, at, moment, .. } = attempt;
+        let RecordedAttempt { content, group, data, at, moment, is_overdue, .. } = attempt;
         let data = sent.receiver_data.take().unwrap_or(data);
         let _span = span
             .inner("notify.SetNotifiesStage.Exec", Kind::Internal)
             .with("alerting.group.key", &*batch.key)
             .with("alerting.alerts.count", content.firing.len() + content.resolved.len());
 
-        let mut view = self.flush.ledger(self.integration());
         let is_partial = content.is_partial;
         let message = Confirmed { moment, at, tick: batch.tick, is_partial, data: data.clone() };
         view.ledger.confirm(&content, message);
+        if is_overdue {
+            view.ledger.end_delivered_streak(shared.next_moment());
+        }
         view.ledger.end_request(self.integration().notifier.pace(), shared.clock.now());
 
         // Alertmanager would send every resolution that the log does not list.
@@ -165,6 +183,10 @@ impl AttemptTask {
         });
 
         let mut view = self.flush.ledger(self.integration());
+        if is_uncertain {
+            self.note_possible_arrival(&mut view.ledger, attempt);
+        }
+
         let failure = if is_uncertain { Failure::Unknown } else { Failure::NotDelivered };
         view.ledger.fail(&attempt.content, attempt.moment, failure);
         if let Some(error) = error {
@@ -182,6 +204,18 @@ impl AttemptTask {
         self.wake_fallback();
     }
 
+    /// The engine's loop starts a correction when it next runs, which is after the ledger's write.
+    fn note_possible_arrival(&self, ledger: &mut Ledger, attempt: &RecordedAttempt) {
+        let Flush { shared, batch, .. } = &*self.flush;
+        if !attempt.is_overdue {
+            return;
+        }
+
+        let policy = self.flush.policy(self.integration());
+        ledger.note_late_request(&attempt.content, attempt.moment, &policy, shared.next_moment());
+        shared.tables.ledgers.announce(Arc::clone(&batch.key));
+    }
+
     /// Counts a request that is still under way as failed, but only for the fallback.
     pub(super) fn record_slow_request(&self, attempt: &RecordedAttempt, error: &SendError) {
         let Flush { shared, route, .. } = &*self.flush;
@@ -197,20 +231,20 @@ impl AttemptTask {
     fn extend_streak(&self, ledger: &mut Ledger, attempt: &RecordedAttempt, error: &SendError) {
         let shared = &self.flush.shared;
         let is_shutdown = error.reason() == FailureReason::ContextCanceled;
-        if attempt.pending.is_empty() || is_shutdown {
+        let has_peer_delivered = ledger.confirmed_at() > attempt.confirmed_at
+            && !attempt.pending.iter().any(|hash| ledger.owes(*hash));
+        if attempt.pending.is_empty() || is_shutdown || has_peer_delivered {
             return;
         }
 
         let is_rate_limited = error.reason() == FailureReason::RateLimited;
-        // Some integrations retry every error, as they do in Alertmanager.
-        let is_final = !error.retry() || error.reason() == FailureReason::AuthError;
         ledger.extend_streak(Streak {
             moment: attempt.moment,
             until: shared.clock.now(),
             since: attempt.at,
             firing: attempt.pending.iter().copied().collect(),
             nodes: [shared.cluster.name().to_owned()].into(),
-            is_refused: is_final && !is_rate_limited,
+            is_refused: error.is_refusal() && !is_rate_limited,
             is_rate_limited,
             cause: error.summary(),
         });

@@ -59,6 +59,7 @@ impl Shared {
                 })
             });
         IngestCoverage {
+            // Dead members count too: behind a firewall that rejects, running peers look dead.
             split: view.split,
             alone: view.live <= 1,
             last_post: at(self.uptime.last_post_ms.load(Ordering::Relaxed))

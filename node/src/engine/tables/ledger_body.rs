@@ -42,6 +42,8 @@ struct LedgerBody {
     key_suffix_moment: Option<u64>,
     #[prost(string, optional, tag = "13")]
     key_suffix: Option<String>,
+    #[prost(uint64, tag = "14")]
+    stale_at: u64,
 }
 
 #[derive(Message)]
@@ -164,6 +166,7 @@ pub(super) fn encode(ledger: &Ledger) -> Bytes {
         fallback_moment: fallback_moment.map(|moment| moment.0),
         fallback_cause,
         catch_up_at: ledger.catch_up_at.0,
+        stale_at: ledger.stale_at.0,
         ended_at: ledger.ended_at.map(Time::from),
         key_suffix_moment: key_suffix_moment.map(|moment| moment.0),
         key_suffix,
@@ -190,6 +193,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Ledger, Malformed> {
         streak: ledger.streak.map(decode_streak).transpose()?,
         fallback_cause: ledger.fallback_moment.map(Moment).zip(ledger.fallback_cause),
         catch_up_at: Moment(ledger.catch_up_at),
+        stale_at: Moment(ledger.stale_at),
         ended_at: body::optional_moment(ledger.ended_at, "ended_at")?,
         key_suffix: ledger.key_suffix_moment.map(Moment).zip(ledger.key_suffix),
     })

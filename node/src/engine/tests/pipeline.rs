@@ -100,7 +100,7 @@ async fn an_old_alert_makes_its_group_due_at_once() {
     world.run(&[&node], hms(0, 0, 1)).await;
     node.handle.post_alerts(ApiVersion::V2, vec![input("Down/b", old)]).await;
     world.run(&[&node], hms(0, 10, 0)).await;
-    assert_eq!(world.heard(), ["0 /a: firing Down/a", "300 /a: firing Down/a Down/b"]);
+    assert_eq!(world.heard(), ["0 /a: firing Down/a", "30 /a: firing Down/a Down/b"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -97,8 +97,6 @@ impl AlertFacts {
         // A node may know of only one of two silences that overlap.
         let uncertain = causes.map(|span| faults.blur(&Spans::from(span).extended(wait).not()));
         let certain = uncertain.fold(Spans::default(), |any, spans| any.or(&spans.not()));
-        // The guarantees allow an early escalation here. It still counts as wrong timing.
-        let certain = certain.without(&faults.backdating.extended(wait));
         let possible = self.may_be_silenced.or(&gaps(&self.firing.not()).collect()).extended(wait);
 
         Self {

@@ -30,6 +30,10 @@ pub(in crate::sim) enum Breach {
     HiddenByCatchUp,
     /// A live node closed a request before its timeout.
     RequestCutOff,
+    /// A request was overdue, and no free node sent the message.
+    HeldBack,
+    /// An overdue request may have replaced a later message, and the current state did not follow.
+    Uncorrected,
     FalseFiring,
     FalseResolution,
     /// Muted resolutions have closed an incident in which another alert fires.

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::faults::{ClusterFaults, REJOIN, Witness, at_least};
+use super::overdue::OVERDUE_MAX;
 use super::spans::Spans;
 use crate::sim::config::Route;
 use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scenario};
@@ -17,7 +18,7 @@ const SHEDDING: Ms = 2 * SECOND;
 /// A write waits twice this time at most for a disk that has failed.
 const WRITE_TIMEOUT: Ms = SECOND / 2;
 /// Concurrent requests of a node to one integration.
-const REQUESTS_MAX: usize = 64;
+pub(super) const REQUESTS_MAX: usize = 64;
 
 /// The effects of all faults on the deliveries of one route to one endpoint.
 #[derive(Default)]
@@ -96,7 +97,7 @@ impl DeliveryFaults {
                     };
 
                     let lost =
-                        if behaviour == Behaviour::Hang { timeout } else { 2 * CONNECT_TIMEOUT };
+                        if behaviour.may_be_overdue() { OVERDUE_MAX } else { 2 * CONNECT_TIMEOUT };
                     faults.delays.push((span.clone(), faults.turns + lost));
                     partial.push((node, span));
                 }
@@ -232,7 +233,7 @@ fn recovery(behaviour: Behaviour, route: &Route, timeout: Ms) -> Ms {
         Behaviour::Reject
         | Behaviour::LimitSize { status: 400, .. }
         | Behaviour::RejectResolved { status: 400 } => route.group_interval.max(route.group_wait),
-        Behaviour::Hang => timeout + RESUME,
+        Behaviour::Hang | Behaviour::Stuck | Behaviour::Late(_) => timeout + RESUME,
         Behaviour::DropPackets => CONNECT_TIMEOUT + RESUME,
         Behaviour::RateLimit(wait) => wait + RESUME,
         Behaviour::Maintenance => 30 * SECOND + RESUME,

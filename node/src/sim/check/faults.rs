@@ -12,6 +12,8 @@ pub(super) const REJOIN: Ms = 15 * SECOND;
 const FAILOVER: Ms = SECOND;
 /// Peers replace a node that they can no longer reach within this time.
 const SUSPICION: Ms = 5 * SECOND;
+/// The two ends of a cut link rank last within this time.
+const RERANKING: Ms = SUSPICION + 2 * SECOND;
 /// A node that gets SIGTERM finishes its requests within this time.
 const SHUTDOWN: Ms = 12 * SECOND;
 
@@ -25,8 +27,6 @@ pub(super) struct ClusterFaults {
     pub(super) incomplete: Spans,
     /// A node starts, or finds its peers again.
     pub(super) arrivals: Spans,
-    /// A node starts with a clock that is behind, and so backdates its stored alerts.
-    pub(super) backdating: Spans,
     /// Running nodes may have different states.
     pub(super) divergent: Spans,
     /// No node is running, or a node has started without finding one.
@@ -70,7 +70,7 @@ impl ClusterFaults {
         let mut partitions = Vec::new();
         let mut has_wrong_clock = false;
         let mut arrivals = Vec::new();
-        let mut backdating = Vec::new();
+        let mut cut_links = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             if !matches!(kind, FaultKind::FullDisk { .. } | FaultKind::Receiver { .. }) {
                 arrivals.push(during.end..during.end + REJOIN);
@@ -83,10 +83,13 @@ impl ClusterFaults {
                     down[node] = down[node].or(&(during.start..during.end + REJOIN).into());
                     failovers = failovers.or(&(during.start..during.start + FAILOVER).into());
                     has_wrong_clock |= clock_error != 0;
-                    backdating.extend((clock_error < 0).then_some(during.end..during.end + 1));
                 }
                 FaultKind::Partition { side, .. } => {
                     partitions.push((during.clone(), side.clone()));
+                }
+                FaultKind::CutLink { ends } => {
+                    cut_links.push(during.start..during.end + REJOIN);
+                    partitions.push((time_apart(scenario, during), vec![ends[0]]));
                 }
                 FaultKind::Join { .. }
                 | FaultKind::FullDisk { .. }
@@ -130,9 +133,8 @@ impl ClusterFaults {
         Self {
             skew,
             margin,
-            incomplete,
+            incomplete: incomplete.or(&cut_links.into_iter().collect()),
             arrivals: arrivals.into_iter().collect(),
-            backdating: backdating.into_iter().collect(),
             divergent,
             cold: blackouts.or(&any_down.and(&split)),
             alone: at_least(down.len().max(2) - 1, down.iter().cloned()).or(&split),
@@ -181,6 +183,16 @@ impl ClusterFaults {
     pub(super) fn touches_partition(&self, span: &Range<Ms>) -> bool {
         self.partitions.iter().any(|(during, _)| during.start < span.end && span.start < during.end)
     }
+}
+
+/// When the ends of a cut link may both send, as the sides of a partition do: until they rank
+/// last, or throughout if the other nodes may be unable to deliver.
+fn time_apart(scenario: &Scenario, cut: &Range<Ms>) -> Range<Ms> {
+    let may_fail = scenario.faults.iter().any(|fault| {
+        matches!(fault.kind, FaultKind::Receiver { .. }) && fault.during.start < cut.end
+    });
+
+    if may_fail { cut.clone() } else { cut.start..cut.start + RERANKING }
 }
 
 fn union(all: &[Spans]) -> Spans {

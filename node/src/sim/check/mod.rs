@@ -13,6 +13,7 @@ mod faults;
 mod incident;
 mod liveness;
 mod order;
+mod overdue;
 mod receiver;
 mod report;
 mod routing;
@@ -162,7 +163,8 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
 
     let mut violations = Vec::new();
     for stream in &streams {
-        let mut findings = [stream.safety(), stream.liveness(), stream.order()].concat();
+        let mut findings =
+            [stream.safety(), stream.liveness(), stream.order(), stream.overdue()].concat();
         if stream.id.key.is_fallback {
             let key = GroupKey { is_fallback: false, ..stream.id.key };
             let is_original =

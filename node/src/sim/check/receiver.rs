@@ -36,7 +36,9 @@ impl Stream<'_> {
 
     /// Whether the sender of `request` must know that `earlier` was accepted.
     pub(super) fn is_known_to(&self, earlier: &Request, request: &Request) -> bool {
-        self.is_confirmed(earlier) && !self.cluster.hides(earlier, request.node, request.at)
+        self.is_confirmed(earlier)
+            && !self.overtakes(request, earlier)
+            && !self.cluster.hides(earlier, request.node, request.at)
     }
 
     /// When the senders may believe that the incident lists the alert.

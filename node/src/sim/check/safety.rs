@@ -21,9 +21,10 @@ impl Stream<'_> {
                 continue;
             }
 
-            flag(self.is_early(request, earlier), Breach::Early, first);
+            let may_correct = self.may_correct(request, earlier);
+            flag(self.is_early(request, earlier) && !may_correct, Breach::Early, first);
             flag(self.is_cut_off(request), Breach::RequestCutOff, first);
-            flag(self.is_duplicate(request, earlier), Breach::Duplicate, first);
+            flag(self.is_duplicate(request, earlier) && !may_correct, Breach::Duplicate, first);
             flag(self.retries_refusal(request, earlier), Breach::RefusalRetried, first);
             flag(self.continues_closed_incident(request), Breach::NotFirst, first);
             flag(self.is_caused_by_held_alerts(request, earlier), Breach::HeldAlertSent, first);
@@ -45,7 +46,8 @@ impl Stream<'_> {
                 flag(is_unwanted || (fires && !closes_catch_up), Breach::FalseResolution, alert);
             }
             for &alert in &request.resolved {
-                let is_due = self.may_be_open(request, alert, earlier)
+                let is_due = may_correct
+                    || self.may_be_open(request, alert, earlier)
                     || self.may_close_muted_incident(request, alert, earlier);
                 flag(!is_due, Breach::NeedlessResolution, alert);
             }
@@ -295,6 +297,7 @@ impl Stream<'_> {
                 let is_repeat =
                     request.catch_up.is_empty() && self.earliest_repeat(previous) <= request.at;
                 self.is_confirmed(previous)
+                    && !self.overtakes(request, previous)
                     && !is_repeat
                     && !request
                         .firing

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::Generator;
-use crate::sim::scenario::{Behaviour, Exit, FaultKind, MINUTE, Ms, SECOND};
+use crate::sim::scenario::{Behaviour, Exit, Fault, FaultKind, MINUTE, Ms, SECOND};
 
 impl Generator {
     pub(super) fn clock_skew(&mut self) {
@@ -39,6 +39,38 @@ impl Generator {
                 during.end += 2 * MINUTE;
             }
             self.fault(during, FaultKind::Receiver { endpoint, only_node, behaviour });
+        }
+    }
+
+    /// The requests of some nodes to one endpoint get stuck, or arrive late.
+    pub(super) fn overdue_requests(&mut self) {
+        let endpoint = self.random.pick(self.scenario.config.endpoints.len());
+        let during = self.busy_period();
+
+        for node in self.scenario.nodes() {
+            let late = Behaviour::Late(self.time(16 * SECOND..58 * SECOND));
+            let behaviour = self.random.choose(&[Behaviour::Stuck, late]);
+            let kind = FaultKind::Receiver { endpoint, only_node: Some(node), behaviour };
+
+            if !self.random.one_in(3) {
+                // First in the list, so that a fault towards all nodes overrides this one.
+                self.scenario.faults.insert(0, Fault { during: during.clone(), kind });
+            }
+        }
+    }
+
+    /// Beside a fault of another node or link, a cut link would be a partition.
+    pub(super) fn cut_link(&mut self) {
+        let nodes = self.scenario.nodes().len();
+        let mut during = self.busy_period();
+        during.end += MINUTE;
+
+        let interferes = |fault: &Fault| {
+            !matches!(fault.kind, FaultKind::Receiver { .. } | FaultKind::FullDisk { .. })
+        };
+        if nodes > 2 && !self.scenario.faults.iter().any(interferes) {
+            let node = self.random.pick(nodes);
+            self.fault(during, FaultKind::CutLink { ends: [node, (node + 1) % nodes] });
         }
     }
 

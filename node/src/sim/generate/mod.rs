@@ -17,6 +17,20 @@ const TEAMS: [&str; 2] = ["db", "web"];
 const LONG_SCALE: Ms = 30;
 
 pub(super) fn scenario(seed: u64) -> Scenario {
+    let mut generator = generate(seed);
+
+    if generator.scenario.config.retention.is_none() {
+        generator.add_some(&[(3, Generator::overdue_requests), (3, Generator::cut_link)]);
+    }
+    generator.scenario
+}
+
+/// The same without overdue requests of single nodes and cut links, for tests with recorded seeds.
+pub(super) fn base_scenario(seed: u64) -> Scenario {
+    generate(seed).scenario
+}
+
+fn generate(seed: u64) -> Generator {
     let mut random = Random(seed);
     let mut generator = Generator {
         scale: if random.one_in(100) { LONG_SCALE } else { 1 },
@@ -52,13 +66,10 @@ pub(super) fn scenario(seed: u64) -> Scenario {
         (4, Generator::prometheus_down),
         (6, Generator::short_retention),
     ];
-    for (rarity, add) in features {
-        if generator.random.one_in(rarity) {
-            add(&mut generator);
-        }
-    }
+    generator.add_some(&features);
 
-    generator.finish()
+    generator.finish();
+    generator
 }
 
 type Feature = fn(&mut Generator);
@@ -73,6 +84,15 @@ struct Generator {
 }
 
 impl Generator {
+    /// Each feature comes with its rarity.
+    fn add_some(&mut self, features: &[(u64, Feature)]) {
+        for (rarity, add) in features {
+            if self.random.one_in(*rarity) {
+                add(self);
+            }
+        }
+    }
+
     /// Episodes and faults begin in this time.
     fn active(&self) -> Range<Ms> {
         15 * SECOND..5 * MINUTE * self.scale
@@ -114,12 +134,11 @@ impl Generator {
         }
     }
 
-    fn finish(mut self) -> Scenario {
+    fn finish(&mut self) {
         let tail = 3 * MINUTE * self.scale + MINUTE;
         let fault_ends = self.scenario.faults.iter().map(|fault| fault.during.end);
         self.scenario.length = fault_ends.fold(self.active().end, Ms::max) + tail;
 
         self.posts();
-        self.scenario
     }
 }

@@ -5,6 +5,7 @@ mod failover;
 mod fallback;
 mod on_call;
 mod order;
+mod overdue;
 mod power;
 mod rules;
 mod scripts;

@@ -109,3 +109,11 @@ fn the_clock_survives_a_restart_and_a_gap_of_less_than_15_minutes() {
         check(scenario, &[expected]);
     }
 }
+
+#[test]
+fn a_start_with_the_clock_behind_escalates_nothing_early() {
+    let faults = vec![down(2, seconds(30, 35), -60 * MINUTE)];
+    let scenario = Scenario { skews: vec![0; 3], faults, length: 6 * MINUTE, ..escalation(1) };
+
+    check(scenario, &["320 [0]"]);
+}

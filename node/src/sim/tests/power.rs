@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::sim::check::check;
-use crate::sim::generate::scenario;
+use crate::sim::generate::base_scenario;
 use crate::sim::run::run;
 use crate::sim::scenario::{Change, FaultKind, MINUTE, Ms, SECOND, Scenario, Target};
 use crate::sim::trace::{Call, Request, Trace};
@@ -63,7 +63,7 @@ fn the_checker_objects_to_damaged_traces_at_the_recorded_rates() {
 
     for (damage, faults, record) in RECORD {
         let scenarios =
-            (0..).map(scenario).filter(|one| is_small(one) && Faults::of(one) == faults);
+            (0..).map(base_scenario).filter(|one| is_small(one) && Faults::of(one) == faults);
         let samples = scenarios.filter(|one| damage.may_apply(one)).map(|scenario| {
             let trace = traces.entry(scenario.seed).or_insert_with(|| run(&scenario));
             objections(damage, &scenario, trace)

@@ -61,6 +61,8 @@ fn an_incident_is_closed_although_its_sender_dies_during_the_request() {
         let during = seconds(23, 120);
         scenario.silences.push(Silence { target: Target::Name("Down"), during, change: None });
 
+        // The hanging requests of the other nodes time out at second 82, and are then corrected.
+        scenario.length = 80 * SECOND;
         assert_eq!(delivered(scenario).iter().flat_map(|one| &one.resolved).count(), 12);
     }
 }
@@ -100,10 +102,10 @@ fn a_rolling_reload_during_requests_repeats_nothing() {
     for (is_reordered, is_renamed) in [(true, false), (false, true), (true, true)] {
         let mut scenario = firing(3, 6, 10 * SECOND);
         scenario.config.endpoints.extend_from_within(..);
-        scenario.faults.push(receiver(Behaviour::Slow(40 * SECOND), seconds(0, 30)));
+        scenario.faults.push(receiver(Behaviour::Slow(28 * SECOND), seconds(0, 30)));
         scenario.reloads.push(Reload {
             at: 23 * SECOND,
-            gap: 20 * SECOND,
+            gap: 14 * SECOND,
             is_reordered,
             is_renamed,
             edit: None,

@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Replay;
 use crate::sim::check::{Breach, Verdict, check, report};
-use crate::sim::generate::scenario;
+use crate::sim::generate::{base_scenario, scenario};
 use crate::sim::run::run;
 use crate::sim::scenario::{MINUTE, Scenario};
 
@@ -23,13 +23,13 @@ fn random_scenarios_keep_the_promises() {
 /// In both seeds, a peer's debt reaches a node on which only the muted twin still has the alert.
 #[test]
 fn a_muted_twin_drops_nothing_that_its_sibling_has_let_go() {
-    check_all([140_762, 141_258].map(scenario).into());
+    check_all([140_762, 141_258].map(base_scenario).into());
 }
 
 /// One request of a node hangs, while its only peer cannot connect for minutes.
 #[test]
 fn a_node_whose_request_has_hung_once_gets_another_turn() {
-    check_all(vec![scenario(901_320)]);
+    check_all(vec![base_scenario(901_320)]);
 }
 
 #[test]

@@ -101,6 +101,7 @@ fn peer(member: &Member, view: &View, facts: Option<&PeerFacts>) -> Peer {
         note: match member.behind {
             None if member.rival.is_some() => "another node has the same address",
             None if !member.disk_ok => "disk failed",
+            Some(RankPenalty::Link) => "notifies last: cannot reach a peer",
             None => "",
             Some(RankPenalty::Config) => "notifies last: other configuration",
             Some(RankPenalty::Clock) => "notifies last: clock is off",

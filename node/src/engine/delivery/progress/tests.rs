@@ -5,9 +5,14 @@ use super::*;
 const NEWS: Class = Class::Due(Urgency::News);
 const LIVE: Shape = Shape { scope: Scope::Live, firing: 1 };
 const EVERYTHING: Shape = Shape { scope: Scope::Everything, firing: 1 };
-const OWNER: Standing =
-    Standing { is_owner: true, wait: Duration::ZERO, have_better_failed: false };
-const SECOND_IN_RANK: Standing = Standing { is_owner: false, wait: seconds(15), ..OWNER };
+const OWNER: Standing = Standing { is_owner: true, position: Position::Ranked(Duration::ZERO) };
+const SECOND_IN_RANK: Standing =
+    Standing { is_owner: false, position: Position::Ranked(seconds(15)) };
+
+fn in_turn(nodes_before: u32, free_for_s: u64) -> Standing {
+    let position = Position::InTurn { nodes_before, free_for: seconds(free_for_s) };
+    Standing { is_owner: false, position }
+}
 
 const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
@@ -33,7 +38,7 @@ fn retry(progress: &mut Progress, error: &SendError, shape: Shape, now: Instant)
     let failure =
         Retryable { error, shape, urgency: Urgency::News, backoff, lane: 7, destination: None };
 
-    progress.note_request(false, now);
+    progress.note_request();
     progress.retry(&failure, now)
 }
 
@@ -57,7 +62,7 @@ fn the_owner_sends_at_once_and_a_peer_after_its_wait() {
 #[test]
 fn a_peer_does_not_wait_for_nodes_that_have_failed() {
     let (mut progress, now) = start();
-    let standing = Standing { have_better_failed: true, ..SECOND_IN_RANK };
+    let standing = in_turn(0, 0);
 
     assert_eq!(progress.take_turn(NEWS, standing, now), Next::Attempt(NEWS));
     assert_eq!(progress.takeover(), Some("failed"));
@@ -82,8 +87,30 @@ fn waits_for_a_claim_double_to_a_bound_and_start_again_after_a_request() {
         assert_eq!(progress.wait_for_claim(now, 0.5), wait(millis));
     }
 
-    progress.note_request(false, now);
+    progress.note_request();
     assert_eq!(progress.wait_for_claim(now, 0.0), wait(75));
+}
+
+#[test]
+fn a_release_that_crosses_a_refused_claim_shortens_the_wait() {
+    let (mut progress, now) = start();
+    progress.wait_for_claim(now, 0.5);
+    progress.note_free_claim();
+
+    assert_eq!(progress.wait_for_claim(now, 0.5), Next::Wait(now + Duration::from_millis(100)));
+}
+
+#[test]
+fn a_refused_login_waits_for_its_backoff_or_a_flush_and_gets_no_probes() {
+    let (mut progress, now) = start();
+    let error = SendError::unavailable("535", FailureReason::AuthError).of_login_if(true);
+    let until = now + seconds(2);
+
+    assert_eq!(retry(&mut progress, &error, LIVE, now), Next::Wait(until));
+    assert_eq!(progress.wait_for_service(Duration::ZERO, now), Some(Next::Wait(until)));
+
+    progress.note_flush();
+    assert_eq!(progress.wait_for_service(Duration::ZERO, now), None);
 }
 
 #[test]
@@ -111,6 +138,7 @@ fn a_rate_limit_sends_the_delivery_to_its_gate_until_the_wait_is_over() {
         let until = now + seconds(expected);
         let throttled = Next::Throttled { class: NEWS, destination: 7, until };
         assert_eq!(progress.take_turn(NEWS, OWNER, now), throttled);
+        assert_eq!(progress.take_turn(NEWS, in_turn(2, 0), now), throttled);
         assert_eq!(progress.take_turn(NEWS, OWNER, until), Next::Attempt(NEWS));
     }
 }
@@ -144,19 +172,11 @@ fn after_a_refusal_the_widest_scope_waits_for_the_next_flush() {
 }
 
 #[test]
-fn a_node_whose_request_has_hung_waits_after_as_many_failures_as_it_has_peers() {
+fn a_node_yields_two_seconds_for_each_node_before_it_also_after_the_peer_timeouts() {
     let (mut progress, now) = start();
-    let wait = |progress: &mut Progress, failed, peers, at| {
-        progress.let_peers_go_first(Moment(failed), peers, at, || 0.5)
-    };
-    assert_eq!(wait(&mut progress, 1, 2, now), None);
+    assert_eq!(progress.take_turn(NEWS, in_turn(1, 300), now), Next::Wait(now + seconds(2)));
 
-    progress.note_request(true, now);
-    assert_eq!(wait(&mut progress, 1, 0, now), None);
-
-    let until = now + Duration::from_millis(1500);
-    assert_eq!(wait(&mut progress, 1, 2, now), Some(Next::Wait(until)));
-    assert_eq!(wait(&mut progress, 1, 2, until), None);
-    assert!(wait(&mut progress, 2, 2, until).is_some());
-    assert_eq!(wait(&mut progress, 3, 2, now + Duration::from_secs(15)), None);
+    let later = now + seconds(100);
+    assert_eq!(progress.take_turn(NEWS, in_turn(2, 1), later), Next::Wait(later + seconds(3)));
+    assert_eq!(progress.take_turn(NEWS, in_turn(2, 4), later), Next::Attempt(NEWS));
 }

@@ -113,18 +113,40 @@ impl Dispatch {
         }
     }
 
-    /// Makes the groups with this key follow the ticks in their ledgers.
-    pub(in crate::engine) fn follow_ledgers(&self, key: &str, known: &GroupingContext<'_>) {
+    /// Makes the groups with this key follow the ticks in their ledgers. Returns whether one of
+    /// the ledgers needs a correction.
+    pub(in crate::engine) fn follow_ledgers(&self, key: &str, known: &GroupingContext<'_>) -> bool {
+        let mut needs_correction = false;
         for stored in known.tables.ledgers.of_group(key) {
             let Some(receiver) = known.active.present_name(&stored.addressee, key) else {
                 continue;
             };
-            for tick in stored.decode().ticks() {
+
+            let ledger = stored.decode();
+            needs_correction |= ledger.needs_correction();
+            for tick in ledger.ticks() {
                 let intervals = &known.active.config.intervals;
                 let is_open = |route: &Route| out_of_hours(route, intervals, tick).is_none();
                 self.lock().groups.rearm(key, receiver, tick, known.now, is_open);
             }
         }
+        needs_correction
+    }
+
+    /// The groups with this key whose ledgers need a member, each as of its last tick.
+    pub(in crate::engine) fn last_batches(
+        &self,
+        key: &str,
+        known: &GroupingContext<'_>,
+    ) -> Vec<Batch> {
+        let groups = &self.lock().groups;
+        let batch = |group: &Group| {
+            let stored = last_tick(groups, group, known)?;
+            let tick = group.last_tick().map_or(stored, |own| own.max(stored));
+            groups.batch(Due { id: group.id, route: group.route, tick, occasion: Occasion::Tick })
+        };
+
+        groups.with_key(key).filter_map(batch).collect()
     }
 
     /// The members of a group; none if it is gone.
@@ -187,6 +209,9 @@ impl Dispatch {
                 }
                 if !alert.times().is_past_end(known.now) {
                     groups.revive(id, &member(alert), known.now);
+                    if matches!(inserted, Inserted::Joined(_)) {
+                        groups.resume_skipped_wait(id, &member(alert));
+                    }
                 }
                 if !groups.get(id).is_some_and(Group::is_quiet) {
                     return;

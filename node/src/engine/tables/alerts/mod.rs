@@ -10,6 +10,7 @@ mod quotas;
 mod slot;
 mod slots;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -50,6 +51,8 @@ pub struct AlertTable {
     /// It is handed to those that wait within a millisecond; that of `std` a reader would take again before them.
     slots: Mutex<AlertSlots>,
     clock: Arc<dyn Clock>,
+    /// See [`AlertTable::trust_clock`].
+    is_clock_trusted: AtomicBool,
     changed: Notify,
     notified: Arc<NotifiedTable>,
     ledgers: Arc<LedgerTable>,
@@ -64,7 +67,22 @@ impl AlertTable {
         ledgers: Arc<LedgerTable>,
     ) -> Self {
         let (slots, changed) = (Mutex::new(AlertSlots::new()), Notify::new());
-        Self { slots, clock, changed, notified, ledgers, unresolved: OnceLock::new() }
+        Self {
+            slots,
+            clock,
+            is_clock_trusted: AtomicBool::new(false),
+            changed,
+            notified,
+            ledgers,
+            unresolved: OnceLock::new(),
+        }
+    }
+
+    /// From now on, no alert counts as received in the future. Until a starting node has compared
+    /// its clock with its peers, that limit could backdate every stored alert.
+    pub(in crate::engine) fn trust_clock(&self) {
+        self.is_clock_trusted.store(true, Ordering::Relaxed);
+        self.slots.lock().limit_received_at(self.clock.now());
     }
 
     /// How many records there are, resolved ones included.
@@ -331,9 +349,11 @@ impl Table for AlertTable {
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let fingerprint = fingerprint(&record.key)?;
-        let now = self.clock.now();
+        let is_clock_trusted = self.is_clock_trusted.load(Ordering::Relaxed);
+        let latest = if is_clock_trusted { self.clock.now() } else { Timestamp::MAX };
+
         // Whatever the clock of another node says.
-        let received = |times: Times| Times { received_at: times.received_at.min(now), ..times };
+        let received = |times: Times| Times { received_at: times.received_at.min(latest), ..times };
         let read_times = |bytes: &[u8]| alert_body::decode_times(bytes).ok().map(received);
         let known = self.slots.lock().store_known(fingerprint, record, read_times);
         let only_prolonged = match known {

@@ -92,6 +92,10 @@ impl Slot {
         }
     }
 
+    pub(super) fn limit_received_at(&mut self, latest: Timestamp) {
+        self.received_at = self.received_at.get().min(latest).into();
+    }
+
     /// Takes times and flags. The texts are packed by the table.
     pub(super) fn set(&mut self, alert: &Times) {
         self.starts_at = alert.starts_at.into();

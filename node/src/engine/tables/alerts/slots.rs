@@ -378,6 +378,10 @@ impl AlertSlots {
         }
     }
 
+    pub(super) fn limit_received_at(&mut self, latest: Timestamp) {
+        self.chunks.iter_mut().flatten().for_each(|slot| slot.limit_received_at(latest));
+    }
+
     fn settle(&mut self, place: u32) {
         let slot = self.slot_mut(place);
         slot.flags |= SETTLED;

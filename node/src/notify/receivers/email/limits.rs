@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-use crate::notify::SendError;
+use crate::notify::{Context, SendError};
 
 /// The limit until a server refuses a connection.
 const CONNECTIONS_MAX: usize = 1024;
@@ -60,8 +60,14 @@ impl ConnectionLimit {
     pub(super) async fn acquire(
         &self,
         queued_at: Instant,
+        context: &Context,
     ) -> Result<SemaphorePermit<'_>, SendError> {
-        match tokio::time::timeout_at(queued_at + QUEUE_TIMEOUT, self.free.acquire()).await {
+        let deadline = queued_at + QUEUE_TIMEOUT;
+        context.set_queued_until(deadline);
+        let permit = tokio::time::timeout_at(deadline, self.free.acquire()).await;
+        context.set_queued_until(Instant::now());
+
+        match permit {
             Ok(Ok(permit)) => Ok(permit),
             _ => Err(SendError::Waiting(Duration::from_secs(1))),
         }
@@ -102,10 +108,13 @@ mod tests {
         let free = |account: &str| limits.of(account.to_owned()).free.available_permits();
         let limit = limits.of("a".to_owned());
 
-        let open = limit.acquire(Instant::now()).await.unwrap();
-        assert!(limit.lower(limit.acquire(Instant::now()).await.unwrap()));
+        let open = limit.acquire(Instant::now(), &Context::default()).await.unwrap();
+        assert!(limit.lower(limit.acquire(Instant::now(), &Context::default()).await.unwrap()));
         assert_eq!([free("a"), free("b")], [0, CONNECTIONS_MAX]);
-        assert!(matches!(limit.acquire(Instant::now()).await, Err(SendError::Waiting(_))));
+        assert!(matches!(
+            limit.acquire(Instant::now(), &Context::default()).await,
+            Err(SendError::Waiting(_))
+        ));
 
         assert!(!limit.lower(open));
         assert_eq!(free("a"), 1);
@@ -115,5 +124,25 @@ mod tests {
 
         drop(limit);
         assert_eq!(free("a"), CONNECTIONS_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_time_in_the_queue_does_not_make_a_mail_overdue() {
+        let limit = SmtpLimits::default().of("account".into());
+        limit.free.forget_permits(CONNECTIONS_MAX);
+        let context = Context::default();
+        let began = Instant::now();
+
+        let age_after = async |seconds| {
+            tokio::time::sleep(Duration::from_secs(seconds)).await;
+            context.request_age(began).as_secs()
+        };
+        let (permit, ()) = tokio::join!(limit.acquire(began, &context), async {
+            assert_eq!(age_after(18).await, 0);
+            limit.free.add_permits(1);
+        });
+
+        assert!(permit.is_ok());
+        assert_eq!(age_after(3).await, 3);
     }
 }

@@ -30,7 +30,7 @@ use crate::notify::support::preview::Previewer;
 use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{
-    BuildError, Deny, FailureReason, NotifierEnv, Notify, Purpose, SendError, Sent,
+    BuildError, Context, Deny, FailureReason, NotifierEnv, Notify, Purpose, SendError, Sent,
 };
 use tocsin_service::clock::local_zone;
 
@@ -334,7 +334,7 @@ impl Notify for Sender {
             return self.build_only(call.purpose).await.map(|()| Sent::default());
         }
 
-        let delivery = self.deliver(&letter).await?;
+        let delivery = self.deliver(&letter, call.context).await?;
         if !delivery.delivered {
             let first = delivery.postponed.first().or(delivery.refused.first());
             let what = first.map(|(to, reply)| format!("send RCPT command: {to}: {reply}"));
@@ -353,8 +353,8 @@ impl Notify for Sender {
 }
 
 impl Sender {
-    async fn deliver(&self, letter: &Letter) -> Result<MailDelivery, SendError> {
-        self.server(self.login().await?).deliver(&self.deny, &self.limits, letter).await
+    async fn deliver(&self, letter: &Letter, context: &Context) -> Result<MailDelivery, SendError> {
+        self.server(self.login().await?).deliver(&self.deny, &self.limits, letter, context).await
     }
 
     /// Builds all that a delivery needs besides the letter.

@@ -10,7 +10,7 @@ use tracing::{error, info, warn};
 use super::Sender;
 use super::smtp::Letter;
 use crate::client::scrub;
-use crate::notify::report;
+use crate::notify::{Context, report};
 
 /// Waits double from the first to the longest.
 const WAIT_FIRST: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ impl PostponedMail {
         while !letter.to.is_empty() {
             tokio::time::sleep(wait).await;
             wait = WAIT_MAX.min(wait * 2);
-            match sender.deliver(letter).await {
+            match sender.deliver(letter, &Context::default()).await {
                 Ok(delivery) => {
                     if delivery.delivered {
                         info!(%group_key, "postponed mail sent");

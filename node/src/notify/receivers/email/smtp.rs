@@ -22,7 +22,7 @@ use crate::client::DescriptorShare;
 use crate::client::tls::{self, Material};
 use crate::client::{FileFault, Tokens, Wire, scrub};
 use crate::config_reader::http::TlsConfig;
-use crate::notify::{BuildError, Deny, FailureReason, SendError};
+use crate::notify::{BuildError, Context, Deny, FailureReason, SendError};
 
 /// For the connection; all addresses of the host share it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -114,13 +114,14 @@ impl MailServer<'_> {
         deny: &Deny,
         limits: &SmtpLimits,
         letter: &Letter,
+        context: &Context,
     ) -> Result<MailDelivery, SendError> {
         let user = self.login.as_ref().map_or("", |login| &login.username);
         let limit = limits.of(format!("{user}@{}:{}", self.host, self.port));
         let queued_at = Instant::now();
 
         loop {
-            let permit = limit.acquire(queued_at).await?;
+            let permit = limit.acquire(queued_at, context).await?;
             let error = match self.deliver_once(deny, letter).await {
                 Ok(delivery) => {
                     limit.note_accepted();
@@ -228,8 +229,9 @@ impl MailServer<'_> {
     ) -> Result<MailDelivery, SendError> {
         if let Some(login) = &self.login {
             self.authenticate(dialogue, login).await.map_err(|error| {
-                // Servers also use other codes than 535 for a wrong password.
-                let is_refused = refusal(&error).is_some_and(|reply| !reply.is_connection_limit());
+                // Servers also use other permanent codes than 535 for a wrong password.
+                let is_refused = refusal(&error)
+                    .is_some_and(|reply| reply.code >= 500 && !reply.is_connection_limit());
                 error.of_login_if(is_refused)
             })?;
         }

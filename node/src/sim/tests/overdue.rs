@@ -1,0 +1,145 @@
+//! Scripted requests that get stuck or arrive late, and cut links.
+
+use std::ops::Range;
+
+use super::scripts::{delivered, down, firing, post};
+use super::seconds;
+use crate::sim::check::{Breach, check};
+use crate::sim::run::run;
+use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, Post, SECOND, Scenario};
+use crate::sim::trace::Request;
+
+const GROUPS: usize = 12;
+
+fn towards(nodes: Range<usize>, behaviour: Behaviour, during: &Range<Ms>) -> Vec<Fault> {
+    let kind = |node| FaultKind::Receiver { endpoint: 0, only_node: Some(node), behaviour };
+    nodes.map(|node| Fault { during: during.clone(), kind: kind(node) }).collect()
+}
+
+/// The second in which each request began, and whether it lists a firing alert.
+fn story(requests: &[Request]) -> Vec<(Ms, bool)> {
+    requests.iter().map(|request| (request.at / SECOND, !request.firing.is_empty())).collect()
+}
+
+/// One group, whose request at that second arrives 55 s late.
+fn late_at(second: Ms) -> Scenario {
+    let faults = towards(0..3, Behaviour::Late(55 * SECOND), &seconds(second, second + 1));
+    Scenario { faults, ..firing(3, 1, 10 * SECOND) }
+}
+
+/// The resolution of second 32 arrives at second 87, during the next outage.
+fn late_resolution() -> Scenario {
+    let mut scenario = late_at(32);
+    scenario.posts.extend([post(25, 0..1, seconds(20, 25)), post(60, 0..1, seconds(60, 3_600))]);
+    scenario
+}
+
+#[test]
+fn each_node_whose_requests_are_stuck_costs_one_wait() {
+    let faults = towards(0..2, Behaviour::Stuck, &seconds(0, 120));
+    let mut story = story(&delivered(Scenario { faults, ..firing(3, GROUPS, 5 * MINUTE) }));
+    assert_eq!(story.len(), GROUPS);
+
+    story.dedup();
+    assert_eq!(story, [(22, true), (52, true), (82, true)]);
+}
+
+#[test]
+fn each_node_that_cannot_connect_gets_one_turn() {
+    let faults = towards(0..2, Behaviour::DropPackets, &seconds(0, 120));
+    let story = story(&delivered(Scenario { faults, ..firing(3, GROUPS, 5 * MINUTE) }));
+
+    assert_eq!(story.len(), GROUPS);
+    assert_eq!(story.last(), Some(&(52, true)));
+}
+
+#[test]
+fn in_a_storm_copies_queue_behind_untried_messages() {
+    let mut scenario = Scenario { length: 70 * SECOND, ..firing(2, 400, 5 * MINUTE) };
+    scenario.faults = towards(0..1, Behaviour::Stuck, &seconds(0, 70));
+    scenario.faults.extend(towards(1..2, Behaviour::Slow(11 * SECOND), &seconds(0, 70)));
+
+    let requests = run(&scenario).requests;
+    let is_copy = |request: &&Request| {
+        requests.iter().any(|stuck| stuck.node == 0 && stuck.firing == request.firing)
+    };
+
+    // Lower classes get every fifth of the 64 slots that become free at second 55.
+    let round = requests.iter().filter(|request| seconds(55, 60).contains(&request.at));
+    let copies = round.filter(is_copy).count();
+    assert!((12..=13).contains(&copies), "{copies}");
+}
+
+#[test]
+fn a_late_resolution_is_followed_by_the_next_outage() {
+    let expected = [(22, true), (32, false), (47, false), (62, true), (87, true)];
+    assert_eq!(story(&delivered(late_resolution())), expected);
+}
+
+#[test]
+fn a_late_page_is_resolved_although_its_group_has_ended() {
+    let mut scenario = late_at(22);
+    scenario.posts.push(post(55, 0..1, seconds(20, 55)));
+
+    assert_eq!(story(&delivered(scenario)), [(22, true), (52, true), (62, false), (77, false)]);
+}
+
+#[test]
+fn a_late_request_with_equal_content_is_not_corrected() {
+    assert_eq!(story(&delivered(late_at(22))), [(22, true), (52, true)]);
+}
+
+#[test]
+fn the_checker_misses_neither_a_takeover_nor_a_correction() {
+    let scenario = late_resolution();
+    let trace = run(&scenario);
+
+    for (removed, breach) in [(2, Breach::HeldBack), (4, Breach::Uncorrected)] {
+        let mut trace = trace.clone();
+        trace.requests.remove(removed);
+        assert!(check(&scenario, &trace).iter().any(|one| one.breach == breach), "{breach:?}");
+    }
+}
+
+#[test]
+fn copies_that_fail_beside_a_late_success_start_no_fallback() {
+    let mut scenario = firing(3, 1, MINUTE);
+    scenario.config.routes[0].repeat_interval = MINUTE;
+    scenario.config.add_fallback(45 * SECOND);
+    scenario.length = 3 * MINUTE;
+    scenario.faults = towards(0..3, Behaviour::Late(40 * SECOND), &seconds(22, 23));
+    scenario.faults.extend(towards(0..3, Behaviour::Unavailable, &seconds(50, 110)));
+
+    assert!(run(&scenario).requests.iter().all(|request| !request.key.is_fallback));
+}
+
+/// Nodes 0 and 1 are cut apart, and each node gets the alerts at second 20.
+fn cut_link() -> Scenario {
+    let mut scenario = firing(3, GROUPS, 5 * MINUTE);
+    let to = |node| Post { node: Some(node), ..scenario.posts[0].clone() };
+
+    scenario.posts = (0..3).map(to).collect();
+    scenario.faults =
+        vec![Fault { during: seconds(10, 120), kind: FaultKind::CutLink { ends: [0, 1] } }];
+    scenario
+}
+
+#[test]
+fn a_cut_link_doubles_nothing() {
+    assert_eq!(story(&delivered(cut_link())), [(22, true); GROUPS]);
+}
+
+#[test]
+fn the_ends_of_a_cut_link_send_if_the_third_node_cannot() {
+    let refused = towards(2..3, Behaviour::RefuseConnections, &seconds(0, 120));
+
+    for faults in [refused, vec![down(2, seconds(21, 120), 0)]] {
+        let mut scenario = cut_link();
+        scenario.faults.extend(faults);
+
+        let requests = run(&scenario).requests;
+        let is_sent =
+            |alert| requests.iter().any(|one| one.firing == [alert] && one.at < 23 * SECOND);
+        assert!((0..GROUPS).all(is_sent), "{requests:?}");
+    }
+}
