@@ -1,15 +1,18 @@
 //! `tocsin node`: binds what the flags name, then hands over to the node and waits for a signal.
 
+use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::net::{TcpListener, ToSocketAddrs as _};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tocsin_node::NodeError;
 use tocsin_node::engine::ReloadError;
 use tocsin_node::options::Options;
+use tocsin_node::{CheckReport, NodeError};
 use tocsin_service::clock::{SystemClock, local_zone};
 use tocsin_service::listen::{is_everywhere, listen, listen_everywhere};
+use tocsin_service::mistake::Code;
 use tocsin_service::{host, log, memory};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -20,27 +23,14 @@ use crate::{causes, fail, logging, say};
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
-    let _flush = if flags.config_check {
-        logging::start(flags.log_format, flags.log_level);
-        None
-    } else {
-        Some(logging::start_queued(flags.log_format, flags.log_level))
-    };
-
-    let features = match flags.features() {
-        Ok(features) => features,
-        Err(err) => {
-            error!(%err, "error parsing the feature flag list");
-            return ExitCode::FAILURE;
-        }
-    };
-    let options = match flags.options(features) {
-        Ok(options) => options,
-        Err(text) => return fail(&format!("tocsin: error: {text}\n")),
-    };
     if flags.config_check {
-        return check(&options);
+        logging::start(flags.log_format, flags.log_level);
+        return check(flags).print();
     }
+
+    let _flush = logging::start_queued(flags.log_format, flags.log_level);
+    let Ok(options) = options(flags) else { return ExitCode::FAILURE };
+
     info!(version = tocsin_node::VERSION, "Starting Alertmanager");
     info!(budget = %options.memory, "memory is limited");
     for feature in flags.feature_names() {
@@ -58,27 +48,97 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
     }
 }
 
-/// Loads the configuration, and what the nodes know each other by, as the node would, and tells all that is wrong with it.
-fn check(options: &Options) -> ExitCode {
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&format!("cannot start threads: {error}\n")),
-    };
-    let loaded = runtime.block_on(tocsin_node::check(options, Arc::new(SystemClock)));
-    match loaded {
-        Ok(()) => {
-            let unreadable = crate::migrate::files::unreadable(&options.config_file);
-            // These names are as written, with their variables.
-            for why in
-                unreadable.iter().filter(|why| !(options.config_expand_env && why.contains("${")))
-            {
-                say(&format!("warning: {why}\n"));
+/// Prints the error.
+fn options(flags: &NodeFlags) -> Result<Options, ExitCode> {
+    let features = flags.features().map_err(|err| {
+        error!(%err, "error parsing the feature flag list");
+        ExitCode::FAILURE
+    })?;
+    flags.options(features).map_err(|text| fail(&format!("tocsin: error: {text}\n")))
+}
+
+/// The result of `--config.check`, for programs.
+#[derive(Default)]
+pub(crate) struct Verdict {
+    pub(crate) errors: BTreeSet<Code>,
+    pub(crate) warnings: BTreeSet<Code>,
+}
+
+impl Verdict {
+    fn refuse(&mut self, text: &str, codes: impl IntoIterator<Item = Code>) {
+        let _failure = fail(&format!("{text}\n"));
+        self.errors.extend(codes);
+    }
+
+    fn print(&self) -> ExitCode {
+        for (level, codes) in [("error", &self.errors), ("warning", &self.warnings)] {
+            for code in codes {
+                let _closed_pipe = writeln!(std::io::stdout(), "{level}={}", code.as_str());
             }
-            say(&format!("{}: good\n", options.config_file.display()));
-            ExitCode::SUCCESS
         }
-        Err(NodeError::Config(ReloadError::Config(mistakes))) => fail(&format!("{mistakes}\n")),
-        Err(error) => fail(&format!("{}\n", causes(&error))),
+
+        if self.errors.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    }
+}
+
+/// Runs the start's validation, and prints the texts of errors and warnings to standard error.
+pub(crate) fn check(flags: &NodeFlags) -> Verdict {
+    let Ok(mut options) = options(flags) else {
+        return Verdict { errors: [Code::Other].into(), ..Verdict::default() };
+    };
+    if options.cluster.require_auth && may_lack_service_flags(&options) {
+        say(
+            "warning: --cluster.require-auth is not checked without the service's --storage.path\n",
+        );
+        options.cluster.require_auth = false;
+    }
+
+    let report = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(tocsin_node::check(&options, Arc::new(SystemClock))),
+        Err(error) => {
+            CheckReport { errors: vec![NodeError::Thread(error)], warnings: BTreeSet::new() }
+        }
+    };
+
+    let mut verdict = Verdict { warnings: report.warnings, ..Verdict::default() };
+    for error in &report.errors {
+        let text = match error {
+            NodeError::Config(ReloadError::Config(mistakes)) => mistakes.to_string(),
+            error => causes(error),
+        };
+        verdict.refuse(&text, error.codes());
+    }
+
+    let addresses = options.web_listen_addresses.iter().filter(|_| !options.web_systemd_socket);
+    for text in addresses.filter_map(|address| split_address(address).err()) {
+        verdict.refuse(&format!("--web.listen-address: {text}"), [Code::Other]);
+    }
+
+    if verdict.errors.is_empty() {
+        warn_of_template_files(&options, &mut verdict.warnings);
+        say(&format!("{}: good\n", options.config_file.display()));
+    }
+    verdict
+}
+
+/// The installer and the playbooks of 1.0.0 check in this directory, without the service's storage
+/// path, and add the flag for the cluster's credentials only afterwards.
+fn may_lack_service_flags(options: &Options) -> bool {
+    options.storage_path.is_relative()
+        && std::env::current_dir().is_ok_and(|directory| directory.ends_with("etc/tocsin"))
+}
+
+fn warn_of_template_files(options: &Options, warnings: &mut BTreeSet<Code>) {
+    let unreadable = crate::migrate::files::unreadable(&options.config_file);
+
+    // These names are as written, with their variables.
+    for why in unreadable.iter().filter(|why| !(options.config_expand_env && why.contains("${"))) {
+        say(&format!("warning: {why}\n"));
+
+        // The load reports every cause but absence.
+        if !warnings.contains(&Code::FileUnreadable) {
+            warnings.insert(Code::FileMissing);
+        }
     }
 }
 
@@ -162,14 +222,21 @@ fn listeners(options: &Options) -> Result<Vec<TcpListener>, String> {
     options.web_listen_addresses.iter().map(|address| bind(address)).collect()
 }
 
+fn split_address(address: &str) -> Result<(&str, u16), String> {
+    let wrong = |error: &str| format!("listen tcp {address}: {error}");
+    if address.starts_with("vsock:") {
+        return Err(wrong("vsock is not supported, use a TCP address"));
+    }
+
+    let (host, port) = address.rsplit_once(':').ok_or_else(|| wrong("missing port in address"))?;
+    let number = port.parse().map_err(|_| wrong(&format!("{port:?} is not a port number")))?;
+    Ok((host, number))
+}
+
 /// Binds one `host:port`. As in Go, no host and `0.0.0.0` mean all addresses of both families.
 fn bind(address: &str) -> Result<TcpListener, String> {
     let wrong = |error: &dyn std::fmt::Display| format!("listen tcp {address}: {error}");
-    if address.starts_with("vsock:") {
-        return Err(wrong(&"vsock is not supported, use a TCP address"));
-    }
-    let (host, port) = address.rsplit_once(':').ok_or_else(|| wrong(&"missing port in address"))?;
-    let number: u16 = port.parse().map_err(|_| wrong(&format!("{port:?} is not a port number")))?;
+    let (host, number) = split_address(address)?;
     if is_everywhere(host) {
         return listen_everywhere(number).map_err(|error| wrong(&bind_text(&error)));
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tocsin_cluster::{Cluster, Options, Trust};
 use tocsin_service::host::{Job, Subject, files};
+use tocsin_service::mistake::{Code, Mistake, Mistakes};
 use tocsin_service::secret::{self, Line};
 use tracing::warn;
 
@@ -33,7 +34,7 @@ impl Reading {
 /// Reads the secret or the certificates by which the nodes of the cluster trust each other.
 /// # Errors
 /// Why a file cannot be used.
-pub(crate) fn trust(flags: &Options) -> Result<Trust, String> {
+pub(crate) fn trust(flags: &Options) -> Result<Trust, Mistakes> {
     let reading = read(flags)?;
     reading.warn_of_comments();
     Ok(reading.trust)
@@ -61,7 +62,8 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
                 // Two equal readings rule out a half-written file, or a certificate without its
                 // key.
                 (Some(previous), _) if *previous == current => {
-                    cluster.update_trust(current.clone().map(|reading| reading.trust));
+                    let trust = current.clone().map(|reading| reading.trust);
+                    cluster.update_trust(trust.map_err(|mistakes| headlines(&mistakes)));
                 }
                 (Some(_), Ok(changed)) => changed.warn_of_comments(),
                 _ => {}
@@ -74,31 +76,32 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
     }
 }
 
-fn read(flags: &Options) -> Result<Reading, String> {
+/// The mistakes without the lines of the file, which may hold a key.
+pub(crate) fn headlines(mistakes: &Mistakes) -> String {
+    Vec::from_iter(mistakes.iter().map(Mistake::headline)).join("; ")
+}
+
+fn read(flags: &Options) -> Result<Reading, Mistakes> {
     let trust = match (&flags.secret_file, &flags.tls_config) {
         (Some(_), Some(_)) => {
-            return Err("--cluster.secret-file and --cluster.tls-config exclude each other: \
-                        nodes trust either a secret or certificates"
-                .to_owned());
+            let text = "--cluster.secret-file and --cluster.tls-config exclude each other: \
+                        nodes trust either a secret or certificates";
+            return Err(Mistake::of_file("", text).into());
         }
         (Some(path), None) => return read_secrets(path),
-        (None, Some(path)) => {
-            // The full report quotes lines of the file, which may hold a key.
-            let certificates = config::cluster_tls(path).map_err(|mistakes| {
-                Vec::from_iter(mistakes.iter().map(|mistake| mistake.headline())).join("; ")
-            })?;
-            Trust::Certificates(Box::new(certificates))
-        }
+        (None, Some(path)) => Trust::Certificates(Box::new(config::cluster_tls(path)?)),
         (None, None) => Trust::Anyone,
     };
 
     Ok(Reading { trust, has_comments: false })
 }
 
-fn read_secrets(path: &Path) -> Result<Reading, String> {
+fn read_secrets(path: &Path) -> Result<Reading, Mistakes> {
+    let mistake = |text: String| Mistake::of_file("--cluster.secret-file", text);
     let shown = secret::shown_path(path);
-    let text = secret::read_file(path)
-        .map_err(|error| format!("--cluster.secret-file: open {shown}: {error}"))?;
+    let text = secret::read_file(path).map_err(|error| {
+        mistake(format!("open {shown}: {error}")).with_code(Code::of_needed_file(&error))
+    })?;
 
     let mut secrets = Vec::new();
     let mut has_comments = false;
@@ -110,9 +113,8 @@ fn read_secrets(path: &Path) -> Result<Reading, String> {
     }
 
     if secrets.is_empty() && has_comments {
-        return Err(format!(
-            "--cluster.secret-file: {shown} has only comments; a secret must not begin with #"
-        ));
+        let text = format!("{shown} has only comments; a secret must not begin with #");
+        return Err(mistake(text).into());
     }
     Ok(Reading { trust: Trust::Secrets(secrets), has_comments })
 }

@@ -5,6 +5,8 @@
 //! | Folder | Holds |
 //! |---|---|
 //! | `sim` | tests only: whole nodes under seeded faults |
+//! | `validation` | what a start and `--config.check` read and validate |
+//! | `error` | why a node cannot start |
 //! | `web` | the web server: path prefix, redirects, limits, origins |
 //! | `ui` | the pages |
 //! | `api` | API v2 and v1, health, metrics for scrapers |
@@ -33,6 +35,7 @@ pub mod config;
 pub mod config_reader;
 mod credentials;
 pub mod engine;
+mod error;
 pub mod events;
 mod exporter;
 #[doc(hidden)]
@@ -47,15 +50,14 @@ pub mod options;
 mod sim;
 mod trace;
 mod ui;
+mod validation;
 mod version;
 mod web;
 
 use std::net::TcpListener;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use tocsin_cluster::{Clocks, Cluster, ClusterError, SyncMode};
-use tocsin_core::matcher::{Matchers, lint};
+use tocsin_cluster::{Clocks, Cluster};
 use tocsin_service::clock::Clock;
 use tocsin_service::host::Loops;
 use tocsin_service::log;
@@ -66,62 +68,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-use client::{BadNetwork, Deny};
 use clock::ClusterClock;
-use engine::{Engine, Handle, ReloadError, Tables};
+use engine::{Engine, Handle, Tables};
+pub use error::NodeError;
 pub use health::is_flag_declared;
-use notify::{NotifierEnv, Purpose};
 pub use options::Options;
 pub use tocsin_cluster::backup;
+pub use validation::{CheckReport, check};
 pub use version::VERSION;
-
-/// Why a node cannot start or go on.
-#[derive(Debug, thiserror::Error)]
-pub enum NodeError {
-    /// The directory of `--storage.path`.
-    #[error("storage directory {path:?} cannot be made")]
-    Storage {
-        /// The directory.
-        path: PathBuf,
-        /// The cause.
-        source: std::io::Error,
-    },
-    /// The configuration, its templates, its integrations.
-    #[error("error loading configuration file: {0}")]
-    Config(ReloadError),
-    /// `--web.external-url`.
-    #[error(
-        "--web.external-url={0} is no address: it begins with http:// or https://, such as http://am.example:9093"
-    )]
-    ExternalUrl(String),
-    /// Flags that name receivers; only [`check`] fails for them.
-    #[error("{}", .0.join("\n"))]
-    Flags(Vec<String>),
-    /// `--receivers.deny-cidr`.
-    #[error("--receivers.deny-cidr")]
-    Deny(#[from] BadNetwork),
-    /// Storage, cluster port, secrets.
-    #[error("cluster cannot start")]
-    Cluster(#[from] ClusterError),
-    /// `--cluster.secret-file` or `--cluster.tls-config`.
-    #[error("{0}")]
-    Trust(String),
-    /// The web configuration or a listener.
-    #[error("HTTP cannot be served")]
-    Web(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// `--web.access-file`.
-    #[error("--web.access-file: {0}")]
-    Access(config::Mistakes),
-    /// A thread.
-    #[error("a thread cannot be started")]
-    Thread(#[source] std::io::Error),
-    /// A thread that the node cannot work without; the log has its panic.
-    #[error("the {0} thread has ended")]
-    LoopEnded(&'static str),
-    /// A handler for a signal.
-    #[error("signals cannot be heard")]
-    Signal(#[source] std::io::Error),
-}
 
 /// Runs a node until `stop`: it loads the configuration before it joins the cluster, and serves alerts before it is ready;
 /// it notifies only when ready. SIGHUP reloads.
@@ -138,37 +92,24 @@ pub async fn run(
     let starting = AbortOnDropHandle::new(tokio::spawn(exit_once_stopped(stop.clone())));
     std::fs::create_dir_all(&options.storage_path)
         .map_err(|source| NodeError::Storage { path: options.storage_path.clone(), source })?;
-    let external_url: Arc<str> = external_url(&options, &listeners)?.into();
     let system = Arc::new(Notifier::from_environment());
-    let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
     let deliveries = CancellationToken::new();
     let machine = clock;
     let corrected = Arc::new(ClusterClock::new(Arc::clone(&machine)));
     let clock: Arc<dyn Clock> = Arc::clone(&corrected) as _;
-    let parts = {
-        let (clock, external_url) = (Arc::clone(&clock), Arc::clone(&external_url));
-        let has_pages = !options.web_external_url.is_empty();
-        let text_max_bytes = options.memory.rendered_text();
-        let purpose = if options.notify_dry_run { Purpose::DryRun } else { Purpose::Delivery };
-        let style = options.notify_style;
-        move |templates| NotifierEnv {
-            style,
-            purpose,
-            has_pages,
-            text_max_bytes,
-            ..NotifierEnv::new(templates, clock, external_url, deny)
-        }
-    };
-    let gate = web::gate(&options).map_err(NodeError::Web)?;
-    let access = access::AccessFile::of(&options, gate.clone()).map_err(NodeError::Access)?;
+
     let load = async {
         let files = engine::watched_files(&options).await;
-        (files, engine::load(&options, parts, deliveries.child_token()).await)
+        let clock = Arc::clone(&clock);
+        (files, validation::validate(&options, &listeners, clock, deliveries.child_token()).await)
     };
-    let Some((files, active)) = stop.run_until_cancelled(load).await else { return Ok(()) };
-    let active = active.map_err(NodeError::Config)?;
-    active.log_warnings();
-    warn_of_heartbeats(&options);
+    let Some((files, parts)) = stop.run_until_cancelled(load).await else { return Ok(()) };
+    let external_url = parts.external_url?;
+    let gate = parts.gate?;
+    let access = parts.access?;
+    let active = parts.active?;
+    let cluster_options = parts.cluster?;
+
     if options.notify_dry_run {
         warn!(
             "dry run: nobody is notified, and this node joins only other dry-run nodes, because a \
@@ -177,7 +118,6 @@ pub async fn run(
     }
     let tables = Tables::new(&clock);
     let joined = CancellationToken::new();
-    let cluster_options = cluster_options(&options)?;
     let clocks = Clocks { machine, agreed: Arc::clone(&clock) };
     let cluster = Cluster::start(cluster_options, tables.by_kind(), clocks, joined.clone()).await?;
     drop(starting);
@@ -188,7 +128,6 @@ pub async fn run(
     };
     let showing = {
         let (system, cluster) = (Arc::clone(&system), Arc::clone(&cluster));
-        let external_url = Arc::clone(&external_url);
         tokio::spawn(async move { show_status(&system, &cluster, &external_url).await })
     };
     let rotating = tokio::spawn(credentials::watch(options.cluster.clone(), Arc::clone(&cluster)));
@@ -241,15 +180,6 @@ pub async fn run(
     end
 }
 
-/// A heartbeat whose matchers fit no alert would watch nothing.
-fn warn_of_heartbeats(options: &Options) {
-    let lints = |matchers: &Matchers| lint(&Vec::from_iter(matchers.into_iter().cloned()), &[]);
-
-    for one in options.alerts_heartbeats.iter().flat_map(lints) {
-        warn!(hint = one.hint, "--alerts.heartbeat: {}", one.message);
-    }
-}
-
 /// Ends a start that is stopped while a file holds it up. The node has accepted nothing yet, and
 /// its storage survives any crash.
 #[expect(clippy::exit, reason = "the main thread cannot be interrupted")]
@@ -260,27 +190,6 @@ async fn exit_once_stopped(stop: CancellationToken) {
     warn!("stopped while the start waits for a file");
     log::STDERR.flush(log::EXIT_WAIT_MAX);
     std::process::exit(0);
-}
-
-/// Loads the configuration as a start does, without joining a cluster or sending anything.
-/// # Errors
-/// [`NodeError`] when a node could not start with it, or a flag would have no effect.
-pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> Result<(), NodeError> {
-    let external_url = external_url(options, &[])?.into();
-    let deny = Deny::parse(options.receivers_deny_cidr.iter().map(String::as_str))?;
-    let parts = move |templates| NotifierEnv::new(templates, clock, external_url, deny);
-    let active = engine::load(options, parts, CancellationToken::new()).await;
-    let active = active.map_err(NodeError::Config)?;
-    active.log_warnings();
-    warn_of_heartbeats(options);
-    active.log_rehearsal();
-    if !active.flag_mistakes.is_empty() {
-        return Err(NodeError::Flags(active.flag_mistakes));
-    }
-
-    let gate = web::gate(options).map_err(NodeError::Web)?;
-    access::AccessFile::of(options, gate).map_err(NodeError::Access)?;
-    credentials::trust(&options.cluster).map(drop).map_err(NodeError::Trust)
 }
 
 /// Bound of sending the last spans when the node stops.
@@ -377,32 +286,8 @@ async fn reload_on_signal(mut hangups: Signal, handle: Handle) {
 
     while hangups.recv().await.is_some() {
         // Logged where it failed.
-        systemd::record_load(handle.reload().await.is_ok()).await;
+        let is_loaded = handle.reload().await.is_ok();
+        handle.update_findings().await;
+        systemd::record_load(is_loaded).await;
     }
-}
-
-/// The URL of this server for people, without a slash at the end.
-fn external_url(options: &Options, listeners: &[TcpListener]) -> Result<String, NodeError> {
-    let given = options.web_external_url.as_str();
-    if given.is_empty() {
-        let port =
-            listeners.first().and_then(|one| one.local_addr().ok()).map_or(9093, |at| at.port());
-        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-        return Ok(format!("http://{host}:{port}"));
-    }
-    let url = url::Url::parse(given).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    if url.is_none() {
-        return Err(NodeError::ExternalUrl(given.to_owned()));
-    }
-    Ok(given.trim_end_matches('/').to_owned())
-}
-
-fn cluster_options(options: &Options) -> Result<tocsin_cluster::Options, NodeError> {
-    Ok(tocsin_cluster::Options {
-        storage: Some(options.storage_path.clone()),
-        sync: if options.storage_sync { SyncMode::Group } else { SyncMode::Off },
-        trust: credentials::trust(&options.cluster).map_err(NodeError::Trust)?,
-        version: VERSION.to_owned(),
-        ..options.cluster.clone()
-    })
 }

@@ -120,6 +120,8 @@ const FLOORS: [(&str, Floors); 3] = [
             &["api"],
             &["ui"],
             &["web"],
+            &["error"],
+            &["validation"],
         ],
     ),
 ];

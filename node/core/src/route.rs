@@ -1,5 +1,6 @@
 //! The routing tree: which routes an alert takes, and what each of them waits for. Knows no receiver.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -209,6 +210,8 @@ impl std::ops::Deref for RouteRef {
 #[derive(Debug, Clone)]
 pub struct Routes {
     routes: Vec<Arc<Route>>,
+    /// The receivers of `routes`.
+    receivers: BTreeSet<Box<str>>,
     /// One for each receiver to which no route leads; see [`Routes::with_receivers`].
     unreached: Vec<Arc<Route>>,
     /// The matchers of all routes, and which of them each route has; made for the first alert.
@@ -239,8 +242,9 @@ impl Routes {
         };
         let mut routes: Vec<Route> = Vec::new();
         add(&mut routes, root, &above, None)?;
+        let receivers = routes.iter().map(|route| (*route.receiver).into()).collect();
         let routes = routes.into_iter().map(Arc::new).collect();
-        Ok(Self { routes, unreached: Vec::new(), matchers: OnceLock::new() })
+        Ok(Self { routes, receivers, unreached: Vec::new(), matchers: OnceLock::new() })
     }
 
     /// Makes all routes to these receivers escalation routes.
@@ -256,10 +260,11 @@ impl Routes {
     /// hears of ends by it.
     #[must_use]
     pub fn with_receivers<'a>(mut self, receivers: impl Iterator<Item = &'a str>) -> Self {
-        let Some(root) = self.routes.last().cloned() else { return self };
+        let Some(root) = self.routes.last() else { return self };
+        let root = Route { children: Vec::new(), ..(**root).clone() };
+
         for receiver in receivers.filter(|receiver| !self.leads_to(receiver)).collect::<Vec<_>>() {
-            let route =
-                Route { receiver: receiver.into(), children: Vec::new(), ..(*root).clone() };
+            let route = Route { receiver: receiver.into(), ..root.clone() };
             self.unreached.push(Arc::new(route));
         }
         self
@@ -268,7 +273,7 @@ impl Routes {
     /// Whether alerts get to the receiver.
     #[must_use]
     pub fn leads_to(&self, receiver: &str) -> bool {
-        self.routes.iter().any(|route| *route.receiver == *receiver)
+        self.receivers.contains(receiver)
     }
 
     /// Whether a route has `continue`. Without it each alert takes one route, and is in one group.

@@ -1,7 +1,7 @@
 //! Mistakes in a file, reported with what is needed to correct them: place, key, message, and what was probably meant.
 
-use std::fmt;
 use std::sync::Arc;
+use std::{fmt, io};
 
 /// A place in a text; both count from 1, columns in characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -10,6 +10,56 @@ pub struct Place {
     pub line: u32,
     /// Column.
     pub column: u32,
+}
+
+/// The kind of an error or warning of `--config.check`. Scripts rely on the texts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Code {
+    /// A file is absent.
+    FileMissing,
+    /// A file or directory cannot be read, but a node starts.
+    FileUnreadable,
+    /// A secret file is empty, too large or not text.
+    FileUnusable,
+    /// A template fails for firing alerts.
+    TemplateFails,
+    /// A team does not run its file as written.
+    TeamBroken,
+    /// A start removes a stored team.
+    TeamRemoved,
+    /// The rehearsal objects to an integration.
+    ReceiverUnusable,
+    /// Peers with the same settings would refuse the node's certificate.
+    ClusterCertificate,
+    /// A flag names a receiver that cannot be used.
+    FlagReceiver,
+    /// Anything else.
+    Other,
+}
+
+impl Code {
+    /// The code for a file that a start needs and cannot read.
+    #[must_use]
+    pub fn of_needed_file(error: &io::Error) -> Self {
+        if crate::optional::is_absence(error) { Self::FileMissing } else { Self::Other }
+    }
+
+    /// The code in the output and in the manual.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::FileMissing => "file_missing",
+            Self::FileUnreadable => "file_unreadable",
+            Self::FileUnusable => "file_unusable",
+            Self::TemplateFails => "template_fails",
+            Self::TeamBroken => "team_broken",
+            Self::TeamRemoved => "team_removed",
+            Self::ReceiverUnusable => "receiver_unusable",
+            Self::ClusterCertificate => "cluster_certificate",
+            Self::FlagReceiver => "flag_receiver",
+            Self::Other => "other",
+        }
+    }
 }
 
 /// One mistake. Prints as `file:line:column: key: message; hint`, then the offending line with a mark under the place.
@@ -27,6 +77,8 @@ pub struct Mistake {
     pub hint: Option<String>,
     /// The offending line; values of keys that hold secrets are left out.
     pub line: Option<String>,
+    /// The kind, for scripts.
+    pub code: Code,
 }
 
 impl Mistake {
@@ -39,7 +91,14 @@ impl Mistake {
             message: message.into(),
             hint: None,
             line: None,
+            code: Code::Other,
         }
+    }
+
+    /// Sets the code.
+    #[must_use]
+    pub fn with_code(self, code: Code) -> Self {
+        Self { code, ..self }
     }
 
     /// Where and what in one line.
@@ -224,6 +283,7 @@ mod tests {
             message: "unknown key".to_owned(),
             hint: Some("did you mean \"receiver\"?".to_owned()),
             line: Some("\t   reciever: x".to_owned()),
+            code: Code::Other,
         };
         let expected = "a.yml:12:5: route.reciever: unknown key; did you mean \"receiver\"?\n  \
                         12 | \t   reciever: x\n     | \t   ^";

@@ -67,7 +67,10 @@ pub(super) async fn reload(
     request.actor.audit("reload requested", "this node");
 
     match app.engine.reload().await {
-        Ok(()) => Ok(Response::new(Body::empty())),
+        Ok(()) => {
+            app.engine.update_findings().await;
+            Ok(Response::new(Body::empty()))
+        }
         Err(error) => Err(ApiError::Plain {
             status: StatusCode::INTERNAL_SERVER_ERROR,
             text: format!("failed to reload config: {error}\n"),

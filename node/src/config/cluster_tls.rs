@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use tocsin_cluster::Certificates;
-use tocsin_service::mistake::Mistakes;
+use tocsin_service::mistake::{Code, Mistakes};
 use tocsin_service::pem::{Pem, PemError};
 use tocsin_service::yaml::{self, Section};
 
@@ -74,7 +74,8 @@ fn pem(
 
     let pem = Pem::read(&rebase(home, &name)).unwrap_or_else(|error| {
         if let PemError::File { place, source } = error {
-            field.secret_mistake(format!("open {place}: {}", reason(&source)));
+            let message = format!("open {place}: {}", reason(&source));
+            field.secret_mistake_with_code(message, Code::of_needed_file(&source));
         }
         Pem::new("unreadable", "")
     });

@@ -39,6 +39,15 @@ pub(crate) fn files_hash(options: &Options) -> u64 {
     paths.extend(options.receivers_smtp_oauth2_file.clone());
     paths.extend(glob::list(&options.silences_files).unwrap_or_default().into_paths());
     paths.extend(options.teams.all_files());
+    hash_of(paths)
+}
+
+/// A hash of the files that `config` consists of, without those of teams.
+pub(crate) fn main_files_hash(options: &Options, config: &Config) -> u64 {
+    hash_of(main_files(options, config)) ^ config.file_hash
+}
+
+fn hash_of(mut paths: Vec<PathBuf>) -> u64 {
     paths.sort();
     paths.dedup();
     files::probe(paths.iter().map(PathBuf::as_path));
@@ -86,12 +95,15 @@ fn named_by(options: &Options) -> Option<Vec<PathBuf>> {
 /// Changes whenever a file that `config` consists of is written, replaced or given other rights.
 /// Reads no file.
 pub(crate) fn files_version(options: &Options, config: &Config) -> u64 {
+    version_of([main_files(options, config), options.teams.all_files()].concat())
+}
+
+fn main_files(options: &Options, config: &Config) -> Vec<PathBuf> {
     let mut paths = vec![options.config_file.clone()];
     paths.extend(options.receivers_smtp_oauth2_file.clone());
     paths.extend(glob::list(&options.silences_files).unwrap_or_default().into_paths());
     paths.extend(glob::list(&config.templates).unwrap_or_default().into_paths());
-    paths.extend(options.teams.all_files());
-    version_of(paths)
+    paths
 }
 
 /// As [`files_version`], for the files that receivers read.
@@ -171,9 +183,11 @@ pub(super) fn warn_of_unusable(root: &Section<'_>, directory: &Path) {
 }
 
 pub(super) fn warn_if_unusable(field: &Field<'_>, name: &str, path: &Path) {
-    if let Some(problem) = secret::problem(path).filter(|_| !field.path().contains("tls_config")) {
+    if let Some((code, problem)) =
+        secret::problem(path).filter(|_| !field.path().contains("tls_config"))
+    {
         let name = if is_misplaced(path) { MISPLACED } else { name };
-        field.warn(format!("{name} {problem}; the file is needed to send"));
+        field.warn_with_code(format!("{name} {problem}; the file is needed to send"), code);
     }
 }
 

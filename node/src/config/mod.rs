@@ -30,13 +30,14 @@ use tocsin_core::inhibit::Rule;
 use tocsin_core::mute::Intervals;
 use tocsin_core::route::Routes;
 use tocsin_core::silence::listed::Listed;
-use tocsin_service::mistake::Mistake;
+use tocsin_service::mistake::{Code, Mistake};
 use tocsin_service::yaml::Expanded;
 
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
 pub(crate) use files::{
-    LOAD_DEADLINE, LOADING, ReceiverFile, files_hash, files_version, receiver_files_version,
+    LOAD_DEADLINE, LOADING, ReceiverFile, files_hash, files_version, main_files_hash,
+    receiver_files_version,
 };
 #[doc(hidden)]
 pub use load::secret_keys;
@@ -113,8 +114,8 @@ impl Config {
     fn note_unreadable(&mut self, source: &str, listing: &glob::Listing) {
         for (_, error) in &listing.unreadable {
             let error = self.expanded.without_values(error.clone(), None);
-            self.warnings
-                .push(Mistake::of_file(source, format!("{error}; its files are left out")).into());
+            let warning = Mistake::of_file(source, format!("{error}; its files are left out"));
+            self.warnings.push(warning.with_code(Code::FileUnreadable).into());
             self.unreadable.push(error);
         }
     }

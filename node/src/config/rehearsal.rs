@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use tocsin_core::fallback::is_fallback;
 use tocsin_service::clock::SystemClock;
+use tocsin_service::mistake::{Code, Mistake};
 
 use super::Config;
 use crate::config_reader::Warning;
@@ -44,12 +45,22 @@ impl Config {
                 let notifier = Notifier::build(&receiver.name, integration, &env).ok();
                 let objection = notifier.and_then(|one| one.rehearse().now_or_never()?.err());
 
-                warnings.extend(objection.map(|objection| {
-                    let message = format!("no notification will be sent: {objection}");
-                    self.warning(&integration.place, &message, "correct that setting")
-                }));
+                warnings.extend(objection.map(|cause| self.objection(&integration.place, &cause)));
             }
         }
         warnings
+    }
+
+    /// The warning about an integration whose rehearsal has failed.
+    pub(crate) fn objection(&self, place: &Mistake, cause: &str) -> Warning {
+        // The installer and the playbooks of 1.0.0 refuse a configuration for this phrase.
+        let cause = cause.replace("cannot be read: ", "is unreadable: ");
+
+        let place = place.clone().with_code(Code::ReceiverUnusable);
+        self.warning(
+            &place,
+            &format!("no notification will be sent: {cause}"),
+            "correct that setting",
+        )
     }
 }

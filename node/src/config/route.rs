@@ -240,20 +240,21 @@ fn warn_of_lost_intervals(
     }
 }
 
-/// Routes after which the alerts that they match go no further, by their first matchers.
+/// Routes after which the alerts that they match go no further, each under its rarest matcher.
 #[derive(Default)]
 struct LastRoutes(HashMap<String, Vec<(Matchers, String)>>);
 
 impl LastRoutes {
     fn add(&mut self, matchers: &Matchers, field: &Field<'_>) {
-        let first = matchers.iter().next().map(Matcher::to_string).unwrap_or_default();
-        self.0.entry(first).or_default().push((matchers.clone(), field.path()));
+        let count = |key: &String| self.0.get(key).map_or(0, Vec::len);
+        let rarest = matchers.iter().map(Matcher::to_string).min_by_key(count).unwrap_or_default();
+        self.0.entry(rarest).or_default().push((matchers.clone(), field.path()));
     }
 
     /// The path of a route that takes every alert with these matchers.
     fn covering(&self, matchers: &Matchers) -> Option<&str> {
-        let firsts = std::iter::once(String::new()).chain(matchers.iter().map(Matcher::to_string));
-        let mut known = firsts.filter_map(|first| self.0.get(&first)).flatten();
+        let keys = std::iter::once(String::new()).chain(matchers.iter().map(Matcher::to_string));
+        let mut known = keys.filter_map(|key| self.0.get(&key)).flatten();
         let takes_all = |route: &&(Matchers, String)| {
             route.0.iter().all(|one| matchers.iter().any(|other| one == other))
         };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tocsin_core::nflog::Reason;
 use tocsin_service::host;
-use tocsin_service::mistake::Mistake;
+use tocsin_service::mistake::{Code, Mistake};
 use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 
 use super::Config;
@@ -24,6 +24,7 @@ const NO_ALERTS: &str = "the list of alerts is empty";
 struct Finding {
     message: String,
     hint: &'static str,
+    code: Code,
     is_undefined: bool,
 }
 
@@ -62,7 +63,8 @@ impl Config {
 
             let key = (text.text.reveal(), text.is_html, text.gets_resolved);
             if let Some(finding) = findings.entry(key).or_insert_with(|| examine(text)) {
-                warnings.push(self.warning(&text.place, &finding.message, finding.hint));
+                let place = text.place.clone().with_code(finding.code);
+                warnings.push(self.warning(&place, &finding.message, finding.hint));
             }
         }
 
@@ -130,6 +132,7 @@ impl Finding {
         Self {
             message: format!("this template will {effect}: {place}{kind}"),
             hint,
+            code: if effect == "fail" { Code::TemplateFails } else { Code::Other },
             is_undefined: matches!(kind, FlawKind::Undefined(_)),
         }
     }
@@ -156,7 +159,8 @@ impl Finding {
         };
 
         let message = format!("this template will fail{when}: {error}");
-        Some(Self { message, hint, is_undefined: false })
+        let code = if when.is_empty() { Code::TemplateFails } else { Code::Other };
+        Some(Self { message, hint, code, is_undefined: false })
     }
 }
 

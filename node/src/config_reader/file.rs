@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use tocsin_service::mistake::{Mistake, Mistakes};
+use tocsin_service::mistake::{Code, Mistake, Mistakes};
 use tocsin_service::yaml;
 
 /// A file's text, its name as errors have it, and its directory.
@@ -17,7 +17,8 @@ pub(crate) fn file(path: &Path) -> Result<File, Mistakes> {
     let name = path.display().to_string();
     let text = yaml::read_file(path).map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => Mistake::of_file(name.as_str(), error.to_string()),
-        _ => Mistake::of_file("", format!("open {name}: {}", reason(&error))),
+        _ => Mistake::of_file("", format!("open {name}: {}", reason(&error)))
+            .with_code(Code::of_needed_file(&error)),
     })?;
     let directory = path.parent().unwrap_or(Path::new("")).to_owned();
     Ok(File { text, name, directory })

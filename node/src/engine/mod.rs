@@ -40,6 +40,7 @@ mod test_notification;
 mod tests;
 mod write;
 
+pub(crate) use active::ActiveConfig;
 pub use event_loop::Engine;
 pub use handle::Handle;
 pub use metrics::ApiVersion;
@@ -53,6 +54,7 @@ pub use read::totals::{AlertStates, Totals};
 pub use read::upcoming::UpcomingNotification;
 pub use reload::all_nodes::ClusterReload;
 pub(crate) use reload::file_check::FileProblems;
+pub(crate) use reload::rehearsal::rehearsal_warnings;
 pub use reload::this_node::ReloadError;
 pub(crate) use reload::this_node::load;
 pub(crate) use reload::watcher::watched_files;

@@ -30,13 +30,22 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
     let mut findings = file_findings(node, &state.files);
 
     for problem in state.team_problems.iter().take(TEAMS_MAX) {
-        let state = if problem.effect == Effect::RunsInPart { "invalid" } else { "not loaded" };
+        let correct = "Correct the file on every node, and run `tocsin amtool config reload`.";
+        let (state, remedy) = match problem.effect {
+            Effect::RunsInPart => ("invalid", correct),
+            Effect::KeepsVersion | Effect::IsLeftOut => ("not loaded", correct),
+            Effect::IsRemoved => (
+                "deleted, so the start has removed the team",
+                "Run `tocsin amtool config reload` to confirm that. To keep the team, first \
+                 restore its file; `teams.json` in the data directory still has the text.",
+            ),
+        };
         findings.push(Finding::new(
             Code::TeamFileInvalid,
             &problem.team,
             &format!("The file of team {} is {state}: {}.", problem.team, problem.effect()),
             &first_of(&problem.mistakes).unwrap_or_default(),
-            "Correct the file on every node, and run `tocsin amtool config reload`.",
+            remedy,
         ));
     }
 

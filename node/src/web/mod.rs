@@ -406,6 +406,14 @@ pub(crate) async fn serve(
         listeners.into_iter().map(|listener| listen(listener, gate.as_deref(), access.is_some()));
     let listeners = listeners.collect::<Result<_, _>>()?;
     let web = Web::new(App::new(engine, gate.clone(), loops, stop.clone()), access);
+
+    let app = Arc::downgrade(&web.app);
+    web.app.engine.publish_findings_by(move || {
+        if let Some(app) = app.upgrade() {
+            app.health.publish();
+        }
+    });
+
     let handshakes = Arc::clone(&web.app.metrics.handshakes);
     let publishing = tokio::spawn(publish_health(web.clone(), gate.clone()));
     let settings = web::Settings { gate, handshakes, ..web::Settings::default() };

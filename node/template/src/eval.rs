@@ -10,6 +10,7 @@ use tocsin_go::quote::quoted;
 use crate::TemplateError;
 use crate::builtin;
 use crate::call::{Functions, Type};
+use crate::condition::is_conditional;
 use crate::html::{self, Page};
 use crate::print;
 use crate::tree::{Command, Node, Op, Pipe, Template};
@@ -192,7 +193,7 @@ pub(crate) enum At<'t> {
 }
 
 impl At<'_> {
-    fn pos(self) -> usize {
+    pub(crate) fn pos(self) -> usize {
         match self {
             Self::Start => 0,
             Self::Node(node) => node.pos,
@@ -233,9 +234,7 @@ impl<'t> Exec<'t> {
             quoted(&frame.template.name),
             self.at.text(),
         );
-        // Each frame has the variable `$`.
-        let has_variables = self.vars.len() > self.frames.len();
-        Err(TemplateError { text, is_conditional: has_variables || !self.scopes.is_empty() })
+        Err(TemplateError { text, is_conditional: is_conditional(&self.frames, self.at) })
     }
 
     /// Name, line and column of what is evaluated.
@@ -255,7 +254,8 @@ impl<'t> Exec<'t> {
 
     pub(crate) fn check_budget(&self) -> Eval<()> {
         if self.budget.is_some_and(|budget| !budget.allows_more()) {
-            return self.fail("template is interrupted");
+            let failure = self.fail("template is interrupted");
+            return failure.map_err(|error| TemplateError { is_conditional: true, ..error });
         }
         Ok(())
     }

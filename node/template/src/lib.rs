@@ -6,6 +6,7 @@
 
 mod builtin;
 mod call;
+mod condition;
 mod duration;
 mod eval;
 mod expr;
@@ -53,7 +54,8 @@ impl TemplateError {
         Self { text, is_conditional: false }
     }
 
-    /// Whether other data might skip the failing action, or give a variable another type.
+    /// Whether other alerts with the same status might skip the failing action, or give one of its
+    /// variables another type.
     #[must_use]
     pub fn is_conditional(&self) -> bool {
         self.is_conditional

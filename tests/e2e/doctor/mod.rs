@@ -1,6 +1,7 @@
 //! `tocsin doctor` names faults that are caused on real processes, and nothing else.
 
 mod balancer;
+mod changes;
 mod delivery;
 mod event_loops;
 mod files;

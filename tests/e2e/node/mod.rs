@@ -3,6 +3,7 @@
 mod acknowledge;
 mod bad_input;
 mod certificates;
+mod check;
 mod clients;
 mod flags_and_reload;
 mod history;

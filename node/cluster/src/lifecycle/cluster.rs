@@ -52,6 +52,8 @@ impl Cluster {
         clocks: Clocks,
         stop: CancellationToken,
     ) -> Result<Arc<Self>, ClusterError> {
+        options.validate()?;
+
         let cluster = Self::build(options, tables, clocks, &stop, Arc::new(Tcp), None)?;
         cluster.core.start_thread().await?;
         Ok(cluster)

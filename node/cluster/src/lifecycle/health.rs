@@ -11,6 +11,10 @@ use super::ready::RESOLVE_EVERY;
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::members::member::ConnectionKind;
+use crate::members::view::MemberState;
+
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(1);
+const FLUSH_POLL_EVERY: Duration = Duration::from_millis(5);
 
 /// The state of this node's connections.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +44,21 @@ impl Cluster {
         // The first report is sent at once: without it, this node looks like an older release.
         if previous.is_empty() {
             self.core.status_changed.send_modify(|count| *count += 1);
+        }
+    }
+
+    /// Sends the published report now, and waits up to a second until all live peers have it.
+    pub async fn flush_report(&self) {
+        let begun = mono::now();
+        self.core.status_changed.send_modify(|count| *count += 1);
+
+        let is_confirmed = || {
+            let members = lock(&self.core.members);
+            let mut live = members.peers.values().filter(|peer| peer.state == MemberState::Live);
+            live.all(|peer| peer.confirmed_ping >= Some(begun))
+        };
+        while !is_confirmed() && mono::now() < begun + FLUSH_WAIT_MAX {
+            tokio::time::sleep(FLUSH_POLL_EVERY).await;
         }
     }
 

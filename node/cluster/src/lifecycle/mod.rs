@@ -9,3 +9,4 @@ mod own_address;
 pub(crate) mod ready;
 pub(crate) mod start;
 mod stored_peers;
+mod validate;

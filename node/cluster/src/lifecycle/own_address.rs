@@ -17,12 +17,7 @@ const FLAG: &str = "--cluster.advertise-address";
 /// # Errors
 /// When what was given is no address.
 pub(super) async fn find(core: &Core, bound: SocketAddr) -> Result<SocketAddr, ClusterError> {
-    let given = core.options.advertise.as_str();
-    let bad = || ClusterError::Address { flag: FLAG, value: given.to_owned() };
-    let port = match given {
-        "" => 0,
-        _ => address::split(given).ok_or_else(bad)?.1,
-    };
+    let port = core.options.advertised_port()?;
     let port = if port == 0 { bound.port() } else { port };
     let found = match host(core) {
         Some(host) => lookup(core, host, port).await.first().copied(),

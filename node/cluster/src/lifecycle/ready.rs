@@ -75,12 +75,7 @@ pub(crate) async fn run(core: &Arc<Core>, started: oneshot::Sender<Result<(), Cl
 /// Binds the port and prepares what handshakes need.
 async fn listen(core: &Arc<Core>) -> Result<Box<dyn Listener>, ClusterError> {
     let options = &core.options;
-    let bad = |flag, value: &str| ClusterError::Address { flag, value: value.to_owned() };
-    for peer in &options.peers {
-        address::split(peer).ok_or_else(|| bad("--cluster.peer", peer))?;
-    }
-    let (host, port) = address::split(&options.listen)
-        .ok_or_else(|| bad("--cluster.listen-address", &options.listen))?;
+    let (host, port) = options.listen_address()?;
     let failed = |source| ClusterError::Listen { address: options.listen.clone(), source };
     if core.net.network.is_open() {
         core.load_trust(&options.trust)?;

@@ -18,7 +18,7 @@ use crate::base::clocks::Clocks;
 use crate::base::error::{ClusterError, StoreError};
 use crate::base::hlc::hlc_ms;
 use crate::base::mono;
-use crate::base::options::{Options, Trust};
+use crate::base::options::Options;
 use crate::base::record::{Kind, Record};
 use crate::core::Core;
 use crate::core::net::Net;
@@ -103,10 +103,6 @@ impl Cluster {
         disk: Option<(Vec<Record>, Arc<dyn Store>)>,
     ) -> Result<Arc<Self>, ClusterError> {
         let has_network = !options.listen.is_empty();
-        if options.require_auth && matches!(options.trust, Trust::Anyone) && has_network {
-            let why = "--cluster.require-auth needs --cluster.secret-file or --cluster.tls-config";
-            return Err(ClusterError::Trust(why.into()));
-        }
         let now_ms = clocks.agreed.now().as_millisecond();
         let dir = options.storage.as_deref().map(|path| path.join("tocsin"));
         let (lock, identity) = identify(dir.as_deref(), &options.name, now_ms)?;

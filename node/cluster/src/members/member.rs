@@ -73,6 +73,8 @@ pub(crate) struct Peer {
     lines: BTreeSet<(ConnectionKind, u64)>,
     pub(crate) last_pong: Option<Duration>,
     pub(crate) last_ping: Option<Duration>,
+    /// When this node sent the last Ping that the peer has answered.
+    pub(crate) confirmed_ping: Option<Duration>,
     /// Its latest health report. Older releases send none.
     pub(crate) report: Option<Bytes>,
     /// When it last opened its control connection.
@@ -436,6 +438,7 @@ impl Peer {
             lines: BTreeSet::new(),
             last_pong: None,
             last_ping: None,
+            confirmed_ping: None,
             report: None,
             connected_at: None,
             last_live: now,

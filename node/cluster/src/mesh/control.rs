@@ -44,10 +44,12 @@ pub(crate) async fn run_outgoing(
 }
 
 fn ping(core: &Core, tx: &mpsc::Sender<Message>, sent_report: &mut Bytes) {
+    // The time comes first, so that a Pong confirms every report published before that time.
+    let sent_us = micros(mono::now());
     let report = lock(&core.net.report).clone();
     let ping = Ping {
         t1: core.machine_ms(),
-        sent_us: micros(mono::now()),
+        sent_us,
         status: Some(WireStatus::from(&core.status())),
         report: (report != *sent_report).then(|| report.clone()),
         ..Ping::default()
@@ -67,10 +69,14 @@ fn take_answer(core: &Core, message: Message, peer: &member::PeerInfo) {
     match message {
         Message::Pong(pong) => {
             let offset = offset_ms(&pong, core.machine_ms());
-            let round_trip = mono::now().saturating_sub(Duration::from_micros(pong.sent_us));
+            let sent_at = Duration::from_micros(pong.sent_us);
+            let round_trip = mono::now().saturating_sub(sent_at);
             core.counts.pinged(&peer.id, round_trip);
             core.with_members(|members, now| {
                 members.pong(&peer.id, now, round_trip, offset);
+                if let Some(known) = members.peers.get_mut(&peer.id) {
+                    known.confirmed_ping = Some(sent_at);
+                }
                 if let Some(status) = pong.status {
                     members.update_status(&peer.id, peer.incarnation, Status::from(status));
                 }

@@ -8,6 +8,7 @@ use rustix::fs::{Access, access};
 
 use super::{HIDDEN, Secret};
 use crate::host::files;
+use crate::mistake::Code;
 use crate::yaml;
 
 const FILE_MAX_BYTES: usize = 1 << 20;
@@ -66,16 +67,20 @@ impl files::Content for Secret {
 /// Why the file would not yield a secret now, as the rest of a sentence. Never reads a pipe.
 /// Waits for the file, so no event loop may call it.
 #[must_use]
-pub fn problem(path: &Path) -> Option<String> {
+pub fn problem(path: &Path) -> Option<(Code, String)> {
     let is_empty = files::job(path, is_empty).run_blocking().unwrap_or_else(|error| {
         files::last_good(path).map(|secret: Secret| secret.is_empty()).ok_or(error.into())
     });
 
     match is_empty {
-        Ok(is_empty) => is_empty.then(|| "is empty".to_owned()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Some("is missing".to_owned()),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => Some(format!("is {error}")),
-        Err(error) => Some(format!("cannot be read: {error}")),
+        Ok(is_empty) => is_empty.then(|| (Code::FileUnusable, "is empty".to_owned())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Some((Code::FileMissing, "is missing".to_owned()))
+        }
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            Some((Code::FileUnusable, format!("is {error}")))
+        }
+        Err(error) => Some((Code::FileUnreadable, format!("cannot be read: {error}"))),
     }
 }
 
@@ -162,11 +167,11 @@ mod tests {
             (b"\xe9".to_vec(), not_text),
             (vec![b'a'; FILE_MAX_BYTES + 1], "is larger than 1 MiB"),
         ] {
-            assert_eq!(problem(file(&bytes).path()).unwrap(), expected);
+            assert_eq!(problem(file(&bytes).path()).unwrap().1, expected);
         }
 
-        assert_eq!(problem("/no/such/file".as_ref()).unwrap(), "is missing");
-        assert!(problem("/".as_ref()).unwrap().starts_with("cannot be read: "));
+        assert_eq!(problem("/no/such/file".as_ref()).unwrap().1, "is missing");
+        assert!(problem("/".as_ref()).unwrap().1.starts_with("cannot be read: "));
     }
 
     #[test]

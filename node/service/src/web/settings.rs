@@ -10,7 +10,7 @@ use std::{
 use http::{HeaderName, HeaderValue};
 
 use crate::{
-    mistake::{Mistake, Mistakes},
+    mistake::{Code, Mistake, Mistakes},
     pem::{Pem, PemError},
     secret::Secret,
     yaml::{self, Field, Section},
@@ -103,7 +103,9 @@ pub enum ClientAuth {
 /// Every mistake at once.
 pub(super) fn load(path: &Path) -> Result<WebSettings, Mistakes> {
     let shown = path.display().to_string();
-    let failed = |error| Mistakes::from(Mistake::of_file(shown.as_str(), format!("{error}")));
+    let failed = |error| {
+        Mistake::of_file(shown.as_str(), format!("{error}")).with_code(Code::of_needed_file(&error))
+    };
     let text = yaml::read_file(path).map_err(failed)?;
     let folder = path.parent().unwrap_or(Path::new("."));
     let document = yaml::parse(&text, &shown)?;
@@ -219,7 +221,8 @@ fn material(
             let path = folder.join(path);
             let read = Pem::read(&path);
             if let Err(PemError::File { place, source }) = &read {
-                field.secret_mistake(format!("open {place}: {source}"));
+                let code = Code::of_needed_file(source);
+                field.secret_mistake_with_code(format!("open {place}: {source}"), code);
             }
             files.push(path);
             read.ok()

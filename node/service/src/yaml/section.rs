@@ -13,7 +13,7 @@ use tocsin_go::duration::parse_go_duration;
 
 use super::{Entry, Expanded, Kind, Node, Resolved, Scalar};
 use crate::duration::parse_duration;
-use crate::mistake::{Mistake, Mistakes, Place, nearest};
+use crate::mistake::{Code, Mistake, Mistakes, Place, nearest};
 use crate::secret::{HIDDEN, Secret};
 
 /// The text that is read, and all that was found wrong in it so far.
@@ -23,6 +23,8 @@ pub struct Report {
     text: Arc<str>,
     /// Where each line of the text begins; found when the first is shown.
     lines: OnceCell<Vec<usize>>,
+    /// The first line with a no-break space after a colon, which joins key and value.
+    no_break_line: OnceCell<Option<usize>>,
     mistakes: RefCell<Vec<Mistake>>,
     warnings: RefCell<Vec<Mistake>>,
     pub(super) expanded: Arc<Expanded>,
@@ -45,6 +47,7 @@ impl Report {
             file: file.into(),
             text: text.into(),
             lines: OnceCell::new(),
+            no_break_line: OnceCell::new(),
             mistakes: RefCell::default(),
             warnings: RefCell::default(),
             expanded: Arc::default(),
@@ -94,9 +97,7 @@ impl Report {
         hint: Option<String>,
     ) -> Mistake {
         let hint = hint.or_else(|| {
-            // After a colon it makes a text of key and value.
-            let before = &self.text[..self.text.find(":\u{a0}")?];
-            let line = before.matches('\n').count() + 1;
+            let line = self.no_break_line()?;
             Some(format!(
                 "line {line} has a no-break space, as copied from a web page: write a plain blank"
             ))
@@ -104,7 +105,22 @@ impl Report {
         let line = place.and_then(|place| self.line(place));
         let line = line.zip(place).map(|(line, place)| presentable(line, place));
         let message = self.expanded.without_values(message, place);
-        Mistake { file: self.file.clone(), place, path: path.to_owned(), message, hint, line }
+        Mistake {
+            file: self.file.clone(),
+            place,
+            path: path.to_owned(),
+            message,
+            hint,
+            line,
+            code: Code::Other,
+        }
+    }
+
+    fn no_break_line(&self) -> Option<usize> {
+        *self.no_break_line.get_or_init(|| {
+            let before = &self.text[..self.text.find(":\u{a0}")?];
+            Some(before.matches('\n').count() + 1)
+        })
     }
 
     fn line(&self, place: Place) -> Option<&str> {
@@ -112,8 +128,12 @@ impl Report {
             let ends = self.text.match_indices('\n');
             std::iter::once(0).chain(ends.map(|(end, _)| end + 1)).collect()
         });
-        let start = *lines.get((place.line as usize).saturating_sub(1))?;
-        self.text[start..].lines().next()
+
+        // The end is not searched for, because a whole file may be one line.
+        let index = (place.line as usize).saturating_sub(1);
+        let end = lines.get(index + 1).copied().unwrap_or(self.text.len());
+        let line = &self.text[*lines.get(index)?..end];
+        (!line.is_empty()).then(|| line.trim_end_matches(['\r', '\n']))
     }
 }
 
@@ -429,6 +449,11 @@ impl<'a> Field<'a> {
 
     /// Notes a mistake of a value that is secret, whatever its key is called.
     pub fn secret_mistake(&self, message: impl Into<String>) {
+        self.secret_mistake_with_code(message, Code::Other);
+    }
+
+    /// As [`Field::secret_mistake`], with a code.
+    pub fn secret_mistake_with_code(&self, message: impl Into<String>, code: Code) {
         let place = self.value_place();
         let mut mistake = self.report.at(Some(place), &self.path(), message.into(), None);
         mistake.line = mistake.line.map(|line| {
@@ -436,7 +461,7 @@ impl<'a> Field<'a> {
                 line.chars().take((place.column as usize).saturating_sub(1)).collect();
             format!("{kept}{HIDDEN}")
         });
-        self.report.mistakes.borrow_mut().push(mistake);
+        self.report.mistakes.borrow_mut().push(mistake.with_code(code));
     }
 
     /// Notes a mistake of this value and what may help.
@@ -457,17 +482,22 @@ impl<'a> Field<'a> {
 
     /// Notes something odd that is no mistake.
     pub fn warn(&self, message: impl Into<String>) {
-        self.warning(message.into(), None);
+        self.warn_with_code(message, Code::Other);
+    }
+
+    /// As [`Field::warn`], with a code.
+    pub fn warn_with_code(&self, message: impl Into<String>, code: Code) {
+        self.warning(message.into(), None, code);
     }
 
     /// Notes something odd that is no mistake, and what may help.
     pub fn warn_with_hint(&self, message: impl Into<String>, hint: impl Into<String>) {
-        self.warning(message.into(), Some(hint.into()));
+        self.warning(message.into(), Some(hint.into()), Code::Other);
     }
 
-    fn warning(&self, message: String, hint: Option<String>) {
+    fn warning(&self, message: String, hint: Option<String>, code: Code) {
         let warning = self.report.at(Some(self.value_place()), &self.path(), message, hint);
-        self.report.warnings.borrow_mut().push(warning);
+        self.report.warnings.borrow_mut().push(warning.with_code(code));
     }
 
     fn note(&self, message: String, hint: Option<String>) {

@@ -77,6 +77,11 @@ impl Expanded {
     /// A message about a place, without values of variables and without quoted parts of the value there.
     #[must_use]
     pub fn without_values(&self, mut message: String, place: Option<Place>) -> String {
+        // The place of every template is kept with an empty message.
+        if message.is_empty() {
+            return message;
+        }
+
         let mut secrets: Vec<_> = self.distinct().collect();
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         for secret in secrets {

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use tocsin_service::host::files::DEADLINE;
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::Value;
 
 use super::check::{CheckedTeam, Main};
-use super::{Earlier, Effect, FLAG, TeamProblem, Version, merge};
+use super::{Earlier, Effect, FLAG, LateTeams, ReadError, TeamProblem, Version, merge};
 use crate::config::Config;
 use crate::options::TeamFlags;
 
@@ -18,9 +19,16 @@ pub(super) struct Choice<'a> {
     known: Option<&'a Version>,
     running: Option<CheckedTeam>,
     problem: Option<TeamProblem>,
+    /// The team's files, if they have not responded in time.
+    slow: Option<BTreeSet<PathBuf>>,
 }
 
-impl Choice<'_> {
+impl<'a> Choice<'a> {
+    fn new(name: &str, versions: &'a [Version]) -> Self {
+        let known = versions.iter().find(|version| version.name == name);
+        Self { name: name.to_owned(), known, running: None, problem: None, slow: None }
+    }
+
     /// Whether the team would run a version that it has not run before.
     fn is_changed(&self) -> bool {
         self.running.as_ref().is_some_and(|team| Some(&team.version) != self.known)
@@ -42,14 +50,14 @@ impl Choice<'_> {
         Ok(())
     }
 
-    fn read(
+    fn consider(
         &mut self,
         main: &Main,
         earlier: &Earlier,
-        paths: &BTreeSet<PathBuf>,
+        read: Result<Version, ReadError>,
     ) -> Result<(), Mistakes> {
         let is_held = matches!(earlier, Earlier::InUse { held, .. } if held.contains(&self.name));
-        let on_disk = Version::read(&self.name, paths).and_then(|version| main.check(version));
+        let on_disk = read.map_err(|error| error.mistakes).and_then(|version| main.check(version));
 
         let mistakes = match on_disk.and_then(|team| main.build(team)) {
             Err(mistakes) => mistakes,
@@ -80,7 +88,8 @@ impl Choice<'_> {
 
     /// Whether a version with defects may be one that the team has run, here or on its peers.
     fn must_run(&self, team: &CheckedTeam, earlier: &Earlier) -> bool {
-        self.known.map_or(matches!(earlier, Earlier::Copies(_)), |known| *known == team.version)
+        let is_first_read = matches!(earlier, Earlier::Copies(_) | Earlier::Retry { .. });
+        self.known.map_or(is_first_read, |known| *known == team.version)
     }
 
     /// By how many values the merged file grows if the team runs its version instead of the known
@@ -102,32 +111,62 @@ pub(super) fn choose<'a>(
     let mut files = flags.files()?;
     let versions = match earlier {
         Earlier::None => {
-            let none = files.is_empty().then(|| "no file matches".to_owned());
+            let none = files.is_empty().then(|| Mistake::of_file(FLAG, "no file matches"));
             if let Some(error) = flags.unlisted().into_iter().next().or(none) {
-                return Err(Mistake::of_file(FLAG, error).into());
+                return Err(error.into());
             }
             &[][..]
         }
         Earlier::Copies(versions) | Earlier::InUse { versions, .. } => versions,
+        Earlier::Retry { versions, late } => return choose_late(main, versions, late, earlier),
     };
 
     let is_listed = flags.unlisted().is_empty();
+    let mut choices = Vec::new();
     for version in versions {
-        // Only a reload removes a team: at a start, an empty directory may await its mount.
-        let may_remove =
-            matches!(earlier, Earlier::InUse { held, .. } if !held.contains(&version.name));
-        let is_removed = || may_remove && version.is_withdrawn(is_listed);
-        if !files.contains_key(&version.name) && !is_removed() {
-            files.insert(version.name.clone(), [version.path.clone()].into());
+        let name = &version.name;
+        match earlier {
+            _ if files.contains_key(name) => {}
+            Earlier::InUse { held, .. }
+                if !held.contains(name) && version.is_withdrawn(is_listed) => {}
+            Earlier::Copies(_) if version.is_deleted(versions) => {
+                let cause = version.mistake("the file has been deleted");
+                let problem = Some(TeamProblem::new(name, cause.iter(), Effect::IsRemoved));
+                choices.push(Choice { problem, ..Choice::new(name, versions) });
+            }
+            _ => {
+                files.insert(name.clone(), [version.path.clone()].into());
+            }
         }
     }
 
-    let choose_one = |(name, paths): (String, _)| {
-        let known = versions.iter().find(|version| version.name == name);
-        let mut choice = Choice { name, known, running: None, problem: None };
-        choice.read(main, earlier, &paths).map(|()| choice)
+    for (name, paths) in files {
+        let read = Version::read(&name, &paths, DEADLINE);
+        let slow = read.as_ref().is_err_and(|error| error.is_transient).then_some(paths);
+
+        let mut choice = Choice { slow, ..Choice::new(&name, versions) };
+        choice.consider(main, earlier, read)?;
+        choices.push(choice);
+    }
+    Ok(choices)
+}
+
+/// Reads no team's file, so that no edit takes effect before its reload.
+fn choose_late<'a>(
+    main: &Main,
+    versions: &'a [Version],
+    late: &LateTeams,
+    earlier: &Earlier,
+) -> Result<Vec<Choice<'a>>, Mistakes> {
+    let mut all =
+        LateTeams::from_iter(versions.iter().map(|one| (one.name.clone(), Ok(one.clone()))));
+    all.extend(late.clone());
+
+    let choose_one = |(name, read): (String, _)| {
+        let mut choice = Choice::new(&name, versions);
+        choice.consider(main, earlier, read).map(|()| choice)
     };
-    files.into_iter().map(choose_one).collect()
+    all.into_iter().map(choose_one).collect()
 }
 
 pub(super) fn running<'a>(choices: &'a [Choice<'_>]) -> Vec<&'a CheckedTeam> {
@@ -143,6 +182,12 @@ pub(super) fn config(
     mut choices: Vec<Choice<'_>>,
     earlier: &Earlier,
 ) -> Result<Config, Mistakes> {
+    let is_removed = |choice: &&Choice<'_>| {
+        choice.problem.as_ref().is_some_and(|problem| problem.effect == Effect::IsRemoved)
+    };
+    let removed =
+        choices.iter().filter(is_removed).filter_map(|choice| choice.known.cloned()).collect();
+
     let mut is_first = true;
     let mut config = loop {
         let mistakes = match merge::config(main, &running(&choices)) {
@@ -177,7 +222,11 @@ pub(super) fn config(
         choices[suspect].revert(main, earlier, &mistakes)?;
     };
 
-    config.teams.problems = choices.into_iter().filter_map(|choice| choice.problem).collect();
+    config.teams.removed = removed;
+    for Choice { name, problem, slow, .. } in choices {
+        config.teams.problems.extend(problem);
+        config.teams.slow.extend(slow.map(|paths| (name, paths)));
+    }
     Ok(config)
 }
 

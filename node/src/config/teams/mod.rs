@@ -14,18 +14,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use tocsin_service::host::files;
-use tocsin_service::mistake::{Mistake, Mistakes};
+use tocsin_service::mistake::{Code, Mistake, Mistakes};
 use tocsin_service::optional;
 
 use self::check::Main;
-pub(crate) use self::version::Version;
 use self::version::directory_of;
+pub(crate) use self::version::{ReadError, Version};
 use super::Config;
 use crate::config_reader::Warning;
 use crate::glob;
 use crate::options::{Features, TeamFlags};
 
 const FLAG: &str = "--config.teams";
+
+/// What the files of slow teams hold, by team.
+pub(crate) type LateTeams = BTreeMap<String, Result<Version, ReadError>>;
 
 /// The versions that broken files fall back to.
 #[derive(Clone, Default)]
@@ -38,6 +41,8 @@ pub(crate) enum Earlier {
     /// A node reloads. The `held` teams keep their versions, because other nodes cannot load
     /// theirs.
     InUse { versions: Vec<Version>, held: Vec<String> },
+    /// The files of slow teams have responded. All other teams keep their versions.
+    Retry { versions: Vec<Version>, late: LateTeams },
 }
 
 /// What has become of the teams' files.
@@ -53,9 +58,26 @@ pub struct Teams {
     pub(crate) problems: Vec<TeamProblem>,
     /// Why directories of teams' files cannot be listed.
     pub(crate) unlisted: Vec<String>,
+    /// The versions that the start has removed. They stay on disk until a reload.
+    pub(crate) removed: Vec<Version>,
+    /// The files that have not responded in time and are tried again, by team.
+    pub(crate) slow: BTreeMap<String, BTreeSet<PathBuf>>,
+    /// While teams are slow: the [`super::main_files_hash`] of this load.
+    pub(crate) main_files_hash: Option<u64>,
 }
 
 impl Teams {
+    /// After a retry, takes over the state of the teams that have not been read again.
+    pub(crate) fn inherit(&mut self, old: &Self, late: &LateTeams) {
+        let is_late = |problem: &TeamProblem| late.contains_key(&problem.team);
+        self.problems.retain(is_late);
+        self.problems.extend(old.problems.iter().filter(|problem| !is_late(problem)).cloned());
+
+        self.removed.clone_from(&old.removed);
+        self.slow.clone_from(&old.slow);
+        self.slow.retain(|team, _| !late.contains_key(team));
+    }
+
     /// Adds a problem for each team that calls templates of another team.
     pub(crate) fn note_foreign(&mut self, mistakes: &[(String, Mistake)]) {
         for own in mistakes.chunk_by(|(one, _), (next, _)| one == next) {
@@ -70,6 +92,8 @@ impl Teams {
 pub(crate) enum Effect {
     KeepsVersion,
     IsLeftOut,
+    /// The start has found the file deleted.
+    IsRemoved,
     /// The file is loaded, but what needs a foreign or unreadable file fails.
     RunsInPart,
 }
@@ -91,7 +115,7 @@ impl TeamProblem {
     pub(crate) fn effect(&self) -> &'static str {
         match self.effect {
             Effect::KeepsVersion => "its last valid version stays in use",
-            Effect::IsLeftOut => "its alerts follow the main routes",
+            Effect::IsLeftOut | Effect::IsRemoved => "its alerts follow the main routes",
             Effect::RunsInPart => "it runs, but the settings concerned fail",
         }
     }
@@ -120,7 +144,7 @@ impl TeamFlags {
         Ok(files)
     }
 
-    fn unlisted(&self) -> Vec<String> {
+    fn unlisted(&self) -> Vec<Mistake> {
         let unreadable = glob::list(&self.patterns).unwrap_or_default().unreadable;
 
         let fixed_directory = |pattern: &String| {
@@ -131,7 +155,10 @@ impl TeamFlags {
         let directories = BTreeSet::from_iter(self.patterns.iter().filter_map(fixed_directory));
 
         let missing = directories.iter().filter_map(|directory| version::missing(directory));
-        unreadable.into_iter().map(|(_, error)| error).chain(missing).collect()
+        let unreadable = unreadable
+            .into_iter()
+            .map(|(_, error)| Mistake::of_file(FLAG, error).with_code(Code::FileUnreadable));
+        unreadable.chain(missing.map(|error| Mistake::of_file(FLAG, error))).collect()
     }
 
     /// Files that a pattern would match with another usual ending.
@@ -162,14 +189,14 @@ impl TeamFlags {
     #[must_use]
     pub fn differing_teams(&self, storage: &Path) -> Vec<String> {
         let files = self.files().unwrap_or_default();
-        let mut versions = copies::read(storage);
+        let stored = copies::read(storage);
 
-        versions.retain(|used| {
-            let on_disk =
-                files.get(&used.name).and_then(|paths| Version::read(&used.name, paths).ok());
+        let differs = |used: &&Version| {
+            let read = |paths| Version::read(&used.name, paths, files::DEADLINE).ok();
+            let on_disk = files.get(&used.name).and_then(read);
             !on_disk.is_some_and(|on_disk| on_disk.texts().eq(used.texts()))
-        });
-        versions.into_iter().map(|version| version.name).collect()
+        };
+        stored.iter().filter(differs).map(|version| version.name.clone()).collect()
     }
 
     /// The teams' files, and those in their directories up to three levels deep. A directory that
@@ -241,9 +268,9 @@ pub(crate) fn load_with(
     let main = Main::read(path, flags, features, !matches!(earlier, Earlier::None))?;
     let mut config = choice::config(&main, choice::choose(&main, flags, earlier)?, earlier)?;
 
-    config.teams.unlisted = flags.unlisted();
-    let unlisted = config.teams.unlisted.iter().map(|error| Mistake::of_file(FLAG, error.clone()));
-    config.warnings.extend(unlisted.chain(flags.near_misses(path)).map(Warning::from));
+    let unlisted = flags.unlisted();
+    config.teams.unlisted = unlisted.iter().map(|mistake| mistake.message.clone()).collect();
+    config.warnings.extend(unlisted.into_iter().chain(flags.near_misses(path)).map(Warning::from));
     Ok(config)
 }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tocsin_service::host::{Job, Subject, files};
+use tocsin_service::host::{self, HostError, Job, Subject, files};
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::{optional, yaml};
 
@@ -15,6 +16,23 @@ use crate::message::read_template;
 
 /// For a team's file and templates together.
 const TEXTS_MAX_BYTES: u64 = 4 << 20;
+
+/// No further template of a team is read after this many deadlines of one file.
+const DEADLINES_MAX: u32 = 2;
+
+/// Why a team's files gave no version.
+#[derive(Clone)]
+pub(crate) struct ReadError {
+    pub(super) mistakes: Mistakes,
+    /// The host is at fault, so that a later read may succeed.
+    pub(crate) is_transient: bool,
+}
+
+impl From<Mistakes> for ReadError {
+    fn from(mistakes: Mistakes) -> Self {
+        Self { mistakes, is_transient: false }
+    }
+}
 
 /// It may contain secrets.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,8 +65,31 @@ pub(super) fn missing(directory: &Path) -> Option<String> {
 }
 
 impl Version {
-    /// `paths` are the files with the team's name.
-    pub(super) fn read(name: &str, paths: &BTreeSet<PathBuf>) -> Result<Self, Mistakes> {
+    /// `paths` are the files with the team's name. `deadline` holds for each file.
+    pub(crate) fn read(
+        name: &str,
+        paths: &BTreeSet<PathBuf>,
+        deadline: Duration,
+    ) -> Result<Self, ReadError> {
+        let end = host::uptime() + deadline * DEADLINES_MAX;
+        let version = Self::unread(name, paths)?;
+        let (version, mut room) = version.in_job(deadline, Self::read_text)?;
+
+        let patterns = version.template_patterns()?;
+        let (mut version, templates) =
+            version.in_job(deadline, move |version| Ok(version.list_templates(&patterns)))?;
+
+        for path in templates {
+            if host::uptime() > end {
+                return Err(host_error(&version.path, HostError::Overdue));
+            }
+            (version, room) =
+                version.in_job(deadline, move |version| version.add_template(&path, room))?;
+        }
+        Ok(version)
+    }
+
+    fn unread(name: &str, paths: &BTreeSet<PathBuf>) -> Result<Self, Mistakes> {
         let path = paths.first().cloned().unwrap_or_default();
         let version = Self {
             name: name.to_owned(),
@@ -68,21 +109,18 @@ impl Version {
             return Err(version.mistake("a team's name must not contain a dot"));
         }
 
-        let (version, room) = version.in_job(Self::read_text)?;
-        let patterns = version.template_patterns()?;
-        version.in_job(move |version| version.read_templates(&patterns, room))
+        Ok(version)
     }
 
     /// A team's hung mount must not hold up everybody's reload.
     fn in_job<T: Send + 'static>(
         self,
+        deadline: Duration,
         read: impl FnOnce(Self) -> Result<T, Mistakes> + Send + 'static,
-    ) -> Result<T, Mistakes> {
-        let name = self.path.display().to_string();
-        let job = Job::new(Subject::File(self.path.clone()), files::DEADLINE, || read(self));
-        job.run_blocking().map_err(|error| {
-            Mistake::of_file(name, format!("the file or its templates cannot be read: {error}"))
-        })?
+    ) -> Result<T, ReadError> {
+        let path = self.path.clone();
+        let job = Job::new(Subject::File(path.clone()), deadline, || read(self));
+        Ok(job.run_blocking().map_err(|error| host_error(&path, error))??)
     }
 
     /// Also returns the bytes that are left for templates.
@@ -92,20 +130,23 @@ impl Version {
         Ok((Self { text: file(&self.path)?.text, ..self }, room))
     }
 
-    fn read_templates(mut self, patterns: &[String], mut room: u64) -> Result<Self, Mistakes> {
+    fn list_templates(mut self, patterns: &[String]) -> (Self, Vec<PathBuf>) {
         let listing = glob::list(patterns).unwrap_or_default();
         self.unlisted = listing.unreadable.into_iter().map(|(_, error)| error).collect();
         if !patterns.is_empty() {
             self.unlisted.extend(missing(&directory_of(&self.path)));
         }
 
-        for path in listing.files {
-            self.charge(&path, &mut room)?;
-            let unreadable = |error| format!("open {}: {}", path.display(), reason(&error));
-            let text = read_template(&path).map_err(|error| self.mistake(&unreadable(error)))?;
-            self.templates.push((path.display().to_string(), text));
-        }
-        Ok(self)
+        (self, listing.files)
+    }
+
+    fn add_template(mut self, path: &Path, mut room: u64) -> Result<(Self, u64), Mistakes> {
+        self.charge(path, &mut room)?;
+
+        let unreadable = |error| format!("open {}: {}", path.display(), reason(&error));
+        let text = read_template(path).map_err(|error| self.mistake(&unreadable(error)))?;
+        self.templates.push((path.display().to_string(), text));
+        Ok((self, room))
     }
 
     /// Also refuses a pipe, which may never end.
@@ -165,6 +206,16 @@ impl Version {
         is_present.is_some_and(|is_present| !is_present || is_listed)
     }
 
+    /// Whether a start may take the file for deleted. A directory without the file of any `stored`
+    /// team may await its mount.
+    pub(super) fn is_deleted(&self, stored: &[Self]) -> bool {
+        let is_beside = |other: &Self| {
+            other.path.parent() == self.path.parent()
+                && files::job(&other.path, Path::is_file).run_blocking() == Ok(true)
+        };
+        self.is_withdrawn(false) && stored.iter().any(is_beside)
+    }
+
     /// One of the team's names as all other parts know it.
     pub(super) fn qualified(&self, name: &str) -> String {
         format!("{}/{name}", self.name)
@@ -173,4 +224,10 @@ impl Version {
     pub(super) fn mistake(&self, text: &str) -> Mistakes {
         Mistake::of_file(self.path.display().to_string(), text).into()
     }
+}
+
+fn host_error(path: &Path, error: HostError) -> ReadError {
+    let message = format!("the file or its templates cannot be read: {error}");
+    let mistakes = Mistake::of_file(path.display().to_string(), message).into();
+    ReadError { mistakes, is_transient: true }
 }

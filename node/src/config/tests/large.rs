@@ -123,3 +123,21 @@ fn value() -> impl Strategy<Value = String> {
         ]
     })
 }
+
+#[test]
+fn a_long_comment_is_not_searched_for_each_key() {
+    let cpu_ticks = || -> u64 {
+        let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+        stat.rsplit(") ").next().unwrap().split(' ').nth(11).unwrap().parse().unwrap()
+    };
+    let cost = |text: &str| {
+        let before = cpu_ticks();
+        good(text);
+        cpu_ticks() - before
+    };
+
+    let comment = "# text: '{{ .Status }}' was the text of a receiver\n".repeat(20_000);
+    let apart = cost(&file(10_000)) + cost(&(comment.clone() + &file(25)));
+    let together = cost(&(comment + &file(10_000)));
+    assert!(together < 2 * apart + 15, "{together} ticks together, {apart} apart");
+}

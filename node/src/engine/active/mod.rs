@@ -17,7 +17,7 @@ use tracing::{error, info, warn};
 
 use crate::client::{BuildError, report};
 use crate::config::Config;
-use crate::config::teams::TeamProblem;
+use crate::config::teams::Effect;
 use crate::config_reader::Warning;
 use crate::engine::active::integration::{ActiveIntegration, ambiguous_destinations};
 use crate::engine::tables::ledger::Addressee;
@@ -29,7 +29,7 @@ use crate::trace::Sink;
 
 /// The configuration in effect. A reload replaces it and cancels its `stop`.
 pub(crate) struct ActiveConfig {
-    pub(in crate::engine) config: Arc<Config>,
+    pub(crate) config: Arc<Config>,
     pub(in crate::engine) largest_group_interval: Duration,
     /// No further request may begin; requests under way finish.
     pub(in crate::engine) stop: CancellationToken,
@@ -116,8 +116,14 @@ impl ActiveConfig {
         self.config.warnings.iter().for_each(Warning::log);
         warn_of_repeats(&self.config);
 
-        for line in self.config.teams.problems.iter().flat_map(TeamProblem::lines) {
-            error!(component = "configuration", err = line, "team file not loaded");
+        for problem in &self.config.teams.problems {
+            for line in problem.lines() {
+                if problem.effect == Effect::IsRemoved {
+                    warn!(component = "configuration", cause = line, "a start removes the team");
+                } else {
+                    error!(component = "configuration", err = line, "team file not loaded");
+                }
+            }
         }
         for note in &self.team_notes {
             warn!(component = "configuration", "{note}");
@@ -129,11 +135,6 @@ impl ActiveConfig {
                 info!(receiver = %receiver.name, "no route references the receiver: no new alerts get to it");
             }
         }
-    }
-
-    /// Logs the warnings of [`Config::rehearse`].
-    pub(crate) fn log_rehearsal(&self) {
-        self.config.rehearse(&self.parts.templates).iter().for_each(Warning::log);
     }
 
     pub(in crate::engine) fn routes(&self) -> &Arc<Routes> {

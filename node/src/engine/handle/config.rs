@@ -28,6 +28,17 @@ impl Handle {
         this_node::reload(&self.reloader, None, Vec::new()).await
     }
 
+    /// After a reload, waits a few seconds at most until the configuration is rehearsed and the
+    /// peers have this node's findings.
+    pub(crate) async fn update_findings(&self) {
+        file_check::update_findings(&self.reloader).await;
+    }
+
+    /// Sets how [`Handle::update_findings`] passes the findings to the cluster.
+    pub(crate) fn publish_findings_by(&self, publish: impl Fn() + Send + Sync + 'static) {
+        self.reloader.publish_findings.get_or_init(|| Box::new(publish));
+    }
+
     /// Reloads whenever files have changed. `at_start` is their hash from before they were first loaded.
     pub(crate) async fn watch_files(self, at_start: u64) {
         watcher::watch(&self.reloader, at_start).await;

@@ -13,7 +13,9 @@ use bytes::Bytes;
 use prost::Message as _;
 use tocsin_cluster::{Draft, MemberState, kind};
 use tocsin_core::time;
+use tokio::time::Instant;
 
+use super::file_check;
 use super::this_node::{self, Reloader};
 use crate::config::teams::{Effect, TeamProblem};
 use crate::config_reader::Warning;
@@ -24,6 +26,8 @@ use crate::engine::tables::reloads::ReloadBody;
 
 /// How long nodes have for a step.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+/// From the start of a step: a slow rehearsal must not make the response late.
+const FINDINGS_WITHIN: Duration = Duration::from_secs(8);
 /// How long requests are kept. Answers are kept twice as long, or a request would be open again.
 const REQUEST_KEEP: Duration = Duration::from_secs(60);
 /// How long a failure is kept without renewal.
@@ -123,18 +127,23 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
             let asked =
                 requests.iter().filter_map(|id| shared.tables.reloads.get(&format!("ask/{id}")));
             let held = asked.flat_map(|request| request.failed_teams).collect();
+            let deadline = Instant::now() + FINDINGS_WITHIN;
             let result = match step == LOAD {
                 true => this_node::reload(reloader, None, held)
                     .await
                     .map(|()| shared.active.load_full()),
                 false => this_node::check(shared).await,
             };
+
+            // Before the response, so that whoever gets it finds the warning too.
+            publish_failure(shared);
             let body = match result {
-                Ok(active) => good_answer(&active),
+                Ok(active) if step == LOAD => {
+                    good_answer(&active, objections(reloader, deadline).await)
+                }
+                Ok(active) => good_answer(&active, Vec::new()),
                 Err(error) => ReloadBody { mistakes: error.lines(), ..ReloadBody::default() },
             };
-            // Before the answer, so that who gets it finds the warning too.
-            publish_failure(shared);
             for request in requests {
                 write(shared, format!("answer/{request}/{node}"), &body, REQUEST_KEEP * 2);
             }
@@ -145,12 +154,22 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
     }
 }
 
-fn good_answer(active: &ActiveConfig) -> ReloadBody {
+/// Updates the findings after a reload, and returns the rehearsal's warnings.
+async fn objections(reloader: &Reloader, deadline: Instant) -> Vec<String> {
+    let _continues = tokio::time::timeout_at(deadline, file_check::update_findings(reloader)).await;
+    if !reloader.is_rehearsed() {
+        return vec!["the rehearsal has not finished; run `tocsin doctor` in a minute".to_owned()];
+    }
+
+    reloader.problems.lock().objections.iter().map(|one| one.warning.headline()).collect()
+}
+
+fn good_answer(active: &ActiveConfig, objections: Vec<String>) -> ReloadBody {
     let config = &active.config;
     let problems = config.teams.problems.iter();
     let of_teams = problems.clone().flat_map(TeamProblem::lines).chain(active.team_notes.clone());
     let not_loaded = problems.filter(|problem| problem.effect != Effect::RunsInPart);
-    let warnings = of_teams.chain(config.warnings.iter().map(Warning::headline));
+    let warnings = of_teams.chain(objections).chain(config.warnings.iter().map(Warning::headline));
 
     ReloadBody {
         failed_teams: not_loaded.map(|problem| problem.team.clone()).collect(),

@@ -1,7 +1,7 @@
 //! Finds what is wrong with this node's files before a restart or a notification depends on them.
 
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_service::host::{Job, Subject};
@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::rehearsal::{self, Objection};
+use super::slow_teams;
 use super::this_node::{self, ReloadError, Reloader};
 use crate::config::{self, Config};
 use crate::options::Options;
@@ -18,6 +19,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub(super) const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 /// Also without a visible change, since a read can fail for other reasons.
 const READ_EVERY: Duration = Duration::from_secs(60);
+
+/// How long a reload waits for the rehearsal.
+const REHEARSAL_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A disk is nearly full below this, unless a tenth of it is free.
 const DISK_SCARCE_BYTES: u64 = 1 << 30;
@@ -38,7 +42,7 @@ pub(crate) struct FileProblems {
 }
 
 impl FileProblems {
-    fn note_load(&mut self, loaded: Result<&Config, &ReloadError>) {
+    pub(super) fn note_load(&mut self, loaded: Result<&Config, &ReloadError>) {
         self.config_mistakes = loaded.err().map(ReloadError::lines).unwrap_or_default();
         self.unreadable = loaded.map(Config::unreadable_paths).unwrap_or_default();
     }
@@ -91,7 +95,22 @@ pub(in crate::engine) async fn watch(reloader: &Reloader) {
         watch_configuration(reloader, receiver),
         watch_receiver_files(reloader, sender),
         watch_disk(reloader),
+        slow_teams::watch(reloader),
     );
+}
+
+/// See [`crate::engine::Handle::update_findings`].
+pub(in crate::engine) async fn update_findings(reloader: &Reloader) {
+    let Some(publish) = reloader.publish_findings.get() else { return };
+
+    let mut rehearsals = reloader.rehearsed.subscribe();
+    reloader.rehearse_now.notify_one();
+    let rehearsal =
+        async { while !reloader.is_rehearsed() && rehearsals.changed().await.is_ok() {} };
+    let _continues = tokio::time::timeout(REHEARSAL_WAIT_MAX, rehearsal).await;
+
+    publish();
+    reloader.shared.cluster.flush_report().await;
 }
 
 /// A load also reads some files of receivers, so their version counts too.
@@ -129,7 +148,6 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
 
 async fn watch_receiver_files(reloader: &Reloader, last_version: watch::Sender<u64>) {
     let mut changes = Changes::default();
-    let mut rehearsed = Weak::new();
     loop {
         // One job for all files is cheap. If one of them hangs, each file gets its own job.
         let subject = Subject::Files("the files of receivers");
@@ -137,17 +155,18 @@ async fn watch_receiver_files(reloader: &Reloader, last_version: watch::Sender<u
         last_version.send_modify(|last| *last = version.unwrap_or(*last));
 
         let active = reloader.shared.active.load_full();
-        let is_new = !rehearsed.ptr_eq(&Arc::downgrade(&active));
+        let is_new = !reloader.rehearsed.borrow().ptr_eq(&Arc::downgrade(&active));
         let occasion = changes.observe(version);
         if occasion.is_some() || version.is_none() || is_new {
-            rehearsed = Arc::downgrade(&active);
+            let rehearsed = Arc::downgrade(&active);
             let has_changed = is_new || matches!(occasion, Some(Occasion::Change));
             rehearsal::update(reloader, active, has_changed).await;
+            reloader.rehearsed.send_replace(rehearsed);
         } else {
             drop(active);
         }
 
-        tokio::time::sleep(LOOK_EVERY).await;
+        let _elapsed = tokio::time::timeout(LOOK_EVERY, reloader.rehearse_now.notified()).await;
     }
 }
 

@@ -2,7 +2,8 @@
 
 pub(super) mod all_nodes;
 pub(super) mod file_check;
-mod rehearsal;
+pub(super) mod rehearsal;
+mod slow_teams;
 mod team_notes;
 pub(super) mod this_node;
 pub(super) mod watcher;

@@ -13,19 +13,22 @@ use tracing::warn;
 
 use super::this_node::{self, Reloader};
 use crate::config::{Config, ReceiverFile};
+use crate::config_reader::Warning;
 use crate::engine::active::ActiveConfig;
 
 /// One team's slow templates must not hold up the findings about others.
 const TEAM_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Why an integration can build no request.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Objection {
     pub(crate) receiver: String,
     /// Such as `slack[0]`.
     pub(crate) integration: String,
     /// Names the key, and no secret.
     pub(crate) cause: String,
+    /// The cause with its place in the configuration.
+    pub(super) warning: Warning,
 }
 
 #[derive(Default)]
@@ -53,24 +56,39 @@ pub(super) async fn update(reloader: &Reloader, active: Arc<ActiveConfig>, has_c
     let objections = host::offload(rehearsal).await;
 
     for objection in objections.iter().filter(|objection| !earlier.contains(objection)) {
-        let Objection { receiver, integration, cause } = objection;
+        let Objection { receiver, integration, cause, .. } = objection;
         warn!(%receiver, %integration, err = cause, "no notification can be built");
     }
     reloader.problems.lock().objections = objections;
 }
 
+/// Rehearses as a running node does. A receiver with an unusable file is rehearsed without its
+/// files. Waits for files, so no event loop of a node may call this function.
+pub(crate) async fn rehearsal_warnings(active: &ActiveConfig) -> Vec<Warning> {
+    let mut warnings = active.config.rehearse(&active.parts().templates);
+    let known: HashSet<_> = warnings.iter().map(Warning::headline).collect();
+
+    let objections = rehearse(active, &file_states(&active.config).not_rehearsed).await;
+    let further = objections.into_iter().map(|objection| objection.warning);
+    warnings.extend(further.filter(|warning| !known.contains(&warning.headline())));
+    warnings
+}
+
 async fn rehearse(active: &ActiveConfig, left_out: &HashSet<Box<str>>) -> Vec<Objection> {
-    let names = active.config.receivers_in_use().map(|receiver| &receiver.name);
-    let names = Vec::from_iter(names.filter(|name| !left_out.contains(*name)));
+    let receivers = active.config.receivers_in_use();
+    let receivers = Vec::from_iter(receivers.filter(|one| !left_out.contains(&one.name)));
 
     let mut objections = Vec::new();
     let mut deadlines = HashMap::new();
-    for name in names {
+    for receiver in receivers {
+        let name = &receiver.name;
         let team = active.config.teams.by_receiver.get(&**name);
         let deadline =
             team.map(|team| *deadlines.entry(team).or_insert(host::uptime() + TEAM_TIME_MAX));
 
-        for integration in active.own_integrations(name) {
+        for (integration, written) in
+            active.own_integrations(name).iter().zip(&receiver.integrations)
+        {
             if deadline.is_some_and(|deadline| host::uptime() > deadline) {
                 break;
             }
@@ -81,6 +99,7 @@ async fn rehearse(active: &ActiveConfig, left_out: &HashSet<Box<str>>) -> Vec<Ob
             objections.extend(notifier.rehearse().await.err().map(|cause| Objection {
                 receiver: name.to_string(),
                 integration: integration_name(notifier.kind(), index),
+                warning: active.config.objection(&written.place, &cause),
                 cause,
             }));
         }
@@ -96,7 +115,8 @@ fn file_states(config: &Config) -> FileStates {
 
     let mut states = FileStates::default();
     for ReceiverFile { receiver, key, path, is_tls } in needed {
-        let problem = if *is_tls { hung_tls_file(path) } else { secret::problem(path) };
+        let problem =
+            if *is_tls { hung_tls_file(path) } else { secret::problem(path).map(|(_, text)| text) };
         let is_pipe = |path: &Path| path.metadata().is_ok_and(|file| !file.is_file());
         if problem.is_some() || files::job(path, is_pipe).run_blocking() == Ok(true) {
             states.not_rehearsed.insert(receiver.clone());

@@ -1,13 +1,13 @@
 //! Loading a configuration: parsed, checked and built before anything changes.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tocsin_service::host::{self, HostError, Job, Subject, files};
 use tocsin_service::mistake::{Mistake, Mistakes};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
@@ -31,10 +31,15 @@ const LINE_MAX_CHARS: usize = 1000;
 pub(in crate::engine) struct Reloader {
     pub(super) shared: Arc<Shared>,
     /// Allows one reload at a time.
-    turn: Semaphore,
+    pub(super) turn: Semaphore,
     /// The hash of the watched files at the last reload, successful or not.
     pub(super) files_tried: AtomicU64,
     pub(in crate::engine) problems: Mutex<FileProblems>,
+    /// The configuration that the objections in `problems` are about.
+    pub(super) rehearsed: watch::Sender<Weak<ActiveConfig>>,
+    pub(super) rehearse_now: Notify,
+    /// Set once the node serves.
+    pub(in crate::engine) publish_findings: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl Reloader {
@@ -44,7 +49,15 @@ impl Reloader {
             turn: Semaphore::new(1),
             files_tried: AtomicU64::default(),
             problems: Mutex::default(),
+            rehearsed: watch::Sender::default(),
+            rehearse_now: Notify::new(),
+            publish_findings: OnceLock::new(),
         }
+    }
+
+    /// Whether the rehearsal of the configuration in effect has finished.
+    pub(super) fn is_rehearsed(&self) -> bool {
+        self.rehearsed.borrow().ptr_eq(&Arc::downgrade(&self.shared.active.load_full()))
     }
 }
 
@@ -66,6 +79,9 @@ pub enum ReloadError {
     /// A file hangs, or the host allows no thread.
     #[error("the configuration's files cannot be read: {0}")]
     Host(#[from] HostError),
+    /// The retry of a slow team would also load edits that await their reload.
+    #[error("other files have changed too; run `tocsin amtool config reload`")]
+    OtherChanges,
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
@@ -77,7 +93,11 @@ impl ReloadError {
         bounded(match self {
             Self::Config(mistakes) => mistakes.iter().map(Mistake::headline).collect(),
             Self::Build(errors) => errors.iter().map(|error| report(error)).collect(),
-            Self::Unreadable(_) | Self::Templates(_) | Self::Host(_) | Self::Stopping => {
+            Self::Unreadable(_)
+            | Self::Templates(_)
+            | Self::Host(_)
+            | Self::OtherChanges
+            | Self::Stopping => {
                 vec![self.to_string()]
             }
         })
@@ -132,6 +152,9 @@ fn load_after(
     config.warnings.extend(config.try_out(&templates));
     let foreign = config.foreign_templates(&templates);
     config.teams.note_foreign(&foreign);
+    if !config.teams.slow.is_empty() || matches!(earlier, Earlier::Retry { .. }) {
+        config.teams.main_files_hash = Some(config::main_files_hash(options, &config));
+    }
 
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let accounts = accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default();
@@ -165,6 +188,10 @@ pub(in crate::engine) async fn reload(
         return Ok(());
     }
     reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
+    if let Ok(active) = &loaded {
+        reloader.problems.lock().note_load(Ok(&active.config));
+    }
+
     match apply(shared, loaded).await {
         Ok(()) => {
             shared.losses.clear();
@@ -208,10 +235,18 @@ pub(in crate::engine) async fn load_again(
     shared: &Arc<Shared>,
     held: Vec<String>,
 ) -> Result<ActiveConfig, ReloadError> {
+    load_from(shared, |old| Earlier::InUse { versions: old.teams.in_use.clone(), held }).await
+}
+
+/// `earlier` gets the configuration in effect.
+pub(super) async fn load_from(
+    shared: &Arc<Shared>,
+    earlier: impl FnOnce(&Config) -> Earlier + Send + 'static,
+) -> Result<ActiveConfig, ReloadError> {
     let shared = Arc::clone(shared);
     let load = move || {
         let old = shared.active.load_full();
-        let earlier = Earlier::InUse { versions: old.config.teams.in_use.clone(), held };
+        let earlier = earlier(&old.config);
         let parts = |templates| NotifierEnv { templates, ..old.parts().clone() };
         load_after(&earlier, &shared.options, parts, shared.stop.child_token())
     };
@@ -222,13 +257,19 @@ async fn load_with_notes(
     shared: &Arc<Shared>,
     held: Vec<String>,
 ) -> Result<ActiveConfig, ReloadError> {
-    let mut active = load_again(shared, held).await?;
+    let mut active = load_again(shared, held.clone()).await?;
 
     // Templates and silences must not vanish because their directory has become unreadable.
     let known = Arc::clone(&shared.active.load().config);
     if let Some(error) = active.config.unreadable.iter().find(|one| !known.unreadable.contains(one))
     {
         return Err(ReloadError::Unreadable(error.clone()));
+    }
+
+    // A retry must not give this node a version that its peers have held back.
+    if shared.cluster.view().known > 1 {
+        let slow = &mut Arc::make_mut(&mut active.config).teams.slow;
+        slow.retain(|team, _| !held.contains(team) || known.teams.slow.contains_key(team));
     }
 
     if !shared.options.teams.patterns.is_empty() {
@@ -239,13 +280,15 @@ async fn load_with_notes(
     Ok(active)
 }
 
-/// Stores the teams' versions in use for the next start.
-async fn keep_team_copies(shared: &Arc<Shared>) {
+/// Stores the teams' versions for the next start.
+pub(super) async fn keep_team_copies(shared: &Arc<Shared>) {
     if !shared.options.teams.patterns.is_empty() {
         let subject = Subject::File(copies::path(&shared.options.storage_path));
         let shared = Arc::clone(shared);
         let write = move || {
-            copies::write(&shared.options.storage_path, &shared.active.load().config.teams.in_use);
+            let config = Arc::clone(&shared.active.load().config);
+            let versions = [&config.teams.in_use[..], &config.teams.removed].concat();
+            copies::write(&shared.options.storage_path, &versions);
         };
         // The writer logs its errors, and a hung disk is a finding.
         let _ = Job::new(subject, files::WRITE_DEADLINE, write).run().await;
@@ -258,7 +301,7 @@ pub(super) async fn keep_first_team_copies(reloader: &Reloader) {
     keep_team_copies(&reloader.shared).await;
 }
 
-async fn apply(
+pub(super) async fn apply(
     shared: &Shared,
     loaded: Result<ActiveConfig, ReloadError>,
 ) -> Result<(), ReloadError> {

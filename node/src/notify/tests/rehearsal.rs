@@ -205,6 +205,34 @@ async fn only_a_failure_for_all_alerts_is_an_objection() {
 }
 
 #[tokio::test]
+async fn only_a_condition_that_alerts_can_change_excuses_a_template_error() {
+    for (template, is_objection) in [
+        ("{{ range .Alerts }}BAD{{ end }}", true),
+        ("{{ range $i, $a := .Alerts.Firing }}{{ $a.Annotation.x }}{{ end }}", true),
+        (r#"{{ range .Alerts }}{{ template "undefined" . }}{{ end }}"#, true),
+        ("{{ range .Alerts }}{{ if .Labels.a }}a{{ end }}BAD{{ end }}", true),
+        (r#"{{ if eq .Status "firing" }}BAD{{ end }}"#, true),
+        (r#"{{ $s := .Status }}{{ if eq $s "resolved" }}{{ else }}BAD{{ end }}"#, true),
+        ("{{ if gt (len .Alerts.Firing) 0 }}BAD{{ end }}", true),
+        ("{{ $a := .CommonLabels.a }}BAD", true),
+        ("{{ $a := 1 }}{{ range .Alerts }}{{ $a = print $a .Annotation.x }}{{ end }}", true),
+        (r#"{{ define "a" }}{{ range . }}BAD{{ end }}{{ end }}{{ template "a" .Alerts }}"#, true),
+        ("{{ range .Alerts }}{{ if .Labels.severity }}BAD{{ end }}{{ end }}", false),
+        ("{{ range .Alerts }}{{ if .Labels.a }}{{ continue }}{{ end }}BAD{{ end }}", false),
+        ("{{ range .Alerts }}{{ if .Labels.a }}{{ break }}{{ end }}BAD{{ end }}", false),
+        ("{{ range .Alerts }}{{ or .Labels.a .Annotation.x }}{{ end }}", false),
+        ("{{ range $i, $a := .Alerts }}{{ if $i }}BAD{{ end }}{{ end }}", false),
+        ("{{ if gt (len .Alerts) 1 }}BAD{{ end }}", false),
+        ("{{ if .CommonLabels.Status }}{{ else if .Status }}BAD{{ end }}", false),
+        ("{{ $a := .CommonLabels.severity }}{{ if $a }}BAD{{ end }}", false),
+    ] {
+        let text = template.replace("BAD", "{{ .Annotation.x }}");
+        let config = format!("webhook_configs: [{{url: 'http://x/', payload: {{a: '{text}'}}}}]");
+        assert_eq!(objection(&config).await.is_some(), is_objection, "{template}");
+    }
+}
+
+#[tokio::test]
 async fn the_request_for_a_token_is_built_and_not_sent() {
     let stage = Stage::new();
     let settings = "url: URL, http_config: {oauth2: {client_id: c, token_url: URL, GRANT}}";

@@ -162,7 +162,7 @@ fn a_broken_file_keeps_its_last_version_and_names_its_mistake() {
 }
 
 #[test]
-fn only_a_reload_that_can_list_the_directory_removes_a_team() {
+fn only_a_reload_that_can_list_the_directory_removes_the_last_team() {
     let site = Site::new();
     let Earlier::InUse { versions, .. } = site.in_use() else { unreachable!() };
     copies::write(site.0.path(), &versions);
@@ -192,6 +192,39 @@ fn only_a_reload_that_can_list_the_directory_removes_a_team() {
 
     std::fs::remove_file(teams.join("db.yml")).unwrap();
     assert_eq!(reloaded(), ("ops".to_owned(), 0));
+}
+
+#[test]
+fn a_start_removes_only_an_absent_file_beside_that_of_another_stored_team() {
+    const TEAM: &str = "route: {receiver: a}\nreceivers: [{name: a}]";
+    let site = Site::new();
+    site.write("teams/web.yml", TEAM);
+    site.write("other/far.yml", TEAM);
+
+    let path = |name: &str| site.0.path().join(name);
+    let start = |pattern: &str, stored: &[Version]| {
+        let flags =
+            TeamFlags { patterns: vec![path(pattern).display().to_string()], ..site.flags() };
+        let earlier = Earlier::Copies(stored.to_vec());
+        load_with(&path("main.yml"), &flags, Features::default(), &earlier).unwrap().teams
+    };
+    let stored = start("*/*.yml", &[]).in_use;
+    let keeps_db = |pattern| start(pattern, &stored).hashes.contains_key("db");
+    assert!(keeps_db("teams/web.yml"), "merely unmatched");
+
+    std::fs::remove_file(path("teams/db.yml")).unwrap();
+    assert!(!keeps_db("*/*.yml"));
+    assert_eq!(start("*/*.yml", &stored).removed, stored[..1]);
+
+    // A dangling link, and one that even root cannot read.
+    for target in ["gone", "db.yml"] {
+        symlink(target, path("teams/db.yml")).unwrap();
+        assert!(keeps_db("*/*.yml") && keeps_db("teams/web.yml"), "{target}");
+        std::fs::remove_file(path("teams/db.yml")).unwrap();
+    }
+
+    std::fs::rename(path("teams/web.yml"), path("teams/new.yml")).unwrap();
+    assert!(keeps_db("*/*.yml"), "a new team and another directory prove nothing");
 }
 
 #[test]
