@@ -46,6 +46,17 @@ pub enum LbError {
         /// What was changed.
         what: &'static str,
     },
+    /// A reload or handover would take the last address from a backend.
+    #[error(
+        "backend {backend} would have no server, because none of its names resolves ({names:.500}): \
+         correct the addresses or DNS, and try again"
+    )]
+    Unresolved {
+        /// Its name.
+        backend: String,
+        /// The addresses of its servers, as configured.
+        names: String,
+    },
     /// Unknown user or group.
     #[error("nobody is called {name:?}")]
     Identity {

@@ -90,6 +90,11 @@ impl Health {
         self.flip(was_up)
     }
 
+    /// Lets a single passed check bring the server up.
+    pub(crate) fn shorten_rise(&mut self) {
+        self.value = self.value.max(self.rise - 1);
+    }
+
     fn flip(self, was_up: bool) -> Option<HealthTransition> {
         match (was_up, self.is_up()) {
             (false, true) => Some(HealthTransition::Up),

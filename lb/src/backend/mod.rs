@@ -3,6 +3,7 @@
 pub(crate) mod balance;
 pub(crate) mod failure;
 pub(crate) mod health;
+pub(crate) mod identity;
 pub(crate) mod idle;
 pub(crate) mod node;
 pub(crate) mod queue;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -31,6 +31,21 @@ impl Resolved {
             Some((target.text.clone(), found.ok()?.ok()?))
         }));
         Self(join_all(lookups).await.into_iter().flatten().collect())
+    }
+
+    /// Resolves names one after the other, for a process that may not start a thread yet. Only
+    /// for a handover, where the previous process limits the wait.
+    pub(crate) fn without_threads(servers: &[Arc<Server>]) -> Self {
+        let lookup = |server: &Arc<Server>| {
+            let name = &server.options.address;
+            Some((name.clone(), name.to_socket_addrs().ok()?.collect()))
+        };
+        Self(servers.iter().filter_map(lookup).collect())
+    }
+
+    /// Whether `HOST:PORT` has an address.
+    pub(crate) fn contains(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|found| !found.is_empty())
     }
 
     /// Gives an address to each server of `pool` that has none.

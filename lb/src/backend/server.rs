@@ -268,11 +268,19 @@ impl Server {
 
     /// Sets the address; if it changed, connections in the pool are no longer used.
     pub(crate) fn set_target(&self, target: ServerTarget) {
+        let address = target.address;
         let old = self.target.swap(Arc::new(target));
-        if old.address != self.target.load().address {
+        if old.address != address {
             self.generation.fetch_add(1, Relaxed);
         }
-        self.publish(&self.lock());
+
+        // Checks that failed for lack of an address say nothing about the server.
+        let mut state = self.lock();
+        if old.address.is_none() && address.is_some() && state.health.is_checked() {
+            state.health.shorten_rise();
+            self.check_now.notify_one();
+        }
+        self.publish(&state);
     }
 
     /// As configured or set by an operator.

@@ -15,6 +15,9 @@ use crate::backend::{ClusterView, Server, resolve};
 use crate::config::{CheckMode, CheckOptions, Timeouts};
 use crate::state::Balancer;
 
+/// The longest pause between lookups for a server without an address.
+const RETRY_UNRESOLVED_EVERY: Duration = Duration::from_secs(1);
+
 /// Checks one server until the task is dropped. `place` of `count` servers spreads the first checks over an interval.
 pub(crate) async fn watch(lb: Arc<Balancer>, server: Arc<Server>, place: u32, count: u32) {
     let mut wait = server.check_interval() * place / count.max(1);
@@ -46,7 +49,12 @@ pub(crate) async fn follow_name(lb: Arc<Balancer>, server: Arc<Server>) {
         if server.target().address != before {
             server.check_now.notify_one();
         }
-        tokio::time::sleep(server.check_interval()).await;
+
+        let pause = match server.target().address {
+            Some(_) => server.check_interval(),
+            None => server.check_interval().min(RETRY_UNRESOLVED_EVERY),
+        };
+        tokio::time::sleep(pause).await;
     }
 }
 
@@ -128,10 +136,10 @@ async fn connect(server: &Server, timeouts: &Timeouts) -> Result<Connection, Ask
 }
 
 fn check_status(status: u16, options: &CheckOptions) -> CheckStatus {
-    if options.expect.iter().any(|(low, high)| (*low..=*high).contains(&status)) {
-        CheckStatus::L7Ok
-    } else if status == 404 && options.disable_on_404 {
+    if status == 404 && options.disable_on_404 {
         CheckStatus::L7OkConditional
+    } else if options.expect.iter().any(|(low, high)| (*low..=*high).contains(&status)) {
+        CheckStatus::L7Ok
     } else {
         CheckStatus::L7Status
     }
@@ -149,6 +157,15 @@ mod tests {
         let wide = CheckOptions { expect: vec![(200, 399)], disable_on_404: true, ..exact };
         assert_eq!(check_status(302, &wide), CheckStatus::L7Ok);
         assert_eq!(check_status(404, &wide), CheckStatus::L7OkConditional);
+    }
+
+    #[test]
+    fn an_expected_404_still_disables() {
+        let mut options = CheckOptions { expect: vec![(404, 404)], ..CheckOptions::default() };
+        assert_eq!(check_status(404, &options), CheckStatus::L7Ok);
+
+        options.disable_on_404 = true;
+        assert_eq!(check_status(404, &options), CheckStatus::L7OkConditional);
     }
 
     #[test]

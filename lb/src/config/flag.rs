@@ -130,7 +130,12 @@ fn mistakes(config: &Config, flags: &Flags) -> Vec<Mistake> {
 fn server((position, flag): (usize, &ServerFlag)) -> ServerOptions {
     let name = flag.name.clone().unwrap_or_else(|| format!("alertmanager{}", position + 1));
     let plain = ServerOptions::new(&name, &flag.address);
-    ServerOptions { weight: flag.weight, backup: flag.backup, ..plain }
+    ServerOptions {
+        is_unnamed: flag.name.is_none(),
+        weight: flag.weight,
+        backup: flag.backup,
+        ..plain
+    }
 }
 
 #[cfg(test)]
@@ -177,6 +182,7 @@ mod tests {
         let config = from_flags(Config::default(), &flags).unwrap();
         let names: Vec<_> = config.backends[0].servers.iter().map(|s| s.name.as_str()).collect();
         assert_eq!(names, ["alertmanager1", "z"]);
+        assert!(config.backends[0].servers.iter().map(|s| s.is_unnamed).eq([true, false]));
         assert!(config.stats.is_none());
         assert!(config.admin_socket.unwrap().given);
         assert_eq!(config.frontends[0].bind[0].address, "*:9093");

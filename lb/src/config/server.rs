@@ -13,6 +13,8 @@ use super::keys::{Keys, is_host_port};
 pub struct ServerOptions {
     /// Its name.
     pub name: String,
+    /// No name was configured, so `name` comes from the position in the list.
+    pub is_unnamed: bool,
     /// `HOST:PORT`.
     pub address: String,
     /// The family to use if its name has addresses of both.
@@ -42,6 +44,7 @@ impl ServerOptions {
     pub fn new(name: &str, address: &str) -> Self {
         ServerOptions {
             name: name.to_owned(),
+            is_unnamed: false,
             address: address.to_owned(),
             resolve_prefer: AddressFamily::Auto,
             weight: 1,
@@ -94,6 +97,7 @@ impl ServerOptions {
     pub(super) fn read(field: &Field<'_>, position: usize, checks: &CheckOptions) -> Option<Self> {
         let mut server = ServerOptions::new(&format!("alertmanager{position}"), "");
         if field.is_scalar() {
+            server.is_unnamed = true;
             server.address = field.text()?;
             if !is_host_port(&server.address) {
                 field.mistake(format!("{:?} is not HOST:PORT", server.address));
@@ -104,6 +108,7 @@ impl ServerOptions {
         if !section.has("address") {
             section.mistake("a server needs an address");
         }
+        server.is_unnamed = !section.has("name");
         server.keys(&mut Keys::Read(section), checks);
         Some(server)
     }

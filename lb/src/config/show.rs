@@ -68,6 +68,15 @@ impl Tree {
 }
 
 impl Config {
+    /// What the shown text reads back as: that text gives every server a name.
+    #[cfg(test)]
+    pub(super) fn with_fixed_names(mut self) -> Self {
+        for server in self.backends.iter_mut().flat_map(|backend| &mut backend.servers) {
+            server.is_unnamed = false;
+        }
+        self
+    }
+
     /// As YAML.
     pub fn to_yaml(&self) -> String {
         let mut out = String::new();
@@ -145,6 +154,7 @@ mod tests {
     fn reads_back(text: &str) {
         let config = parse(text, "lb.yml").unwrap_or_else(|e| panic!("{e}"));
         let shown = config.to_yaml();
+        let config = config.with_fixed_names();
         let again = parse(&shown, "shown").unwrap_or_else(|e| panic!("{e}\n{shown}"));
         assert_eq!(again, config, "{shown}");
         let json = parse(&config.to_json(), "json").unwrap_or_else(|e| panic!("{e}"));

@@ -46,9 +46,11 @@ impl Check {
         self.set("method", plain(method));
         self.target(target)?;
         // Header fields were once smuggled in behind the version.
-        for field in version.split("\r\n").skip(1).filter(|f| !f.is_empty()) {
+        for field in version.split(['\r', '\n']).skip(1).filter(|f| !f.is_empty()) {
             match field.split_once(':') {
-                Some((name, host)) if name.eq_ignore_ascii_case("host") => {
+                Some((name, host))
+                    if name.eq_ignore_ascii_case("host") && !host.trim().contains(' ') =>
+                {
                     self.set("host", plain(host.trim()));
                 }
                 _ => return traffic("headers of a check cannot be set but for Host"),

@@ -87,8 +87,11 @@ impl GlobalSection {
                     "the service's unit knows its process; without one, give --pid-file",
                 );
             }
-            ["hard-stop-after", time] => {
-                self.values.push(("hard_stop_after", duration(time, "ms")?));
+            ["hard-stop-after", _] => {
+                return harmless(
+                    "requests get 30s at an upgrade and 4s at a stop; global.hard_stop_after sets \
+                     both, so a restart could keep the port closed for that long",
+                );
             }
             ["log", target, rest @ ..] => self.logs.push(log(target, rest)?),
             ["log-tag", tag] => self.tag = Some((*tag).to_owned()),
@@ -190,16 +193,26 @@ impl GlobalSection {
             }
         }
         self.socket.push(("level", level.to_owned()));
+
+        let mut notes = Vec::new();
         if !is_understood {
-            return harmless("further words of the socket are not understood");
-        }
-        match (here, is_given_away) {
-            (true, false) => Ok(()),
-            (false, false) => adapted("the socket is /run/tocsin-lb/lb.sock"),
-            (_, true) => adapted(
+            notes.push("further words of the socket are not understood");
+        } else if is_given_away {
+            notes.push(
                 "the socket is in /run/tocsin-lb and belongs to who runs the service: others go to \
                  its group",
-            ),
+            );
+        } else if !here {
+            notes.push("the socket is /run/tocsin-lb/lb.sock");
+        }
+        if level != "admin" {
+            notes.push("`tocsin lb token` and `--upgrade` need `level: admin` under admin_socket");
+        }
+
+        match notes.join("; ").as_str() {
+            "" => Ok(()),
+            why if is_understood => adapted(why),
+            why => harmless(why),
         }
     }
 }

@@ -47,6 +47,10 @@ impl std::fmt::Display for UnconvertedLine {
 
 /// The line up to the first word that may be a credential.
 fn without_secrets(line: &str) -> String {
+    if let Some(at) = start_of_check_headers(line) {
+        return format!("{} {HIDDEN}", line[..at].trim_end());
+    }
+
     let words = Vec::from_iter(line.split_whitespace());
     let ends_public_part = |at: &usize| {
         let word = words[*at].to_ascii_lowercase();
@@ -63,6 +67,16 @@ fn without_secrets(line: &str) -> String {
         Some(at) => format!("{} {HIDDEN}", words[..=at].join(" ")),
         None => line.to_owned(),
     }
+}
+
+/// In `option httpchk`, headers follow an escaped line break, which has several spellings.
+fn start_of_check_headers(line: &str) -> Option<usize> {
+    let line = line.to_ascii_lowercase();
+    if !words(&line).iter().take(3).any(|word| word == "httpchk") {
+        return None;
+    }
+
+    ["\\", "authorization"].iter().filter_map(|mark| line.find(mark)).min()
 }
 
 /// Splits a line at blanks; quotes and backslashes keep them, `#` begins a comment.

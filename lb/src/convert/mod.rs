@@ -515,6 +515,43 @@ mod tests {
     }
 
     #[test]
+    fn hard_stop_after_is_reported_and_does_not_delay_a_stop() {
+        let text = "global\n hard-stop-after 5m\nlisten l\n bind :1\n server a am:1\n";
+
+        left(text, "4s at a stop", LeftKind::Operation);
+        assert!(!convert(text).yaml.contains("hard_stop_after"));
+    }
+
+    #[test]
+    fn a_socket_keeps_its_level_and_the_report_names_the_level_for_the_token() {
+        for socket in ["/var/lib/haproxy/stats", "/run/tocsin-lb/s level operator"] {
+            let text = format!("global\n stats socket {socket}\n");
+
+            left(&text, "level: admin", LeftKind::Adapted);
+            assert!(convert(&text).yaml.contains("level: operator"));
+        }
+    }
+
+    #[test]
+    fn the_credentials_of_a_check_are_not_printed() {
+        for rest in [
+            r"HTTP/1.1\r\nHost:\ a\r\nAuthorization:\ Basic\ s3cret",
+            r#""HTTP/1.1\r\nauthorization: Bearer s3cret""#,
+            r"HTTP/1.0\r\nAuthorization:s3cret",
+            r"HTTP/1.1\r\nHost:\ a\nAuthorization:\ Basic\ s3cret",
+            r"HTTP/1.1\r\nHost:\ a\x0d\x0aAuthorization:\ Basic\ s3cret",
+            r"HTTP/1.0\r\nX-Api-Key:\ s3cret",
+        ] {
+            let text = format!("listen l\n bind :1\n option httpchk GET / {rest}\n server a a:1\n");
+            let converted = convert(&text);
+            let report = String::from_iter(converted.left.iter().map(ToString::to_string));
+
+            assert!(report.contains("option httpchk GET /"), "{report}");
+            assert!(!report.contains("s3cret") && !converted.yaml.contains("s3cret"), "{report}");
+        }
+    }
+
+    #[test]
     fn discovery_that_the_systems_resolver_cannot_do_stops_the_conversion() {
         let listen = |server: &str, port: u16| {
             format!("listen l\n bind :1\n{server}\nresolvers r\n nameserver a 10.0.0.1:{port}\n")

@@ -53,6 +53,20 @@ impl Observation {
         findings.extend(self.host.findings(OBSERVER));
         findings.extend(self.stuck_loop.iter().map(|name| health::host::stuck(OBSERVER, name)));
 
+        if let Some(lines) = self.dropped_log_lines {
+            findings.push(Finding::new(
+                Code::LogStalled,
+                OBSERVER,
+                "The request log of the balancer cannot be written.",
+                &format!(
+                    "A target of `global.log` is blocked or fails. {lines} lines about requests \
+                     and server states have been dropped."
+                ),
+                "Check journald, the container's log driver, the syslog server, or the disk of the \
+                 log file. `/api/v1/events` on the stats port still lists the state changes.",
+            ));
+        }
+
         if let Some(error) = &self.reload_error {
             findings.push(Finding::new(
                 Code::ReloadFailed,
@@ -60,7 +74,7 @@ impl Observation {
                 "The balancer's configuration could not be loaded.",
                 &format!("The previous configuration stays in use. The first error: {error}"),
                 "Correct that, then reload. `tocsin lb --config.check` lists all errors in the \
-                 file, but does not try its ports.",
+                 file, but does not try its ports or host names.",
             ));
         }
 

@@ -24,6 +24,8 @@ pub(crate) struct Observation {
     pub(super) certificates: Vec<Expiry>,
     pub(super) refusals: Vec<RefusalStreak>,
     pub(super) host: HostState,
+    /// Of the request log since the start, if that log is losing lines.
+    pub(super) dropped_log_lines: Option<u64>,
     pub(super) stuck_loop: Option<String>,
 }
 
@@ -77,6 +79,7 @@ impl Observation {
             certificates: topology.certificate_expiries(),
             refusals: lb.alerts.refusals.recent(lb.now()),
             host: HostState::observe(),
+            dropped_log_lines: lb.log.lost().is_stalled(now_ms).then(|| lb.log.dropped()),
             stuck_loop: lb.loops.stuck(),
         }
     }

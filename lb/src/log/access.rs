@@ -127,10 +127,10 @@ impl AccessLog {
     }
 
     pub(crate) fn dropped(&self) -> u64 {
-        self.lost.load(Relaxed)
+        self.lost.lines()
     }
 
-    /// The counter of lost lines, for the next sink.
+    /// The counter of lost lines, which all sinks share.
     pub(crate) fn lost(&self) -> LostLines {
         self.lost.clone()
     }
@@ -544,6 +544,6 @@ mod tests {
         log.switch(sink, writer);
         full.join(std::time::Duration::MAX);
         assert_eq!(log.dropped(), 3);
-        assert_eq!(log.lost().load(Relaxed), 3, "the next sink goes on counting");
+        assert_eq!(log.lost().lines(), 3, "the next sink goes on counting");
     }
 }

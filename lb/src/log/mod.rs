@@ -1,5 +1,6 @@
 //! The access log.
 
 pub(crate) mod access;
+mod loss;
 pub(crate) mod sink;
 mod syslog;

@@ -5,12 +5,12 @@ use std::io::{self, Write};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::Duration;
 
 use crate::config::{Log, LogLevel, LogPrefix, LogTo};
 use crate::error::LbError;
+use crate::log::loss::Losses;
 use crate::log::syslog::Syslog;
 use crate::text::push_padded;
 
@@ -113,7 +113,7 @@ pub(crate) struct Sink {
 }
 
 /// Count of lines that could not be written.
-pub(crate) type LostLines = Arc<AtomicU64>;
+pub(crate) type LostLines = Arc<Losses>;
 
 /// Thread that writes the log.
 #[derive(Debug)]
@@ -164,7 +164,7 @@ impl Sink {
     pub(crate) fn write(&self, target: usize, lines: Vec<u8>) {
         let sent = self.to_writer.try_send((target, lines));
         if let Err(TrySendError::Full((_, lines)) | TrySendError::Disconnected((_, lines))) = sent {
-            self.lost.fetch_add(count(&lines), Relaxed);
+            self.lost.add_stalled(count(&lines));
         }
     }
 
@@ -180,7 +180,7 @@ fn count(lines: &[u8]) -> u64 {
 fn write(lines: Receiver<(usize, Vec<u8>)>, mut outputs: Vec<LogOutput>, lost: &LostLines) {
     for (target, bytes) in lines {
         if let Some(output) = outputs.get_mut(target) {
-            lost.fetch_add(output.write(&bytes), Relaxed);
+            output.write(&bytes, lost);
         }
     }
 }
@@ -214,26 +214,27 @@ impl LogOutput {
         })
     }
 
-    /// Returns how many lines were lost.
-    fn write(&mut self, lines: &[u8]) -> u64 {
+    fn write(&mut self, lines: &[u8], lost: &Losses) {
         match self {
-            LogOutput::Stream(to) => match to.write_all(lines).and_then(|()| to.flush()) {
-                Ok(()) => 0,
-                Err(_) => count(lines),
-            },
-            LogOutput::Udp(server) => messages(lines).filter(|m| !server.send(m)).count() as u64,
+            LogOutput::Stream(to) => {
+                if to.write_all(lines).and_then(|()| to.flush()).is_err() {
+                    lost.add_stalled(count(lines));
+                }
+            }
+            LogOutput::Udp(server) => {
+                lost.add_undeliverable(messages(lines).filter(|m| !server.send(m)).count() as u64);
+            }
             LogOutput::Unix(path, socket) => {
                 let mut messages = messages(lines);
-                let mut lost = 0;
                 while let Some(message) = messages.next() {
                     let Err(error) = send(path, socket, message) else { continue };
-                    lost += 1;
+
                     // A daemon that does not keep up must not block the thread for each line.
                     if error.kind() == io::ErrorKind::WouldBlock {
-                        lost += messages.by_ref().count() as u64;
+                        return lost.add_stalled(1 + messages.count() as u64);
                     }
+                    lost.add_undeliverable(1);
                 }
-                lost
             }
         }
     }
@@ -311,14 +312,15 @@ mod tests {
         sink.write(0, b"one\ntwo\n".to_vec());
         drop(sink);
         writer.join(std::time::Duration::MAX);
-        assert_eq!(lost.load(Relaxed), 2);
+        assert_eq!(lost.lines(), 2);
         // The system reports a missing server only when the next message is sent.
         let bind = |address: &str| UdpSocket::bind(address).unwrap();
         let address = bind("127.0.0.1:0").local_addr().unwrap().to_string();
         let mut output = LogOutput::open(&LogTo::Udp(address.clone())).unwrap();
-        output.write(b"one\n");
+        output.write(b"one\n", &Losses::default());
         let server = bind(&address);
-        assert_eq!(output.write(b"two\nthree\n"), 1);
+        output.write(b"two\nthree\n", &lost);
+        assert_eq!(lost.lines(), 3);
         let mut space = [0; 64];
         let n = server.recv(&mut space).unwrap();
         assert_eq!(&space[..n], b"three");

@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use crate::error::LbError;
+use crate::state::process::invoked_program;
 
 /// Set in the environment of the one in the background.
 const VARIABLE: &str = "TOCSIN_LB_BACKGROUND";
@@ -20,7 +21,7 @@ pub(crate) fn is_background() -> bool {
 /// # Errors
 /// [`LbError::Start`] when it ends before; it has said why.
 pub(crate) fn start() -> Result<(), LbError> {
-    let program = std::env::current_exe().map_err(LbError::Start)?;
+    let program = invoked_program().map_err(LbError::Start)?;
     let mut child = Command::new(program)
         .args(std::env::args_os().skip(1))
         .env(VARIABLE, "1")

@@ -1,5 +1,6 @@
 //! The process: how it starts, keeps time, reloads, hands over and ends.
 
+mod addresses;
 pub(crate) mod daemon;
 pub(crate) mod handover;
 pub(crate) mod privileges;

@@ -20,14 +20,16 @@ struct Identity {
 /// # Errors
 /// [`LbError::Identity`] for a name that is not known, [`LbError::Privileges`] for what the system refuses.
 pub(crate) fn drop(global: &Global) -> Result<(), LbError> {
-    if !rustix::process::geteuid().is_root() {
+    if !will_drop(global) {
         return Ok(());
     }
-    let wanted = identity(global)?;
-    if wanted == (Identity { user: None, group: None }) && global.chroot.is_none() {
-        return Ok(());
-    }
-    confine(global.chroot.as_deref(), wanted).map_err(LbError::Privileges)
+    confine(global.chroot.as_deref(), identity(global)?).map_err(LbError::Privileges)
+}
+
+/// Whether [`drop`] has anything to do.
+pub(crate) fn will_drop(global: &Global) -> bool {
+    let is_wanted = global.user.is_some() || global.group.is_some() || global.chroot.is_some();
+    is_wanted && rustix::process::geteuid().is_root()
 }
 
 /// Checks the names, where they matter.

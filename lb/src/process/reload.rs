@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use tocsin_service::host::{Job, Subject};
 
+use crate::backend::identity::{ServerIdentity, predecessors};
 use crate::backend::resolve::Resolved;
 use crate::backend::{Backend, Server};
 use crate::config::{BackendOptions, CheckOptions, Config, Flags, LogTo, ServerOptions};
 use crate::error::{LbError, report};
 use crate::log::sink::{Sink, Writer};
 use crate::operate::{page, socket};
+use crate::process::addresses::EarlierServers;
 use crate::process::start::{load, raise_descriptors};
 use crate::sockets::Owner;
 use crate::state::proxies::Topology;
@@ -66,8 +68,8 @@ async fn load_and_swap(
     let mut prepared =
         Job::new(subject, DEADLINE, move || prepare(&balancer, &flags)).run().await??;
 
-    let resolved =
-        Resolved::of(&changed_servers(&lb.topology.load_full(), &prepared.topology)).await;
+    let earlier = EarlierServers::of(&lb.topology.load().backends);
+    let resolved = earlier.resolve(&prepared.topology.backends).await?;
 
     // The last step that can be refused: until now the socket that is there was left alone.
     let placed = match prepared.admin_socket.take() {
@@ -78,22 +80,6 @@ async fn load_and_swap(
     let warnings = swap(lb, prepared, &resolved, placed, who)?;
     lb.save_server_state().await;
     Ok(warnings)
-}
-
-/// The servers that [`merge`] will not take over with an address.
-fn changed_servers(old: &Topology, fresh: &Topology) -> Vec<Arc<Server>> {
-    let mut changed = Vec::new();
-    for backend in &fresh.backends {
-        let before = old.backends.iter().filter(|one| one.options.name == backend.options.name);
-        let known =
-            before.flat_map(|one| &one.servers).filter(|one| one.target().address.is_some());
-        let is_changed = |server: &&Arc<Server>| {
-            !known.clone().any(|one| one.options == server.options && one.check == server.check)
-        };
-
-        changed.extend(backend.servers.iter().filter(is_changed).cloned());
-    }
-    changed
 }
 
 /// Waits for files and name servers.
@@ -186,7 +172,8 @@ pub(crate) async fn follow_successor(lb: &Arc<Balancer>) -> bool {
 
     let follow = async {
         let fresh = Job::new(subject, FOLLOW_DEADLINE, read).run().await.ok()?.ok()?;
-        let resolved = Resolved::of(&changed_servers(&lb.topology.load_full(), &fresh)).await;
+        let earlier = EarlierServers::of(&lb.topology.load().backends);
+        let resolved = earlier.resolve(&fresh.backends).await.ok()?;
 
         let old = swap_topology(lb, fresh, &resolved);
         lb.changed.notify_one();
@@ -244,12 +231,13 @@ fn merge(old: &Topology, fresh: &Arc<Backend>, workers: usize, now_ms: u64) -> A
     let before = old.backends.iter().find(|b| b.options.name == fresh.options.name);
     let Some(before) = before else { return Arc::clone(fresh) };
     let options: &BackendOptions = &fresh.options;
-    let known = |wanted: &ServerOptions| before.servers.iter().find(|s| s.name() == wanted.name);
+    let indexes = predecessors(&fresh.servers, &ServerIdentity::of_all(&before.servers));
+    let known = indexes.iter().map(|index| index.map(|index| &before.servers[index]));
+
     // A server keeps its number, wherever it stands now.
-    let kept: Vec<_> = options.servers.iter().filter_map(known).map(|s| s.id).collect();
+    let kept: Vec<_> = known.clone().flatten().map(|s| s.id).collect();
     let mut free = (1..).filter(|id| !kept.contains(id));
-    let servers = options.servers.iter().map(|wanted| {
-        let known = known(wanted);
+    let servers = options.servers.iter().zip(known).map(|(wanted, known)| {
         if let Some(same) = known
             && same.options == *wanted
             && same.check == *checks(wanted, options)

@@ -23,6 +23,7 @@ use crate::log::access::AccessLog;
 use crate::log::sink;
 use crate::log::sink::Sink;
 use crate::operate::{page, socket};
+use crate::process::addresses::EarlierServers;
 use crate::process::handover::HandoverError;
 use crate::process::signals::{self, Signals, Watched};
 use crate::process::start::threads;
@@ -87,6 +88,12 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
     // Certificates and passwords may be readable for root only.
     let topology = Topology::new(config, workers);
     let config = &topology.config;
+
+    // A refused handover must leave the PID file and the admin socket to the previous process.
+    let handed_over = inherited.state();
+    let resolve = |state| resolve_for_handover(state, &topology, &control);
+    let resolved = handed_over.as_ref().map(resolve).transpose()?;
+
     if is_service {
         write_pid(&config.global)?;
     }
@@ -109,13 +116,15 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
     let process = Process::new(flags, is_service, commands);
     let lb = Balancer::new(topology, process, workers, started, log, token);
     let lb = Arc::new(lb);
-    let handed_over = inherited.state();
     if let Some(known) = &handed_over {
         saved::restore(&lb, known);
     }
     control.block_on(async {
         let backends = lb.topology.load().backends.clone();
-        let resolved = Resolved::of(backends.iter().flat_map(|backend| &backend.servers)).await;
+        let resolved = match resolved {
+            Some(resolved) => resolved,
+            None => Resolved::of(backends.iter().flat_map(|backend| &backend.servers)).await,
+        };
         backends.iter().for_each(|backend| resolved.assign(&backend.servers));
 
         match handed_over {
@@ -149,6 +158,20 @@ pub(crate) fn serve(start: Start, stop: CancellationToken) -> Result<(), LbError
         writer.join(tocsin_service::log::EXIT_WAIT_MAX);
     }
     served
+}
+
+fn resolve_for_handover(
+    state: &serde_json::Value,
+    topology: &Topology,
+    control: &Runtime,
+) -> Result<Resolved, LbError> {
+    let earlier = EarlierServers(saved::identities_by_backend(state));
+
+    // Rights can be given up only before the first thread.
+    if privileges::will_drop(&topology.config.global) {
+        return earlier.resolve_without_threads(&topology.backends);
+    }
+    control.block_on(earlier.resolve(&topology.backends))
 }
 
 /// Returns the sockets of the stats page. The workers serve until `ended`, and the end of any

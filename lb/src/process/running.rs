@@ -22,6 +22,7 @@ pub(crate) fn upgrade(config: &Config) -> Result<(), LbError> {
     let answer = asked.map_err(|source| LbError::File { path: socket.path.clone(), source })?;
     match answer.trim() {
         "" => Ok(()),
+        "Permission denied" => Err(LbError::Handover(lacks_admin_level(&socket.path))),
         why => Err(LbError::Handover(why.to_owned())),
     }
 }
@@ -39,7 +40,7 @@ pub(crate) fn token(config: &Config) -> Result<String, LbError> {
     let path = socket.path.display();
     let why = match exchange(&socket.path, "show admin-token") {
         Ok(answer) => match answer.trim() {
-            "Permission denied" => format!("{path} does not have level: admin"),
+            "Permission denied" => lacks_admin_level(&socket.path),
             "" => format!("{path} gave no answer"),
             token => return Ok(token.to_owned()),
         },
@@ -63,6 +64,14 @@ pub(crate) fn server_state(config: &Config) -> Result<String, LbError> {
     let Some(socket) = &config.admin_socket else { return Ok(String::new()) };
     exchange(&socket.path, "show servers state")
         .map_err(|source| LbError::File { path: socket.path.clone(), source })
+}
+
+fn lacks_admin_level(socket: &std::path::Path) -> String {
+    format!(
+        "{} does not have level: admin; set that under admin_socket in lb.yml, and reload with \
+         `systemctl reload tocsin-lb` or SIGHUP",
+        socket.display()
+    )
 }
 
 fn exchange(path: &std::path::Path, command: &str) -> std::io::Result<String> {

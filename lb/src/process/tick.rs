@@ -18,12 +18,13 @@ const PATIENCE_MS: u64 = 1000;
 type Job = fn(&Balancer, u64);
 
 /// After how many ticks each job is due.
-const JOBS: [(u64, Job); 9] = [
+const JOBS: [(u64, Job); 10] = [
     (1, |lb, now_ms| lb.clock.tick(now_ms)),
     (1, end_late_waits),
     (1, wake_queues),
     (1, sample_rates),
     (1, |lb, _| lb.log.flush()),
+    (1, |lb, now_ms| lb.log.lost().sample(now_ms)),
     (1, make_room),
     (10, sample_load),
     (100, step_histories),

@@ -49,8 +49,9 @@ pub(super) fn update(editor: &mut Editor, config: &mut Config, peers: &[String])
         editor.remove(&path, index)?;
         changes += &format!("removing server {} at {}\n", server.name, server.address);
 
-        for (index, moved) in servers.iter().enumerate().skip(index) {
+        for (index, moved) in servers.iter_mut().enumerate().skip(index) {
             pin_name(editor, &format!("{path}/{index}"), moved)?;
+            moved.is_unnamed = false;
         }
     }
     Some(changes)

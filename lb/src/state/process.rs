@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
+use std::{env, io};
 
 use arc_swap::ArcSwapOption;
 use tokio::task::AbortHandle;
@@ -20,7 +21,7 @@ pub(crate) struct Process {
     pub flags: Option<Flags>,
     /// Whether the process is the balancer, and not a test with one in it.
     pub is_service: bool,
-    /// The program that it runs, as it was found at its start.
+    /// See [`invoked_program`].
     pub program: PathBuf,
     /// What can be asked of it.
     pub commands: Commands,
@@ -51,7 +52,7 @@ impl Process {
         Process {
             flags,
             is_service,
-            program: std::env::current_exe().unwrap_or_default(),
+            program: invoked_program().unwrap_or_default(),
             commands,
             handing_over: AtomicBool::new(false),
             serves_idle: AtomicBool::new(false),
@@ -64,4 +65,18 @@ impl Process {
             load: Mutex::default(),
         }
     }
+}
+
+/// The path by which this program was started. Symbolic links stay unresolved, so that a handover
+/// runs the release to which they point by then.
+pub(crate) fn invoked_program() -> io::Result<PathBuf> {
+    let running = env::current_exe()?;
+    let name = PathBuf::from(env::args_os().next().unwrap_or_default());
+    let search_path = env::var_os("PATH").filter(|_| name.components().count() == 1);
+
+    // The first argument can be any text, so a path counts only if it leads to this program.
+    let invoked = env::split_paths(&search_path.unwrap_or_default())
+        .filter_map(|directory| std::path::absolute(directory.join(&name)).ok())
+        .find(|path| path.canonicalize().is_ok_and(|target| target == running));
+    Ok(invoked.unwrap_or(running))
 }

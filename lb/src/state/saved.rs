@@ -1,7 +1,11 @@
 //! What a process tells the one that takes over: counts, health, and what operators have set. Whatever the new one does not know it leaves.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
 use serde_json::{Value, json};
 
+use crate::backend::identity::{ServerIdentity, predecessors};
 use crate::backend::stats::Counters;
 use crate::backend::{AdminState, Backend, Server, ServerTarget};
 use crate::state::Balancer;
@@ -44,7 +48,7 @@ pub(crate) fn server(server: &Server, now_ms: u64) -> Value {
     let now = server.snapshot(now_ms);
     json!({
         "name": server.name(), "address": server.options.address, "counters": counters(&server.counters),
-        "target": target.text, "resolved": target.address,
+        "unnamed": server.options.is_unnamed, "target": target.text, "resolved": target.address,
         "admin": match now.admin {
             AdminState::Ready => "ready",
             AdminState::Drain => "drain",
@@ -89,10 +93,11 @@ pub(crate) fn restore(lb: &Balancer, state: &Value) {
         let Some(known) = named(&backends, &backend.options.name) else { continue };
         restore_counters(&backend.counters, &known["counters"]);
         backend.history.reset(&backend.counters);
-        let servers = list(&known, "servers");
-        for server in &backend.servers {
-            if let Some(known) = named(&servers, server.name()) {
-                restore_server(server, &known, 0);
+
+        let indexes = predecessors(&backend.servers, &identities(&known));
+        for (server, index) in backend.servers.iter().zip(indexes) {
+            if let Some(index) = index {
+                restore_server(server, &known["servers"][index], 0);
             }
         }
     }
@@ -105,6 +110,25 @@ pub(crate) fn restore(lb: &Balancer, state: &Value) {
     if let Some(maxconn) = changed(state, "maxconn", topology.config.global.maxconn) {
         lb.admission.maxconn.store(maxconn, std::sync::atomic::Ordering::Relaxed);
     }
+}
+
+/// The servers of the previous process.
+pub(crate) fn identities_by_backend(state: &Value) -> BTreeMap<String, Vec<ServerIdentity>> {
+    let entry = |backend: &Value| Some((backend["name"].as_str()?.to_owned(), identities(backend)));
+    state["backends"].as_array().into_iter().flatten().filter_map(entry).collect()
+}
+
+fn identities(backend: &Value) -> Vec<ServerIdentity> {
+    let identity = |server: &Value| {
+        let resolved = server["resolved"].as_str().and_then(|text| text.parse().ok());
+        ServerIdentity {
+            name: server["name"].as_str().unwrap_or_default().to_owned(),
+            is_unnamed: server["unnamed"] == true,
+            address: server["address"].as_str().map(str::to_owned),
+            ip: resolved.as_ref().map(SocketAddr::ip),
+        }
+    };
+    backend["servers"].as_array().into_iter().flatten().map(identity).collect()
 }
 
 /// A number that was set at run time, unless the configuration says something else now.

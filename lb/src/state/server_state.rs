@@ -1,7 +1,9 @@
 //! The text of `show servers state`, in version 1 of HAProxy's format.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use crate::backend::identity::{ServerIdentity, predecessors};
 use crate::backend::{AdminState, Backend, Server};
 
 const HEADER: &str = "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state \
@@ -28,7 +30,7 @@ fn line(backend: &Backend, server: &Server, now_ms: u64) -> String {
     let target = server.target();
     let (host, port) = target.text.rsplit_once(':').unwrap_or((&target.text, "0"));
     let address = target.address.map_or("-".to_owned(), |address| address.ip().to_string());
-    let fqdn = if target.text.parse::<std::net::SocketAddr>().is_ok() { "-" } else { host };
+    let fqdn = if target.text.parse::<SocketAddr>().is_ok() { "-" } else { host };
 
     let now = server.snapshot(now_ms);
     let is_maint = now.admin == AdminState::Maint;
@@ -72,8 +74,8 @@ fn bits(all: [(bool, u32); 3]) -> u32 {
 
 /// What operators have set for a server. Health and addresses are found anew after a start.
 pub(super) struct StoredServer {
-    /// `BACKEND/SERVER`.
-    pub path: String,
+    backend: String,
+    identity: ServerIdentity,
     admin: u32,
     weight: u32,
     configured_weight: u32,
@@ -94,26 +96,69 @@ pub(super) fn parse(text: &str) -> Vec<Result<StoredServer, String>> {
     lines.map(server).collect()
 }
 
+/// Applies the rows to their servers. Returns the unknown servers that had manual settings.
+pub(super) fn restore(
+    rows: &[&StoredServer],
+    backends: &[Arc<Backend>],
+    now_ms: u64,
+) -> Vec<String> {
+    let mut is_used = vec![false; rows.len()];
+
+    for backend in backends {
+        let own = rows.iter().enumerate().filter(|(_, row)| row.backend == backend.options.name);
+        let (numbers, earlier): (Vec<_>, Vec<_>) =
+            own.map(|(number, row)| (number, row.identity.clone())).unzip();
+
+        for (server, index) in backend.servers.iter().zip(predecessors(&backend.servers, &earlier))
+        {
+            let Some(number) = index.map(|index| numbers[index]) else { continue };
+            rows[number].apply(server);
+            is_used[number] = true;
+            backend.refresh(now_ms);
+        }
+    }
+
+    let unknown = rows.iter().zip(is_used).filter_map(|(row, is_used)| (!is_used).then_some(row));
+    unknown.filter(|row| row.has_manual_settings()).map(|row| row.label()).collect()
+}
+
 impl StoredServer {
     fn parse(line: &str) -> Option<Self> {
         let columns: Vec<_> = line.split_whitespace().collect();
-        let [_, backend, _, server, _, _, admin, weight, configured_weight, ..] =
+        let [_, backend, _, server, ip, _, admin, weight, configured_weight, ..] =
             columns.first_chunk::<COLUMNS_MIN>()?;
 
+        let ip = ip.parse::<IpAddr>().ok();
+        let address = match columns[COLUMNS_MIN..] {
+            ["-", port, ..] => ip.zip(port.parse().ok()).map(|at| SocketAddr::from(at).to_string()),
+            [host, port, ..] => Some(format!("{host}:{port}")),
+            _ => None,
+        };
+
         Some(Self {
-            path: format!("{backend}/{server}"),
+            backend: (*backend).to_owned(),
+            identity: ServerIdentity { name: (*server).to_owned(), is_unnamed: false, address, ip },
             admin: admin.parse().ok()?,
             weight: weight.parse().ok().filter(|weight| *weight <= 256)?,
             configured_weight: configured_weight.parse().ok()?,
         })
     }
 
-    pub(super) fn has_manual_settings(&self) -> bool {
+    /// `BACKEND/SERVER`, with the address because another server may have that name now.
+    fn label(&self) -> String {
+        let path = format!("{}/{}", self.backend, self.identity.name);
+        match &self.identity.address {
+            Some(address) => format!("{path} at {address}"),
+            None => path,
+        }
+    }
+
+    fn has_manual_settings(&self) -> bool {
         self.admin & (FORCED_MAINT | FORCED_DRAIN) != 0 || self.weight != self.configured_weight
     }
 
     /// A setting that the configuration has changed since takes precedence, as in a reload.
-    pub(super) fn apply(&self, server: &Server) {
+    fn apply(&self, server: &Server) {
         if self.configured_weight == server.options.weight {
             server.set_weight(self.weight);
         }

@@ -36,16 +36,9 @@ impl Balancer {
             Err(error) => vec![Err(error.to_string())],
         };
 
-        let mut dropped = Vec::new();
-        for stored in lines.iter().flatten() {
-            if let Ok((backend, server)) = self.server(&stored.path) {
-                stored.apply(&server);
-                backend.refresh(self.clock.now_ms());
-            } else if stored.has_manual_settings() {
-                dropped.push(stored.path.as_str());
-            }
-        }
-
+        let rows = Vec::from_iter(lines.iter().flatten());
+        let dropped =
+            server_state::restore(&rows, &self.topology.load().backends, self.clock.now_ms());
         if !dropped.is_empty() {
             self.warn_of_state_file(format!(
                 "the stored drain, maintenance or weight of these servers is dropped, because they \

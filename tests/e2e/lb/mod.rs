@@ -1,4 +1,5 @@
-//! The balancer as a process: handover and the stats dashboard.
+//! The balancer as a process: changes, handover and the stats dashboard.
 
+mod changes;
 mod handover;
 mod page;

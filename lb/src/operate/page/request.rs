@@ -59,6 +59,7 @@ pub(super) fn is_known_host(hosts: &[String], given: &[u8]) -> bool {
 pub(super) fn unaliased(options: &StatsOptions, target: &str) -> String {
     let rest = options.alias.iter().find_map(|alias| {
         let rest = target.strip_prefix(alias.as_str())?;
+        let rest = rest.strip_prefix('/').unwrap_or(rest);
         (rest.is_empty() || rest.starts_with(';')).then_some(rest)
     });
     rest.map_or(target.to_owned(), |rest| format!("{}{rest}", options.uri))
@@ -89,6 +90,9 @@ mod tests {
         };
         assert_eq!(unaliased(&options, "/haproxy?stats;csv"), "/stats;csv");
         assert_eq!(unaliased(&options, "/haproxy?statsx"), "/haproxy?statsx");
+        assert_eq!(unaliased(&options, "/haproxy?stats/;csv"), "/stats;csv");
+        assert_eq!(unaliased(&options, "/haproxy?stats/"), "/stats");
+        assert_eq!(unaliased(&options, "/haproxy?stats/x"), "/haproxy?stats/x");
         let known = |host: &str| is_known_host(&options.hosts, host.as_bytes());
         assert!(known("LB.example") && known("lb.example:8404"));
         assert!(!known("evil.example:8404") && !known(""));
