@@ -272,7 +272,7 @@ fn unknown_feature_is_refused_in_upstreams_words() {
 
 fn refused(flags: &[&str]) -> (Option<i32>, String) {
     let output = tocsin().args(flags).output().expect("the binary runs");
-    assert!(output.stdout.is_empty(), "{output:?}");
+    assert_eq!(output.stdout.is_empty(), !flags.contains(&"--config.check"), "{output:?}");
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
