@@ -10,6 +10,7 @@ mod man;
 mod migrate;
 mod node;
 mod secret;
+mod setup;
 mod unit;
 
 use std::ffi::OsString;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
         Ok(Mode::Secret(cli::SecretCommand::New)) => secret::new(),
         Ok(Mode::Secret(cli::SecretCommand::Hash)) => secret::hash(),
         Ok(Mode::Secret(cli::SecretCommand::HashToken)) => secret::hash_token(),
+        Ok(Mode::Setup(command)) => setup::run(&command),
         Err(Refusal::Text(text)) => {
             let _closed_pipe = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS

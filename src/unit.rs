@@ -18,42 +18,52 @@ pub(crate) const DIRECTORIES: [&str; 5] = [
 
 /// What a line of an environment file sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Assignment {
-    name: String,
-    value: String,
+pub(crate) struct Assignment {
+    pub name: String,
+    pub value: String,
     /// Where it is in the text, with the end of its last line.
-    place: Range<usize>,
+    pub place: Range<usize>,
+    /// The value runs to the end of the file.
+    pub has_open_quote: bool,
+    /// The value includes what a shell would take for a comment.
+    pub has_comment: bool,
 }
 
 /// Source: systemd, `src/basic/env-file.c`.
-fn assignments(text: &str) -> Vec<Assignment> {
-    let (mut found, mut at) = (Vec::new(), 0);
-    while let Some(line) = text[at..].split_inclusive('\n').next() {
+pub(crate) fn assignments(text: &str) -> Vec<Assignment> {
+    let mut found = Vec::new();
+    let mut at = 0;
+    while let Some(line) = text[at..].split_inclusive(['\n', '\r']).next() {
         let is_comment = line.trim_start().starts_with(['#', ';']);
-        let start = at;
         match line.split_once('=').filter(|_| !is_comment) {
             None => at += line.len(),
             Some((name, _)) => {
-                let (value, length) = value(&text[at + name.len() + 1..]);
-                at += name.len() + 1 + length;
-                found.push(Assignment { name: name.trim().to_owned(), value, place: start..at });
+                let set = assignment(text, at, name);
+                at = set.place.end;
+                found.push(set);
             }
         }
     }
     found
 }
 
-/// A value and how long it is in the text: quotes may hold several lines, and a backslash joins two.
-fn value(text: &str) -> (String, usize) {
-    let (mut value, mut quote, mut is_bare) = (String::new(), None, false);
+/// The assignment at `start`: quotes may hold several lines, and a backslash joins two.
+fn assignment(text: &str, start: usize, name: &str) -> Assignment {
+    let value_start = start + name.len() + 1;
+    let mut value = String::new();
+    let mut quote = None;
+    let mut is_bare = false;
+    let mut has_comment = false;
     // Blanks at the end do not count, unless they were quoted.
     let mut solid = 0;
-    let mut letters = text.char_indices();
-    let mut length = text.len();
+    let mut end = text.len();
+
+    let mut letters = text[value_start..].char_indices().peekable();
     while let Some((at, letter)) = letters.next() {
         match (quote, letter) {
-            (None, '\n') => {
-                length = at + 1;
+            (None, '\r') if letters.peek().is_some_and(|(_, next)| *next == '\n') => {}
+            (None, '\n' | '\r') => {
+                end = value_start + at + 1;
                 break;
             }
             (Some(open), _) if letter == open => quote = None,
@@ -69,20 +79,24 @@ fn value(text: &str) -> (String, usize) {
                 value.push(next);
                 solid = value.len();
             }
-            (None, _) if letter.is_whitespace() => {
+            (None, _) if letter.is_ascii_whitespace() => {
                 if is_bare {
                     value.push(letter);
                 }
             }
             _ => {
+                let begins_word = !is_bare || value.len() > solid;
+                has_comment |= letter == '#' && quote.is_none() && begins_word;
                 is_bare = quote.is_none();
                 value.push(letter);
                 solid = value.len();
             }
         }
     }
+
     value.truncate(solid);
-    (value, length)
+    let name = name.trim_ascii().to_owned();
+    Assignment { name, value, place: start..end, has_open_quote: quote.is_some(), has_comment }
 }
 
 /// The variables of an environment file; the last line of a name holds.
@@ -99,6 +113,10 @@ pub(crate) fn with_words(text: &str, name: &str, words: &[String]) -> String {
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
     }
+    if text.ends_with("\\\n") {
+        text.push('\n');
+    }
+
     let words: Vec<_> = words.iter().map(|word| quoted(word)).collect();
     let value = words.join(" ").replace('\\', "\\\\").replace('"', "\\\"");
     text + &format!("{name}=\"{value}\"\n")
@@ -136,7 +154,7 @@ fn split(text: &str, keeps: impl Fn(char) -> bool) -> Vec<String> {
                 quote = Some(letter);
                 word.get_or_insert_default();
             }
-            None if letter.is_whitespace() => words.extend(word.take()),
+            None if letter.is_ascii_whitespace() => words.extend(word.take()),
             _ => word.get_or_insert_default().push(letter),
         }
     }
@@ -198,6 +216,15 @@ pub(crate) fn directives(unit: &str, name: &str) -> Vec<String> {
 /// # Errors
 /// One of those files cannot be read.
 pub(crate) fn environment(unit: &str, root: &Path) -> Result<BTreeMap<String, String>, String> {
+    environment_with(unit, root, None)
+}
+
+/// As [`environment`], with the path and the future text of one file.
+pub(crate) fn environment_with(
+    unit: &str,
+    root: &Path,
+    future: Option<(&Path, &str)>,
+) -> Result<BTreeMap<String, String>, String> {
     let mut all = BTreeMap::new();
     for word in directives(unit, "Environment").iter().flat_map(|line| unit_words(line)) {
         all.extend(word.split_once('=').map(|(name, value)| (name.into(), value.into())));
@@ -205,6 +232,11 @@ pub(crate) fn environment(unit: &str, root: &Path) -> Result<BTreeMap<String, St
 
     for file in directives(unit, "EnvironmentFile") {
         let path = root.join(file.trim_start_matches('-').trim_start_matches('/'));
+        if let Some((_, text)) = future.filter(|(replaced, _)| *replaced == path) {
+            all.extend(variables(text));
+            continue;
+        }
+
         let matches = glob::list(&[path.display().to_string()]).map(glob::Listing::into_paths);
         for path in matches.unwrap_or_else(|_| vec![path]) {
             all.extend(variables(&optional::read_lossy(&path)?.unwrap_or_default()));

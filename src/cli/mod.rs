@@ -60,6 +60,9 @@ pub(crate) enum Mode {
     /// Create cluster secrets and password hashes
     #[command(subcommand)]
     Secret(SecretCommand),
+    /// Helpers of the command tocsin-setup, which sets up a host
+    #[command(subcommand, hide = true)]
+    Setup(Box<crate::setup::Command>),
 }
 
 /// What to do with secrets.

@@ -31,6 +31,9 @@ pub(crate) struct Flags {
     /// Only show what would be done
     #[arg(long)]
     check: bool,
+    /// Only print Alertmanager's unit and storage directory, as unit=NAME and state=DIR
+    #[arg(long)]
+    describe: bool,
     /// Undo the last migration
     #[arg(long)]
     undo: bool,
@@ -69,6 +72,9 @@ pub(crate) fn run(flags: &Flags) -> ExitCode {
     if flags.follow.is_given() {
         return follow::run(&flags.follow, flags.state.as_deref());
     }
+    if flags.describe {
+        return describe(flags);
+    }
     let target = match Target::open(&flags.root, flags.check) {
         Ok(target) => target,
         Err(error) => return fail(&format!("tocsin migrate: error: {error}\n")),
@@ -97,6 +103,17 @@ fn shell_word(path: &Path) -> String {
     let text = path.to_string_lossy();
     let is_plain = text.chars().all(|letter| letter.is_alphanumeric() || "/._-+@".contains(letter));
     if is_plain { text.into_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}
+
+fn describe(flags: &Flags) -> ExitCode {
+    let found = match Found::look(&flags.root, flags.arguments.as_deref()) {
+        Ok(found) => found,
+        Err(error) => return fail(&format!("tocsin migrate: error: {error}\n")),
+    };
+
+    say(&format!("unit={}", found.unit.unwrap_or_default()));
+    say(&format!("state={}", flags.state.clone().or(found.state).unwrap_or_default().display()));
+    ExitCode::SUCCESS
 }
 
 fn undo(target: &Target) -> ExitCode {
@@ -130,7 +147,7 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
         outcome.failed = true;
         return outcome;
     }
-    // The playbooks of packaging/ansible read this line.
+    // The playbooks of release 1.0.0 read this line.
     if let (Some(unit), Some(state)) = (found.unit, &found.state) {
         say(&format!("Alertmanager is {unit}, and stores in {}", state.display()));
     }

@@ -22,7 +22,6 @@
     - name: Check the migration
       ansible.builtin.command:
         argv: "{{ migrate_command + ['--check'] }}"
-      register: migration_check
       changed_when: false
 
     - name: Find Alertmanager
@@ -39,10 +38,15 @@
 
     - name: Add the secret and the peers to the flags
       ansible.builtin.command:
-        argv: "{{ node_setup + ['--no-start'] }}"
+        argv: "{{ stopped_node_setup }}"
       register: node_result
-      changed_when: "'Nothing to change' not in node_result.stdout"
+      changed_when: "'result=changed' in node_result.stdout_lines"
       when: is_node
+
+    - name: Show the warnings of tocsin-setup
+      ansible.builtin.debug:
+        var: node_result.stderr_lines
+      when: node_result.stderr | default('') | length > 0
 
 # Each block ends on all hosts before the next begins. A failure on any host skips the later blocks.
 - name: Switch to Tocsin

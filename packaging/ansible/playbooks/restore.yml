@@ -59,14 +59,25 @@
           register: saved_flags
           changed_when: false
 
-        # First, because the flags decide which files the restore installs.
+        # First, because the flags decide which files the restore installs. The check must not see
+        # the present configuration, which may be broken or need other flags.
         - name: Restore the flags
-          ansible.builtin.command:
-            argv: >-
-              {{ node_setup + ['--no-start']
-              + (['--flags-file', saved_flags.stdout_lines | last] if saved_flags.stdout else []) }}
+          ansible.builtin.shell: |
+            file=/etc/tocsin/alertmanager.yml
+            trap '[ ! -e $file.aside ] || mv $file.aside $file' EXIT
+            trap 'exit 1' HUP INT TERM
+            [ ! -e $file ] || mv $file $file.aside
+            {{ (stopped_node_setup + flags_option) | map('quote') | join(' ') }}
+          vars:
+            flags_option: >-
+              {{ ['--flags-file', saved_flags.stdout_lines | last] if saved_flags.stdout else [] }}
           register: node_result
-          changed_when: "'Nothing to change' not in node_result.stdout"
+          changed_when: "'result=changed' in node_result.stdout_lines"
+
+        - name: Show the warnings of tocsin-setup
+          ansible.builtin.debug:
+            var: node_result.stderr_lines
+          when: node_result.stderr | default('') | length > 0
 
         - name: Stop the node
           ansible.builtin.systemd: {name: tocsin-node, state: stopped}

@@ -10,15 +10,6 @@
     - name: Begin
       ansible.builtin.import_tasks: tasks/begin.yml
 
-    # Files that have been edited since the migration may fail the check.
-    - name: Ask tocsin migrate
-      ansible.builtin.command:
-        argv: "{{ migrate_command + ['--check'] }}"
-      register: migration_check
-      failed_when: false
-      changed_when: false
-      when: is_node
-
     - name: Find Alertmanager
       ansible.builtin.import_tasks: tasks/find_alertmanager.yml
       when: is_node

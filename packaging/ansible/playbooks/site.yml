@@ -37,10 +37,6 @@
     - name: Install the package
       ansible.builtin.import_tasks: tasks/install.yml
 
-    - name: Check the ports in lb.yml, which only the installed program can read
-      ansible.builtin.import_tasks: tasks/check_hosts.yml
-      when: is_balancer and has_lb_file
-
     - name: Provide the cluster secret
       ansible.builtin.import_tasks: tasks/secret.yml
 
@@ -102,8 +98,13 @@
     - name: Decide how the node gets the changes
       ansible.builtin.set_fact:
         was_running: "{{ node_unit.status.ActiveState in ['active', 'reloading'] }}"
-        needs_setup: "{{ 'would: ' in node_plan.stdout }}"
-        gets_new_flags: "{{ 'would: write to' in node_plan.stdout }}"
+        needs_setup: "{{ 'result=changed' in node_plan.stdout_lines }}"
+        gets_new_flags: "{{ 'result=flags_changed' in node_plan.stdout_lines }}"
+
+    - name: Show the warnings of tocsin-setup
+      ansible.builtin.debug:
+        var: node_plan.stderr_lines
+      when: node_plan.stderr | default('') | length > 0 and not needs_setup
 
     # The new files may depend on the new flags.
     - name: Reload the node

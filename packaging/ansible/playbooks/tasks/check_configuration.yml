@@ -1,5 +1,5 @@
 ---
-# The check runs as the service does, and sees the future /etc/tocsin in place of the present one.
+# A dry run checks as the service runs, and sees the future /etc/tocsin in place of the present one.
 - name: Stage the present files
   ansible.builtin.command:
     argv: [sh, -c, 'rm -rf "$0" && cp -a /etc/tocsin "$0"', "{{ future }}"]
@@ -26,21 +26,14 @@
 - name: Check the staged files
   ansible.builtin.shell: >-
     trap 'rm -rf {{ future }}' EXIT;
-    systemd-run --quiet --wait --pipe --collect --uid=tocsin
+    systemd-run --quiet --wait --pipe --collect --property=WorkingDirectory="$PWD"
     --property=BindReadOnlyPaths={{ future }}:/etc/tocsin
-    --property=WorkingDirectory=/etc/tocsin
-    --setenv=TOCSIN_CONFIG_FILE=/etc/tocsin/alertmanager.yml
-    --setenv=TOCSIN_LB_CONFIG_FILE=/etc/tocsin/lb.yml
-    {% if role == 'node' and flags_file is file %}
-    --property=EnvironmentFile={{ stage }}/tocsin-node
-    {% else %}
-    --property=EnvironmentFile=-/etc/default/tocsin-{{ role }}
-    --property=EnvironmentFile=-/etc/sysconfig/tocsin-{{ role }}
-    {% endif %}
-    /usr/bin/tocsin {{ role }} --config.check '$ARGS'
+    {{ setup_words | map('quote') | join(' ') }} --dry-run
+  vars:
+    setup_words: "{{ site_setup if role == 'node' else balancer_setup + ['--package', package_file] }}"
+    # A node would start with a broken team or without a receiver's file, but could not page.
+    refused: >-
+      error=|result=unchecked$|warning=(file_missing|file_unusable|template_fails|team_broken)$
   register: check
-  # A node would start with a broken team or without a receiver's file, but could not page.
-  failed_when: >-
-    check.rc != 0 or check.stderr is search(
-    '(?i)level.{1,3}error|cannot be read: |the file is needed|this template will fail: ')
+  failed_when: check.rc != 0 or check.stdout_lines | select('match', refused) | list | length > 0
   changed_when: false

@@ -17,7 +17,7 @@
   loop_control:
     label: "{{ item.role }}"
   register: host_check
-  # The files that lb.yml names may not be there yet.
-  failed_when: host_check.rc != 0 and '[3/8]' not in host_check.stdout
+  # The later steps check files that are not installed yet.
+  failed_when: host_check.rc != 0 and 'result=host_checked' not in host_check.stdout_lines
   changed_when: false
   when: item.applies

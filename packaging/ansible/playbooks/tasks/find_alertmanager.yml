@@ -1,11 +1,22 @@
 ---
-- name: Take Alertmanager's unit and directory from the check
+# Release 1.0.0 has no --describe, and names both in a sentence of its check, even if that fails.
+- name: Ask tocsin migrate
+  ansible.builtin.command:
+    argv: "{{ ['sh', '-c', describe, 'sh'] + migrate_command }}"
+  vars:
+    describe: >-
+      "$@" --describe || "$@" --check
+      | sed -n 's/^Alertmanager is \(.*\), and stores in /unit=\1\nstate=/p'
+  register: description
+  changed_when: false
+
+- name: Note Alertmanager's unit and directory
   ansible.builtin.set_fact:
     old_unit: "{{ tocsin_alertmanager_unit | default(found[0]) }}"
     old_state: "{{ tocsin_alertmanager_state | default(found[1]) }}"
   vars:
-    line: Alertmanager is (.+), and stores in (.+)
-    found: "{{ migration_check.stdout | regex_search(line, '\\1', '\\2') or ['', ''] }}"
+    lines: unit=(.*)\nstate=(.*)
+    found: "{{ description.stdout | regex_search(lines, '\\1', '\\2') or ['', ''] }}"
 
 - name: Make sure that the way back is known
   ansible.builtin.assert:

@@ -31,4 +31,9 @@
   ansible.builtin.command:
     argv: "{{ balancer_setup + ['--package', package_file] }}"
   register: balancer_result
-  changed_when: "'Nothing to change' not in balancer_result.stdout"
+  changed_when: "'result=changed' in balancer_result.stdout_lines"
+
+- name: Show the warnings of tocsin-setup
+  ansible.builtin.debug:
+    var: balancer_result.stderr_lines
+  when: balancer_result.stderr | default('') | length > 0

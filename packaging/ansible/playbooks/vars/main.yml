@@ -31,6 +31,9 @@ node_setup: >-
 site_setup: >-
   {{ node_setup + ['--package', package_file]
   + (['--flags-file', stage ~ '/tocsin-node'] if flags_file is file else []) }}
+# Release 1.0.0 cannot merge flags, so such a host is upgraded.
+stopped_node_setup: >-
+  {{ node_setup + ['--no-start'] + (['--package', package_file] if setup_probe.rc != 0 else []) }}
 balancer_peers: >-
   {{ node_addresses.split(',') | map('regex_replace', '^(.*:.*)$', '[\\1]')
   | map('regex_replace', '$', ':' ~ tocsin_port | default(9093)) | join(',') }}

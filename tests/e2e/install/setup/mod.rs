@@ -1,6 +1,9 @@
 //! `tocsin-setup` on hosts that are directories: a fake root, and commands that note how they were called.
 //! It is killed at every command that it calls, after which the next run must end as if nothing had happened.
 
+mod decisions;
+mod first_release;
+
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -9,6 +12,10 @@ use std::time::Duration;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port};
 use tocsin_testkit::Process;
+
+const CONFIG: &str = "route: {receiver: a}\nreceivers: [{name: a}]\n";
+const CONFIG_FILE: &str = "etc/tocsin/alertmanager.yml";
+const FLAGS_FILE: &str = "etc/default/tocsin-node";
 
 /// Commands that change the host; each call is counted, and one may be the last.
 const COUNTED: [&str; 13] = [
@@ -53,6 +60,7 @@ impl Host {
         std::fs::write(host.path("root/etc/os-release"), release).expect("writable");
         std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_tocsin"), host.path("root/usr/bin/tocsin"))
             .expect("writable");
+        host.put(CONFIG_FILE, CONFIG);
         let firewalls = [firewall].into_iter().filter(|name| !name.is_empty());
         let tools = ["systemctl", "useradd", "chown", "mv", "cp", "mkdir", "chmod", manager];
         for name in tools.into_iter().chain(firewalls) {
@@ -128,6 +136,14 @@ impl Host {
 
     fn path(&self, path: &str) -> PathBuf {
         self.directory.path().join(path)
+    }
+
+    /// Writes a file below the root, and returns its full path.
+    fn put(&self, path: &str, text: &str) -> String {
+        let path = self.path("root").join(path);
+        std::fs::create_dir_all(path.with_file_name("")).expect("writable");
+        std::fs::write(&path, text).expect("writable");
+        path.display().to_string()
     }
 
     fn stub(&self, name: &str, text: &str) {
@@ -214,7 +230,7 @@ esac
 "#
         }
         "ufw" => {
-            r#"touch "$HOST/ufw"
+            r#": >>"$HOST/ufw"
 case "$*" in
     status) echo 'Status: active' ;;
     'show added') sed 's/^/ufw allow /' "$HOST/ufw" ;;
@@ -224,11 +240,12 @@ esac
 "#
         }
         "firewall-cmd" => {
-            r#"touch "$HOST/firewalld"
+            r#": >>"$HOST/firewalld"
 rule=$(printf '%s\n' "$@" | grep -e '^--add-' -e '^--query-' -e '^--remove-')
 case "$*" in
     --state) echo running ;;
     --get-zone-of-interface=eth0) echo work ;;
+    *--list-all-zones) echo work; echo "  ports:" $(sed -n 's/^port=//p' "$HOST/firewalld") ;;
     *--query-*) grep -qxF -- "${rule#--query-}" "$HOST/firewalld" ;;
     *--permanent*--add-*) echo "${rule#--add-}" >>"$HOST/firewalld" ;;
     *--permanent*--remove-*) grep -vxF -- "${rule#--remove-}" "$HOST/firewalld" >"$HOST/new"; cat "$HOST/new" >"$HOST/firewalld" ;;
@@ -327,12 +344,12 @@ fn arguments_in_quotes_are_kept_or_refused() {
     let put = |text: &str| {
         std::fs::write(host.path("root/etc/default/tocsin-node"), text).expect("writable");
     };
-    put("ARGS='--web.page-title=\"a b\"'\n");
+    put("ARGS='--silences.files=\"a b*\"'\n");
     host.succeeds(&GUIDE);
     let now = host.read("etc/default/tocsin-node");
-    assert!(now.ends_with(" --web.page-title=\\\"a b\\\"\"\n"), "{now}");
-    put("ARGS=\"--log.level=debug\n--cluster.peer=old:1\"\n");
-    host.ends_with(&GUIDE, 1, "does not end on its line");
+    assert!(now.ends_with(" '--silences.files=a b*'\"\n"), "{now}");
+    put("ARGS=\"--log.level=debug\n--cluster.peer=old:1\n");
+    host.ends_with(&GUIDE, 1, "tocsin-node:1: a quote is never closed");
 }
 
 #[test]
@@ -352,16 +369,18 @@ fn package_is_installed_without_questions() {
     host.succeeds(&["--package", host.path("new.deb").to_str().expect("text")]);
     let calls = std::fs::read_to_string(host.path("calls")).expect("calls");
     assert!(calls.contains("--force-confold"), "{calls}");
+    assert!(calls.contains("DPkg::Lock::Timeout="), "{calls}");
 }
 
 /// There is no package manager to make owners and groups right.
 #[test]
 fn archive_gives_its_settings_to_the_service_and_edited_ones_outlive_it() {
     let host = Host::debian();
+    std::fs::remove_dir_all(host.path("root/etc/tocsin")).expect("writable");
     let tree = host.path("tree");
     std::fs::create_dir_all(tree.join("etc/tocsin")).expect("writable");
     for name in ["alertmanager.yml", "lb.yml"] {
-        std::fs::write(tree.join("etc/tocsin").join(name), "# Shipped.\n").expect("writable");
+        std::fs::write(tree.join("etc/tocsin").join(name), CONFIG).expect("writable");
     }
     let archive = host.path("tocsin.tar.gz");
     let mut tar = Command::new("tar");
@@ -435,7 +454,7 @@ fn a_second_run_keeps_the_edits_of_the_balancer() {
     std::fs::write(&pem, made.cert.pem() + &made.signing_key.serialize_pem()).expect("writable");
     let file = host.path("root/etc/tocsin/lb.yml");
     std::fs::create_dir_all(file.with_file_name("")).expect("writable");
-    std::fs::write(&file, include_str!("../../../packaging/etc/lb.yml")).expect("writable");
+    std::fs::write(&file, include_str!("../../../../packaging/etc/lb.yml")).expect("writable");
     host.succeeds(&["lb", "--peers", "n1,n2,n3", "--listen-port", "9443", "--no-start"]);
 
     let edits = format!(
@@ -644,7 +663,8 @@ fn wrong_configuration_changes_nothing() {
         "route: {receiver: a}\nreceivers: [{name: a, webhook_configs: [{url_file: gone}]}]\n";
     std::fs::write(&file, secret).expect("writable");
     host.ends_with(&arguments, 1, "gone is missing");
-    assert_eq!(host.read("etc/tocsin/alertmanager.yml"), "");
+    assert_eq!(host.read(CONFIG_FILE), CONFIG);
+    assert!(!host.path("root/etc/tocsin/alertmanager.yml.new").exists());
 }
 
 #[test]

@@ -1,0 +1,156 @@
+//! What the binary decides for the installer: flags, the check and the firewall.
+
+use super::{CONFIG_FILE, FLAGS_FILE, GUIDE, Host, text};
+
+#[test]
+fn flags_are_read_as_systemd_reads_them() {
+    let host = Host::debian();
+    host.put(
+        FLAGS_FILE,
+        "  ARGS = \"--cluster.peer 127.0.0.2:9094\n --notify.style readable\"\t\n",
+    );
+
+    host.ends_with(&["--no-start"], 0, "result=flags_changed\nresult=changed\n");
+    let file = host.read(FLAGS_FILE);
+    assert!(file.ends_with("--cluster.peer=127.0.0.2:9094 --notify.style readable\"\n"), "{file}");
+    assert!(!host.succeeds(&["--no-start"]).contains("result=changed"));
+}
+
+#[test]
+fn unreadable_flags_are_refused_before_any_change() {
+    for file in ["\nexport ARGS=--log.level=warn\n", "ARGS=\"--log.level=warn\n--nonsense\"\n"] {
+        let host = Host::debian();
+        host.ends_with(&["--flags-file", &host.put("given", file)], 1, "given:2: ");
+
+        host.put(FLAGS_FILE, file);
+        host.ends_with(&[], 1, "tocsin-node:2: ");
+        assert_eq!(host.read(FLAGS_FILE), file);
+        assert_eq!(host.read("var/lib/tocsin-setup/log"), "");
+    }
+}
+
+#[test]
+fn a_change_that_the_service_would_ignore_is_refused() {
+    let host = Host::debian();
+    let drop_in = "etc/systemd/system/tocsin-node.service.d/own.conf";
+
+    host.put(drop_in, "[Service]\nExecStart=\nExecStart=/usr/bin/tocsin node\n");
+    host.ends_with(&["--no-start"], 1, "overrides $ARGS");
+
+    host.put(drop_in, "[Service]\nEnvironment=TOCSIN_CONFIG_FILE=/etc/other.yml\n");
+    host.ends_with(&["--no-start", "--config", &host.put("new.yml", "")], 1, "does not read");
+}
+
+fn webhook(settings: &str) -> String {
+    format!("route: {{receiver: a}}\nreceivers: [{{name: a, webhook_configs: [{{{settings}}}]}}]\n")
+}
+
+#[test]
+fn the_check_runs_once_as_the_service_and_shows_no_variable() {
+    let host = Host::debian();
+    let log = host.put("runs", "");
+    host.stub("runuser", &format!("#!/bin/sh\necho \"$*\" >>{log}\nshift 3\nexec \"$@\"\n"));
+    host.put(FLAGS_FILE, "NAME=hunter2\nARGS=--config.expand-env\n");
+    host.put("etc/systemd/system/tocsin-node.service.d/a.conf", "[Service]\nEnvironment=END=.a\n");
+
+    let config = host.put("new.yml", &webhook("url_file: '${NAME}${END}'"));
+    let said = host.succeeds(&["--no-start", "--config", &config, "--", "--log.silences"]);
+    let runs = host.read("runs");
+    assert!(runs.starts_with("-u tocsin -- ") && runs.lines().count() == 1, "{runs}");
+    assert!(runs.contains("--config.expand-env --log.silences"), "{runs}");
+    assert!(!said.contains("hunter2") && !runs.contains("hunter2"), "{said}{runs}");
+
+    // Only the caller has this variable.
+    host.put("new.yml", &webhook("url: '${http_proxy}'"));
+    host.ends_with(&["--no-start", "--config", &config], 1, "http_proxy");
+}
+
+#[test]
+fn missing_files_stop_only_a_run_that_starts_the_service() {
+    for (settings, flag) in [
+        ("url_file: absent", "--log.level=error"),
+        ("url: 'http://127.0.0.1:1/'", "--web.access-file=absent"),
+    ] {
+        let host = Host::debian();
+        host.put(CONFIG_FILE, &webhook(settings));
+
+        host.ends_with(&["--", flag], 1, "absent");
+        host.ends_with(&["--dry-run", "--", flag], 0, "=file_missing\n");
+        host.ends_with(&["--no-start", "--", flag, "--notify.fallback=db/a=a"], 0, "absent");
+        host.ends_with(&["--no-start", "--", "--nonsense"], 1, "--nonsense");
+    }
+}
+
+#[test]
+fn the_check_sees_the_new_secret() {
+    let host = Host::debian();
+    let arguments = ["--generate-cluster-secret", "--no-start", "--", "--cluster.require-auth"];
+
+    host.ends_with(&arguments[1..], 1, "--cluster.require-auth");
+    assert!(!host.succeeds(&arguments).contains("file_missing"));
+}
+
+/// Writes a `tls.yml` whose certificate is not of its CA.
+pub(super) fn put_foreign_certificate(host: &Host) {
+    for name in ["node", "other"] {
+        let made = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
+        host.put(&format!("etc/tocsin/{name}.crt"), &made.cert.pem());
+        host.put(&format!("etc/tocsin/{name}.key"), &made.signing_key.serialize_pem());
+    }
+    host.put(
+        "etc/tocsin/tls.yml",
+        "tls_server_config: {cert_file: node.crt, key_file: node.key, client_ca_file: other.crt, \
+         client_auth_type: RequireAndVerifyClientCert}\n\
+         tls_client_config: {cert_file: node.crt, key_file: node.key, ca_file: other.crt}\n",
+    );
+}
+
+#[test]
+fn a_certificate_that_peers_would_refuse_is_refused() {
+    let host = Host::debian();
+    put_foreign_certificate(&host);
+
+    for mode in ["--yes", "--no-start", "--dry-run"] {
+        let arguments = [mode, "--", "--cluster.tls-config=/etc/tocsin/tls.yml"];
+        host.ends_with(&arguments, 1, "warning=cluster_certificate");
+    }
+    assert_eq!(host.read(FLAGS_FILE), "");
+}
+
+#[test]
+fn a_port_with_a_rule_is_left_alone() {
+    let host = Host::debian();
+    let rules = "from 203.0.113.8/30 to any port 9000:9100 proto tcp\n";
+    std::fs::write(host.path("ufw"), rules).expect("writable");
+
+    let said = host.succeeds(&[&GUIDE[..], &["--no-start"]].concat());
+    assert!(said.contains("ufw allow from 203.0.113.12 to any port 9094 proto tcp"), "{said}");
+    assert!(!said.contains("from 203.0.113.11"), "{said}");
+    assert_eq!(std::fs::read_to_string(host.path("ufw")).expect("rules"), rules);
+
+    host.stub("ufw", "#!/bin/sh\n[ $1 != show ] && echo 'Status: active'\n");
+    host.ends_with(&["--no-start"], 1, "`ufw show added` has failed");
+}
+
+#[test]
+fn other_programs_run_in_the_c_locale() {
+    let host = Host::debian();
+    host.stub("ufw", "#!/bin/sh\n[ \"$LANGUAGE$LC_ALL\" = C ] && echo 'Status: active'\n");
+
+    let output = host.command(&["--dry-run"]).env("LANGUAGE", "es").output().expect("a shell");
+    assert!(text(&output).contains("would: ufw allow 9094/tcp"), "{}", text(&output));
+}
+
+#[test]
+fn only_a_configured_peer_may_lack_an_address() {
+    for (role, file) in [("node", FLAGS_FILE), ("lb", "etc/tocsin/lb.yml")] {
+        let host = Host::debian();
+        let arguments = [role, "--no-start", "--peers", "gone.test"];
+        host.succeeds(&arguments);
+
+        host.stub("getent", "#!/bin/sh\n[ $1 = passwd ]\n");
+        host.ends_with(&arguments, 0, "warning: gone.test does not resolve");
+        host.ends_with(&[role, "--no-start", "--peers", "one.test"], 1, "does not resolve");
+        assert!(host.read(file).contains("gone.test"));
+    }
+}
