@@ -773,7 +773,7 @@ frontend stats
                 "    server a 1.2.3.4:5\n",
                 "listen b\n bind :9093\n server a 1.2.3.4:5\n",
             ));
-        assert_eq!(converted.left, []);
+        assert!(matches!(&converted.left[..], [only] if only.why.contains("level: admin")));
         let config = config::parse(&converted.yaml, "x")
             .unwrap_or_else(|e| panic!("{e}\n{}", converted.yaml));
         let to: Vec<_> = config.log.iter().map(|l| &l.to).collect();
