@@ -200,7 +200,8 @@ fn examples_of_the_node_load() {
             let block = block.replace("/etc/tocsin", &here.to_string_lossy());
             for rest in block.split("_file: ").skip(1) {
                 let secret = rest.split([' ', ',', '\n']).next().unwrap_or_default();
-                std::fs::write(secret, "secret").expect("writable");
+                // The check rehearses, so the text must also do for a URL.
+                std::fs::write(secret, "https://secret.invalid/").expect("writable");
             }
             let file = here.join("alertmanager.yml");
             std::fs::write(&file, &block).expect("writable");
