@@ -36,6 +36,8 @@ enum BadVariable {
 pub struct Expanded {
     /// Values of variables, and whole texts with such a value.
     texts: BTreeSet<String>,
+    /// Each distinct text contains one of these. Many texts share few variables.
+    parts: BTreeSet<String>,
     places: HashSet<Place>,
 }
 
@@ -65,7 +67,7 @@ impl Expanded {
                 value.to_string().trim_end().to_owned()
             }
         };
-        if self.texts.contains(&text) || self.distinct().any(|secret| text.contains(secret)) {
+        if self.texts.contains(&text) || self.parts.iter().any(|part| text.contains(part)) {
             *value = placeholder(value);
         }
     }
@@ -93,6 +95,22 @@ impl Expanded {
             }
             _ => message,
         }
+    }
+
+    fn add(&mut self, values: impl IntoIterator<Item = String>, whole: &str) {
+        let mut is_covered = false;
+        for value in values {
+            if value.trim().len() >= DISTINCT_BYTES {
+                is_covered |= whole.contains(value.trim());
+                self.parts.insert(value.trim().to_owned());
+            }
+            self.texts.insert(value);
+        }
+
+        if !is_covered && whole.trim().len() >= DISTINCT_BYTES {
+            self.parts.insert(whole.trim().to_owned());
+        }
+        self.texts.insert(whole.to_owned());
     }
 
     fn distinct(&self) -> impl Iterator<Item = &str> {
@@ -217,7 +235,7 @@ impl Expansion<'_> {
             String::new()
         });
         if !values.is_empty() {
-            self.expanded.texts.extend(values.into_iter().chain([text.clone()]));
+            self.expanded.add(values, &text);
             self.expanded.places.insert(place);
         }
         text
