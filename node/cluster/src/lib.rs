@@ -13,7 +13,8 @@
 //! | `mesh` | connections: dialled, accepted, what runs on them; digest sync and gossip |
 //! | `core` | what all parts of one node share |
 //! | `wire` | byte streams, TLS, frames, messages |
-//! | `members`, `writes` | who is there and who notifies; what a write and an attempt to notify wait for |
+//! | `writes` | what a write and an attempt to notify wait for |
+//! | `members` | who is there and who notifies |
 //! | `state` | all records: merges, digests, expiry |
 //! | `store` | the log and its snapshots on disk |
 //! | `base` | records and stamps, clocks, options, errors |
