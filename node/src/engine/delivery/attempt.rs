@@ -14,7 +14,7 @@ use tocsin_service::host;
 use tokio::time::Instant;
 use tracing::{error, warn};
 
-use super::claim::Permission;
+use super::claim::{Permission, turns};
 use super::fallback::Watch;
 use super::overdue::ResponseTimes;
 use super::record::RecordedAttempt;
@@ -46,6 +46,8 @@ pub(super) struct AttemptTask {
     /// See [`due`].
     pub(super) limit: Option<Scope>,
     pub(super) takeover: Option<&'static str>,
+    /// When this node took its turn.
+    pub(super) decided_at: Instant,
     pub(super) response_times: Arc<ResponseTimes>,
     pub(super) series: Option<Box<Series>>,
 }
@@ -199,7 +201,8 @@ impl AttemptTask {
         let stalls = cluster.stalls();
 
         let permission = Permission::ask(&flush, self.integration()).await;
-        let Some(permission) = permission.filter(|_| self.may_send(stalls)) else {
+        let Some(permission) = permission.filter(|_| self.may_send(stalls) && self.keeps_turn())
+        else {
             return AttemptOutcome::NotPermitted;
         };
         let mut attempt = match self.record_attempt().await {
@@ -248,6 +251,12 @@ impl AttemptTask {
             bytes += alert.size().message_bytes();
         });
         bytes
+    }
+
+    /// False if a peer's attempt has failed while this node asked: another node may be next now.
+    fn keeps_turn(&self) -> bool {
+        let asked_for = self.decided_at.elapsed();
+        turns(&self.flush, self.integration()).is_none_or(|turns| turns.free_for() >= asked_for)
     }
 
     /// False after a reload or a stop, and if this node may have missed something meanwhile.

@@ -155,6 +155,7 @@ impl Job {
             index: self.index,
             limit: self.progress.limit(),
             takeover: self.progress.takeover(),
+            decided_at: Instant::now(),
             response_times,
             series: self.tally.series.take(),
         }

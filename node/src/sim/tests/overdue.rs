@@ -53,6 +53,23 @@ fn each_node_that_cannot_connect_gets_one_turn() {
     assert_eq!(story.last(), Some(&(52, true)));
 }
 
+/// With a timeout of 4 s, the first node asks again just when the second node fails.
+#[test]
+fn a_claim_that_crosses_a_failure_takes_no_turn_from_the_third_node() {
+    for latency in [40, 60, 80] {
+        let mut scenario = Scenario { latency, length: MINUTE, ..firing(3, GROUPS, 5 * MINUTE) };
+        scenario.config.endpoints[0].timeout = Some(4 * SECOND);
+        scenario.faults = towards(0..2, Behaviour::Stuck, &seconds(0, 60));
+
+        let requests = run(&scenario).requests;
+        for alert in 0..GROUPS {
+            let own = requests.iter().filter(|request| request.firing == [alert]);
+            let senders = Vec::from_iter(own.map(|request| request.node));
+            assert!(matches!(senders[..], [2] | [_, 2] | [_, _, 2]), "{latency}: {senders:?}");
+        }
+    }
+}
+
 #[test]
 fn in_a_storm_copies_queue_behind_untried_messages() {
     let mut scenario = Scenario { length: 70 * SECOND, ..firing(2, 400, 5 * MINUTE) };
