@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crate::backend::identity::{ServerIdentity, predecessors};
-use crate::backend::{AdminState, Backend, Server};
+use crate::backend::{AdminState, Backend, Server, ServerTarget};
 
 const HEADER: &str = "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state \
     srv_uweight srv_iweight srv_time_since_last_change srv_check_status srv_check_result \
@@ -19,15 +19,42 @@ const CONFIGURED_MAINT: u32 = 4;
 const FORCED_DRAIN: u32 = 8;
 
 pub(crate) fn text(backends: &[Arc<Backend>], now_ms: u64) -> String {
+    text_with(backends, Server::target, now_ms)
+}
+
+/// The text for the state file. A start recognizes an unnamed server by its configured address, so
+/// the file has that address also after `set server … addr`.
+pub(crate) fn stored_text(backends: &[Arc<Backend>], now_ms: u64) -> String {
+    let target_of = |server: &Server| {
+        let target = server.target();
+        let configured = &server.options.address;
+
+        if server.options.is_unnamed && target.text != *configured {
+            return Arc::new(ServerTarget {
+                address: configured.parse().ok(),
+                text: configured.clone(),
+            });
+        }
+        target
+    };
+    text_with(backends, target_of, now_ms)
+}
+
+fn text_with(
+    backends: &[Arc<Backend>],
+    target_of: fn(&Server) -> Arc<ServerTarget>,
+    now_ms: u64,
+) -> String {
     let mut text = HEADER.to_owned();
     for backend in backends {
-        text.extend(backend.servers.iter().map(|server| line(backend, server, now_ms)));
+        text.extend(
+            backend.servers.iter().map(|server| line(backend, server, &target_of(server), now_ms)),
+        );
     }
     text
 }
 
-fn line(backend: &Backend, server: &Server, now_ms: u64) -> String {
-    let target = server.target();
+fn line(backend: &Backend, server: &Server, target: &ServerTarget, now_ms: u64) -> String {
     let (host, port) = target.text.rsplit_once(':').unwrap_or((&target.text, "0"));
     let address = target.address.map_or("-".to_owned(), |address| address.ip().to_string());
     let fqdn = if target.text.parse::<SocketAddr>().is_ok() { "-" } else { host };

@@ -99,7 +99,7 @@ impl Balancer {
                 return;
             }
 
-            let text = server_state::text(&lb.topology.load().backends, lb.clock.now_ms());
+            let text = server_state::stored_text(&lb.topology.load().backends, lb.clock.now_ms());
             if let Err(error) = replace(&path, &text) {
                 lb.warn_of_unsaved_state(&error);
             }

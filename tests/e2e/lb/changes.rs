@@ -211,3 +211,17 @@ fn lost_lines_of_the_request_log_are_a_finding() {
         http::get(balancer.stats, "/api/v2/status/health").ok()?.body.find("log_stalled")
     });
 }
+
+#[test]
+fn a_moved_unnamed_server_is_stored_under_its_configured_address() {
+    let mut balancer = Balancer::new("'127.0.0.1:1'");
+    balancer.start();
+    balancer.send("set server b/alertmanager1 addr 127.0.0.2");
+    balancer.send("set server b/alertmanager1 state maint");
+
+    assert!(balancer.send("show servers state").contains("alertmanager1 127.0.0.2 0 1 "));
+    eventually("the stored maintenance", LIMIT, || {
+        let state = fs::read_to_string(balancer.path("state")).ok()?;
+        state.contains("alertmanager1 127.0.0.1 0 1 ").then_some(())
+    });
+}
