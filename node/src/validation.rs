@@ -16,7 +16,6 @@ use tracing::warn;
 use crate::access::AccessFile;
 use crate::client::Deny;
 use crate::config::teams::Effect;
-use crate::config_reader::Warning;
 use crate::engine::{self, ActiveConfig};
 use crate::error::NodeError;
 use crate::notify::{NotifierEnv, Purpose};
@@ -42,7 +41,7 @@ pub async fn check(options: &Options, clock: Arc<dyn Clock>) -> CheckReport {
     if let Ok(active) = &active {
         for warning in engine::rehearsal_warnings(active).await {
             warning.log();
-            warnings.insert(warning.code());
+            warnings.insert(active.config.teams.code_of(&warning));
         }
         if !active.flag_mistakes.is_empty() {
             flags = Some(NodeError::Flags(active.flag_mistakes.clone()));
@@ -80,7 +79,7 @@ pub(crate) async fn validate(
         load(options, external_url.as_deref().unwrap_or_default().into(), clock, stop).await;
     if let Ok(active) = &active {
         active.log_warnings();
-        warnings.extend(active.config.warnings.iter().map(Warning::code));
+        warnings.extend(active.config.warnings.iter().map(|one| active.config.teams.code_of(one)));
         warnings.extend(active.config.teams.problems.iter().map(|problem| match problem.effect {
             Effect::IsRemoved => Code::TeamRemoved,
             _ => Code::TeamBroken,

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use tocsin_core::matcher;
-use tocsin_service::mistake::{Code, Mistake};
+use tocsin_service::mistake::Mistake;
 use tracing::warn;
 
 /// A warning.
@@ -31,13 +31,6 @@ impl Warning {
         match self {
             Self::At(mistake) => &mistake.path,
             Self::Matchers { path, .. } => path,
-        }
-    }
-
-    pub(crate) fn code(&self) -> Code {
-        match self {
-            Self::At(mistake) => mistake.code,
-            Self::Matchers { .. } => Code::Other,
         }
     }
 

@@ -73,7 +73,9 @@ impl<'t> Values<'t> {
                 && let Some(end) = ops.get(otherwise.saturating_sub(1)).and_then(jump_target)
                 && current < end
             {
-                if !self.is_fixed(pipe) {
+                let list = measured_list(pipe).filter(|_| matches!(op, Op::If { .. }));
+                let tests_fixed_list = matches!(list, Some([list]) if self.is_fixed_node(list));
+                if !tests_fixed_list && !self.is_fixed(pipe) {
                     return false;
                 }
                 loop_ends.extend(matches!(op, Op::Range { .. }).then_some(end));
@@ -127,8 +129,13 @@ impl<'t> Values<'t> {
 
     /// Whether other data might avoid the error in a pipeline that always runs.
     fn may_avoid(&self, pipe: &Pipe, at: At<'_>) -> bool {
-        let is_independent =
-            matches!(at, At::Call(_) | At::Node(Node { kind: NodeKind::Field(_), .. }));
+        let is_independent = match at {
+            At::Call(_) | At::Node(Node { kind: NodeKind::Field(_), .. }) => true,
+            At::Node(Node { kind: NodeKind::Variable(names), .. }) => {
+                names.len() > 1 && !self.untyped.contains(&*names[0])
+            }
+            _ => false,
+        };
 
         any_command(pipe, &|command| {
             self.first_optional(command).is_some_and(|node| node.pos <= at.pos())
@@ -162,8 +169,16 @@ fn tested_list(command: &Command) -> Option<&[Node]> {
         return None;
     };
 
-    let [length] = &pipe.cmds[..] else { return None };
-    arguments(length, &["len"]).filter(|_| number.int == Some(0))
+    measured_list(pipe).filter(|_| number.int == Some(0))
+}
+
+/// The list in `len .Alerts` or `.Alerts | len`.
+fn measured_list(pipe: &Pipe) -> Option<&[Node]> {
+    match &pipe.cmds[..] {
+        [length] => arguments(length, &["len"]),
+        [list, length] => arguments(length, &["len"])?.is_empty().then_some(&list.args[..]),
+        _ => None,
+    }
 }
 
 /// The arguments of a call of one of these functions.

@@ -79,16 +79,14 @@ impl Expanded {
     /// A message about a place, without values of variables and without quoted parts of the value there.
     #[must_use]
     pub fn without_values(&self, mut message: String, place: Option<Place>) -> String {
-        // The place of every template is kept with an empty message.
-        if message.is_empty() {
-            return message;
+        if self.parts.iter().any(|part| message.contains(part)) {
+            let mut secrets: Vec<_> = self.distinct().collect();
+            secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+            for secret in secrets {
+                message = message.replace(secret, HIDDEN);
+            }
         }
 
-        let mut secrets: Vec<_> = self.distinct().collect();
-        secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-        for secret in secrets {
-            message = message.replace(secret, HIDDEN);
-        }
         match (message.split_once('"'), message.rsplit_once('"')) {
             (Some((before, _)), Some((_, after))) if place.is_some_and(|at| self.is_at(at)) => {
                 format!("{before}{HIDDEN}{after}")

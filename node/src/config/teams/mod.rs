@@ -67,6 +67,30 @@ pub struct Teams {
 }
 
 impl Teams {
+    /// The versions that a reload falls back to. The file of a removed team may return broken.
+    pub(crate) fn last_valid(&self) -> Vec<Version> {
+        [&self.in_use[..], &self.removed].concat()
+    }
+
+    /// The code of a warning. A team's defect must not read as a defect of the main file, which
+    /// would stop the setup for all teams.
+    pub(crate) fn code_of(&self, warning: &Warning) -> Code {
+        let Warning::At(Mistake { file, code, .. }) = warning else { return Code::Other };
+        let has_file = |team: &Version| {
+            team.path == Path::new(&**file)
+                || team.templates.iter().any(|(path, _)| **path == **file)
+        };
+
+        match code {
+            Code::FileMissing | Code::FileUnreadable | Code::FileUnusable | Code::TemplateFails
+                if self.in_use.iter().any(has_file) =>
+            {
+                Code::TeamBroken
+            }
+            _ => *code,
+        }
+    }
+
     /// After a retry, takes over the state of the teams that have not been read again.
     pub(crate) fn inherit(&mut self, old: &Self, late: &LateTeams) {
         let is_late = |problem: &TeamProblem| late.contains_key(&problem.team);

@@ -235,7 +235,7 @@ pub(in crate::engine) async fn load_again(
     shared: &Arc<Shared>,
     held: Vec<String>,
 ) -> Result<ActiveConfig, ReloadError> {
-    load_from(shared, |old| Earlier::InUse { versions: old.teams.in_use.clone(), held }).await
+    load_from(shared, |old| Earlier::InUse { versions: old.teams.last_valid(), held }).await
 }
 
 /// `earlier` gets the configuration in effect.

@@ -40,7 +40,7 @@ pub(crate) async fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<
     let (loaded, path) = (Arc::clone(&config), app.engine.options().config_file.clone());
     let features = app.engine.options().features;
     let teams = app.engine.options().teams.clone();
-    let earlier = Earlier::InUse { versions: config.teams.in_use.clone(), held: Vec::new() };
+    let earlier = Earlier::InUse { versions: config.teams.last_valid(), held: Vec::new() };
 
     let work = move || compare(&loaded, load_with(&path, &teams, features, &earlier));
     let compared = Job::new(LOADING, LOAD_DEADLINE, work).run();
