@@ -253,8 +253,14 @@ pub(crate) fn environment_with(
 /// # Errors
 /// A specifier is not known.
 pub(crate) fn expanded(unit: &str, name: &str, host: &str) -> Result<String, String> {
-    const NAMES: [&str; 5] =
-        ["Environment", "EnvironmentFile", "ExecStart", "UnsetEnvironment", "WorkingDirectory"];
+    const NAMES: [&str; 6] = [
+        "Environment",
+        "EnvironmentFile",
+        "ExecStart",
+        "SupplementaryGroups",
+        "UnsetEnvironment",
+        "WorkingDirectory",
+    ];
 
     let lines = NAMES.iter().flat_map(|key| {
         directives(unit, key).into_iter().map(move |value| format!("{key}={value}\n"))

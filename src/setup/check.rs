@@ -6,10 +6,12 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use tocsin_service::optional;
+
 use super::flags_file::{ARGS, Flag};
 use super::merge::SECRET_PATH;
 use super::service::Start;
-use super::{Result, Service, own_program, print, warn};
+use super::{Result, Service, output, own_program, print, warn};
 use crate::cli::{self, Refusal};
 
 /// The variables in which the units name their files.
@@ -45,6 +47,16 @@ pub(crate) struct Check {
 impl Check {
     pub(super) fn run(&self) -> Result<()> {
         let start = self.service.start(&self.service.source()?.text)?;
+        if self.allow_missing
+            && let Some(path) = self.missing_flags(&start)
+        {
+            warn(&format!(
+                "nothing is checked, because the flags in {} are missing",
+                path.display()
+            ));
+            return print("warning=file_missing\n");
+        }
+
         let output = self.command(&start)?.output();
         let output = output.map_err(|error| format!("cannot start the check: {error}"))?;
 
@@ -67,9 +79,16 @@ impl Check {
         }
 
         if has_failed || lacks_files {
-            warn("the files are incomplete; install the rest before you start the service");
+            warn("the files are incomplete; install the rest, or notifications may fail");
         }
         Ok(())
+    }
+
+    /// The first absent file that the flags include as `@FILE`.
+    fn missing_flags(&self, start: &Start) -> Option<PathBuf> {
+        let included = start.flags.iter().filter_map(|flag| flag.words[0].strip_prefix('@'));
+        let mut paths = included.map(|path| start.directory.join(self.on_host(path)));
+        paths.find(|path| !optional::may_exist(path))
     }
 
     /// Why a result of the check stops the setup.
@@ -83,6 +102,8 @@ impl Check {
         match code {
             "warning=cluster_certificate" => Some("the peers would refuse the cluster certificate"),
             "warning=file_unreadable" => Some("a file is not readable by the user tocsin"),
+            // The node starts without a receiver's file, so only a new configuration is refused.
+            "warning=file_missing" | "warning=file_unusable" if !is_staged => None,
             "error=file_missing" | "warning=file_missing" | "warning=file_unusable" => {
                 (!self.allow_missing).then_some("a file is missing or unusable; install it first")
             }
@@ -96,7 +117,8 @@ impl Check {
         let mut command = Command::new(own_program()?);
         if let Some(user) = &self.user {
             command = Command::new("runuser");
-            command.args(["-u", user, "--"]).arg(own_program()?);
+            command.args(["-u", user]).args(group_options(user, &start.groups)?);
+            command.arg("--").arg(own_program()?);
         }
         command.args(self.arguments(start)?).current_dir(&start.directory);
 
@@ -168,6 +190,18 @@ impl Check {
         }
         path.to_owned()
     }
+}
+
+/// The options of runuser for further groups. They replace the user's own groups.
+fn group_options(user: &str, further: &str) -> Result<Vec<String>> {
+    if further.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let own = output("id", &["-Gn", user])?;
+    let mut groups = own.split_whitespace().chain(further.split_whitespace());
+    let primary = groups.next().map(|group| format!("--group={group}"));
+    Ok(primary.into_iter().chain(groups.map(|group| format!("--supp-group={group}"))).collect())
 }
 
 fn absolute(path: &Path) -> Result<String> {

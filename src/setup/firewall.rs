@@ -3,9 +3,8 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::process::Command;
 
-use super::{Result, warn};
+use super::{Result, output, warn};
 use crate::unit;
 
 const EVERYBODY: &str = "any";
@@ -162,11 +161,13 @@ impl Query {
 
         let covers = match ports {
             None => true,
-            Some(ports) if ports.starts_with(|it: char| it.is_ascii_digit()) => self.is_in(ports),
-            // A profile's ports are the only indented lines.
-            Some(profile) => ask(&["app", "info", profile])?
-                .lines()
-                .any(|line| line.starts_with(' ') && self.is_in(line)),
+            Some(ports) if is_port_list(ports) => self.is_in(ports),
+            Some(profile) => match ask(&["app", "info", profile]) {
+                // A profile's ports are the only indented lines.
+                Ok(info) => info.lines().any(|line| line.starts_with(' ') && self.is_in(line)),
+                // A rule outlives its profile, and may cover any port.
+                Err(_) => return Ok(Some(Rule { admits, source: UNKNOWN.to_owned() })),
+            },
         };
         let source = if is_partial && source == EVERYBODY { UNKNOWN } else { source };
         Ok(covers.then(|| Rule { admits, source: source.to_owned() }))
@@ -255,6 +256,12 @@ impl Query {
     }
 }
 
+/// Whether a word of a ufw rule is no profile, whose name may also begin with a digit.
+fn is_port_list(word: &str) -> bool {
+    let ports = word.split('/').next().unwrap_or_default();
+    ports.chars().all(|letter| letter.is_ascii_digit() || ",:".contains(letter))
+}
+
 /// The value of the line `NAME: VALUE`.
 fn field<'a>(listing: &'a str, name: &str) -> &'a str {
     let value = listing.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix(':'));
@@ -276,18 +283,6 @@ fn contains(source: &str, address: &str) -> bool {
         _ => return source == EVERYBODY,
     };
     common_bits >= prefix.parse().unwrap_or(all_bits)
-}
-
-fn output(program: &str, words: &[&str]) -> Result<String> {
-    let failure = |why: &str| format!("`{program} {}` has failed: {}", words.join(" "), why.trim());
-    let output =
-        Command::new(program).args(words).env("LC_ALL", "C").env_remove("LANGUAGE").output();
-    let output = output.map_err(|error| failure(&error.to_string()))?;
-
-    if !output.status.success() {
-        return Err(failure(&String::from_utf8_lossy(&output.stderr)));
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 #[cfg(test)]
@@ -329,6 +324,8 @@ mod tests {
             ("allow from 2001:db8::/32", BLOCKED),
             ("allow in on eth1", BLOCKED),
             ("deny 9094\nufw allow from 10.0.0.9", BLOCKED),
+            ("allow from 10.0.0.9 to any app 10-nodes", ADMITTED),
+            ("allow Removed", BLOCKED),
             ("allow OpenSSH", NONE),
             ("allow 19094", NONE),
             ("allow 9094/udp", NONE),
@@ -338,7 +335,8 @@ mod tests {
             ("route allow 9094", NONE),
         ] {
             let rules = query().ufw_rules(&|words| match words {
-                ["app", _, "Tocsin node"] => Ok("Ports:\n  9093,9094/tcp\n".into()),
+                ["app", _, "Removed"] => Err("no such profile".into()),
+                ["app", _, "Tocsin node" | "10-nodes"] => Ok("Ports:\n  9093,9094/tcp\n".into()),
                 ["app", ..] => Ok("Title: not 9094\n\nPort:\n  22/tcp\n".into()),
                 _ => Ok(format!("Added user rules:\nufw {rule}\n")),
             });

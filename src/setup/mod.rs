@@ -79,3 +79,19 @@ fn wait_until(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
     }
     true
 }
+
+/// Runs another program in the C locale.
+fn output(program: &str, words: &[&str]) -> Result<String> {
+    let failure = |why: &str| format!("`{program} {}` has failed: {}", words.join(" "), why.trim());
+    let output = std::process::Command::new(program)
+        .args(words)
+        .env("LC_ALL", "C")
+        .env_remove("LANGUAGE")
+        .output();
+    let output = output.map_err(|error| failure(&error.to_string()))?;
+
+    if !output.status.success() {
+        return Err(failure(&String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}

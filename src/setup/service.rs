@@ -29,6 +29,8 @@ pub(super) struct Start {
     pub flags: Vec<Flag>,
     pub variables: BTreeMap<String, String>,
     pub directory: PathBuf,
+    /// Those that the unit adds to the user's groups, separated by spaces.
+    pub groups: String,
 }
 
 impl Service {
@@ -70,7 +72,8 @@ impl Service {
 
         let directory = self.below_root(last("WorkingDirectory").trim_start_matches('-'));
         let directory = if optional::may_exist(&directory) { directory } else { self.root.clone() };
-        Ok(Start { flags, variables, directory })
+        let groups = unit::directives(&unit, "SupplementaryGroups").join(" ");
+        Ok(Start { flags, variables, directory, groups })
     }
 
     /// The unit with its drop-ins. Before the installation, the unit is that of this release.

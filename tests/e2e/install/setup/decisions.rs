@@ -72,13 +72,44 @@ fn missing_files_stop_only_a_run_that_starts_the_service() {
         ("url: 'http://127.0.0.1:1/'", "--web.access-file=absent"),
     ] {
         let host = Host::debian();
-        host.put(CONFIG_FILE, &webhook(settings));
+        let config = host.put("new.yml", &webhook(settings));
+        host.ends_with(&["--config", &config, "--", flag], 1, "absent");
 
-        host.ends_with(&["--", flag], 1, "absent");
+        host.put(CONFIG_FILE, &webhook(settings));
         host.ends_with(&["--dry-run", "--", flag], 0, "=file_missing\n");
         host.ends_with(&["--no-start", "--", flag, "--notify.fallback=db/a=a"], 0, "absent");
         host.ends_with(&["--no-start", "--", "--nonsense"], 1, "--nonsense");
     }
+}
+
+#[test]
+fn a_missing_file_of_flags_stops_no_restore() {
+    let host = Host::debian();
+    let flags = host.put("given", "ARGS=@absent\n");
+
+    host.ends_with(&["--no-start", "--flags-file", &flags], 0, "warning=file_missing");
+}
+
+#[test]
+fn a_missing_file_of_a_team_is_reported_as_the_teams_defect() {
+    let host = Host::debian();
+    host.put("etc/tocsin/teams/db.yml", &webhook("url_file: absent"));
+
+    let said = host.succeeds(&["--no-start", "--", "--config.teams=/etc/tocsin/teams/*.yml"]);
+    assert!(said.contains("warning=team_broken") && !said.contains("=file_missing"), "{said}");
+}
+
+#[test]
+fn the_flags_of_a_drop_in_are_neither_copied_nor_shown() {
+    let host = Host::debian();
+    host.put(
+        "etc/systemd/system/tocsin-node.service.d/own.conf",
+        "[Service]\nEnvironment=LABEL=hunter2\nExecStart=\nExecStart=/usr/bin/tocsin node \
+         --cluster.peer=127.0.0.2:9095 --cluster.label=${LABEL} $ARGS\n",
+    );
+
+    assert!(!host.succeeds(&["--no-start"]).contains("hunter2"));
+    assert!(!host.read(FLAGS_FILE).contains("--cluster.peer="));
 }
 
 #[test]
