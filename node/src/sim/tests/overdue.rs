@@ -56,8 +56,10 @@ fn each_node_that_cannot_connect_gets_one_turn() {
 /// With a timeout of 4 s, the first node asks again just when the second node fails.
 #[test]
 fn a_claim_that_crosses_a_failure_takes_no_turn_from_the_third_node() {
-    for latency in [40, 60, 80] {
+    for latency in [10, 25, 40] {
         let mut scenario = Scenario { latency, length: MINUTE, ..firing(3, GROUPS, 5 * MINUTE) };
+        // With equal latencies, only a lost packet lets the response to a claim overtake a release.
+        scenario.spans_regions = true;
         scenario.config.endpoints[0].timeout = Some(4 * SECOND);
         scenario.faults = towards(0..2, Behaviour::Stuck, &seconds(0, 60));
 
@@ -65,7 +67,10 @@ fn a_claim_that_crosses_a_failure_takes_no_turn_from_the_third_node() {
         for alert in 0..GROUPS {
             let own = requests.iter().filter(|request| request.firing == [alert]);
             let senders = Vec::from_iter(own.map(|request| request.node));
-            assert!(matches!(senders[..], [2] | [_, 2] | [_, _, 2]), "{latency}: {senders:?}");
+            assert!(
+                matches!(senders[..], [2] | [_, 2] | [_, _, 2]),
+                "{latency} ms, alert {alert}: {senders:?}"
+            );
         }
     }
 }
