@@ -55,6 +55,8 @@ pub(crate) struct Script {
     pub(crate) name: String,
     /// Some of its alerts may be silenced or inhibited.
     pub(crate) mutes: bool,
+    /// The alert of its first moment is older than any `group_wait`.
+    pub(crate) is_backdated: bool,
     routes: String,
     receivers: String,
     steps: Vec<(u64, Step)>,
@@ -74,7 +76,7 @@ impl Script {
         let old = dice.one_in(6);
         let (routes, receivers) = routes(&name, mutes, &mut dice);
         let steps = steps(&name, old, mutes, &mut dice);
-        Self { name, mutes, routes, receivers, steps }
+        Self { name, mutes, is_backdated: old, routes, receivers, steps }
     }
 
     pub(crate) fn steps_at(&self, half: u64) -> impl Iterator<Item = &Step> {

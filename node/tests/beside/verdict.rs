@@ -44,10 +44,14 @@ enum Known {
     /// Alertmanager lists an end in each message as long as it is posted, also to those who never heard of the alert. Here it is listed once. A
     /// message for such an end alone moves the time of the next repetition; what is told before is alike.
     Ends,
+    /// An alert that joins a backdated group within `group_wait` brings the next flush forward.
+    /// The messages before that alert are alike.
+    SkippedWait,
 }
 
 impl Known {
-    const ALL: [Self; 4] = [Self::EmptyGroup, Self::EmptyGroupBy, Self::Mutes, Self::Ends];
+    const ALL: [Self; 5] =
+        [Self::EmptyGroup, Self::EmptyGroupBy, Self::Mutes, Self::Ends, Self::SkippedWait];
 }
 
 /// A group of a receiver.
@@ -60,7 +64,7 @@ pub(crate) fn compare(
     stalled: Duration,
 ) -> Result<(), Differences> {
     let groups = told.each_ref().map(|told| by_group(told));
-    let emptied = emptied(scripts);
+    let divergences = divergences(scripts);
     let mut known: BTreeMap<Known, usize> = BTreeMap::new();
     let (mut different, mut are_of_time) = (Vec::new(), true);
     let mut alike = 0;
@@ -68,7 +72,8 @@ pub(crate) fn compare(
     let keys: BTreeSet<_> = groups.iter().flat_map(BTreeMap::keys).collect();
     for key in keys {
         let receiver = key.0.split('/').next().unwrap_or_default().to_owned();
-        let until = emptied.get(&(receiver, key.1.clone())).copied().unwrap_or(Duration::MAX);
+        let divergence = divergences.get(&(receiver, key.1.clone())).copied();
+        let (until, cause) = divergence.unwrap_or((Duration::MAX, Known::EmptyGroup));
         let empty = Vec::new();
         let [theirs, ours] =
             groups.each_ref().map(|groups| groups.get(key).unwrap_or(&empty).as_slice());
@@ -108,7 +113,7 @@ pub(crate) fn compare(
         }
         let after = [&theirs[parts[0]..], &ours[parts[1]..]];
         if !is_cut && difference(after, &mut Duration::default(), APART + stalled).is_some() {
-            *known.entry(Known::EmptyGroup).or_default() += 1;
+            *known.entry(cause).or_default() += 1;
         }
     }
     let all = told[1].len();
@@ -187,13 +192,14 @@ fn show([theirs, ours]: [&[Told]; 2]) -> String {
     format!("  Debian's:\n{}  ours:\n{}", lines(theirs), lines(ours))
 }
 
-/// When an alert first came into each group after all the others in it had ended, if ever.
-fn emptied(scripts: &[Script]) -> BTreeMap<Key, Duration> {
+/// When and why the timers of each group begin to differ, if ever.
+fn divergences(scripts: &[Script]) -> BTreeMap<Key, (Duration, Known)> {
     let text = script::config(scripts, "http://a/");
     let config = config::check(&text, "am.yml", Features::default()).unwrap();
     let mut moments = BTreeMap::new();
     for script in scripts {
         let mut members: BTreeMap<Key, BTreeMap<&script::Labels, u64>> = BTreeMap::new();
+        let mut backdated = BTreeSet::new();
         for (at, labels, end) in script.posts() {
             let set =
                 label::Labels::new(labels.iter().map(|(name, value)| (*name, value.as_str())));
@@ -202,9 +208,18 @@ fn emptied(scripts: &[Script]) -> BTreeMap<Key, Duration> {
                 let key = (route.receiver.to_string(), route.group_key(&route.group_labels(&set)));
                 let group = members.entry(key.clone()).or_default();
                 let over = group.values().all(|end| *end < at);
-                if !group.is_empty() && over && end.is_none_or(|end| at < end) {
-                    moments.entry(key).or_insert(Duration::from_millis(500 * at));
+                let fires = end.is_none_or(|end| at < end);
+                let time = Duration::from_millis(500 * at);
+                let joins_wait = fires && !group.contains_key(labels) && time <= route.group_wait;
+
+                if at == 0 && script.is_backdated {
+                    backdated.insert(key);
+                } else if joins_wait && backdated.contains(&key) {
+                    moments.entry(key).or_insert((time, Known::SkippedWait));
+                } else if !group.is_empty() && over && fires {
+                    moments.entry(key).or_insert((time, Known::EmptyGroup));
                 }
+
                 let end = end.unwrap_or(u64::MAX);
                 // An end that was posted earlier than one that stands does not shorten it.
                 let stands = group.entry(labels).or_default();
