@@ -520,7 +520,7 @@ pub(super) enum ConfigCommand {
     #[command(after_help = "\
 Each node reads its own files: copy them to all nodes first. Exit code 1 unless all live nodes have reloaded.")]
     Reload,
-    /// Show the routing tree, or test which receivers an alert reaches
+    /// Show or test the routing tree, or compare it with that of a file
     Routes {
         /// Configuration file to use in place of the server's configuration
         #[arg(global = true, long = "config.file", value_name = "FILE", value_parser = existing_file)]
@@ -549,6 +549,30 @@ pub(super) enum RoutesCommand {
 Example:
   amtool config routes test --config.file=alertmanager.yml --tree severity=critical team=db")]
     Test(RoutesTestFlags),
+    /// Show which of the last week's alerts a file would route differently
+    #[command(after_help = "\
+Changes nothing and sends nothing. Exit code 0: same, 1: different, 2: trouble.
+
+Examples:
+  amtool config routes diff alertmanager.yml
+  amtool config routes diff --config.file=old.yml --alerts=alerts.json new.yml")]
+    Diff(RoutesDiffFlags),
+    /// Print the labels of the last week's alerts as JSON, for `diff --alerts`
+    ExportAlerts,
+}
+
+/// What to compare.
+#[derive(Debug, Args)]
+pub(super) struct RoutesDiffFlags {
+    /// Output of `config routes export-alerts` to use in place of the server's alerts
+    #[arg(long, value_name = "FILE", value_parser = existing_file)]
+    pub(super) alerts: Option<PathBuf>,
+    /// The team files that belong to --config.file; by default those of --config.teams
+    #[arg(long = "before.teams", value_name = "PATTERN")]
+    pub(super) before_teams: Vec<String>,
+    /// The changed configuration file
+    #[arg(value_name = "FILE", value_parser = existing_file)]
+    pub(super) changed: PathBuf,
 }
 
 /// Which alert, and what is expected.

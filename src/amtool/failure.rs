@@ -1,4 +1,4 @@
-//! Why a command line ends with exit code 1.
+//! Why a command line fails.
 
 /// The only two ways to fail.
 #[derive(Debug, PartialEq, Eq)]

@@ -39,29 +39,39 @@ use walk::{Walk, Wanted};
 pub(crate) fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let console = Console::new();
     let words = words.into_iter().skip(1).map(|word| word.to_string_lossy().into_owned());
-    match begin(words.collect(), &console) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(Failure::Told) => ExitCode::FAILURE,
+    let words = Vec::from_iter(words);
+    let trouble = ExitCode::from(if is_routes_diff(&words) { 2 } else { 1 });
+
+    match begin(words, &console) {
+        Ok(code) => code,
+        Err(Failure::Told) => trouble,
         Err(Failure::Why(why)) => {
             console.tell(&format!("amtool: error: {why}"));
-            ExitCode::FAILURE
+            trouble
         }
     }
 }
 
-fn begin(words: Vec<String>, console: &Console) -> Result<(), Failure> {
+/// Reads the words unparsed, because a mistyped flag must not look like a difference either.
+fn is_routes_diff(words: &[String]) -> bool {
+    let mut words = words.iter();
+    ["config", "routes", "diff"].iter().all(|name| words.any(|word| word == name))
+}
+
+fn begin(words: Vec<String>, console: &Console) -> Result<ExitCode, Failure> {
     let mut root = Cli::command();
     let Walk { path, flags, arguments, wanted } = walk::walk(&root, words)?;
+    let print = |text: &str| console.print(text).map(|()| ExitCode::SUCCESS);
     match wanted {
         Wanted::Run => {}
-        Wanted::Version => return console.print(&cli::version()),
-        Wanted::Script(shell) => return console.print(&complete::script(shell, "amtool")),
+        Wanted::Version => return print(&cli::version()),
+        Wanted::Script(shell) => return print(&complete::script(shell, "amtool")),
         Wanted::Words(words) => {
             let found = complete::candidates(&root, &words, walk::default_command);
-            return console.print(&found);
+            return print(&found);
         }
-        Wanted::Manual(path) => return console.print(&man::page("amtool", root, &path)),
-        Wanted::Help(path) => return console.print(&cli::help(&mut root, &path)),
+        Wanted::Manual(path) => return print(&man::page("amtool", root, &path)),
+        Wanted::Help(path) => return print(&cli::help(&mut root, &path)),
     }
     let given = settings::add_defaults(&root, &path, flags, console)?;
     let words = walk::normal(&root, &path, &given, arguments)?;
@@ -71,7 +81,7 @@ fn begin(words: Vec<String>, console: &Console) -> Result<(), Failure> {
     start(cli, console)
 }
 
-fn start(cli: Cli, console: &Console) -> Result<(), Failure> {
+fn start(cli: Cli, console: &Console) -> Result<ExitCode, Failure> {
     let timeout = cli.global.timeout;
     let context = Context::new(cli.global, watches(&cli.command), console)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -104,7 +114,7 @@ fn watches(command: &Command) -> bool {
     }
 }
 
-async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure> {
+async fn execute(command: Command, context: &Context<'_>) -> Result<ExitCode, Failure> {
     use cli::{AlertCommand, ClusterCommand, ConfigCommand, RoutesCommand, SilenceCommand};
     match command {
         Command::Alert { command } => match command {
@@ -138,6 +148,10 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure>
             ConfigCommand::Expand { file } => config::expand(&file, context),
             ConfigCommand::Routes { file, command } => match command {
                 RoutesCommand::Show => config::routes::show(file.as_deref(), context).await,
+                RoutesCommand::Diff(flags) => {
+                    return config::diff::run(file.as_deref(), &flags, context).await;
+                }
+                RoutesCommand::ExportAlerts => config::diff::export_alerts(context).await,
                 RoutesCommand::Test(flags) => {
                     config::routes::test(file.as_deref(), &flags, context).await
                 }
@@ -147,5 +161,7 @@ async fn execute(command: Command, context: &Context<'_>) -> Result<(), Failure>
             template::run(&flags, context)
         }
         Command::Version => context.console.print(&cli::version()),
-    }
+    }?;
+
+    Ok(ExitCode::SUCCESS)
 }

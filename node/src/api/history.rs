@@ -43,9 +43,10 @@ pub(super) fn alerts(app: &App, query: &Query<'_>) -> Result<Response<Body>, Api
     let passes = |labels: &Labels, _: &str| wanted.iter().all(|one| one.filters(labels));
     let keys = app.engine.find_timelines(limit(query)?, passes);
     let engine = app.engine.clone();
+    let now = engine.now();
     Ok(array(keys.len(), move |out, at| {
         if let Some(timeline) = engine.timeline(&keys[at]) {
-            push_timeline(out, &timeline);
+            push_timeline(out, &timeline, now);
         }
     }))
 }
@@ -160,7 +161,7 @@ fn push_report_row(out: &mut Vec<u8>, row: &ReportRow) {
     push(out, &format!(",\"taken\":{taken}}}"));
 }
 
-fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline) {
+fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline, now: Timestamp) {
     push(out, "{\"events\":");
     push_array(out, timeline.timeline.lines(&timeline.receiver), |out, line| {
         push(out, "{\"at\":");
@@ -174,6 +175,7 @@ fn push_timeline(out: &mut Vec<u8>, timeline: &AlertTimeline) {
     });
     push(out, ",\"fingerprint\":");
     push_string(out, &timeline.labels.fingerprint().to_string());
+    push(out, &format!(",\"fired\":{}", timeline.timeline.week(now, false).fired));
     push(out, ",\"groupKey\":");
     push_string(out, &timeline.group_key);
     push(out, ",\"labels\":");

@@ -107,6 +107,10 @@ pub(super) fn ha(app: &App) -> Response<Body> {
         ),
     );
     push(&mut out, &format!(",\"claimsInFlight\":{}", facts.claims_in_flight));
+    push(&mut out, ",\"ungroupedRoutes\":");
+    push_array(&mut out, app.engine.config().ungrouped_routes(), |out, index| {
+        push(out, &index.to_string());
+    });
     push(&mut out, ",\"members\":");
     push_array(&mut out, &view.members, |out, member| {
         let peer = facts.peers.iter().find(|peer| peer.name == member.name);

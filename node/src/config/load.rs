@@ -12,7 +12,7 @@ use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{self, Document, Expanded, Field, Section, Value};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::{Config, Teams, events, files, inhibit, interval, route, tracing};
+use super::{Config, RoutePlace, Teams, events, files, inhibit, interval, route, tracing};
 use crate::config_reader::file::{File, file, reason};
 use crate::config_reader::{Block, Rules, Warning, global, source};
 use crate::glob;
@@ -214,6 +214,11 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         receiver_files,
         resolve_timeout: global.resolve_timeout,
         routes: Arc::new(routes),
+        route_places: route
+            .lines
+            .iter()
+            .map(|&line| RoutePlace { team_file: None, line })
+            .collect(),
         receivers,
         inhibit,
         intervals: intervals.into_iter().collect(),

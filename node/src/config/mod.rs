@@ -28,7 +28,7 @@ use std::time::Duration;
 use tocsin_core::fallback::FallbackRule;
 use tocsin_core::inhibit::Rule;
 use tocsin_core::mute::Intervals;
-use tocsin_core::route::Routes;
+use tocsin_core::route::{GroupBy, Routes};
 use tocsin_core::silence::listed::Listed;
 use tocsin_service::mistake::{Code, Mistake};
 use tocsin_service::yaml::Expanded;
@@ -44,7 +44,7 @@ pub use load::secret_keys;
 pub use load::{check, expand, load, load_shown, load_unshown};
 pub use paths::SchemaPlace;
 pub(crate) use silences::add_silences;
-pub use teams::{Teams, expand_teams, load_teams};
+pub use teams::{Teams, expand_teams, load_teams, load_teams_with_original};
 pub use tocsin_service::mistake::Mistakes;
 pub use tracing::Tracing;
 
@@ -74,6 +74,8 @@ pub struct Config {
     pub resolve_timeout: Duration,
     /// The tree of routes.
     pub routes: Arc<Routes>,
+    /// Where each route is written, by the route's index.
+    pub route_places: Vec<RoutePlace>,
     /// All receivers, also those without a route.
     pub receivers: Vec<Receiver>,
     /// Inhibition rules.
@@ -104,7 +106,26 @@ pub struct Config {
     pub teams: Teams,
 }
 
+/// Where a route is written.
+#[derive(Clone, Debug)]
+pub struct RoutePlace {
+    /// `None` for the main file.
+    pub team_file: Option<Arc<str>>,
+    /// The route's first line.
+    pub line: u32,
+}
+
 impl Config {
+    /// The indexes of the routes that group by no label. `original` cannot tell, because it omits
+    /// `group_by: []` as Alertmanager does.
+    #[must_use]
+    pub fn ungrouped_routes(&self) -> Vec<u32> {
+        let no_labels = GroupBy::Names(Vec::new());
+        let ungrouped = self.routes.iter().filter(|(_, route)| route.group_by == no_labels);
+
+        ungrouped.map(|(index, _)| index.0).collect()
+    }
+
     /// Why any pattern may lack matches, also one of the teams' files.
     pub(crate) fn unreadable_paths(&self) -> Vec<String> {
         [&self.unreadable[..], &self.teams.unlisted].concat()

@@ -18,13 +18,16 @@ pub(crate) struct RouteTree<'a> {
     pub(crate) shown: Value,
     pub(crate) receivers: Vec<(String, Field<'a>)>,
     pub(crate) intervals: Vec<(String, Field<'a>)>,
+    /// The first line of each route, children before parents.
+    pub(crate) lines: Vec<u32>,
 }
 
-/// Names that routes use, with their places.
+/// The places of routes, and of the names that routes use.
 #[derive(Default)]
 struct Names<'a> {
     receivers: Vec<(String, Field<'a>)>,
     intervals: Vec<(String, Field<'a>)>,
+    lines: Vec<u32>,
 }
 
 /// What the warnings about a route need to know of the routes around it.
@@ -94,8 +97,8 @@ fn read_tree<'a>(
     let root = route(&mut block, &mut names, outside);
     check(&block, &root);
 
-    let Names { receivers, intervals } = names;
-    RouteTree { root, shown: block.finish(), receivers, intervals }
+    let Names { receivers, intervals, lines } = names;
+    RouteTree { root, shown: block.finish(), receivers, intervals, lines }
 }
 
 /// Checks the keys that only the root must have or must not have.
@@ -148,6 +151,7 @@ fn route<'a>(block: &mut Block<'a>, names: &mut Names<'a>, parent: Parent<'_>) -
         ..parent
     };
     let routes = children(block, names, own);
+    names.lines.push(block.section().place().line);
 
     RouteSpec {
         receiver: Some(receiver).filter(|receiver| !receiver.is_empty()),

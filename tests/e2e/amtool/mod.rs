@@ -5,6 +5,7 @@ mod files;
 mod lines;
 mod ours;
 mod plain;
+mod routes_diff;
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -42,6 +42,7 @@ pub(super) struct CheckedTeam {
     pub(super) version: Version,
     /// The file's content, with the names and paths as they are written.
     pub(super) content: Value,
+    pub(super) route_lines: Vec<u32>,
     pub(super) fallbacks: Vec<FallbackRule>,
     pub(super) escalation_receivers: Vec<String>,
     pub(super) hash: u64,
@@ -174,6 +175,7 @@ impl Main {
             inhibit::read_within(block, std::slice::from_ref(&scope))
         });
 
+        let mut route_lines = Vec::new();
         match root.section("route") {
             Some(section) => {
                 let tree = route::read_team(section, rules, &receivers, &scope);
@@ -184,6 +186,7 @@ impl Main {
                     "time interval",
                 );
                 shown.push(tree.shown);
+                route_lines = tree.lines;
             }
             None => root.mistake("no route provided"),
         }
@@ -219,6 +222,7 @@ impl Main {
         CheckedTeam {
             version: version.clone(),
             content: Value::Null,
+            route_lines,
             fallbacks,
             escalation_receivers,
             hash: hash.digest(),

@@ -1,5 +1,7 @@
 //! Joins checked teams with the main file, by the rules of prometheus-operator.
 
+use std::sync::Arc;
+
 use tocsin_core::matcher::Matcher;
 use tocsin_service::mistake::{Mistake, Mistakes};
 use tocsin_service::yaml::{self, Value};
@@ -7,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::check::{CheckedTeam, Main};
 use super::{Teams, Version};
-use crate::config::{Config, load, paths};
+use crate::config::{Config, RoutePlace, load, paths};
 use crate::config_reader::{Rules, Warning};
 
 /// Stands for a path outside the team's directory. It can never be opened.
@@ -28,6 +30,7 @@ pub(super) fn config(main: &Main, teams: &[&CheckedTeam]) -> Result<Config, Mist
     config.warnings.clone_from(&own.warnings);
     config.texts.clone_from(&own.texts);
     config.template_places.clone_from(&own.template_places);
+    config.route_places = route_places(main, teams);
     config.expanded = own.expanded.clone();
     let mut config = load::finish(config, &main.name, main.features)?;
     config.file_hash = own.file_hash;
@@ -37,8 +40,7 @@ pub(super) fn config(main: &Main, teams: &[&CheckedTeam]) -> Result<Config, Mist
         config.warnings.extend(team.warnings.iter().cloned().chain(overlap(main, &team.version)));
         config.texts.extend(team.texts.iter().cloned());
         config.fallbacks.extend(team.fallbacks.iter().cloned());
-        std::sync::Arc::make_mut(&mut config.routes)
-            .set_escalation_receivers(&team.escalation_receivers);
+        Arc::make_mut(&mut config.routes).set_escalation_receivers(&team.escalation_receivers);
 
         config.cfg_hash = xxh3_64_with_seed(&team.hash.to_le_bytes(), config.cfg_hash);
         config.file_names_digest =
@@ -52,6 +54,16 @@ pub(super) fn config(main: &Main, teams: &[&CheckedTeam]) -> Result<Config, Mist
     };
     assign_receivers(&mut config, main, teams);
     Ok(config)
+}
+
+/// The teams' routes are the root's first children, so their indexes come first.
+fn route_places(main: &Main, teams: &[&CheckedTeam]) -> Vec<RoutePlace> {
+    let of_teams = teams.iter().flat_map(|team| {
+        let file = Some(Arc::from(team.version.path.display().to_string()));
+        team.route_lines.iter().map(move |&line| RoutePlace { team_file: file.clone(), line })
+    });
+
+    of_teams.chain(main.config.route_places.iter().cloned()).collect()
 }
 
 /// Notes the team of each receiver, and the places of integrations in their own files.

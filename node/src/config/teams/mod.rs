@@ -264,6 +264,17 @@ pub fn load_teams(path: &Path, flags: &TeamFlags, features: Features) -> Result<
     load_with(path, flags, features, &Earlier::None)
 }
 
+/// As [`load_teams`], and always with [`Config::original`].
+/// # Errors
+/// As [`load_teams`].
+pub fn load_teams_with_original(
+    path: &Path,
+    flags: &TeamFlags,
+    features: Features,
+) -> Result<Config, Mistakes> {
+    load_with(path, flags, features, &Earlier::None)
+}
+
 /// The main file and the teams' files as one plain file, with the values of all variables.
 /// # Errors
 /// As [`load_teams`].

@@ -1,0 +1,174 @@
+//! Routes the known alerts through both configurations. The result is the output of `-o json`.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use serde::Serialize;
+use tocsin_core::matcher::Matcher;
+use tocsin_core::route::RouteIndex;
+
+use super::alerts::{KnownAlert, KnownAlerts};
+use super::changes::{self, Change};
+use super::settings::{self, SettingChange};
+use super::side::{RouteView, Side};
+
+const NOT_COMPARED: &str = "Secrets, templates, fallbacks and escalations were not compared.";
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Report<'a> {
+    pub(super) different: bool,
+    pub(super) known_alerts: usize,
+    pub(super) changed_alerts: usize,
+    /// The most harmful first.
+    pub(super) changes: Vec<Effect<'a>>,
+    pub(super) settings: Vec<SettingChange>,
+    pub(super) tree_changed: bool,
+    pub(super) routes: usize,
+    /// The routes of the changed configuration that no known alert enters.
+    pub(super) unreached_routes: Vec<&'a RouteView>,
+    /// The new, changed and removed routes at which no known alert ends.
+    pub(super) untested_routes: Vec<&'a RouteView>,
+    /// Sentences that say what the comparison could not see.
+    pub(super) limits: Vec<String>,
+    /// The labels that decide on routes.
+    #[serde(skip)]
+    pub(super) routing_labels: BTreeSet<&'a str>,
+}
+
+/// A change, and the alerts that it affects.
+#[derive(Serialize)]
+pub(super) struct Effect<'a> {
+    #[serde(flatten)]
+    pub(super) change: Change,
+    pub(super) paths: Vec<AlertPath<'a>>,
+}
+
+/// Alerts that take the same routes on each side.
+#[derive(Clone, Serialize)]
+pub(super) struct AlertPath<'a> {
+    pub(super) before: Vec<&'a RouteView>,
+    pub(super) after: Vec<&'a RouteView>,
+    /// Never empty; the most important first.
+    pub(super) alerts: Vec<&'a KnownAlert>,
+}
+
+/// The alerts by the routes that they take before and after.
+type Routed<'a> = BTreeMap<[Vec<RouteIndex>; 2], Vec<&'a KnownAlert>>;
+
+impl<'a> Report<'a> {
+    pub(super) fn new(
+        before: &'a Side,
+        after: &'a Side,
+        known: &'a KnownAlerts,
+        limits: Vec<String>,
+    ) -> Self {
+        let mut routed = Routed::new();
+        for alert in &known.alerts {
+            let routes = [before, after].map(|side| side.config.routes.matching(&alert.labels));
+            routed.entry(routes).or_default().push(alert);
+        }
+        let taken_before = routed.keys().flat_map(|[old, _]| old).copied().collect();
+        let taken_after = routed.keys().flat_map(|[_, new]| new).copied().collect();
+
+        let settings = settings::between(before, after);
+        let (changes, changed_alerts) = effects(before, after, routed, &settings);
+        let tree_changed = !tree(before).eq(tree(after));
+
+        let mut untested_routes = untested(after, before, &taken_after);
+        let named: HashSet<&str> = untested_routes.iter().map(|view| view.key.as_str()).collect();
+        let removed = untested(before, after, &taken_before).into_iter();
+        untested_routes.extend(removed.filter(|view| !named.contains(view.key.as_str())));
+
+        let all_routes = before.routes.iter().chain(&after.routes);
+        let matchers = all_routes.flat_map(|view| view.route.matchers.iter());
+
+        Self {
+            different: tree_changed || !settings.is_empty(),
+            known_alerts: known.alerts.len(),
+            changed_alerts,
+            changes,
+            settings,
+            tree_changed,
+            routes: after.routes.len(),
+            unreached_routes: unreached(after, taken_after),
+            untested_routes,
+            limits: [known.limits.clone(), limits, vec![NOT_COMPARED.into()]].concat(),
+            routing_labels: matchers.map(Matcher::name).collect(),
+        }
+    }
+}
+
+/// Also returns the number of alerts that any change affects.
+fn effects<'a>(
+    before: &'a Side,
+    after: &'a Side,
+    routed: Routed<'a>,
+    settings: &[SettingChange],
+) -> (Vec<Effect<'a>>, usize) {
+    let redefined = settings.iter().filter_map(SettingChange::redefined_interval).collect();
+    let mut found: BTreeMap<Change, Vec<AlertPath<'_>>> = BTreeMap::new();
+    let mut changed_alerts = 0;
+
+    for ([old, new], mut alerts) in routed {
+        alerts.sort_by_cached_key(|alert| importance(alert));
+        let path = AlertPath { before: before.views(&old), after: after.views(&new), alerts };
+
+        let changes = changes::between(&path.before, &path.after, &redefined);
+        if !changes.is_empty() {
+            changed_alerts += path.alerts.len();
+        }
+        for change in changes {
+            found.entry(change).or_default().push(path.clone());
+        }
+    }
+
+    let mut effects = Vec::from_iter(found.into_iter().map(|(change, mut paths)| {
+        paths.sort_by_key(|path| importance(path.alerts[0]));
+        Effect { change, paths }
+    }));
+    effects.sort_by_key(|effect| (effect.change.kind, importance(effect.paths[0].alerts[0])));
+    (effects, changed_alerts)
+}
+
+fn importance(alert: &KnownAlert) -> Reverse<(bool, u32)> {
+    Reverse((alert.is_critical(), alert.fired))
+}
+
+/// Everything about a route except its position among its siblings.
+fn definition(view: &RouteView) -> (&str, bool, Vec<String>) {
+    (&view.receiver, view.route.continues, changes::values(&view.route))
+}
+
+fn tree(side: &Side) -> impl Iterator<Item = impl PartialEq> {
+    side.routes.iter().map(|view| (&view.route.id, definition(view)))
+}
+
+/// The routes of `side` that `other` lacks, and that no alert takes.
+fn untested<'a>(side: &'a Side, other: &Side, taken: &HashSet<RouteIndex>) -> Vec<&'a RouteView> {
+    let shared: HashSet<_> = other.routes.iter().map(definition).collect();
+
+    let mut views = except(side, taken);
+    views.retain(|view| !shared.contains(&definition(view)));
+    views
+}
+
+fn unreached(side: &Side, mut reached: HashSet<RouteIndex>) -> Vec<&RouteView> {
+    // Children come before their parents.
+    for (index, route) in side.config.routes.iter() {
+        if route.children.iter().any(|child| reached.contains(child)) {
+            reached.insert(index);
+        }
+    }
+
+    except(side, &reached)
+}
+
+/// The other routes, in the order of their files and lines.
+fn except<'a>(side: &'a Side, indexes: &HashSet<RouteIndex>) -> Vec<&'a RouteView> {
+    let all = side.config.routes.iter().map(|(index, _)| index);
+
+    let mut views = side.views(&Vec::from_iter(all.filter(|index| !indexes.contains(index))));
+    views.sort_by_key(|view| view.place.as_ref().map(|place| (&place.file, place.line)));
+    views
+}

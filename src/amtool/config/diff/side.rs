@@ -1,0 +1,86 @@
+//! One of the two configurations. Both are read from the text that a server shows for them, so
+//! both have the same defaults, and neither has a secret.
+
+use std::collections::HashSet;
+use std::path::Path;
+
+use serde::Serialize;
+use tocsin_core::route::{GroupBy, Route, RouteIndex};
+use tocsin_node::config::{self, Config, RoutePlace};
+use tocsin_node::options::Features;
+use tocsin_service::yaml::{self, Value};
+
+use crate::amtool::failure::Failure;
+
+pub(super) struct Side {
+    pub(super) config: Config,
+    /// The configuration as a tree, with all defaults.
+    pub(super) settings: Value,
+    /// By the route's index.
+    pub(super) routes: Vec<RouteView>,
+}
+
+/// A route as the report names it.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RouteView {
+    #[serde(rename = "route")]
+    pub(super) key: String,
+    pub(super) receiver: String,
+    pub(super) has_integrations: bool,
+    /// Only in the changed configuration.
+    #[serde(flatten)]
+    pub(super) place: Option<Place>,
+    #[serde(skip)]
+    pub(super) route: Route,
+}
+
+#[derive(Serialize)]
+pub(super) struct Place {
+    pub(super) file: String,
+    pub(super) line: u32,
+}
+
+impl Side {
+    pub(super) fn read(shown: &str, features: Features) -> Result<Self, Failure> {
+        let failed = |mistakes: config::Mistakes| {
+            format!("cannot read the configuration as the server shows it: {}", mistakes.summary())
+        };
+        let config = config::load_shown(shown, features).map_err(failed)?;
+        let document = yaml::parse(&config.original, "").map_err(failed)?;
+        let settings = document.root().map_or(Value::Null, Value::from);
+
+        let notifying = config.receivers.iter().filter(|one| !one.integrations.is_empty());
+        let notifying: HashSet<&str> = notifying.map(|receiver| &*receiver.name).collect();
+        let routes = Vec::from_iter(config.routes.iter().map(|(_, route)| RouteView {
+            key: route.key.to_string(),
+            receiver: route.receiver.to_string(),
+            has_integrations: notifying.contains(&*route.receiver),
+            place: None,
+            route: route.clone(),
+        }));
+        Ok(Self { config, settings, routes })
+    }
+
+    pub(super) fn set_places(&mut self, main_file: &Path, places: &[RoutePlace]) {
+        let main_file = main_file.to_string_lossy();
+
+        for (view, place) in self.routes.iter_mut().zip(places) {
+            let file = place.team_file.as_deref().unwrap_or(&main_file).to_owned();
+            view.place = Some(Place { file, line: place.line });
+        }
+    }
+
+    /// See [`Config::ungrouped_routes`].
+    pub(super) fn set_ungrouped(&mut self, indexes: &[u32]) {
+        for &index in indexes {
+            if let Some(view) = self.routes.get_mut(index as usize) {
+                view.route.group_by = GroupBy::Names(Vec::new());
+            }
+        }
+    }
+
+    pub(super) fn views(&self, indexes: &[RouteIndex]) -> Vec<&RouteView> {
+        indexes.iter().map(|index| &self.routes[index.0 as usize]).collect()
+    }
+}
