@@ -27,6 +27,7 @@ mod wire;
 pub(crate) use alerts::LimitReached;
 pub(crate) use error::{ApiError, plain_response, unauthorized};
 pub(crate) use history::period_of;
+pub use original::for_all_versions;
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};
 pub(crate) use routes::{Endpoint, routes};
 pub(crate) use silences::status_of;

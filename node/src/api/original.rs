@@ -15,7 +15,8 @@ const NEW_DEFAULTS: [&[&str]; 3] = [
 
 /// The YAML without keys that are new since 0.25 and hold their default: newer tools know the default, and an older
 /// `amtool config routes` can read the rest.
-pub(super) fn for_all_versions(original: &str) -> String {
+#[must_use]
+pub fn for_all_versions(original: &str) -> String {
     let mut lines: Vec<&str> = original.split_inclusive('\n').collect();
     let global = lines.iter().position(|line| *line == "route:\n").unwrap_or(0);
     for default in NEW_DEFAULTS {

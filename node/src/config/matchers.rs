@@ -64,7 +64,8 @@ fn regex_matchers<'a>(
 ) {
     for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
         check_classic(name, &field);
-        if field.is_null() {
+        // Alertmanager shows an empty expression as null.
+        if field.is_null() && !block.rules.shown {
             field.mistake(format!("invalid regexp value for {name:?}"));
             continue;
         }

@@ -600,7 +600,15 @@ fn choose(block: &Block<'_>, keys: [&'static str; 3], inline: String, file: Path
 
 fn tls_version(block: &mut Block<'_>, key: &'static str) -> Option<TlsVersion> {
     let field = block.given(key)?;
-    let text = field.text()?;
+    let mut text = field.text()?;
+
+    // Older Alertmanagers show the protocol's number.
+    if block.rules.shown
+        && let Ok(number @ 769..=772) = text.parse::<u16>()
+    {
+        text = format!("TLS1{}", number - 769);
+    }
+
     let version = match text.as_str() {
         "TLS10" => TlsVersion::Tls10,
         "TLS11" => TlsVersion::Tls11,

@@ -85,6 +85,7 @@ fn each_edit_is_named_with_its_effect() {
         ("receiver: db", "receiver: db, group_by: []", 1, "group_by [alertname] -> []"),
         ("1h", "2h", 1, "Changed timers for chat: group_wait 1h -> 2h"),
         ("office", "lab", 1, "changed routes: new.yml:8, the former {}/{area=\"office\"}."),
+        ("channel: ops", "channel: ops, text: ''", 1, "chat changed in slack_configs[0].text"),
         ("equal: [host]", "equal: []", 1, "inhibit_rules: changed"),
         ("channel: ops", "channel: hunter", 1, "chat changed in slack_configs[0].channel"),
     ];
@@ -95,6 +96,30 @@ fn each_edit_is_named_with_its_effect() {
 
         assert!(check(&pod, OFFLINE, code, expected).ends_with(LAST_LINE));
     }
+}
+
+#[test]
+fn secret_file_in_another_directory_is_a_change() {
+    let old = CONFIG.replace("routing_key: hunter2", "routing_key_file: /secrets/prod/key");
+    let pod = offline(&old, &old.replace("prod", "test"), &alerts());
+
+    check(&pod, OFFLINE, 1, "pager changed in pagerduty_configs[0].routing_key_file");
+}
+
+#[test]
+fn moved_routes_without_alerts_are_named() {
+    let mut lines = Vec::from_iter(CONFIG.lines());
+    lines.swap(5, 6);
+    let pod = offline(CONFIG, &lines.join("\n"), &json!([alerts()[1]]));
+
+    check(&pod, OFFLINE, 1, "effect of these changed routes: new.yml:6, 7.");
+}
+
+#[test]
+fn every_kind_of_receiver_can_be_compared() {
+    let config = include_str!("../manual/defaults.yml");
+
+    check(&offline(config, config, &alerts()), OFFLINE, 0, "No differences.");
 }
 
 #[test]
@@ -198,12 +223,17 @@ fn resolved_alerts_count_on_the_server_and_in_its_export() {
 
 #[test]
 fn alertmanager_supplies_its_firing_alerts() {
+    // Alertmanager shows these settings in other forms than they are written in.
+    let config = CONFIG
+        .replace("{to:", "{html: '', tls_config: {min_version: TLS12}, to:")
+        .replace("[area=office]", "[area=office], match_re: {floor: ''}");
+
     let directory = files::directory();
-    std::fs::write(directory.path().join("am.yml"), CONFIG).unwrap();
+    std::fs::write(directory.path().join("am.yml"), &config).unwrap();
     let server = Server::start_in(Kind::Debian, directory, &[]);
     http::post_json(server.port, "/api/v2/alerts", &alerts().to_string()).unwrap();
 
-    let pod = offline(CONFIG, &CONFIG.replace(", continue: true", ""), &json!([]));
+    let pod = offline(&config, &config.replace(", continue: true", ""), &json!([]));
     let diff = format!("--alertmanager.url=127.0.0.1:{} config routes diff", server.port);
     check(&pod, &format!("{diff} old.yml"), 0, "only firing alerts were used");
     check(&pod, &format!("{diff} new.yml"), 1, "No longer notified: db");

@@ -41,12 +41,13 @@ pub struct Config {
 pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     // As upstream, files of this client are relative to the working directory.
     let http = of_receiver_at(block, global, None);
-    let url = block.own_source("url", "url_file", Form::Link);
+    // This address is no secret. It is shown as empty beside `url_file`.
+    let shown_url = block.section().text_or("url", "");
+    let form = if block.rules.shown && shown_url.is_empty() { Form::Text } else { Form::Link };
+    let url = block.own_source("url", "url_file", form);
     if url.is_none() {
         block.missing_both("url", "url_file");
     }
-    // This address is no secret.
-    let shown_url = block.section().text_or("url", "");
     block.show("url", shown_url);
     let shown_file = block.section().text_or("url_file", "");
     block.show("url_file", shown_file);

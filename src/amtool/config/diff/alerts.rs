@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tocsin_core::label::Labels;
 use tocsin_core::time;
+use tocsin_service::yaml;
 
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
@@ -78,15 +79,13 @@ impl KnownAlerts {
     pub(super) fn read(path: &Path, now: Timestamp) -> Result<Self, Failure> {
         let name = path.display();
         let mut bytes = Vec::new();
-        std::fs::File::open(path)
+        let text = std::fs::File::open(path)
             .and_then(|file| file.take(FILE_MAX_BYTES).read_to_end(&mut bytes))
+            .and_then(|_| yaml::decode(bytes))
             .map_err(|error| format!("read {name}: {}", reason(&error)))?;
 
-        let mut known = Self::parse(&bytes).map_err(|error| {
-            format!(
-                "{name}: {error}; expected the output of `amtool config routes export-alerts`, \
-                 in UTF-8 and under 1 GiB"
-            )
+        let mut known = Self::parse(&text).map_err(|error| {
+            format!("{name}: {error}; expected at most 1 GiB from `config routes export-alerts`")
         })?;
 
         let age = known.exported_at.map(|at| time::since(now, at)).filter(|age| *age > DAY);
@@ -94,14 +93,14 @@ impl KnownAlerts {
         Ok(Self { alerts: distinct(known.alerts), ..known })
     }
 
-    fn parse(bytes: &[u8]) -> serde_json::Result<Self> {
-        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        if !bytes.trim_ascii_start().starts_with(b"[") {
-            return serde_json::from_slice(bytes);
+    fn parse(text: &str) -> serde_json::Result<Self> {
+        let text = text.trim_start_matches('\u{feff}');
+        if !text.trim_start().starts_with('[') {
+            return serde_json::from_str(text);
         }
 
         let limits = vec!["Only the listed alerts were used, without a history.".into()];
-        Ok(Self { exported_at: None, limits, alerts: serde_json::from_slice(bytes)? })
+        Ok(Self { exported_at: None, limits, alerts: serde_json::from_str(text)? })
     }
 }
 

@@ -35,11 +35,10 @@ pub(in crate::amtool) async fn run(
     check_templates(&changed)?;
 
     let mut limits = Vec::new();
-    let (before, ungrouped) = match before_file {
+    let (mut before, ungrouped) = match before_file {
         Some(file) => earlier_file(file, flags, &mut limits, context)?,
         None => running(&mut limits, context).await?,
     };
-    let mut before = Side::read(&before, context.features)?;
     let mut after = Side::read(&changed.original, context.features)?;
     after.set_places(&flags.changed, &changed.route_places);
 
@@ -49,6 +48,12 @@ pub(in crate::amtool) async fn run(
             after.set_ungrouped(&changed.ungrouped_routes());
         }
         None => limits.push("The server does not show `group_by: []`, so it was ignored.".into()),
+    }
+    if before.has_team_receivers() && !after.has_team_receivers() {
+        limits.push("No team file was read; name the team files with --config.teams.".into());
+    }
+    if context.features.expand_env {
+        limits.push("Receiver settings that contain a variable were not compared.".into());
     }
 
     let known = match &flags.alerts {
@@ -94,15 +99,15 @@ fn check_templates(config: &Config) -> Result<(), Failure> {
     if errors.is_empty() { Ok(()) } else { Err(errors.join("\n").into()) }
 }
 
-/// A configuration with its secrets masked, and [`Config::ungrouped_routes`] if they are known.
-type Shown = (String, Option<Vec<u32>>);
+/// The earlier configuration, and its [`Config::ungrouped_routes`] if they are known.
+type Before = (Side, Option<Vec<u32>>);
 
 fn earlier_file(
     file: &Path,
     flags: &RoutesDiffFlags,
     limits: &mut Vec<String>,
     context: &Context<'_>,
-) -> Result<Shown, Failure> {
+) -> Result<Before, Failure> {
     let mut teams = context.teams();
     if !flags.before_teams.is_empty() {
         teams.patterns.clone_from(&flags.before_teams);
@@ -112,13 +117,13 @@ fn earlier_file(
         );
     }
 
-    let config = load(file, &teams, context)?;
-    let ungrouped = config.ungrouped_routes();
-    Ok((config.original, Some(ungrouped)))
+    let config = load(file, &teams, context)
+        .map_err(|failure| failure.of("before the change (--config.file, --before.teams)"))?;
+    Ok((Side::read(&config.original, context.features)?, Some(config.ungrouped_routes())))
 }
 
-async fn running(limits: &mut Vec<String>, context: &Context<'_>) -> Result<Shown, Failure> {
-    #[derive(Default, Deserialize)]
+async fn running(limits: &mut Vec<String>, context: &Context<'_>) -> Result<Before, Failure> {
+    #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Cluster {
         ungrouped_routes: Option<Vec<u32>>,
@@ -132,11 +137,14 @@ async fn running(limits: &mut Vec<String>, context: &Context<'_>) -> Result<Show
     }
 
     let client = context.connect()?;
-    let text = client.status().await?.config.original;
-    let cluster: Cluster = client.find("/status/ha", &[]).await?.unwrap_or_default();
+    let mut side = Side::read(&client.status().await?.config.original, context.features)?;
+    let Some(cluster) = client.find::<Cluster>("/status/ha", &[]).await? else {
+        side.complete_settings()?;
+        return Ok((side, None));
+    };
 
     if cluster.members.iter().any(|member| member.config_leads == Some(false)) {
         limits.push("The nodes' configurations differ, and only one was compared.".into());
     }
-    Ok((text, cluster.ungrouped_routes))
+    Ok((side, cluster.ungrouped_routes))
 }

@@ -27,7 +27,7 @@ pub(super) struct Report<'a> {
     pub(super) routes: usize,
     /// The routes of the changed configuration that no known alert enters.
     pub(super) unreached_routes: Vec<&'a RouteView>,
-    /// The new, changed and removed routes at which no known alert ends.
+    /// The new, changed, moved and removed routes at which no known alert ends.
     pub(super) untested_routes: Vec<&'a RouteView>,
     /// Sentences that say what the comparison could not see.
     pub(super) limits: Vec<String>,
@@ -136,7 +136,9 @@ fn importance(alert: &KnownAlert) -> Reverse<(bool, u32)> {
 }
 
 /// Everything about a route except its position among its siblings.
-fn definition(view: &RouteView) -> (&str, bool, Vec<String>) {
+type Definition<'a> = (&'a str, bool, Vec<String>);
+
+fn definition(view: &RouteView) -> Definition<'_> {
     (&view.receiver, view.route.continues, changes::values(&view.route))
 }
 
@@ -144,13 +146,20 @@ fn tree(side: &Side) -> impl Iterator<Item = impl PartialEq> {
     side.routes.iter().map(|view| (&view.route.id, definition(view)))
 }
 
-/// The routes of `side` that `other` lacks, and that no alert takes.
+/// The routes of `side` that no alert takes, and that `other` lacks or has in another order.
 fn untested<'a>(side: &'a Side, other: &Side, taken: &HashSet<RouteIndex>) -> Vec<&'a RouteView> {
-    let shared: HashSet<_> = other.routes.iter().map(definition).collect();
+    let pairs = shared(side, other).into_iter().zip(shared(other, side));
+    let unchanged = pairs.filter(|((_, own), (_, others))| own == others);
 
-    let mut views = except(side, taken);
-    views.retain(|view| !shared.contains(&definition(view)));
-    views
+    except(side, &unchanged.map(|((index, _), _)| index).chain(taken.iter().copied()).collect())
+}
+
+/// The routes of `side` that `other` has too, in order.
+fn shared<'a>(side: &'a Side, other: &Side) -> Vec<(RouteIndex, Definition<'a>)> {
+    let others: HashSet<_> = other.routes.iter().map(definition).collect();
+    let own = (0..).map(RouteIndex).zip(side.routes.iter().map(definition));
+
+    own.filter(|(_, route)| others.contains(route)).collect()
 }
 
 fn unreached(side: &Side, mut reached: HashSet<RouteIndex>) -> Vec<&RouteView> {

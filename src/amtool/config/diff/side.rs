@@ -1,8 +1,8 @@
 //! One of the two configurations. Both are read from the text that a server shows for them, so
-//! both have the same defaults, and neither has a secret.
+//! neither has a secret.
 
-use std::collections::HashSet;
-use std::path::Path;
+use std::collections::{BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 use tocsin_core::route::{GroupBy, Route, RouteIndex};
@@ -14,8 +14,12 @@ use crate::amtool::failure::Failure;
 
 pub(super) struct Side {
     pub(super) config: Config,
-    /// The configuration as a tree, with all defaults.
+    /// The shown text as a tree.
     pub(super) settings: Value,
+    /// For an Alertmanager: the same with the defaults that its version does not show.
+    pub(super) completed_settings: Option<Value>,
+    /// The directories of the files, in each form with which a shown path can begin.
+    pub(super) directories: BTreeSet<PathBuf>,
     /// By the route's index.
     pub(super) routes: Vec<RouteView>,
 }
@@ -43,12 +47,8 @@ pub(super) struct Place {
 
 impl Side {
     pub(super) fn read(shown: &str, features: Features) -> Result<Self, Failure> {
-        let failed = |mistakes: config::Mistakes| {
-            format!("cannot read the configuration as the server shows it: {}", mistakes.summary())
-        };
-        let config = config::load_shown(shown, features).map_err(failed)?;
-        let document = yaml::parse(&config.original, "").map_err(failed)?;
-        let settings = document.root().map_or(Value::Null, Value::from);
+        let config = config::load_shown(shown, features).map_err(|errors| unreadable(&errors))?;
+        let settings = tree(shown)?;
 
         let notifying = config.receivers.iter().filter(|one| !one.integrations.is_empty());
         let notifying: HashSet<&str> = notifying.map(|receiver| &*receiver.name).collect();
@@ -59,7 +59,23 @@ impl Side {
             place: None,
             route: route.clone(),
         }));
-        Ok(Self { config, settings, routes })
+        Ok(Self {
+            config,
+            settings,
+            completed_settings: None,
+            directories: BTreeSet::new(),
+            routes,
+        })
+    }
+
+    pub(super) fn complete_settings(&mut self) -> Result<(), Failure> {
+        self.completed_settings = Some(tree(&self.config.original)?);
+        Ok(())
+    }
+
+    /// Whether a receiver has a name of the form `TEAM/NAME`.
+    pub(super) fn has_team_receivers(&self) -> bool {
+        self.config.receivers.iter().any(|receiver| receiver.name.contains('/'))
     }
 
     pub(super) fn set_places(&mut self, main_file: &Path, places: &[RoutePlace]) {
@@ -67,7 +83,13 @@ impl Side {
 
         for (view, place) in self.routes.iter_mut().zip(places) {
             let file = place.team_file.as_deref().unwrap_or(&main_file).to_owned();
+            self.directories.extend(Path::new(&file).parent().map(Path::to_owned));
             view.place = Some(Place { file, line: place.line });
+        }
+
+        for directory in self.directories.clone() {
+            self.directories.extend(std::path::absolute(directory.join(".")));
+            self.directories.extend(directory.join(".").canonicalize());
         }
     }
 
@@ -83,4 +105,15 @@ impl Side {
     pub(super) fn views(&self, indexes: &[RouteIndex]) -> Vec<&RouteView> {
         indexes.iter().map(|index| &self.routes[index.0 as usize]).collect()
     }
+}
+
+fn tree(shown: &str) -> Result<Value, Failure> {
+    let text = tocsin_node::for_all_versions(shown);
+    let document = yaml::parse(&text, "").map_err(|errors| unreadable(&errors))?;
+
+    Ok(document.root().map_or(Value::Null, Value::from))
+}
+
+fn unreadable(errors: &config::Mistakes) -> Failure {
+    format!("cannot read the configuration as a server shows it: {}", errors.summary()).into()
 }
