@@ -108,8 +108,9 @@ pub(super) fn log(app: &App) -> Response<Body> {
 pub(super) fn report(app: &App, query: &Query<'_>) -> Result<Response<Body>, ApiError> {
     let wanted = matchers(query.all("filter"), app.engine.matcher_mode()).map_err(ApiError::bad)?;
     let limit = limit(query)?;
-    let report =
-        app.engine.report(query.last("by"), |labels| wanted.iter().all(|one| one.filters(labels)));
+    let report = app
+        .engine
+        .report(query.last("by"), |labels, _| wanted.iter().all(|one| one.filters(labels)));
     match query.last("format") {
         "" | "json" => {
             let mut out = Vec::new();

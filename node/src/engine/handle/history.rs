@@ -63,7 +63,7 @@ impl Handle {
         receiver: &str,
         holds: impl Fn(PairIter<'_>, &str) -> bool,
     ) -> FoundOutages {
-        self.shared.outages(period, None, |labels, target, summary| {
+        self.shared.outages(period, None, &self.heartbeat_matchers(), |labels, target, summary| {
             (receiver.is_empty() || receiver == target)
                 && matchers.iter().all(|matcher| matcher.filters(&labels))
                 && holds(labels, summary)
@@ -75,8 +75,12 @@ impl Handle {
     #[must_use]
     pub fn outages_of(&self, message: &MessageId) -> FoundOutages {
         let since = |from| {
-            self.shared
-                .outages(Period { from, to: message.at }, Some(message.group), |_, _, _| true)
+            self.shared.outages(
+                Period { from, to: message.at },
+                Some(message.group),
+                &[],
+                |_, _, _| true,
+            )
         };
 
         let found = since(message.at);
@@ -111,9 +115,10 @@ impl Handle {
         self.shared.find_timelines(max, wanted)
     }
 
-    /// The last week of the alerts that `wanted` accepts, summed by the labels that `by` names.
+    /// The last week of the alerts whose labels and receiver `wanted` accepts, summed by the
+    /// labels that `by` names.
     #[must_use]
-    pub fn report(&self, by: &str, wanted: impl Fn(&Labels) -> bool) -> Report {
+    pub fn report(&self, by: &str, wanted: impl Fn(&Labels, &str) -> bool) -> Report {
         self.shared.report(by, wanted)
     }
 

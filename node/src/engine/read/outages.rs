@@ -1,19 +1,28 @@
 //! Finds the outages of a period, and describes them for the API and the web UI.
 
-use std::collections::{BTreeMap, HashSet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use tocsin_core::label::Fingerprint;
+use tocsin_core::heartbeat::is_heartbeat;
+use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::matcher::Matchers;
 use tocsin_core::outages::{Member, Outage, Outages, Period};
 use tocsin_core::time;
-use tocsin_core::timeline::{self, EndCause, Observation, TIMELINES_MAX};
+use tocsin_core::timeline::{
+    self, EndCause, Event, EventKind, Observation, TIMELINES_MAX, Timeline,
+};
 
 use crate::engine::state::Shared;
 use crate::engine::tables::pairs::Iter as PairIter;
 use crate::engine::tables::timeline::{AlertTimeline, TimelineSketch, timeline_key};
 
+/// The pages show `critical`, `error` and their synonyms as critical.
+const CRITICAL_RANK_MAX: u8 = 1;
+
 /// The outages of a period.
+#[derive(Default)]
 pub struct FoundOutages {
     /// The latest start first.
     pub outages: Vec<Outage>,
@@ -21,6 +30,14 @@ pub struct FoundOutages {
     pub gaps: Vec<String>,
     /// The groups of escalation receivers.
     pub escalation_groups: HashSet<u64>,
+    /// The receiver of each group.
+    pub receivers: HashMap<u64, Box<str>>,
+    /// The alerts that the web UI does not fold away.
+    pub notable: HashSet<Fingerprint>,
+    /// The times in which notable alerts have dropped episodes, by alert name.
+    pub dropped: HashMap<Box<str>, Vec<Period>>,
+    /// The part of the period that is older than the history.
+    pub expired: Option<Period>,
 }
 
 /// An outage as people and programs read it.
@@ -104,6 +121,7 @@ impl Shared {
         &self,
         period: Period,
         group: Option<u64>,
+        heartbeat_matchers: &[Matchers],
         wanted: impl Fn(PairIter<'_>, &str, &str) -> bool,
     ) -> FoundOutages {
         let active = self.active.load_full();
@@ -113,26 +131,54 @@ impl Shared {
             own.peek().is_some() && own.all(|route| route.is_escalation())
         };
 
-        let mut escalating = BTreeMap::new();
+        // A receiver that a reload has removed may have had integrations.
+        let discards = |receiver: &str| {
+            active.integrations(receiver).is_empty()
+                && routes.iter().any(|route| *route.receiver == *receiver)
+        };
+
+        // Only the filter sees the labels.
+        let heartbeats = RefCell::new(HashSet::new());
+        let wanted = |labels: PairIter<'_>, receiver: &str, summary: &str| {
+            if is_heartbeat(heartbeat_matchers, &labels) {
+                heartbeats.borrow_mut().insert(Labels::new(labels.clone()).fingerprint());
+            }
+            wanted(labels, receiver, summary)
+        };
+
+        let mut roles = BTreeMap::new();
         let mut outages = Outages::default();
-        let mut escalation_groups = HashSet::new();
+        let mut found = FoundOutages { expired: self.expired(period), ..FoundOutages::default() };
         self.tables.timelines.each_sketch(group, wanted, |mut sketch| {
-            let known = escalating.entry(sketch.receiver.clone());
-            if *known.or_insert_with(|| only_escalates(&sketch.receiver)) {
+            let (is_escalation, is_discarded) = *roles
+                .entry(sketch.receiver.clone())
+                .or_insert_with_key(|receiver| (only_escalates(receiver), discards(receiver)));
+            if is_escalation {
                 // An escalation that never came is no outage of its own.
                 if !sketch.timeline.was_notified() {
                     return;
                 }
-                escalation_groups.insert(sketch.group);
+                found.escalation_groups.insert(sketch.group);
             }
 
             self.add_end(&mut sketch);
-            let TimelineSketch { group, alert, name, rank, timeline, .. } = sketch;
+            let TimelineSketch { group, alert, name, rank, timeline, receiver, .. } = sketch;
             outages.add(&Member { group, alert, name: &name, rank, timeline: &timeline });
+            found.receivers.insert(group, receiver);
+
+            if !heartbeats.borrow().contains(&alert)
+                && is_notable(&timeline, rank, is_discarded, period)
+            {
+                found.notable.insert(alert);
+                if let Some(gap) = dropped_within(&timeline, period) {
+                    found.dropped.entry(name).or_default().push(gap);
+                }
+            }
         });
 
-        let outages = outages.within(period);
-        FoundOutages { gaps: self.gaps(period, &outages), outages, escalation_groups }
+        found.outages = outages.within(period);
+        found.gaps = self.gaps(&found);
+        found
     }
 
     /// Adds an end that no flush has written yet, or that none will write after a reload.
@@ -160,7 +206,15 @@ impl Shared {
         }
     }
 
-    fn gaps(&self, period: Period, outages: &[Outage]) -> Vec<String> {
+    fn expired(&self, period: Period) -> Option<Period> {
+        let kept_for = timeline::kept_for(self.tables.timelines.len());
+        let oldest = time::sub(self.clock.now(), kept_for);
+
+        (time::since(oldest, period.from) > kept_for / 100)
+            .then(|| Period { from: period.from, to: oldest.min(period.to) })
+    }
+
+    fn gaps(&self, found: &FoundOutages) -> Vec<String> {
         let timelines = self.tables.timelines.len();
         let kept_for = timeline::kept_for(timelines);
         let mut gaps = Vec::new();
@@ -170,13 +224,13 @@ impl Shared {
                 "The history is full, so alerts beyond {TIMELINES_MAX} are missing."
             ));
         }
-        if time::since(self.clock.now(), period.from) > kept_for + kept_for / 100 {
+        if found.expired.is_some() {
             gaps.push(format!(
                 "Alerts that resolved over {} ago may be missing.",
                 time::span(kept_for)
             ));
         }
-        if outages.iter().any(|outage| outage.is_incomplete) {
+        if found.outages.iter().any(|outage| outage.is_incomplete) {
             gaps.push(format!(
                 "Earlier outages of alerts that change often are missing, because each alert keeps its last {}.",
                 timeline::EPISODES_KEPT
@@ -222,5 +276,87 @@ impl Shared {
             mutes: outage.mutes.iter().map(ToString::to_string).collect(),
             incomplete: outage.is_incomplete,
         })
+    }
+}
+
+/// Whether an alert is critical, was notified within the period, or has changed within the period
+/// for a receiver with integrations.
+fn is_notable(timeline: &Timeline, rank: u8, is_discarded: bool, period: Period) -> bool {
+    let is_within = |event: &&Event| (period.from..=period.to).contains(&event.at);
+    let is_news = |event: &Event| match event.kind {
+        EventKind::Notified { .. } => true,
+        EventKind::Fired | EventKind::Ended(_) => !is_discarded,
+        EventKind::Muted(_) | EventKind::Unmuted { .. } => false,
+    };
+
+    rank <= CRITICAL_RANK_MAX
+        || timeline.events().iter().filter(is_within).any(is_news)
+        || (!is_discarded && dropped_within(timeline, period).is_some())
+}
+
+/// The part of the period between a timeline's first event and its first complete episode.
+fn dropped_within(timeline: &Timeline, period: Period) -> Option<Period> {
+    let (first, kept) = timeline.events().split_first().filter(|_| timeline.has_gap())?;
+    let known = kept.iter().find(|event| event.kind == EventKind::Fired).or(kept.first())?;
+
+    let gap = Period { from: first.at.max(period.from), to: known.at.min(period.to) };
+    (gap.from < gap.to).then_some(gap)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(hour: i64) -> Timestamp {
+        Timestamp::from_second(hour * 3600).unwrap()
+    }
+
+    fn period(from: i64, to: i64) -> Period {
+        Period { from: at(from), to: at(to) }
+    }
+
+    #[test]
+    fn only_alerts_without_news_fold() {
+        let fired = |hour| Event { at: at(hour), kind: EventKind::Fired };
+        let ended = |hour| Event { at: at(hour), kind: EventKind::Ended(EndCause::Resolved) };
+        let notified = |hour| Event {
+            at: at(hour),
+            kind: EventKind::Notified { integration: "slack".into(), resolved: false },
+        };
+
+        for (name, events, rank, is_discarded, expected) in [
+            ("chronic", vec![fired(1), notified(1)], 2, false, false),
+            ("ended afterwards", vec![fired(1), ended(30)], 2, false, false),
+            ("chronic and critical", vec![fired(1)], 0, false, true),
+            ("chronic and notified", vec![fired(1), notified(12)], 2, false, true),
+            ("started", vec![fired(12)], 2, false, true),
+            ("ended", vec![fired(1), ended(12)], 2, false, true),
+            ("discarded", vec![fired(12)], 2, true, false),
+            ("discarded and critical", vec![fired(12)], 0, true, true),
+            ("discarded since a reload", vec![fired(12), notified(12)], 2, true, true),
+        ] {
+            let timeline = Timeline::new(events, 0, tocsin_core::report::Days::default());
+            assert_eq!(
+                is_notable(&timeline, rank, is_discarded, period(10, 20)),
+                expected,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn dropped_episodes_are_unknown_even_in_a_period_without_events() {
+        let mut timeline = Timeline::default();
+        for hour in (0..40).step_by(2) {
+            let firing = Observation { at: at(hour), fired_at: at(hour), ..Observation::default() };
+            timeline.note(firing.clone(), []);
+            timeline
+                .note(Observation { at: at(hour + 1), ended_at: Some(at(hour + 1)), ..firing }, []);
+        }
+
+        assert_eq!(dropped_within(&timeline, period(0, 40)), Some(period(0, 26)));
+        assert_eq!(dropped_within(&timeline, period(5, 9)), Some(period(5, 9)));
+        assert_eq!(dropped_within(&timeline, period(30, 40)), None);
+        assert!(is_notable(&timeline, 2, false, period(5, 9)));
     }
 }

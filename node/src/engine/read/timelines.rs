@@ -67,12 +67,16 @@ impl Shared {
     }
 
     /// See [`crate::engine::Handle::report`].
-    pub(in crate::engine) fn report(&self, by: &str, wanted: impl Fn(&Labels) -> bool) -> Report {
+    pub(in crate::engine) fn report(
+        &self,
+        by: &str,
+        wanted: impl Fn(&Labels, &str) -> bool,
+    ) -> Report {
         let now = self.clock.now();
         let mut report = Report::new(by, now);
 
         self.tables.timelines.each_alert(|timelines| {
-            let timelines = timelines.into_iter().filter(|one| wanted(&one.labels));
+            let timelines = timelines.into_iter().filter(|one| wanted(&one.labels, &one.receiver));
             let timelines = Vec::from_iter(timelines.map(|one| self.current_timeline(one)));
             let Some(AlertTimeline { labels, .. }) = timelines.first() else { return };
 

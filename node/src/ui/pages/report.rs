@@ -1,5 +1,6 @@
 //! `/report`: the noisiest alerts of the last week.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ struct ReportPage<'a> {
     filter: String,
     mistake: String,
     by: String,
+    receiver: &'a str,
+    receivers: Vec<String>,
     /// Each with the link to its history.
     rows: Vec<(&'a ReportRow, String)>,
     more: usize,
@@ -34,8 +37,15 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let mut params = AlertsParams::read(request.query, app.engine.matcher_mode());
     // As for amtool, a word is the name of an alert: the API, which makes the CSV, knows matchers alone.
     params.matchers.extend(params.words.drain(..).map(|word| Matcher::equal("alertname", word)));
-    let report = app.engine.report(request.query.last("by"), |labels| params.passes(labels));
-    let (by, all) = (report.by().join(", "), report.rows());
+
+    let receiver = request.query.last("receiver");
+    let report = app.engine.report(request.query.last("by"), |labels, target| {
+        (receiver.is_empty() || receiver == target) && params.passes(labels)
+    });
+    let by = report.by().join(", ");
+    let mut all = report.rows();
+    all.sort_by_cached_key(|row| Reverse(row.messages()));
+
     let filters: Vec<String> = params.matchers.iter().map(ToString::to_string).collect();
     let csv = [("format", "csv"), ("by", &by)]
         .into_iter()
@@ -43,8 +53,12 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let history = |row: &ReportRow| {
         let own = row.labels.iter().map(|(name, value)| Matcher::equal(name, value).to_string());
         let filters: Vec<String> = own.chain(filters.iter().cloned()).collect();
-        format!("history{}", link::query([("filter", &*filters.join(","))]))
+        let filter = filters.join(",");
+        let pairs = [("filter", &*filter), ("receiver", receiver)].into_iter();
+        format!("history{}", link::query(pairs.filter(|(_, value)| !value.is_empty())))
     };
+
+    let receivers = &app.engine.config().receivers;
     answer(
         request,
         &ReportPage {
@@ -55,6 +69,8 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
             rows: all.iter().take(ROWS_MAX).map(|row| (*row, history(row))).collect(),
             more: all.len().saturating_sub(ROWS_MAX),
             by: by.clone(),
+            receiver,
+            receivers: receivers.iter().map(|one| one.name.to_string()).collect(),
         },
     )
 }
