@@ -134,6 +134,34 @@ fn an_escalated_outage_is_one_row() {
 }
 
 #[test]
+fn each_story_is_told_once() {
+    let hook = Server::start([Reply::text(200, "ok")]);
+    let url = hook.url("/");
+    let config = format!(
+        "route:
+  receiver: chat
+  group_by: [alertname, namespace]
+  group_wait: 0s
+  group_interval: 300ms
+  routes:
+  - {{matchers: [severity=info], receiver: nobody}}
+  - {{matchers: [severity=critical], receiver: pager, continue: true}}
+  - {{receiver: chat}}
+receivers:
+- {{name: nobody}}
+- {{name: pager, webhook_configs: [url: '{url}']}}
+- {{name: chat, slack_configs: [{{api_url: '{url}', send_resolved: true}}]}}"
+    );
+
+    let mut pod = Pod::new(&[("alertmanager.yml", &config)]);
+    pod.command.args(["--notify.style=readable", "--web.external-url=http://alerts.example"]);
+    pod.start();
+    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
+
+    browse("week", &json!({"base": format!("http://127.0.0.1:{}", pod.port)}));
+}
+
+#[test]
 fn a_night_is_found_after_a_storm() {
     let slack = Server::start([Reply::text(200, "ok")]);
     let pod = start(&slack, "1s", &["--web.external-url=http://alerts.example"]);

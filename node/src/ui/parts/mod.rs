@@ -16,6 +16,7 @@ pub(super) mod outages;
 pub(super) mod owners;
 pub(super) mod params;
 pub(super) mod sse;
+pub(super) mod story;
 pub(super) mod survey;
 pub(super) mod timeline;
 pub(super) mod when;
