@@ -23,6 +23,8 @@ pub(super) struct Plan {
     pub install: Files,
     /// Files that have no permitted target, by original path.
     pub set_aside: Files,
+    /// The files of `set_aside` that the node needs and this host lacks.
+    pub missing: Vec<PathBuf>,
     pub unchanged: Vec<PathBuf>,
     /// The present data, which is moved away.
     pub old_data: Vec<PathBuf>,
@@ -51,6 +53,9 @@ impl Plan {
                 plan.install.insert(target, content.clone());
             } else {
                 plan.set_aside.insert(original.clone(), content.clone());
+                if !optional::may_exist(&target) && !is_service_file(original) {
+                    plan.missing.push(target);
+                }
             }
         }
         Ok(plan)
@@ -73,6 +78,12 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// Whether a file holds the service's flags, which each host has for itself.
+fn is_service_file(file: &Path) -> bool {
+    let is_drop_in = file.parent().is_some_and(|at| at.to_string_lossy().ends_with("service.d"));
+    is_drop_in || file.ends_with("tocsin-node")
 }
 
 /// Files beside the original configuration keep their place relative to it.

@@ -153,5 +153,12 @@ fn report(backup: &Backup, plan: &Plan, site: &Site, kept: &Path) -> String {
     {
         report += "The configuration is in another directory now: check absolute paths in it.\n";
     }
-    report + NEXT_STEPS
+
+    let missing = plan.missing.iter().map(|path| path.display());
+    report += &section("The node needs these files, and this host lacks them", missing.clone());
+    report += NEXT_STEPS;
+    if !io::stdout().is_terminal() {
+        report.extend(missing.map(|path| format!("missing={path}\n")));
+    }
+    report
 }

@@ -69,12 +69,12 @@ pub(crate) fn named_by(
     patterns.iter().flat_map(|pattern| matches(pattern, directory, root)).collect()
 }
 
-/// Whether a `web.yml` names users.
-pub(super) fn has_users(web: &str) -> bool {
+/// Whether a `web.yml` sets a top-level key.
+pub(super) fn has_key(web: &str, key: &str) -> bool {
     let document = yaml::parse(web, "").ok();
     let root = document.as_ref().and_then(|document| document.root()).map(Node::kind);
     let Some(Kind::Map(entries)) = root else { return false };
-    entries.iter().any(|entry| entry.key.text() == "basic_auth_users" && !entry.value.is_null())
+    entries.iter().any(|entry| entry.key.text() == key && !entry.value.is_null())
 }
 
 fn walk(
@@ -121,20 +121,21 @@ fn matches(pattern: &str, directory: &Path, root: &Path) -> Vec<Named> {
 /// # Errors
 /// A line for each file that the service would lack.
 pub(super) fn take_all(files: &[Named], target: &Target) -> Result<(), String> {
-    let mut errors = Vec::from_iter(files.iter().filter_map(|file| take(file, target).err()));
-    errors.dedup();
+    let mut seen = BTreeSet::new();
+    let distinct = files.iter().filter(|file| seen.insert((&file.path, &file.beside)));
+    let errors = Vec::from_iter(distinct.filter_map(|file| take(file, target).err()));
 
     if errors.is_empty() { Ok(()) } else { Err(errors.join("\n  error: ")) }
 }
 
 fn take(file: &Named, target: &Target) -> Result<(), String> {
-    let Some(beside) = &file.beside else { return check_readable(&file.path, target) };
+    let Some(beside) = &file.beside else { return leave_in_place(&file.path, target) };
 
     // With `..`, the copy's place may be outside our directory, and be the original itself.
     let to = normalized(&Path::new("/etc/tocsin").join(beside));
     let place = target.below_root(&to.to_string_lossy());
     if !to.starts_with("/etc/tocsin") && place.exists() && is_same_file(&place, &file.path) {
-        return check_readable(&place, target);
+        return leave_in_place(&place, target);
     }
     if !to.starts_with("/etc/tocsin") {
         return Err(format!(
@@ -147,6 +148,17 @@ fn take(file: &Named, target: &Target) -> Result<(), String> {
     let bytes = std::fs::read(&file.path)
         .map_err(|error| format!("{}: {error}", shown_path(&file.path)))?;
     target.write(&to.to_string_lossy(), &bytes, Some(&file.path))
+}
+
+fn leave_in_place(path: &Path, target: &Target) -> Result<(), String> {
+    if !normalized(path).starts_with(target.below_root("/etc/tocsin")) {
+        say(&format!(
+            "  warning: {} is outside /etc/tocsin, so a new or restored host will lack it; \
+             move it there after the switch",
+            shown_path(path)
+        ));
+    }
+    check_readable(path, target)
 }
 
 fn is_same_file(one: &Path, other: &Path) -> bool {

@@ -7,11 +7,13 @@ pub(crate) mod files;
 mod follow;
 mod found;
 mod instructions;
+mod keepalived;
 mod state;
 mod target;
 mod watchers;
 
-use std::io::Write as _;
+use std::collections::BTreeSet;
+use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -31,9 +33,13 @@ pub(crate) struct Flags {
     /// Only show what would be done
     #[arg(long)]
     check: bool,
-    /// Only print Alertmanager's unit and storage directory, as unit=NAME and state=DIR
+    /// Only print Alertmanager's unit and storage directory, as unit=NAME and state=DIR; with
+    /// --check also config=FILE and url=URL
     #[arg(long)]
     describe: bool,
+    /// Name flags and lines of haproxy.cfg without their values
+    #[arg(long = "hide-values")]
+    hide_values: bool,
     /// Undo the last migration
     #[arg(long)]
     undo: bool,
@@ -111,9 +117,30 @@ fn describe(flags: &Flags) -> ExitCode {
         Err(error) => return fail(&format!("tocsin migrate: error: {error}\n")),
     };
 
+    let url = local_url(&found);
     say(&format!("unit={}", found.unit.unwrap_or_default()));
     say(&format!("state={}", flags.state.clone().or(found.state).unwrap_or_default().display()));
+    if flags.check {
+        let config = flags.config.clone().or(found.config).unwrap_or_default();
+        say(&format!("config={}\nurl={url}", config.display()));
+    }
     ExitCode::SUCCESS
+}
+
+/// Where this host reaches its Alertmanager.
+fn local_url(found: &Found) -> String {
+    let address = found.flag("--web.listen-address").and_then(|address| address.rsplit_once(':'));
+    let (host, port) = address.unwrap_or(("", "9093"));
+    let host = if matches!(host, "" | "0.0.0.0" | "[::]") { "localhost" } else { host };
+
+    let scheme = if has_web_setting(found, "tls_server_config") { "https" } else { "http" };
+    format!("{scheme}://{host}:{port}{}", nodes(found).prefix)
+}
+
+/// Whether Alertmanager's `web.yml` sets a top-level key.
+fn has_web_setting(found: &Found, key: &str) -> bool {
+    let web = found.flag("--web.config.file").map(|path| read(&found.below_root(path)));
+    web.is_some_and(|text| text.is_ok_and(|text| files::has_key(&text, key)))
 }
 
 fn undo(target: &Target) -> ExitCode {
@@ -179,7 +206,10 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
             outcome.failed = true;
         }
     }
-    watched(flags, &found);
+
+    let programs = old_programs(&found);
+    watched(flags, &programs);
+    let keepalived_code = tracked(flags, &programs);
     if outcome.failed || outcome.unsupported {
         say("Do not switch yet. Correct the problems above, and run this again.");
     } else if flags.check {
@@ -187,11 +217,14 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
     } else {
         say(&instructions::text(&found));
     }
+
+    if let Some(code) = keepalived_code.filter(|_| !std::io::stdout().is_terminal()) {
+        say(&format!("warning={code}"));
+    }
     outcome
 }
 
-/// Names the files that look for the old programs, which will be gone.
-fn watched(flags: &Flags, found: &Found) {
+fn old_programs(found: &Found) -> Vec<&'static str> {
     let mut programs = Vec::new();
     if found.config.is_some() {
         programs.extend(["prometheus-alertmanager", "alertmanager"]);
@@ -199,7 +232,32 @@ fn watched(flags: &Flags, found: &Found) {
     if !found.haproxy.is_empty() {
         programs.push("haproxy");
     }
-    let watchers::Search { watchers, errors } = watchers::find(&flags.root, &programs);
+    programs
+}
+
+/// Warns if keepalived may depend on an old program, and returns the warning's code.
+fn tracked(flags: &Flags, programs: &[&'static str]) -> Option<&'static str> {
+    let watchers::Search { watchers, errors } = keepalived::find(&flags.root, programs);
+    for error in &errors {
+        say(&format!("warning: the checks of keepalived are unknown: {error}"));
+    }
+    for watchers::Watcher { file, line, program } in &watchers {
+        say(&format!(
+            "warning: {}:{line}: keepalived tracks {program}, and may withdraw its address when \
+             that program stops; check a URL such as http://127.0.0.1:9093/-/healthy instead",
+            file.display()
+        ));
+    }
+
+    if watchers.is_empty() {
+        return (!errors.is_empty()).then_some("keepalived_unreadable");
+    }
+    Some("keepalived_tracks_old_program")
+}
+
+/// Names the files that look for the old programs, which will be gone.
+fn watched(flags: &Flags, programs: &[&'static str]) {
+    let watchers::Search { watchers, errors } = watchers::find(&flags.root, programs);
     if let Some(first) = errors.first().filter(|_| !programs.is_empty()) {
         let count = errors.len();
         say(&format!(
@@ -241,13 +299,21 @@ fn configuration(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
 }
 
 /// Alertmanager's flags as ours, which are the same but for where files are.
-fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> Result<(), String> {
+fn service_flags(
+    flags: &Flags,
+    found: &Found,
+    target: &Target,
+    _: &mut Outcome,
+) -> Result<(), String> {
     let mut kept = Vec::new();
     for flag in &found.flags {
         let (name, value) = flag.split_once('=').unwrap_or((flag, ""));
         match name {
             "--config.file" | "--storage.path" => {
-                say(&format!("  {flag}: set by Tocsin's systemd unit"));
+                say(&format!(
+                    "  {}: set by Tocsin's systemd unit",
+                    if flags.hide_values { name } else { flag }
+                ));
             }
             "--web.config.file" | "--cluster.tls-config" if !value.is_empty() => {
                 let to = match name {
@@ -263,17 +329,13 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
             _ => kept.push(flag.clone()),
         }
     }
-    let mut refused = Vec::new();
-    kept.retain(|flag| match cli::why_refused(flag) {
-        None => true,
-        Some(why) => {
-            refused.push(format!("  left out: {flag}: {why}"));
-            false
-        }
-    });
-    refused.iter().for_each(|line| say(line));
+    kept.retain(|flag| is_accepted(flag, flags.hide_values));
 
     let path = target.environment_file("tocsin-node");
+    if !kept.is_empty() && flags.check {
+        let names = BTreeSet::from_iter(kept.iter().filter_map(|flag| flag.split('=').next()));
+        say(&format!("  to import: {}", Vec::from_iter(names).join(", ")));
+    }
     if !kept.is_empty() {
         target.follow_source(&path, kept.join("\n").as_bytes(), "Alertmanager's command line")?;
     }
@@ -321,6 +383,17 @@ fn service_flags(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
     target.write(&path, text.as_bytes(), None)
 }
 
+/// Reports a flag that Tocsin refuses.
+fn is_accepted(flag: &str, hide_value: bool) -> bool {
+    let Some(why) = cli::why_refused(flag) else { return true };
+
+    match flag.split_once('=').filter(|_| hide_value) {
+        Some((name, _)) => say(&format!("  left out: {name}: unknown flag or invalid value")),
+        None => say(&format!("  left out: {flag}: {why}")),
+    }
+    false
+}
+
 /// `None` for a name that other hosts may have too.
 fn host_name(target: &Target) -> Result<Option<String>, String> {
     let name = found::host_name(&target.below_root("/"))?;
@@ -355,7 +428,11 @@ fn balancer(
         return Ok(());
     }
     for left in &converted.left {
-        say(&format!("  {}", joined.locate(left)));
+        let mut left = left.clone();
+        if flags.hide_values {
+            left.line = left.line.split_whitespace().next().unwrap_or_default().to_owned();
+        }
+        say(&format!("  {}", joined.locate(&left)));
     }
     if converted.changes_traffic() && !flags.accept_unsupported {
         say(
@@ -375,10 +452,9 @@ fn nodes(found: &Found) -> convert::Nodes {
     let prefix = found.flag("--web.route-prefix").map(str::to_owned);
     let prefix = prefix.or_else(below).unwrap_or_default();
     let prefix = prefix.trim_matches('/');
-    let web = found.flag("--web.config.file").map(|path| read(&found.below_root(path)));
     convert::Nodes {
         prefix: if prefix.is_empty() { String::new() } else { format!("/{prefix}") },
-        have_users: web.is_some_and(|text| text.is_ok_and(|text| files::has_users(&text))),
+        have_users: has_web_setting(found, "basic_auth_users"),
     }
 }
 

@@ -54,7 +54,7 @@ const SKIPPED: [&str; 35] = [
     "opt/*",
 ];
 /// Bytes of a file that is looked into: larger ones are no settings.
-const FILE_MAX: u64 = 256 << 10;
+pub(super) const FILE_MAX: u64 = 256 << 10;
 
 /// A line that names an old program.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ pub(super) struct Search {
 }
 
 impl Search {
-    fn noted<T: Default>(&mut self, result: Result<T, String>) -> T {
+    pub(super) fn noted<T: Default>(&mut self, result: Result<T, String>) -> T {
         result.map_err(|error| self.errors.push(error)).unwrap_or_default()
     }
 }
@@ -121,7 +121,7 @@ fn is_skipped(path: &Path, programs: &[&str]) -> bool {
 }
 
 /// Whether a line means the program: its process, service or socket, and not a host of that name or a folder of its settings.
-fn names(line: &str, program: &str) -> bool {
+pub(super) fn names(line: &str, program: &str) -> bool {
     let is_comment =
         line.trim_start().starts_with(['#', ';', '!']) || line.trim_start().starts_with("//");
     !is_comment

@@ -4,6 +4,7 @@
 mod check;
 mod firewall;
 mod flags_file;
+mod inspect;
 mod merge;
 mod service;
 mod test_alert;
@@ -24,6 +25,13 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 pub(crate) enum Command {
     /// Print a service's flags and the names of its file's variables, one on each line
     Describe(Service),
+    /// Print a service's flags, variables and web settings as JSON, secrets included
+    Inspect(inspect::Inspection),
+    /// Print lb.yml with the backends that standard input has as JSON
+    Backends {
+        /// The balancer's configuration
+        file: std::path::PathBuf,
+    },
     /// Print the node's flags file with these options, and with the flags on standard input
     Merge(merge::Wanted),
     /// Run --config.check with a service's flags and variables
@@ -37,6 +45,8 @@ pub(crate) enum Command {
 pub(crate) fn run(command: &Command) -> ExitCode {
     let result = match command {
         Command::Describe(service) => service.describe().and_then(print),
+        Command::Inspect(service) => service.json().and_then(print),
+        Command::Backends { file } => inspect::with_backends(file).and_then(print),
         Command::Merge(wanted) => wanted.file().and_then(print),
         Command::Check(check) => check.run(),
         Command::Firewall(query) => query.answer().and_then(print),

@@ -323,6 +323,34 @@ fn files_that_stand_in_the_way_of_the_change_are_named() {
 }
 
 #[test]
+fn keepalived_that_tracks_haproxy_is_a_result_and_no_failure() {
+    let host = Host::new();
+    for (process, is_reported) in [("haproxy", true), ("nginx", false)] {
+        let config = format!("vrrp_track_process a {{ process {process} }}\ntrack_process {{ a }}");
+        host.put("etc/keepalived/keepalived.conf", &config);
+
+        let output = host.migrate(&["--check"]);
+        let text = said(&output);
+        assert!(output.status.success(), "{text}");
+        assert_eq!(text.contains("\nwarning=keepalived_tracks_old_program\n"), is_reported);
+    }
+}
+
+#[test]
+fn outside_files_and_flags_are_named_without_values() {
+    let host = Host::new();
+    host.put("etc/prometheus/alertmanager.yml", &CONFIG.replace("mine", "/etc/prometheus/mine"));
+    host.put("etc/haproxy/haproxy.cfg", &format!("{HAPROXY}\n  cookie hunter2\n"));
+
+    let flags = "--flags=--log.level=hunter2 --cluster.label=hunter2";
+    let text = said(&host.migrate(&["--check", "--hide-values", flags]));
+    for part in ["one.tmpl is outside /etc/tocsin", "--log.level", "--cluster.label", "cookie"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    assert!(!text.contains("hunter2"), "{text}");
+}
+
+#[test]
 fn lines_that_change_traffic_need_a_word() {
     let host = Host::new();
     host.put(

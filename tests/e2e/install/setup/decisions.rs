@@ -185,3 +185,17 @@ fn only_a_configured_peer_may_lack_an_address() {
         assert!(host.read(file).contains("gone.test"));
     }
 }
+
+#[test]
+fn a_preview_writes_only_its_file_and_backups_go_to_their_directory() {
+    let host = Host::debian();
+    host.put(FLAGS_FILE, "ARGS=--log.level=warn\n");
+
+    let preview = host.put("kept/preview", "");
+    host.ends_with(&["--preview", &preview, "--node-id", "new"], 0, "firewall=9093,any\n");
+    assert!(host.read("kept/preview").contains("--cluster.peer-name=new"));
+    assert_eq!(host.read(FLAGS_FILE), "ARGS=--log.level=warn\n");
+
+    let directory = preview.trim_end_matches("/preview");
+    host.ends_with(&["--no-start", "--backup-dir", directory], 0, "kept/tocsin-node.bak-");
+}
