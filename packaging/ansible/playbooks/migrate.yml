@@ -6,10 +6,14 @@
   strategy: linear
   any_errors_fatal: true
   vars_files: [vars/main.yml]
+  vars:
+    # Tocsin takes over the ports of the old programs, and so their firewall rules.
+    tocsin_migrated_node: >-
+      {{ dict(tocsin_bare_node, options=tocsin_bare_node.options + ['--firewall', 'none']) }}
   tasks:
     - name: Make sure that every node takes part
       ansible.builtin.assert:
-        that: playing_nodes | length == all_nodes | length
+        that: tocsin_playing_nodes | length == tocsin_all_nodes | length
         fail_msg: Alertmanager and Tocsin form no common cluster, so --limit must include all nodes.
         quiet: true
 
@@ -18,37 +22,66 @@
 
     - name: Install the package
       ansible.builtin.import_tasks: tasks/install.yml
+      when: not ansible_check_mode
+
+    - name: Provide the package's binary
+      tocsin.cluster.program:
+        package: "{{ tocsin_staged_package }}"
+      register: tocsin_binary
+      check_mode: false
 
     - name: Check the migration
       ansible.builtin.command:
-        argv: "{{ migrate_command + ['--check'] }}"
+        argv: "{{ tocsin_migrate_command + ['--check', '--hide-values'] }}"
+      register: tocsin_check
+      failed_when: false
       changed_when: false
+      check_mode: false
+
+    - name: Show the result of the check
+      ansible.builtin.debug:
+        msg: "{{ tocsin_check.stdout_lines + tocsin_check.stderr_lines }}"
+      failed_when: tocsin_check.rc != 0
 
     - name: Find Alertmanager
       ansible.builtin.import_tasks: tasks/find_alertmanager.yml
-      when: is_node
+      when: tocsin_is_node
+
+    - name: Show the switch
+      ansible.builtin.include_tasks: tasks/show_switch.yml
+      when: tocsin_shows_changes
+
+    - name: Make sure that keepalived keeps its address
+      ansible.builtin.assert:
+        that: >-
+          tocsin_check.stdout_lines | select('match', 'warning=keepalived_') | list | length == 0
+          or tocsin_accept_keepalived | default(false) | bool
+        fail_msg: >-
+          keepalived may withdraw its address when the old programs stop; the check above names the
+          line. No service was touched. Change that line and reload keepalived, or accept the risk
+          with -e tocsin_accept_keepalived=true.
+        quiet: true
+
+    - name: End a run with --check
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
 
     - name: Import the configuration and the flags
       ansible.builtin.command:
-        argv: "{{ migrate_command }}"
+        argv: "{{ tocsin_migrate_command + ['--hide-values'] }}"
       changed_when: true
 
     - name: Provide the cluster secret
       ansible.builtin.import_tasks: tasks/secret.yml
 
     - name: Add the secret and the peers to the flags
-      ansible.builtin.command:
-        argv: "{{ stopped_node_setup }}"
-      register: node_result
-      changed_when: "'result=changed' in node_result.stdout_lines"
-      when: is_node
-
-    - name: Show the warnings of tocsin-setup
-      ansible.builtin.debug:
-        var: node_result.stderr_lines
-      when: node_result.stderr | default('') | length > 0
+      tocsin.cluster.step:
+        name: write_flags
+        service: "{{ tocsin_migrated_node }}"
+      when: tocsin_is_node
 
 # Each block ends on all hosts before the next begins. A failure on any host skips the later blocks.
+# Alerting pauses once, from the first task until the balancers start, so these tasks are few.
 - name: Switch to Tocsin
   hosts: tocsin_nodes:tocsin_balancers
   become: true
@@ -56,58 +89,63 @@
   strategy: linear
   vars_files: [vars/main.yml]
   tasks:
-    - name: Stop Alertmanager, and import its last state
-      when: is_node
-      block:
-        - name: Stop Alertmanager
-          ansible.builtin.systemd:
-            name: "{{ old_unit }}"
-            state: stopped
-            enabled: false
+    - name: End a run with --check
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
 
-        - name: Import the silences and the notification log
-          ansible.builtin.command:
-            argv: "{{ migrate_command }}"
+    - name: Stop the old services
+      block:
+        - name: Stop Alertmanager and HAProxy, and import the silences and the notification log
+          ansible.builtin.shell: |
+            set -e
+            {% if tocsin_is_balancer %}
+            systemctl disable --now haproxy
+            {% endif %}
+            {% if tocsin_is_node %}
+            systemctl disable --now {{ tocsin_old_unit | quote }}
+            {{ tocsin_migrate_command | map('quote') | join(' ') }} --hide-values
+            {% endif %}
           changed_when: true
       rescue: &note_failure
         - name: Note the failure
           ansible.builtin.set_fact:
-            failure: "{{ ansible_failed_task.name }}"
+            tocsin_failure: "{{ ansible_failed_task.name }}"
 
     - name: Start the nodes
-      when: is_node and not any_failure
+      when: tocsin_is_node and not tocsin_any_failure
       block:
         - name: Start the node
           ansible.builtin.systemd: {name: tocsin-node, state: started, enabled: true}
-
-        - name: Wait until the node is ready
-          ansible.builtin.import_tasks: tasks/wait_ready.yml
       rescue: *note_failure
 
-    - name: Switch the balancers
-      when: is_balancer and not any_failure
+    # After the nodes, or the first health checks would mark all servers down.
+    - name: Start the balancers
+      when: not tocsin_any_failure
       block:
-        - name: Stop HAProxy
-          ansible.builtin.systemd: {name: haproxy, state: stopped, enabled: false}
-
         - name: Start the balancer
           ansible.builtin.systemd: {name: tocsin-lb, state: started, enabled: true}
+          when: tocsin_is_balancer
+
+        - name: Wait until the node is ready
+          tocsin.cluster.ready:
+            address: "{{ tocsin_own_address }}"
+          when: tocsin_is_node
       rescue: *note_failure
 
     - name: Note the result before the hosts go back
       ansible.builtin.set_fact:
-        has_switched: "{{ not any_failure }}"
+        tocsin_has_switched: "{{ not tocsin_any_failure }}"
 
     - name: Start the old services again
       ansible.builtin.import_tasks: tasks/go_back.yml
-      when: not has_switched
+      when: not tocsin_has_switched
 
     - name: Report the failure
       ansible.builtin.fail:
         msg: >-
-          {{ 'Failed: ' ~ failure if failure is defined else 'Another host has failed' }}.
+          {{ 'Failed: ' ~ tocsin_failure if tocsin_failure is defined else 'Another host has failed' }}.
           This host runs its old services again.
-      when: not has_switched
+      when: not tocsin_has_switched
 
 - name: Fetch the configuration for the playbook site
   hosts: tocsin_nodes:tocsin_balancers
@@ -117,10 +155,14 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   tasks:
+    - name: End a run with --check
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
+
     - name: Create the directory, and set an earlier one aside
       ansible.builtin.shell: |
         set -e
-        directory={{ config_dir.rstrip('/') | quote }}
+        directory={{ tocsin_source.rstrip('/') | quote }}
         [ ! -e "$directory" ] || mv "$directory" "$directory.before-$(date +%Y%m%d%H%M%S)"
         install -d -m 700 "$directory"
       changed_when: true
@@ -131,16 +173,16 @@
 
     - name: Fetch the files of the nodes
       ansible.builtin.import_tasks: tasks/fetch.yml
-      vars: {role: node, group: "{{ all_nodes }}", foreign: lb.yml}
-      when: is_node
+      vars: {tocsin_role: node, tocsin_group: "{{ tocsin_all_nodes }}", tocsin_foreign: lb.yml}
+      when: tocsin_is_node
 
     - name: Fetch the files of the balancers
       ansible.builtin.import_tasks: tasks/fetch.yml
       vars:
-        role: lb
-        group: "{{ groups['tocsin_balancers'] | select('in', ansible_play_hosts) | list }}"
-        foreign: alertmanager.yml
-      when: is_balancer
+        tocsin_role: lb
+        tocsin_group: "{{ tocsin_playing_balancers }}"
+        tocsin_foreign: alertmanager.yml
+      when: tocsin_is_balancer
 
     - name: Sum up the flags, except for those that tocsin-setup gives each node
       ansible.builtin.shell:
@@ -149,30 +191,33 @@
           { grep -hs '^[^#]' /etc/default/tocsin-node /etc/sysconfig/tocsin-node || true; } |
               sed -E 's/--(web|cluster)[.](peer|advertise-address|listen-address)[^ "]* ?//g' | cksum
         executable: /bin/bash
-      register: flag_sum
+      register: tocsin_flag_sum
       changed_when: false
-      when: is_node
+      when: tocsin_is_node
 
     - name: Compare the flags
       ansible.builtin.set_fact:
-        have_equal_flags: >-
-          {{ all_nodes | map('extract', hostvars, ['flag_sum', 'stdout']) | unique | length == 1 }}
+        tocsin_have_equal_flags: >-
+          {{ tocsin_all_nodes | map('extract', hostvars, ['tocsin_flag_sum', 'stdout']) | unique | length == 1 }}
 
     - name: Report different flags
       ansible.builtin.debug:
         msg: The nodes have different flags, so none are fetched. Each node keeps its own.
-      when: not have_equal_flags
+      when: not tocsin_have_equal_flags
       run_once: true
 
     # The unit reads both files, and the later one wins.
     - name: Fetch the flags
       ansible.builtin.fetch:
         src: /etc/{{ item }}/tocsin-node
-        dest: "{{ flags_file }}"
+        dest: "{{ tocsin_source | realpath }}/tocsin-node"
         flat: true
         fail_on_missing: false
       loop: [default, sysconfig]
-      when: have_equal_flags and inventory_hostname == all_nodes | first
+      when: tocsin_have_equal_flags and inventory_hostname == tocsin_all_nodes | first
 
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
+
+    - name: Judge the health
+      ansible.builtin.import_tasks: tasks/require_health.yml

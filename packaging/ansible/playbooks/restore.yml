@@ -7,13 +7,16 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   vars:
-    unpacked: "{{ stage }}/restore"
+    tocsin_unpacked: "{{ tocsin_stage }}/restore"
   tasks:
+    - name: Refuse a preview
+      ansible.builtin.import_tasks: tasks/refuse_check.yml
+
     - name: Require a confirmation
       ansible.builtin.assert:
         that:
           - tocsin_backup is defined and tocsin_confirm_restore | default(false) | bool
-          - playing_nodes | length == all_nodes | length
+          - tocsin_playing_nodes | length == tocsin_all_nodes | length
         fail_msg: >-
           A restore replaces the data and configuration of all nodes, so --limit must include them
           all. Confirm it with: -e tocsin_backup=FILE -e tocsin_confirm_restore=true
@@ -22,8 +25,11 @@
     - name: Prepare the host
       ansible.builtin.import_tasks: tasks/prepare.yml
 
-    - name: Check the host
-      ansible.builtin.import_tasks: tasks/check_hosts.yml
+    - name: Check the system, and that no other program has the ports
+      tocsin.cluster.step:
+        name: check_host
+        service: "{{ tocsin_bare_node if item == 'tocsin_nodes' else tocsin_lb_service }}"
+      loop: "{{ group_names | intersect(['tocsin_nodes', 'tocsin_balancers']) }}"
 
     - name: Install the package
       ansible.builtin.import_tasks: tasks/install.yml
@@ -32,52 +38,39 @@
       ansible.builtin.import_tasks: tasks/secret.yml
 
     - name: Restore the node
-      when: is_node
+      when: tocsin_is_node
       block:
         - name: Copy the archive
           ansible.builtin.copy:
             src: "{{ [inventory_dir, tocsin_backup | expanduser] | path_join }}"
-            dest: "{{ unpacked }}/"
+            dest: "{{ tocsin_unpacked }}/"
             mode: "0600"
             directory_mode: "0700"
-          register: archive
+          register: tocsin_archive
           diff: false
 
         - name: Verify the archive
           ansible.builtin.command:
-            argv: [tocsin, restore, --check, "{{ archive.dest }}"]
+            argv: [tocsin, restore, --check, "{{ tocsin_archive.dest }}"]
           changed_when: false
 
         # The unit reads both files, and the later one wins. A container's backup has neither.
         - name: Unpack the flags
           ansible.builtin.shell: |
             for file in files/etc/default/tocsin-node files/etc/sysconfig/tocsin-node; do
-                if tar -xzf {{ archive.dest | quote }} $file 2>/dev/null; then echo "$PWD/$file"; fi
+                if tar -xzf {{ tocsin_archive.dest | quote }} $file 2>/dev/null; then echo "$PWD/$file"; fi
             done
           args:
-            chdir: "{{ unpacked }}"
-          register: saved_flags
+            chdir: "{{ tocsin_unpacked }}"
+          register: tocsin_saved_flags
           changed_when: false
 
-        # First, because the flags decide which files the restore installs. The check must not see
-        # the present configuration, which may be broken or need other flags.
+        # First, because the flags decide which files the restore installs.
         - name: Restore the flags
-          ansible.builtin.shell: |
-            file=/etc/tocsin/alertmanager.yml
-            trap '[ ! -e $file.aside ] || mv $file.aside $file' EXIT
-            trap 'exit 1' HUP INT TERM
-            [ ! -e $file ] || mv $file $file.aside
-            {{ (stopped_node_setup + flags_option) | map('quote') | join(' ') }}
-          vars:
-            flags_option: >-
-              {{ ['--flags-file', saved_flags.stdout_lines | last] if saved_flags.stdout else [] }}
-          register: node_result
-          changed_when: "'result=changed' in node_result.stdout_lines"
-
-        - name: Show the warnings of tocsin-setup
-          ansible.builtin.debug:
-            var: node_result.stderr_lines
-          when: node_result.stderr | default('') | length > 0
+          tocsin.cluster.step:
+            name: restore_flags
+            service: "{{ tocsin_bare_node }}"
+            flags_file: "{{ tocsin_saved_flags.stdout_lines | last | default('') }}"
 
         - name: Stop the node
           ansible.builtin.systemd: {name: tocsin-node, state: stopped}
@@ -86,35 +79,75 @@
           ansible.builtin.shell: |
             set -e
             [ ! -d /etc/tocsin/tls ] || cp -a /etc/tocsin/tls .
-            tocsin restore --force {{ archive.dest | quote }}
+            tocsin restore --force {{ tocsin_archive.dest | quote }}
             [ ! -d tls ] || cp -a tls /etc/tocsin/
           args:
-            chdir: "{{ unpacked }}"
-          register: restored
+            chdir: "{{ tocsin_unpacked }}"
+          register: tocsin_restored
           changed_when: true
 
         - name: Show what was restored
           ansible.builtin.debug:
-            msg: "{{ restored.stdout_lines }}"
+            msg: "{{ tocsin_restored.stdout_lines }}"
+
+        - name: Install the host's own files
+          tocsin.cluster.step:
+            name: install_files
+            service: >-
+              {{ dict(tocsin_bare_node,
+              files=lookup('tocsin.cluster.files', tocsin_source, 'host', inventory_hostname)) }}
 
         - name: Start the node
           ansible.builtin.systemd: {name: tocsin-node, state: started, enabled: true}
 
         - name: Wait until the node is ready
-          ansible.builtin.import_tasks: tasks/wait_ready.yml
+          tocsin.cluster.ready:
+            address: "{{ tocsin_own_address }}"
 
         - name: Remove the archive
           ansible.builtin.file:
-            path: "{{ unpacked }}"
+            path: "{{ tocsin_unpacked }}"
             state: absent
           changed_when: false
           diff: false
 
     - name: Set up the balancer
-      ansible.builtin.import_tasks: tasks/set_up_balancer.yml
-      when: is_balancer
+      when: tocsin_is_balancer
+      block:
+        - name: Check the balancer's files
+          tocsin.cluster.plan:
+            service: "{{ tocsin_lb_service }}"
+            address: "{{ tocsin_own_address }}"
+          register: tocsin_lb_plan
+
+        - name: Apply the balancer's files
+          tocsin.cluster.apply:
+            service: "{{ tocsin_lb_service }}"
+            plan: "{{ tocsin_lb_plan }}"
+
+    # Only now, because an incomplete cluster is better than none.
+    - name: Require the files outside /etc/tocsin
+      ansible.builtin.assert:
+        that: tocsin_missing | length == 0
+        fail_msg: >-
+          The cluster is restored and runs, but this node lacks {{ tocsin_missing | join(', ') }}.
+          Install the copies that are listed under "Not installed" above, and run:
+          systemctl reload tocsin-node
+        quiet: true
+      vars:
+        tocsin_missing: "{{ tocsin_restored.stdout | regex_findall('(?m)^missing=(.*)$') }}"
+      when: tocsin_is_node
+
+    - name: Require the files that the backup does not have
+      tocsin.cluster.step:
+        name: check_files
+        service: "{{ tocsin_bare_node }}"
+      when: tocsin_is_node
 
     # A balancer reports for three minutes that it has had no node for some posts.
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
-      vars: {doctor_seconds: 240}
+      vars: {tocsin_expected_findings: [posts_refused]}
+
+    - name: Judge the health
+      ansible.builtin.import_tasks: tasks/require_health.yml

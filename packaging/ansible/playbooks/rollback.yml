@@ -8,18 +8,18 @@
   vars_files: [vars/main.yml]
   tasks:
     - name: Begin
-      ansible.builtin.import_tasks: tasks/begin.yml
+      ansible.builtin.import_tasks: tasks/refuse_check.yml
 
     - name: Find Alertmanager
       ansible.builtin.import_tasks: tasks/find_alertmanager.yml
-      when: is_node
+      when: tocsin_is_node
 
     - name: Make sure that HAProxy is installed
       ansible.builtin.systemd:
         name: haproxy
-      register: haproxy
-      failed_when: haproxy.status.LoadState != 'loaded'
-      when: is_balancer
+      register: tocsin_haproxy
+      failed_when: tocsin_haproxy.status.LoadState != 'loaded'
+      when: tocsin_is_balancer
 
 - name: Go back to Alertmanager and HAProxy
   hosts: tocsin_nodes:tocsin_balancers

@@ -8,26 +8,27 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   vars:
-    own_lines: >-
-      {{ (old_file.content | b64decode).splitlines() | map('trim') | select
+    tocsin_own_lines: >-
+      {{ (tocsin_old_file.content | b64decode).splitlines() | map('trim') | select
       | reject('match', '#|; |// ') | list }}
-    before: "{{ (credentials_before.stdout | from_json).members }}"
   tasks:
+    - name: Refuse a preview
+      ansible.builtin.import_tasks: tasks/refuse_check.yml
+
     - name: Begin
       ansible.builtin.import_tasks: tasks/begin.yml
 
     - name: Ask for the present credentials
-      ansible.builtin.shell: "{{ ask_credentials }}"  # noqa: command-instead-of-shell
-      register: credentials_before
-      failed_when: not credentials_before.stdout
-      changed_when: false
+      tocsin.cluster.credentials:
+        address: "{{ tocsin_own_address }}"
+      register: tocsin_before
       run_once: true
 
     - name: Make sure that every node takes part
       ansible.builtin.assert:
         that:
-          - ansible_play_hosts | length == all_nodes | length == before | length
-          - before | rejectattr('state', 'eq', 'loaded') | list | length == 0
+          - ansible_play_hosts | length == tocsin_all_nodes | length == tocsin_before.members | length
+          - tocsin_before.members | rejectattr('state', 'eq', 'loaded') | list | length == 0
         fail_msg: >-
           A rotation needs every member of the cluster: connected, in the inventory and within
           --limit. See tocsin amtool cluster credentials.
@@ -36,26 +37,26 @@
 
     - name: Read the present secrets
       ansible.builtin.slurp:
-        src: "{{ secret_file }}"
-      register: old_file
+        src: "{{ tocsin_secret_path }}"
+      register: tocsin_old_file
       no_log: true
 
     - name: Note them
       ansible.builtin.set_fact:
-        own_secrets: "{{ own_lines }}"
+        tocsin_own_secrets: "{{ tocsin_own_lines }}"
       no_log: true
 
     # They differ after an interrupted run.
     - name: Add those of the other nodes
       ansible.builtin.set_fact:
-        old_lines: >-
-          {{ (own_secrets + all_nodes | map('extract', hostvars, 'own_secrets') | flatten)
+        tocsin_old_lines: >-
+          {{ (tocsin_own_secrets + tocsin_all_nodes | map('extract', hostvars, 'tocsin_own_secrets') | flatten)
           | unique(case_sensitive=true) }}
       no_log: true
 
     - name: Generate the new secret
       ansible.builtin.command: tocsin secret new
-      register: new
+      register: tocsin_new
       changed_when: false
       no_log: true
       run_once: true
@@ -63,21 +64,24 @@
     - name: Accept the new secret
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
-        phase: {number: 1, lines: "{{ old_lines + [new.stdout] }}"}
+        tocsin_phase: {number: 1, lines: "{{ tocsin_old_lines + [tocsin_new.stdout] }}"}
 
     - name: Note which secrets are still in use
       ansible.builtin.set_fact:
-        old_uses: "{{ (credentials.stdout | from_json).members | map(attribute='uses') | list }}"
+        tocsin_old_uses: "{{ tocsin_credentials.members | map(attribute='uses') | list }}"
 
     - name: Use the new secret
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
-        phase: {number: 2, lines: "{{ [new.stdout] + old_lines }}"}
+        tocsin_phase: {number: 2, lines: "{{ [tocsin_new.stdout] + tocsin_old_lines }}"}
 
     - name: Refuse the old secrets
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
-        phase: {number: 3, lines: ["{{ new.stdout }}"]}
+        tocsin_phase: {number: 3, lines: ["{{ tocsin_new.stdout }}"]}
 
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
+
+    - name: Judge the health
+      ansible.builtin.import_tasks: tasks/require_health.yml

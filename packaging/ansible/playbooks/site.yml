@@ -9,118 +9,79 @@
   tasks:
     - name: Check the configuration directory
       ansible.builtin.assert:
-        that:
-          - (config_dir ~ '/node/alertmanager.yml') is file
-          - (config_dir ~ '/node/cluster.secret') is not exists
-        fail_msg: >-
-          {{ config_dir }}/node needs alertmanager.yml. It must not have cluster.secret, which
-          stays on the nodes.
+        that: (tocsin_source ~ '/node/alertmanager.yml') is file
+        fail_msg: "{{ tocsin_source }}/node needs alertmanager.yml."
         quiet: true
 
     - name: Check the files to delete
       ansible.builtin.assert:
         that:
           - item is match('\w[^/]*(/\w[^/]*)*$') and item != 'cluster.secret'
-          - (config_dir ~ '/node/' ~ item) is not exists
+          - (tocsin_source ~ '/node/' ~ item) is not exists
+          - (tocsin_source ~ '/hosts/' ~ inventory_hostname ~ '/' ~ item) is not exists
         fail_msg: >-
           tocsin_delete takes paths below /etc/tocsin, such as teams/db.yml, that
-          {{ config_dir }}/node no longer has.
+          {{ tocsin_source }} no longer has.
         quiet: true
-      loop: "{{ deletions }}"
+      loop: "{{ tocsin_deletions }}"
 
     - name: Prepare the host
       ansible.builtin.import_tasks: tasks/prepare.yml
 
-    - name: Check the host
-      ansible.builtin.import_tasks: tasks/check_hosts.yml
+    - name: Plan the changes
+      ansible.builtin.import_tasks: tasks/plan.yml
 
-    - name: Install the package
-      ansible.builtin.import_tasks: tasks/install.yml
+    - name: Show the plan
+      ansible.builtin.import_tasks: tasks/show_plan.yml
+      when: tocsin_shows_changes
+
+    - name: Protect the balancers
+      ansible.builtin.import_tasks: tasks/guard_balancers.yml
+
+    - name: Note what senders must change, and which balancers need a bridge
+      ansible.builtin.set_fact:
+        tocsin_sender_notice: >-
+          {{ [tocsin_node_plans, tocsin_lb_plans] | tocsin.cluster.sender_notice }}
+        tocsin_is_bridged: >-
+          {{ tocsin_is_balancer and tocsin_lb_plan.is_running and (tocsin_lb_plan.has_bridge
+          or tocsin_links | map(attribute='needs_bridge') is any) }}
+
+    - name: Warn before any change
+      ansible.builtin.import_tasks: tasks/show_senders.yml
+
+    - name: End a run with --check
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
+
+    - name: Install the package, and check with the package
+      ansible.builtin.include_tasks: tasks/{{ tocsin_step }}.yml
+      loop: [install, plan]
+      loop_control:
+        loop_var: tocsin_step
+      when: (tocsin_node_plans + tocsin_lb_plans) | map(attribute='is_installed') is not all
 
     - name: Provide the cluster secret
-      ansible.builtin.import_tasks: tasks/secret.yml
+      ansible.builtin.include_tasks: tasks/secret.yml
+      when: tocsin_node_plans | map(attribute='has_secret') is not all
 
-    - name: Stage the flags
-      ansible.builtin.copy:
-        src: "{{ flags_file }}"
-        dest: "{{ stage }}/tocsin-node"
-        mode: "0600"
-      changed_when: false
-      diff: false
-      when: is_node and flags_file is file
+    - name: Let the balancers use both the present and the future settings of the nodes
+      tocsin.cluster.open_bridge:
+        service: "{{ tocsin_lb_service }}"
+      when: tocsin_is_bridged
 
-    - name: Check the files of the nodes
-      ansible.builtin.import_tasks: tasks/check_configuration.yml
-      vars: {role: node}
-      when: is_node
+    - name: Install the files, reload running nodes and start the others
+      tocsin.cluster.apply:
+        service: "{{ tocsin_node_service }}"
+        plan: "{{ tocsin_node_plan }}"
+      when: tocsin_is_node and not tocsin_takes_turns
 
-    - name: Check the files of the balancers
-      ansible.builtin.import_tasks: tasks/check_configuration.yml
-      vars: {role: lb}
-      when: is_balancer and has_lb_file
+    # Also without a change, so that a repeated run stops at a node that has failed.
+    - name: Wait until these nodes are ready
+      tocsin.cluster.ready:
+        address: "{{ tocsin_own_address }}"
+      when: tocsin_is_node and not tocsin_takes_turns
 
-- name: Install the files, reload running nodes and start the others
-  hosts: tocsin_nodes
-  become: true
-  gather_facts: false
-  strategy: linear
-  any_errors_fatal: true
-  vars_files: [vars/main.yml]
-  tasks:
-    - name: Install the configuration
-      ansible.builtin.copy:
-        src: "{{ config_dir }}/node/"
-        dest: /etc/tocsin/
-        group: tocsin
-        mode: "0640"
-        directory_mode: "0750"
-      diff: false
-
-    - name: Delete files on request
-      ansible.builtin.file:
-        path: /etc/tocsin/{{ item }}
-        state: absent
-      loop: "{{ deletions }}"
-      register: deleted
-      diff: false
-
-    - name: Find out whether the node runs
-      ansible.builtin.systemd:
-        name: tocsin-node
-      register: node_unit
-
-    - name: Find out what tocsin-setup would change
-      ansible.builtin.command:
-        argv: "{{ site_setup + ['--dry-run'] }}"
-      register: node_plan
-      changed_when: false
-
-    - name: Decide how the node gets the changes
-      ansible.builtin.set_fact:
-        was_running: "{{ node_unit.status.ActiveState in ['active', 'reloading'] }}"
-        needs_setup: "{{ 'result=changed' in node_plan.stdout_lines }}"
-        gets_new_flags: "{{ 'result=flags_changed' in node_plan.stdout_lines }}"
-
-    - name: Show the warnings of tocsin-setup
-      ansible.builtin.debug:
-        var: node_plan.stderr_lines
-      when: node_plan.stderr | default('') | length > 0 and not needs_setup
-
-    # The new files may depend on the new flags.
-    - name: Reload the node
-      ansible.builtin.import_tasks: tasks/reload.yml
-      vars:
-        unit: tocsin-node
-        runtime_directory: /run/tocsin
-        must_reload: "{{ deleted.changed }}"
-        foreign: lb.yml
-      when: not gets_new_flags
-
-    - name: Start the node
-      ansible.builtin.import_tasks: tasks/set_up_node.yml
-      when: not was_running
-
-- name: Restart one node at a time where a reload is not enough
+- name: Change one node at a time where a reload of all nodes is not enough
   hosts: tocsin_nodes
   become: true
   gather_facts: false
@@ -129,41 +90,9 @@
   serial: 1
   vars_files: [vars/main.yml]
   tasks:
-    - name: Restart the node
-      when: was_running and needs_setup
-      block:
-        - name: Ask the other nodes whether they are ready
-          ansible.builtin.shell: "{{ ask_node }} --output=json"  # noqa: command-instead-of-shell
-          delegate_to: "{{ item }}"
-          loop: "{{ all_nodes | reject('eq', inventory_hostname) | list }}"
-          register: others
-          failed_when: false
-          changed_when: false
-          ignore_unreachable: true
-          any_errors_fatal: false
-
-        - name: Never restart the only ready node
-          ansible.builtin.assert:
-            that: all_nodes | length == 1 or 'True' in readiness
-            fail_msg: >-
-              No other node is known to be ready, so {{ inventory_hostname }} is not restarted.
-              Run tocsin doctor as root on the other nodes.
-            quiet: true
-          vars:
-            readiness: >-
-              {% for report in others.results | map(attribute='stdout', default='') | select
-              | map('from_json') %}
-              {% for member in report.members | default([]) if member.name == report.node %}
-              ready={{ member.ready }}
-              {% endfor %}
-              {% endfor %}
-
-        - name: Apply the changes
-          ansible.builtin.import_tasks: tasks/set_up_node.yml
-
-    # Also without a restart, so that a repeated run stops at the same node.
-    - name: Wait until the node is ready
-      ansible.builtin.import_tasks: tasks/wait_ready.yml
+    - name: Change the node
+      ansible.builtin.include_tasks: tasks/take_turn.yml
+      when: tocsin_takes_turns and not ansible_check_mode
 
 - name: Set up one balancer at a time
   hosts: tocsin_balancers
@@ -175,7 +104,10 @@
   vars_files: [vars/main.yml]
   tasks:
     - name: Set up the balancer
-      ansible.builtin.import_tasks: tasks/set_up_balancer.yml
+      tocsin.cluster.apply:
+        service: "{{ tocsin_lb_service }}"
+        plan: "{{ tocsin_lb_plan }}"
+      when: not ansible_check_mode
 
 - name: Check the cluster
   hosts: tocsin_nodes:tocsin_balancers
@@ -184,5 +116,29 @@
   strategy: linear
   vars_files: [vars/main.yml]
   tasks:
+    - name: End a run with --check
+      ansible.builtin.meta: end_play
+      when: ansible_check_mode
+
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
+      vars:
+        tocsin_expected_findings: "{{ ['posts_refused'] if tocsin_sender_notice else [] }}"
+        tocsin_required_nodes: >-
+          {{ ([tocsin_own_address] + tocsin_node_plans | map(attribute='addresses') | list
+          + (tocsin_links | map(attribute='serving') | list if tocsin_is_balancer else [])) | flatten
+          if tocsin_left_out | intersect(tocsin_all_nodes) else [] }}
+
+    - name: Name the hosts that were left out
+      ansible.builtin.debug:
+        msg: >-
+          The changes are applied, except on {{ tocsin_left_out | join(', ') }}. Run site without
+          --limit when all hosts are back.
+      when: tocsin_left_out | length > 0
+      run_once: true
+
+    - name: Warn again
+      ansible.builtin.import_tasks: tasks/show_senders.yml
+
+    - name: Judge the health
+      ansible.builtin.import_tasks: tasks/require_health.yml

@@ -1,20 +1,11 @@
 ---
-- name: Refuse --check
-  ansible.builtin.assert:
-    that: not ansible_check_mode
-    fail_msg: --check would skip the checks, which are commands. A real run makes them first.
-    quiet: true
-
-- name: Create the staging directory
-  ansible.builtin.file:
-    path: "{{ stage }}"
-    state: directory
-    mode: "0700"
-
-# The installed command may be that of an earlier release.
-- name: Copy tocsin-setup
+# The installed command may be that of an earlier release. Staged files count as no change.
+- name: Stage tocsin-setup
   ansible.builtin.copy:
     src: "{{ playbook_dir }}/files/tocsin-setup"
-    dest: "{{ stage }}/tocsin-setup"
+    dest: "{{ tocsin_stage }}/"
     mode: "0600"
+    directory_mode: "0700"
   changed_when: false
+  check_mode: false
+  diff: false

@@ -1,13 +1,13 @@
 ---
 - name: Run tocsin doctor
-  ansible.builtin.shell: "{{ ask_node if is_node else 'tocsin doctor' }}"  # noqa: command-instead-of-shell
-  register: doctor
-  until: doctor.rc == 0
-  retries: "{{ doctor_seconds | default(60) // 5 }}"
-  delay: 5
-  changed_when: false
+  tocsin.cluster.health:
+    role: "{{ 'node' if tocsin_is_node else 'lb' }}"
+    address: "{{ tocsin_own_address }}"
+    expected: "{{ tocsin_expected_findings | default([]) }}"
+    only: "{{ tocsin_required_nodes | default([]) }}"
+  register: tocsin_health
 
 - name: Show the verdict
   ansible.builtin.debug:
-    msg: "{{ doctor.stdout_lines }}"
-  run_once: true
+    msg: "{{ tocsin_health.lines }}"
+  when: not tocsin_health.has_passed or inventory_hostname == ansible_play_hosts | first

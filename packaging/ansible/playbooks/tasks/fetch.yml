@@ -3,22 +3,22 @@
 - name: List the files of the host
   ansible.builtin.find:
     paths: /etc/tocsin
-    excludes: [cluster.secret*, "*.bak-*", "*.undone-*", "*.dpkg-*", "*.rpm*", "{{ foreign }}"]
+    excludes: [cluster.secret*, "*.bak-*", "*.undone-*", "*.dpkg-*", "*.rpm*", "{{ tocsin_foreign }}"]
     recurse: true
     get_checksum: true
-  register: listed
+  register: tocsin_listed
 
 - name: Note their checksums
   ansible.builtin.set_fact:
-    checksums: "{{ listed.files | items2dict(key_name='path', value_name='checksum') }}"
+    tocsin_checksums: "{{ tocsin_listed.files | items2dict(key_name='path', value_name='checksum') }}"
 
 - name: Fetch the files that are equal on all hosts
   ansible.builtin.fetch:
     src: "{{ item }}"
-    dest: "{{ config_dir }}/{{ role }}/{{ item | relpath('/etc/tocsin') }}"
+    dest: "{{ tocsin_source | realpath }}/{{ tocsin_role }}/{{ item | relpath('/etc/tocsin') }}"
     flat: true
-  loop: "{{ checksums | list }}"
+  loop: "{{ tocsin_checksums | list }}"
   when:
-    - inventory_hostname == group | first
-    - group | map('extract', hostvars, ['checksums', item]) | select('defined')
-      | select('eq', checksums[item]) | list | length == group | length
+    - inventory_hostname == tocsin_group | first
+    - tocsin_group | map('extract', hostvars, ['tocsin_checksums', item]) | select('defined')
+      | select('eq', tocsin_checksums[item]) | list | length == tocsin_group | length

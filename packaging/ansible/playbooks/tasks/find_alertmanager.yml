@@ -2,25 +2,26 @@
 # Release 1.0.0 has no --describe, and names both in a sentence of its check, even if that fails.
 - name: Ask tocsin migrate
   ansible.builtin.command:
-    argv: "{{ ['sh', '-c', describe, 'sh'] + migrate_command }}"
+    argv: "{{ ['sh', '-c', tocsin_describe, 'sh'] + tocsin_migrate_command }}"
   vars:
-    describe: >-
-      "$@" --describe || "$@" --check
+    tocsin_describe: >-
+      "$@" --describe --check || "$@" --check
       | sed -n 's/^Alertmanager is \(.*\), and stores in /unit=\1\nstate=/p'
-  register: description
+  register: tocsin_description
   changed_when: false
+  check_mode: false
 
 - name: Note Alertmanager's unit and directory
   ansible.builtin.set_fact:
-    old_unit: "{{ tocsin_alertmanager_unit | default(found[0]) }}"
-    old_state: "{{ tocsin_alertmanager_state | default(found[1]) }}"
+    tocsin_old_unit: "{{ tocsin_alertmanager_unit | default(tocsin_found[0]) }}"
+    tocsin_old_state: "{{ tocsin_alertmanager_state | default(tocsin_found[1]) }}"
   vars:
-    lines: unit=(.*)\nstate=(.*)
-    found: "{{ description.stdout | regex_search(lines, '\\1', '\\2') or ['', ''] }}"
+    tocsin_lines: unit=(.*)\nstate=(.*)
+    tocsin_found: "{{ tocsin_description.stdout | regex_search(tocsin_lines, '\\1', '\\2') or ['', ''] }}"
 
 - name: Make sure that the way back is known
   ansible.builtin.assert:
-    that: old_unit | length > 0 and old_state.startswith('/')
+    that: tocsin_old_unit | length > 0 and tocsin_old_state.startswith('/')
     fail_msg: >-
       Alertmanager's unit and storage directory are unknown. Set tocsin_alertmanager_unit and
       tocsin_alertmanager_state.
@@ -28,8 +29,11 @@
 
 # With tocsin-compat, the unit is only another name of tocsin-node.
 - name: Make sure that Alertmanager is installed
-  ansible.builtin.systemd:
-    name: "{{ old_unit }}"
-  register: old_service
+  ansible.builtin.command:  # noqa: command-instead-of-module
+    argv: [systemctl, show, --property=LoadState, --property=Id, "{{ tocsin_old_unit }}"]
+  register: tocsin_old_service
   failed_when: >-
-    old_service.status.LoadState != 'loaded' or old_service.status.Id == 'tocsin-node.service'
+    'LoadState=loaded' not in tocsin_old_service.stdout_lines
+    or 'Id=tocsin-node.service' in tocsin_old_service.stdout_lines
+  changed_when: false
+  check_mode: false

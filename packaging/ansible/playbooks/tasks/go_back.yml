@@ -4,37 +4,38 @@
     name: tocsin-node
     state: stopped
     enabled: false
-  when: is_node
+  when: tocsin_is_node
 
 # Only newer files: the nodes may never have run, or Alertmanager may have run since.
 - name: Give the silences and the notification log to Alertmanager
   ansible.builtin.shell: |
     set -e
     for name in silences nflog; do
-        [ ! -e /var/lib/tocsin/$name ] || cp -uv /var/lib/tocsin/$name {{ old_state | quote }}
+        [ ! -e /var/lib/tocsin/$name ] || cp -uv /var/lib/tocsin/$name {{ tocsin_old_state | quote }}
     done
-    chown -R --reference={{ old_state | quote }} {{ old_state | quote }}
-  register: copied
-  changed_when: copied.stdout | length > 0
-  when: is_node
+    chown -R --reference={{ tocsin_old_state | quote }} {{ tocsin_old_state | quote }}
+  register: tocsin_copied
+  changed_when: tocsin_copied.stdout | length > 0
+  when: tocsin_is_node
 
-- name: Start Alertmanager
-  ansible.builtin.systemd:
-    name: "{{ old_unit }}"
-    state: started
-    enabled: true
-  when: is_node
-
+# During the nodes' pause, so that there is no second pause.
 - name: Stop the balancer
   ansible.builtin.systemd:
     name: tocsin-lb
     state: stopped
     enabled: false
-  when: is_balancer
+  when: tocsin_is_balancer
+
+- name: Start Alertmanager
+  ansible.builtin.systemd:
+    name: "{{ tocsin_old_unit }}"
+    state: started
+    enabled: true
+  when: tocsin_is_node
 
 - name: Start HAProxy
   ansible.builtin.systemd:
     name: haproxy
     state: started
     enabled: true
-  when: is_balancer
+  when: tocsin_is_balancer

@@ -3,13 +3,23 @@
 - name: Check the inventory
   ansible.builtin.assert:
     that:
-      - all_nodes | length > 0
-      - tocsin_package is defined and package_file is search('[.](deb|rpm)$')
-      - not package_is_url or tocsin_package_sha256 is defined
+      - tocsin_all_nodes | length > 0
+      - tocsin_package is defined and tocsin_staged_package is search('[.](deb|rpm)$')
+      - not tocsin_package_is_url or tocsin_package_sha256 is defined
     fail_msg: >-
       The inventory needs the group tocsin_nodes, and tocsin_package: the path or URL of a .deb or
       .rpm file. A URL also needs tocsin_package_sha256.
     quiet: true
+
+- name: Warn of a configuration inside the inventory
+  ansible.builtin.debug:
+    msg: >-
+      WARNING: Ansible reads every file of an inventory directory as inventory, and may take the
+      secrets in {{ tocsin_source }} for host names. Move that directory out, and set
+      tocsin_config_dir.
+  loop: "{{ ansible_inventory_sources | map('realpath') | select('directory') | list }}"
+  when: (tocsin_source | realpath).startswith(item ~ '/')
+  run_once: true
 
 - name: Begin
   ansible.builtin.import_tasks: begin.yml
@@ -17,17 +27,20 @@
 - name: Copy the package
   ansible.builtin.copy:
     src: "{{ [inventory_dir, tocsin_package | expanduser] | path_join }}"
-    dest: "{{ package_file }}"
+    dest: "{{ tocsin_staged_package }}"
     mode: "0600"
   changed_when: false
-  when: not package_is_url
+  check_mode: false
+  diff: false
+  when: not tocsin_package_is_url
 
 - name: Download the package
   ansible.builtin.get_url:
     url: "{{ tocsin_package }}"
     checksum: sha256:{{ tocsin_package_sha256 }}
-    dest: "{{ package_file }}"
+    dest: "{{ tocsin_staged_package }}"
     mode: "0600"
   changed_when: false
+  check_mode: false
   no_log: "{{ tocsin_package is search('[@?]') }}"
-  when: package_is_url
+  when: tocsin_package_is_url

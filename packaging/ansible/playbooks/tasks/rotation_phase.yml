@@ -1,28 +1,27 @@
 ---
-- name: Write the secrets of phase {{ phase.number }}
+- name: Write the secrets of phase {{ tocsin_phase.number }}
   ansible.builtin.copy:
-    content: "{{ phase.lines | join('\n') }}\n"
-    dest: "{{ secret_file }}"
+    content: "{{ tocsin_phase.lines | join('\n') }}\n"
+    dest: "{{ tocsin_secret_path }}"
     group: tocsin
     mode: "0640"
   no_log: true
 
 # The node that is asked shows a number for each secret.
-- name: Wait until every node has completed phase {{ phase.number }}
-  ansible.builtin.shell: "{{ ask_credentials }}"  # noqa: command-instead-of-shell
-  register: credentials
+- name: Wait until every node has completed phase {{ tocsin_phase.number }}
+  tocsin.cluster.credentials:
+    address: "{{ tocsin_own_address }}"
+  register: tocsin_credentials
   vars:
-    members: "{{ (credentials.stdout | default('{}', true) | from_json).members | default([]) }}"
-    loaded: "{{ members | selectattr('state', 'eq', 'loaded') | list }}"
-    accepted: "{{ loaded | map(attribute='accepts') | map('sort') | unique }}"
-    used: "{{ loaded | map(attribute='uses') | unique }}"
-    is_complete: >-
-      {{ loaded | length == all_nodes | length
-      and accepted | length == 1 and accepted[0] | length == phase.lines | length
-      and (phase.number == 1 or used | length == 1 and used[0] not in old_uses) }}
-  until: is_complete
+    tocsin_loaded: "{{ tocsin_credentials.members | default([]) | selectattr('state', 'eq', 'loaded') | list }}"
+    tocsin_accepted: "{{ tocsin_loaded | map(attribute='accepts') | map('sort') | unique }}"
+    tocsin_used: "{{ tocsin_loaded | map(attribute='uses') | unique }}"
+    tocsin_is_complete: >-
+      {{ tocsin_loaded | length == tocsin_all_nodes | length
+      and tocsin_accepted | length == 1 and tocsin_accepted[0] | length == tocsin_phase.lines | length
+      and (tocsin_phase.number == 1 or tocsin_used | length == 1 and tocsin_used[0] not in tocsin_old_uses) }}
+  until: tocsin_is_complete
   retries: 30
   delay: 1
-  failed_when: not is_complete
-  changed_when: false
+  failed_when: not tocsin_is_complete
   run_once: true

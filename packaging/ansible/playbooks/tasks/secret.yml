@@ -3,10 +3,10 @@
 # --limit are asked too.
 - name: Look for the cluster secret
   ansible.builtin.command:
-    argv: [sh, -c, '[ ! -e "$0" ] || cat "$0"', "{{ secret_file }}"]
+    argv: [sh, -c, '[ ! -e "$0" ] || cat "$0"', "{{ tocsin_secret_path }}"]
   delegate_to: "{{ item }}"
-  loop: "{{ all_nodes }}"
-  register: secrets
+  loop: "{{ tocsin_all_nodes }}"
+  register: tocsin_secrets
   changed_when: false
   ignore_unreachable: true
   ignore_errors: true
@@ -14,29 +14,29 @@
   run_once: true
 
 - name: Create a secret for a new cluster
-  when: secrets.results | map(attribute='stdout', default='') | select | list | length == 0
+  when: tocsin_secrets.results | map(attribute='stdout', default='') | select | list | length == 0
   run_once: true
   block:
     - name: Make sure that no node has a secret
       ansible.builtin.assert:
-        that: secrets.results | map(attribute='rc', default=1) | select | list | length == 0
-        fail_msg: A node could not be asked for {{ secret_file }}, and no other node has it.
+        that: tocsin_secrets.results | map(attribute='rc', default=1) | select | list | length == 0
+        fail_msg: A node could not be asked for {{ tocsin_secret_path }}, and no other node has it.
         quiet: true
 
     - name: Generate the secret
       ansible.builtin.command: tocsin secret new
-      register: new_secret
+      register: tocsin_new_secret
       changed_when: false
       no_log: true
 
 - name: Install the secret where it is missing
   ansible.builtin.copy:
     content: >
-      {{ secrets.results | map(attribute='stdout', default='') | select | first
-      | default(new_secret.stdout) }}
-    dest: "{{ secret_file }}"
+      {{ tocsin_secrets.results | map(attribute='stdout', default='') | select | first
+      | default(tocsin_new_secret.stdout) }}
+    dest: "{{ tocsin_secret_path }}"
     group: tocsin
     mode: "0640"
     force: false
   no_log: true
-  when: is_node
+  when: tocsin_is_node

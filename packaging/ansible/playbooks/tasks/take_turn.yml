@@ -1,0 +1,42 @@
+---
+- name: Never restart the only ready node
+  when: tocsin_node_plan.action == 'restart' and tocsin_all_nodes | length > 1
+  block:
+    # Nodes outside --limit come last, because they may be down.
+    - name: Ask the other nodes until one is ready
+      tocsin.cluster.ready:
+        address: "{{ hostvars[item].tocsin_address | default(hostvars[item].ansible_host) | default(item) }}"
+        seconds: 0
+      delegate_to: "{{ item }}"
+      loop: >-
+        {{ (ansible_play_hosts_all + tocsin_all_nodes) | unique | reject('eq', inventory_hostname) | list }}
+      when: >-
+        tocsin_others.results is defined
+        or (tocsin_others.is_ready is undefined and not tocsin_others.skipped | default(false))
+      register: tocsin_others
+      failed_when: false
+      ignore_unreachable: true
+      any_errors_fatal: false
+
+    - name: Require another ready node
+      ansible.builtin.assert:
+        that: tocsin_others.results | selectattr('is_ready', 'defined') | list | length > 0
+        fail_msg: >-
+          No other node is known to be ready, so {{ inventory_hostname }} is not restarted.
+          Run tocsin doctor as root on the other nodes.
+        quiet: true
+
+- name: Apply the changes
+  tocsin.cluster.apply:
+    service: "{{ tocsin_node_service }}"
+    plan: "{{ tocsin_node_plan }}"
+
+- name: Wait until the node is ready
+  tocsin.cluster.ready:
+    address: "{{ tocsin_own_address }}"
+
+- name: Wait until the balancers use the node
+  tocsin.cluster.await_servers:
+    names: "{{ tocsin_node_plan.links[item].serving }}"
+  delegate_to: "{{ item }}"
+  loop: "{{ tocsin_bridged_balancers }}"

@@ -1,0 +1,232 @@
+"""Checks a service's future files, and finds what `apply` has to do. Changes only the stage.
+
+The result names files, flags and variables, but has none of their contents.
+"""
+
+import base64
+import json
+from pathlib import Path
+from typing import Dict, Iterator, List
+
+from ..module_utils import balancer, bridge, contact, links, tree, unit
+from ..module_utils.endpoint import Endpoint
+from ..module_utils.host import CONFIG, INSTALLED, Failure, Json, output, read, run, serve, warn
+from ..module_utils.service import (
+    DELETION_MARK,
+    SERVICE,
+    Service,
+    SetupRun,
+    flag_value,
+    without_variable_values,
+)
+
+SECRET = "cluster.secret"
+# The node's flags that also decide how amtool reads a configuration.
+READING_FLAGS = ("--config.teams", "--config.team-label", "--config.expand-env")
+MATCHER_MODES = ("classic-mode", "utf8-strict-mode")
+
+
+def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes: bool) -> Json:
+    wanted = Service(service)
+    is_installed = INSTALLED.exists()
+    is_running = unit.is_running(wanted.role)
+    present = wanted.present_settings()
+
+    wrapper = future_view(wanted) if is_installed else []
+    setup = preview(wanted, wrapper, [])
+    future = wanted.future_settings()
+
+    options = []
+    if is_running and exposes(wanted, setup, present, future):
+        warn("a closed port stays closed; open it with --allow-from in tocsin_setup_options")
+        options = ["--firewall=none"]
+        setup = preview(wanted, wrapper, options)
+    setup.report(needs_complete_files=is_installed)
+
+    files = tree.changes(wanted.files, wanted.deletions)
+    if wanted.role == "lb" and read(CONFIG / "lb.yml") != read(wanted.overlay / "lb.yml"):
+        files.setdefault("lb.yml", "change" if is_installed else "add")
+
+    action = action_of(wanted.role, setup, bool(files)) if is_running else "start"
+    changes = [*file_lines(files), *setting_lines(present, future), *setup_lines(setup)]
+    result = {
+        "is_installed": is_installed,
+        "is_running": is_running,
+        "action": action,
+        "needs_setup": setup.has("changed"),
+        "has_new_flags": setup.has("flags_changed"),
+        "options": options,
+        "changes": changes + ([f"{action} tocsin-{wanted.role}"] if action else []),
+    }
+
+    if wanted.role == "lb":
+        running = present["lb"] if is_running else {}
+        return {**result, **balancer_facts(wanted, running, future["lb"], address)}
+
+    routes = routes_diff(wanted, future, wrapper, address) if compare_routes else []
+    return {**result, "routes": routes, **node_facts(wanted, present, future, address, balancers)}
+
+
+def future_view(service: Service) -> List[object]:
+    """The beginning of a command that sees the future /etc/tocsin in place of the present one."""
+    files = dict(service.files)
+    if service.role == "lb" and bridge.exists():
+        files.setdefault("lb.yml", bridge.ORIGINAL.read_bytes())
+    if service.role == "node" and not (CONFIG / SECRET).exists():
+        files[SECRET] = output([service.program, "secret", "new"]).encode()
+
+    future = service.scratch / "future"
+    tree.make_future(future, files, service.deletions)
+    script = f'mount --bind -o ro "$0" {CONFIG} && exec "$@"'
+    return ["unshare", "--mount", "sh", "-c", script, future]
+
+
+def preview(service: Service, wrapper: List[object], options: List[str]) -> SetupRun:
+    """A dry run, whose generated file becomes a part of the service's future."""
+    generated = service.scratch / "generated"
+    options = [f"--package={service.package}", f"--preview={generated}", *options]
+    if service.role == "node" and not INSTALLED.exists():
+        options.append("--generate-cluster-secret")
+
+    setup = service.set_up(options, wrapper)
+    if setup.code != 0:
+        setup.report()
+
+    if service.role == "lb":
+        generated.replace(service.overlay / "lb.yml")
+    else:
+        service.merged_flags_file = generated
+    return setup
+
+
+def exposes(service: Service, setup: SetupRun, present: Json, future: Json) -> bool:
+    """Whether the setup would open a port to everybody that is closed although it is in use."""
+    if any(option.startswith("--firewall") for option in service.options):
+        return False
+
+    if service.role == "node":
+        addresses = [flag_value(present, "web.listen-address") or ":9093"]
+        addresses.append(flag_value(present, "cluster.listen-address") or ":9094")
+    else:
+        config = present["lb"] or future["lb"] or {}
+        sections = [it for it in [*config.get("frontends", []), config.get("stats")] if it]
+        addresses = [bind["address"] for section in sections for bind in balancer.binds(section)]
+    return any([balancer.split(it)[1], "any"] in setup.firewall_rules() for it in addresses)
+
+
+def action_of(role: str, setup: SetupRun, has_new_files: bool) -> str:
+    if setup.has("flags_changed") or setup.has("program_changed"):
+        return "restart" if role == "node" else "upgrade"
+
+    is_pending = unit.has_unloaded_files(role) or (role == "node" and DELETION_MARK.exists())
+    return "reload" if has_new_files or is_pending else ""
+
+
+def file_lines(files: Dict[str, str]) -> Iterator[str]:
+    for name, change in sorted(files.items()):
+        note = " (edited on the host; gets a backup)" if tree.is_edited(CONFIG / name) else ""
+        yield f"{change} {CONFIG}/{name}{note}"
+
+
+def setting_lines(present: Json, future: Json) -> Iterator[str]:
+    def by_name(settings: Json) -> Json:
+        named = {f"variable {name}": value for name, value in settings["variables"].items()}
+        for flag in settings["flags"]:
+            named.setdefault(f"flag {flag.partition('=')[0]}", []).append(flag)
+        return named
+
+    old = by_name(present)
+    new = by_name(future)
+    for name in sorted({*old, *new}):
+        if old.get(name) != new.get(name):
+            change = "add" if name not in old else "change" if name in new else "remove"
+            yield f"{change} {name}"
+
+
+def setup_lines(setup: SetupRun) -> Iterator[str]:
+    if setup.has("flags_changed"):
+        yield f"write {unit.flags_file('node')}"
+    if setup.has("program_changed"):
+        yield "install the package"
+    for port, source in setup.firewall_rules():
+        yield f"open port {port} to {'everybody' if source == 'any' else source}"
+
+
+def balancer_facts(service: Service, present: Json, future: Json, address: str) -> Json:
+    empty: Json = {"frontends": [], "backends": []}
+    present = present or empty
+    future = future or empty
+
+    authorities: Json = {}
+    described = {
+        "address": address,
+        "present": list(balancer.describe(present, Path, authorities)),
+        "future": list(balancer.describe(future, service.future_path, authorities)),
+        "authorities": authorities,
+    }
+    balancer.SERVERS.write_text(json.dumps(described))
+    balancer.FUTURE_CONFIG.write_bytes((service.overlay / "lb.yml").read_bytes())
+
+    responding = balancer.responding(present, Path)
+    has_server = bool(responding)
+    if has_server and described["present"] != described["future"]:
+        responding = balancer.responding(future, service.future_path)
+
+    return {
+        "before": list(balancer.entrances(present)),
+        "after": list(balancer.entrances(future)),
+        "has_server": has_server,
+        "responding": responding,
+        "has_bridge": bridge.exists(),
+    }
+
+
+def node_facts(
+    service: Service, present: Json, future: Json, address: str, balancers: Dict[str, str]
+) -> Json:
+    before = Endpoint(present, Path)
+    after = Endpoint(future, service.future_path)
+    advertised = balancer.split(flag_value(future, "cluster.advertise-address"))[0]
+
+    return {
+        "before": [before.entrance],
+        "after": [after.entrance],
+        "has_secret": (CONFIG / SECRET).exists(),
+        "addresses": [address, advertised],
+        "links": {
+            name: links.check(before, after, name, json.loads(base64.b64decode(packed)), address)
+            for name, packed in balancers.items()
+        },
+    }
+
+
+def routes_diff(service: Service, future: Json, wrapper: List[object], address: str) -> List[str]:
+    """Empty if the node cannot be asked."""
+    flags = [flag for flag in future["flags"] if flag.partition("=")[0] in READING_FLAGS]
+    features = flag_value(future, "enable-feature").split(",")
+    flags += [f"--enable-feature={mode}" for mode in MATCHER_MODES if mode in features]
+    file = flag_value(future, "config.file") or future["environment"].get("TOCSIN_CONFIG_FILE")
+
+    try:
+        node = contact.find("node", address)
+        if node is None:
+            return []
+
+        command = [*wrapper, "env", "-C", CONFIG, service.program, "amtool", *node.amtool_options()]
+        command += ["--no-version-check", "--output=simple", "config", "routes", "diff", file]
+        done = run([*command, *flags], variables=future["environment"])
+    except Failure:
+        return []
+
+    text = done.stdout + done.stderr
+    return without_variable_values(text, service.present_settings(), future).splitlines()
+
+
+if __name__ == "__main__":
+    serve(
+        plan,
+        service=SERVICE,
+        address={"required": True},
+        balancers={"type": "dict", "default": {}, "no_log": True},
+        compare_routes={"type": "bool", "default": False},
+    )
