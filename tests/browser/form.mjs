@@ -143,7 +143,7 @@ async function silenceForms(page, me) {
   for (const [text, computed, expected] of [['tomorrow 9:00 to 12:00', '3h', 180], ['15m', '15m', 15]]) {
     await open();
     await me.type('[name=length]', text);
-    await (given.device === 'mouse' ? me.press('[name=ends]') : page.keyboard.press('Tab'));
+    await (given.device === 'mouse' ? me.press('[name=creator]') : page.keyboard.press('Tab'));
     await page.locator(`[name=was_length][value="${computed}"]`).waitFor({ state: 'attached' });
     await me.press('[value=save]');
     assert.equal(await saved('created'), expected, text);

@@ -111,6 +111,7 @@ await test(async (t) => {
     const end = new Date(`${await form.locator('[name=ends]').inputValue()}Z`);
     return Math.abs(end - Date.now() - 86.4e6) < 120_000;
   });
+  await form.locator('#times summary').click();
   await form.locator('[name=ends]').fill(new Date(Date.now() + 3 * 3.6e6).toISOString().slice(0, 16));
   await form.locator('[name=creator]').focus();
   await eventually('the length follows', async () => /^(2h5\dm|3h)/.test(await form.locator('[name=length]').inputValue()));

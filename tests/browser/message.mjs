@@ -62,6 +62,9 @@ await test(async (t) => {
       await phone.locator('h1:has-text("These alerts have resolved")').waitFor();
       assert.equal(await phone.locator('main :is(button, input)').count(), 0);
       await look('over');
+
+      await phone.locator('main a:text-is("Silence")').click();
+      await phone.locator(`#reach-own:has-text("0 firing; ${count} last week")`).waitFor();
     }
     await t.close(phone);
   }

@@ -55,9 +55,9 @@ async function checkHostSilence(page) {
 
   const scopes = page.locator('.scopes label');
   await scopes.first().waitFor();
-  assert.deepEqual(await scopes.allInnerTexts(), ['Only these alerts (1 firing)', 'Everything with node=worker-07 or instance=worker-07:* (2 firing)']);
+  assert.deepEqual(await scopes.allInnerTexts(), ['Only these alerts', 'HostSlow in shop (prod-eu-1)', 'Everything on worker-07 (prod-eu-1)']);
   assert.ok(await page.locator('[name=scope][value=own]').isChecked());
-  assert.ok((await box(page, '.scopes')).y < (await box(page, '[value=save]')).y);
+  await assertAbove(page, '[value=save]', PHONE.height - await page.evaluate(() => scrollY));
 
   await page.locator('[name=creator]').fill('ann');
   await page.locator('[name=scope][value=host]').check();
@@ -66,7 +66,7 @@ async function checkHostSilence(page) {
 
   const active = (await json('silences')).filter(({ status }) => status.state === 'active');
   const texts = active.map(({ matchers }) => matchers.map(({ name, value }) => `${name}=${value}`).join());
-  assert.deepEqual(texts.sort(), ['instance=worker-07(:[0-9]+)?', 'node=worker-07']);
+  assert.deepEqual(texts.sort(), ['host', 'hostname', 'instance', 'node'].map((name) => `${name}=worker-07(:[0-9]+)?,cluster=prod-eu-1`));
   for (const { id } of active) await fetch(`${base}/api/v2/silence/${id}`, { method: 'DELETE' });
 }
 

@@ -48,6 +48,7 @@ pub use metrics::ApiVersion;
 pub(crate) use metrics::EngineCounters;
 pub use read::acknowledged::AcknowledgedAlert;
 pub(crate) use read::backlog::Backlog;
+pub(crate) use read::known::LastFired;
 pub use read::outages::{FoundOutages, OutageView};
 pub use read::query::{AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 pub use read::totals::{AlertStates, Totals};

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 
 use askama::Template;
 use jiff::Timestamp;
@@ -14,7 +13,7 @@ use url::form_urlencoded;
 use super::cut::{TextLimit, is_blank, listed, short_line};
 use super::markup::fits_a_message;
 use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
-use super::{Alert, Data, Kv, Markup, is_internal, is_web, relevance, severity_rank};
+use super::{Alert, Data, Kv, Markup, Relevance, is_internal, is_web, severity_rank};
 
 const TITLE_MAX_CHARS: usize = 80;
 /// Distinct descriptions in one message, and the characters that they share.
@@ -182,13 +181,12 @@ fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
     }
 
     let mut labels = Vec::from_iter(shared.iter().filter(|(name, _)| !NOT_IN_TITLE.contains(name)));
-    let rank = |(name, value): &(&str, &str)| match *name {
-        // In Kubernetes, this is the address of an exporter.
-        "instance" if shared.has("namespace") && value.parse::<SocketAddr>().is_ok() => {
-            (3, usize::MAX)
-        }
-        _ => relevance(name, &data.group_labels),
+    let relevance = relevance_of_first(alerts);
+    let rank = |(name, _): &(&str, &str)| match relevance.rank(name) {
+        (3 | 4, _) if data.group_labels.has(name) => (2, 0),
+        rank => rank,
     };
+    labels.retain(|label| rank(label).0 < 5);
     labels.sort_by_key(rank);
     let count = labels.iter().filter(|label| rank(label).0 < 4).count().max(2);
     values.extend(labels.iter().take(count).map(|(_, value)| short_line(value, 40)));
@@ -204,6 +202,10 @@ fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
         }
     }
     title + data.catch_up_mark()
+}
+
+fn relevance_of_first<'a>(alerts: &[&'a Alert]) -> Relevance<'a> {
+    Relevance::of(alerts.iter().take(1).flat_map(|alert| alert.labels.iter()))
 }
 
 /// The texts that are not blank, each once, in their order.
@@ -299,7 +301,8 @@ fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
         labels.retain(|(name, _)| *name != "uid");
     }
 
-    labels.sort_by_key(|(name, _)| relevance(name, &Kv::default()));
+    let relevance = Relevance::of(alert.labels.iter());
+    labels.sort_by_cached_key(|(name, _)| relevance.rank(name));
     labels
 }
 
@@ -315,10 +318,14 @@ fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
 
     let mut by_name = BTreeMap::<_, Vec<_>>::new();
     for (name, value) in alerts.iter().flat_map(|alert| own_labels(alert, shared)) {
-        by_name.entry((relevance(name, &Kv::default()), name)).or_default().push(value);
+        by_name.entry(name).or_default().push(value);
     }
 
-    let line = |((_, name), values): ((_, &str), Vec<&str>)| {
+    let relevance = relevance_of_first(alerts);
+    let mut by_name = Vec::from_iter(by_name);
+    by_name.sort_by_cached_key(|(name, _)| relevance.rank(name));
+
+    let line = |(name, values): (&str, Vec<&str>)| {
         let values = listed(distinct(values.into_iter()).into_iter(), VALUES_MAX);
         format!("{}: {values}", short_line(name, 40))
     };
@@ -491,6 +498,22 @@ mod tests {
         let message = read(&Data::new(&Group::default(), vec![alert], ""));
         assert_eq!(message.line(), "[FIRING] DatasourceError: Queue depth | refused");
         assert!(!message.body(Markup::default()).contains("ee3n8c"));
+    }
+
+    #[test]
+    fn a_title_names_the_object_and_not_its_exporter() {
+        let labels = [
+            ("alertname", "JobFailed"),
+            ("instance", "10.2.0.4:8080"),
+            ("job", "kube-state-metrics"),
+            ("job_name", "digest-41"),
+            ("namespace", "mail"),
+            ("pod", "kube-state-metrics-5c"),
+        ];
+        let alert = Alert { labels: labels.into_iter().collect(), ..disk(1, false) };
+
+        let message = read(&Data::new(&Group::default(), vec![alert], ""));
+        assert_eq!(message.title, "[FIRING] JobFailed: digest-41, mail");
     }
 
     #[test]

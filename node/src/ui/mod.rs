@@ -41,7 +41,7 @@ crate::api::routes! { |app, request, body|
         POST: Responder => Ok(acknowledgements::post(app, request, body).await),
     }
     "/ui/silences/new": ["silences", "new"] => {
-        GET: Viewer => Ok(form::page(app, request, None)),
+        GET: Viewer => Ok(form::page(app, request, None).await),
         POST: Responder => Ok(form::post(app, request, None, body).await),
     }
     "/ui/silences/import": ["silences", "import"] => {
@@ -53,7 +53,7 @@ crate::api::routes! { |app, request, body|
         POST: Responder => Ok(silences::act(app, request, id, body).await),
     }
     "/ui/silences/{id}/edit": ["silences", id, "edit"] => {
-        GET: Viewer => Ok(form::page(app, request, Some(id))),
+        GET: Viewer => Ok(form::page(app, request, Some(id)).await),
         POST: Responder => Ok(form::post(app, request, Some(id), body).await),
     }
     "/ui/groups": ["groups"] => { GET: Viewer => Ok(groups::page(app, request)), }

@@ -386,6 +386,14 @@ fn silence_form_has_every_field() {
 }
 
 #[test]
+fn silence_form_previews_its_scopes_against_the_history() {
+    let config = "route: {receiver: ops, group_wait: 0s, group_interval: 1s}\n\
+                  receivers: [{name: ops}]";
+    let node = Solo::with_config(config, &[], "/-/ready");
+    browse("scopes", &json!({"base": address(node.port)}));
+}
+
+#[test]
 fn every_form_works_by_keyboard_and_by_mouse() {
     for device in ["keyboard", "mouse"] {
         let flags = ["--web.enable-receiver-test", "--alerts.heartbeat=alertname=Watchdog"];

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tocsin_core::alert::{AlertInput, Times};
 use tocsin_core::heartbeat::HeartbeatSource;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::rights::Role;
 use tocsin_go::regex::{Regex, quote_meta};
@@ -15,6 +15,7 @@ use super::Handle;
 use crate::access::Actor;
 use crate::config::preview::NotificationPreview;
 use crate::engine::metrics::ApiVersion;
+use crate::engine::read::known::LastFired;
 use crate::engine::read::query::{self, AlertQuery, AlertView, GroupQuery, GroupView, GroupsView};
 use crate::engine::read::upcoming::UpcomingNotification;
 use crate::engine::write::heartbeats;
@@ -44,6 +45,17 @@ impl Handle {
     /// Reads alerts with their status; resolved ones are left out.
     pub fn each_alert(&self, alerts: &[Fingerprint], mut visit: impl FnMut(&AlertView<'_>)) {
         query::each(&self.shared, alerts, None, &mut visit);
+    }
+
+    /// Visits each firing alert and each alert of the history once, outside all locks. Returns the
+    /// period for which the history keeps alerts at present.
+    pub(crate) fn each_known(&self, visit: impl FnMut(&Labels, LastFired)) -> Duration {
+        self.shared.each_known(visit)
+    }
+
+    /// The labels of alerts that fire or have resolved. Unknown alerts are left out.
+    pub(crate) fn labels_of(&self, alerts: &[Fingerprint]) -> Vec<Labels> {
+        self.shared.labels_of(alerts)
     }
 
     /// The groups that a query wants. Waits until they have been made, but at most ten seconds.

@@ -208,6 +208,53 @@ impl TimelineTable {
         }
     }
 
+    /// The labels of each wanted alert, and when a timeline of the alert was last written.
+    pub(in crate::engine) fn labels(
+        &self,
+        wanted: impl Fn(Fingerprint) -> bool,
+    ) -> impl Iterator<Item = (Labels, Timestamp)> {
+        let mut keys =
+            Vec::from_iter(self.lock().rows.iter().map(|(key, row)| (*key, row.stamp.hlc)));
+        keys.retain(|(key, _)| alert_of(key).is_some_and(&wanted));
+        keys.sort_unstable_by_key(|(key, hlc)| (alert_of(key), Reverse(*hlc)));
+        keys.dedup_by_key(|(key, _)| alert_of(key));
+
+        self.copies(keys.into_iter().map(|(key, _)| key).collect(), |rows, key| {
+            let row = rows.rows.get(key)?;
+            let labels = rows.pairs.iter(row.data.parts().0).skip(1).collect();
+            Some((labels, Timestamp::from_millisecond(hlc_ms(row.stamp.hlc)).ok()?))
+        })
+    }
+
+    /// The alerts whose stored events name a silence.
+    pub(crate) fn silenced_by(&self, id: &str) -> Vec<Fingerprint> {
+        let keys = Vec::from_iter(self.lock().rows.keys().copied());
+        let stories = self.copies(keys, |rows, key| {
+            Some((alert_of(key)?, rows.rows.get(key)?.data.parts().1.to_vec()))
+        });
+        let names_silence = |(_, story): &(_, Vec<u8>)| {
+            let story: TimelineStory = body::decode(&story[..]).unwrap_or_default();
+            story.events.iter().any(|event| event.silence == id)
+        };
+
+        let mut alerts = Vec::from_iter(stories.filter(names_silence).map(|(alert, _)| alert));
+        alerts.sort_unstable();
+        alerts.dedup();
+        alerts
+    }
+
+    /// Copies from a few rows at a time, so that the caller works without the lock.
+    fn copies<T>(
+        &self,
+        keys: Vec<TimelineKey>,
+        copy: impl Fn(&TimelineRows, &TimelineKey) -> Option<T>,
+    ) -> impl Iterator<Item = T> {
+        (0..keys.len()).step_by(CHUNK).flat_map(move |start| {
+            let rows = self.lock();
+            Vec::from_iter(keys[start..].iter().take(CHUNK).filter_map(|key| copy(&rows, key)))
+        })
+    }
+
     /// Those of one alert.
     #[must_use]
     pub fn of(&self, alert: Fingerprint) -> Vec<AlertTimeline> {
@@ -468,6 +515,24 @@ mod tests {
         assert_eq!((&*timeline.receiver, timeline.timeline.events().len()), ("hook", 1));
         table.remove(&record.key);
         assert_eq!((table.len(), table.read(&record.key)), (0, None));
+    }
+
+    #[test]
+    fn an_alert_in_two_groups_is_found_once() {
+        let table = TimelineTable::default();
+        for alert in 0..1500_u64 {
+            let silence = if alert == 7 { "mine" } else { "other" }.to_owned();
+            let muted = TimelineEventBody { silence, comment: "mine".to_owned(), ..event(2) };
+            let first = record(alert, &["alertname", "Down"], vec![event(0), muted]);
+            let key = timeline_key(Fingerprint(alert), 1).to_vec().into();
+
+            table.put(&first, false).unwrap();
+            table.put(&Record { key, ..first }, false).unwrap();
+        }
+
+        let down = Labels::from([("alertname", "Down")]);
+        assert_eq!(table.labels(|alert| alert.0 > 0).filter(|one| one.0 == down).count(), 1499);
+        assert_eq!(table.silenced_by("mine"), [Fingerprint(7)]);
     }
 
     #[test]

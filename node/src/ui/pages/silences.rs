@@ -1,4 +1,4 @@
-//! `/silences` and `/silences/ID`: silences and the alerts that they match now.
+//! `/silences` and `/silences/ID`: silences, and the alerts that they match or have muted.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use askama::Template;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
+use tocsin_core::label::Fingerprint;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::silence::{Logins, Silence, SilenceInput, Silencer, State};
 use tocsin_core::time;
@@ -298,6 +299,9 @@ struct SilencePage {
     s: ShownSilence,
     done: String,
     affected: Vec<AlertRow>,
+    /// The titles of the first alerts whose history names the silence, and the number of all.
+    muted: Vec<(String, Fingerprint)>,
+    muted_count: usize,
     amtool: String,
 }
 
@@ -305,6 +309,12 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
     let f = Frame::new(app, request, "silences", "silences alerts");
     let Some(silence) = app.engine.silence(id) else { return gone(app, request) };
     let (affected, count) = affected(app, request, |view| silence.matches(&view.alert));
+
+    let all_muted = app.engine.timelines().silenced_by(id);
+    let first = app.engine.labels_of(all_muted.get(..AFFECTED_MAX).unwrap_or(&all_muted));
+    let mut muted = Vec::from_iter(first.iter().map(|one| (labels::title(one), one.fingerprint())));
+    muted.sort();
+
     answer(
         request,
         &SilencePage {
@@ -312,6 +322,8 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
             s: shown(&silence, request, count),
             done: done(request.query),
             affected,
+            muted,
+            muted_count: all_muted.len(),
             amtool: format!("amtool silence expire{}", arguments([shell(id)])),
         },
     )

@@ -3,7 +3,7 @@
 //! A link chooses alerts by `alert` (any number), or by `view`, the query of the alerts page. What that page hides is not chosen.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
@@ -18,18 +18,51 @@ use super::params::{Age, AlertsParams, holds};
 use super::survey::{Survey, SurveyGroup};
 use crate::app::{App, Query};
 use crate::engine::{AlertQuery, AlertView};
-use crate::message::{Kv, relevance, severity_rank};
+use crate::message::{Relevance, severity_rank};
 
 /// Values in a matcher that keeps other alerts out.
 const VALUES_MAX: usize = 50;
 /// Lines of each list of a preview.
-const LINES_MAX: usize = 20;
+pub(crate) const LINES_MAX: usize = 20;
+/// Alerts that a link names one by one.
+const LINKED_MAX: usize = 100;
+/// Labels that tell installations apart, in which the names of hosts and namespaces may repeat.
+const ENVIRONMENTS: [&str; 3] = ["cluster", "env", "environment"];
 
 /// Link to the form for a group of the alerts page, or without a group for all that the page shows.
 pub(crate) fn link(params: &AlertsParams, group: &str) -> String {
     let page = params.link_with(|params| params.of = group.to_owned());
     let view = page.split_once('?').map_or("", |(_, query)| query);
     format!("silences/new{}", link::query([("view", view)]))
+}
+
+/// Link to the form for alerts that fire or have resolved; `None` if the visitor may silence none.
+pub(crate) fn link_for(app: &App, rights: &Rights, alerts: &[Fingerprint]) -> Option<String> {
+    let mut alerts = app.engine.labels_of(alerts);
+    alerts.retain(|alert| rights.covers_alert(Role::Responder, alert));
+
+    let (name, values) = match alerts.len() {
+        0 => return None,
+        1..=LINKED_MAX => {
+            ("alert", alerts.iter().map(|one| one.fingerprint().to_string()).collect())
+        }
+        _ => ("filter", vec![shared(&alerts, &environment(&alerts)).to_string()]),
+    };
+    Some(format!("silences/new{}", link::query(values.iter().map(|value| (name, &**value)))))
+}
+
+/// Matchers that keep a silence within the clusters and environments of these alerts.
+pub(crate) fn environment(alerts: &[Labels]) -> Vec<Matcher> {
+    let names = ENVIRONMENTS.into_iter().filter(|name| alerts.iter().any(|alert| alert.has(name)));
+    names.filter_map(|name| any_of(name, &values(alerts, name))).collect()
+}
+
+/// The labels of the visitor's widest team that has the alert; none without restriction.
+pub(crate) fn team<'a>(rights: &'a Rights, alert: &Labels) -> Vec<(&'a str, &'a str)> {
+    let has_alert = |team: &&Labels| team.iter().all(|(name, value)| alert.get(name) == value);
+    let team = rights.scopes(Role::Responder).filter(has_alert).min_by_key(|team| team.len());
+
+    team.into_iter().flatten().collect()
 }
 
 /// Matchers that select the alerts of a group, also those to come, as far as its labels and routes say.
@@ -45,7 +78,9 @@ pub(crate) fn of_group(params: &AlertsParams, group: &SurveyGroup) -> Vec<Matche
 
 /// The alerts that a link has chosen.
 pub(crate) struct ChosenAlerts {
-    alerts: HashSet<Fingerprint>,
+    /// Firing or resolved.
+    pub(crate) alerts: Vec<Labels>,
+    fingerprints: BTreeSet<Fingerprint>,
     /// What filter and routes say of them; `None` if they were chosen one by one.
     known: Option<Vec<Matcher>>,
     /// The words that were searched for.
@@ -65,70 +100,78 @@ impl ChosenAlerts {
 
     /// The alerts that the visitor may silence; `None` if the query chooses nothing.
     pub(crate) fn read(app: &App, rights: &Rights, query: &str) -> Option<Self> {
-        let mut chosen = Self::read_all(app, query)?;
-        if !rights.has_everywhere(Role::Responder) {
-            app.engine.each_alert(&Vec::from_iter(chosen.alerts.iter().copied()), |view| {
-                if !rights.covers_alert(Role::Responder, &view.alert) {
-                    chosen.alerts.remove(&view.alert.fingerprint());
-                    chosen.left_out += 1;
-                }
-            });
-        }
-        Some(chosen)
-    }
-
-    fn read_all(app: &App, query: &str) -> Option<Self> {
         let query = Query::parse(Some(query).filter(|query| !query.is_empty())?);
         let Some(view) = query.all("view").next() else {
-            let alerts = query.all("alert").filter_map(|text| text.parse().ok()).collect();
-            return Some(Self { alerts, known: None, words: Vec::new(), left_out: 0 });
+            let alerts = Vec::from_iter(query.all("alert").filter_map(|text| text.parse().ok()));
+            return Some(Self::permitted(app, rights, &alerts));
         };
+
         let params = AlertsParams::read(&Query::parse(view), app.engine.matcher_mode());
-        let (groups, mut known) = (Survey::take(app, &params).groups, params.matchers.clone());
+        let groups = Survey::take(app, &params).groups;
+        let mut known = params.matchers.clone();
         if !params.of.is_empty() {
             known.extend(groups.iter().flat_map(|group| of_group(&params, group)));
         }
-        let alerts = groups.iter().flat_map(|group| &group.facts).map(|fact| fact.alert).collect();
-        Some(Self { alerts, known: Some(known), words: params.words, left_out: 0 })
+
+        let facts = groups.iter().flat_map(|group| &group.facts);
+        let alerts = Vec::from_iter(facts.map(|fact| fact.alert));
+        Some(Self {
+            known: Some(known),
+            words: params.words,
+            ..Self::permitted(app, rights, &alerts)
+        })
     }
 
-    /// The matchers of each silence for those that still fire, `alertname` first, and the labels of
-    /// these alerts; both empty if none fires. `without` names labels to leave out.
-    pub(crate) fn silences(&self, app: &App, without: &[&str]) -> (Vec<Matchers>, Vec<Labels>) {
-        let mut own = Vec::new();
-        app.engine.each_alert(&Vec::from_iter(self.alerts.iter().copied()), |view| {
-            own.push(Labels::new(view.alert.labels()));
-        });
+    fn permitted(app: &App, rights: &Rights, alerts: &[Fingerprint]) -> Self {
+        let mut alerts = app.engine.labels_of(alerts);
+        let count = alerts.len();
+        alerts.retain(|alert| rights.covers_alert(Role::Responder, alert));
 
+        Self {
+            fingerprints: alerts.iter().map(Labels::fingerprint).collect(),
+            known: None,
+            words: Vec::new(),
+            left_out: count - alerts.len(),
+            alerts,
+        }
+    }
+
+    /// The matchers of each silence, `alertname` first. Each team gets its own silences. `without`
+    /// names labels to leave out.
+    pub(crate) fn silences(&self, app: &App, rights: &Rights, without: &[&str]) -> Vec<Matchers> {
         // A silence can keep a word only by the label that holds it. No matcher can search
         // annotations, so an alert that has a word only there gets a silence of its own.
         let mut by_holders = BTreeMap::<_, Vec<_>>::new();
-        for alert in &own {
+        for alert in &self.alerts {
             let holders = Vec::from_iter(self.words.iter().map(|word| holder(alert, word)));
             let alone = holders.contains(&None).then(|| alert.to_string());
-            by_holders.entry((holders, alone)).or_default().push(alert.clone());
+            by_holders
+                .entry((holders, team(rights, alert), alone))
+                .or_default()
+                .push(alert.clone());
         }
 
-        let silence = |((holders, _), alerts): ((Vec<Option<&str>>, _), Vec<Labels>)| {
+        let silence = |((holders, team, _), alerts): ((Vec<_>, Vec<_>, _), Vec<Labels>)| {
             let mut matchers = self.matchers(app, &holders, &alerts);
             matchers.retain(|one| {
                 !without.contains(&one.name()) || holders.contains(&Some(one.name()))
             });
+            matchers.extend(team.into_iter().map(|(name, value)| Matcher::equal(name, value)));
             matchers
                 .sort_by(|a, b| (a.name() != "alertname", a).cmp(&(b.name() != "alertname", b)));
             matchers.dedup();
             Matchers(matchers)
         };
-        (by_holders.into_iter().map(silence).collect(), own)
+        by_holders.into_iter().map(silence).collect()
     }
 
     /// `holders` has the label that holds each word in all these alerts.
     fn matchers(&self, app: &App, holders: &[Option<&str>], alerts: &[Labels]) -> Vec<Matcher> {
         let Some(known) = self.known.as_ref().filter(|_| !holders.contains(&None)) else {
-            return common(alerts);
+            return [common(alerts), environment(alerts)].concat();
         };
 
-        let mut known = known.clone();
+        let mut known = [known.clone(), environment(alerts)].concat();
         for (name, word) in holders.iter().flatten().zip(&self.words) {
             let values = values(alerts, name);
             known.extend(match values.len() {
@@ -141,7 +184,7 @@ impl ChosenAlerts {
         let matchers = shared(alerts, &known);
         let mut others = Vec::new();
         each_covered(app, std::slice::from_ref(&matchers), |view| {
-            if !self.alerts.contains(&view.alert.fingerprint()) {
+            if !self.fingerprints.contains(&view.alert.fingerprint()) {
                 others.push(Labels::new(view.alert.labels()));
             }
         });
@@ -151,8 +194,9 @@ impl ChosenAlerts {
 
 /// The name of the most telling label whose value contains the word.
 fn holder<'a>(alert: &'a Labels, word: &str) -> Option<&'a str> {
+    let relevance = Relevance::of(alert);
     let holding = alert.iter().filter(|(_, value)| holds(value, word));
-    holding.map(|(name, _)| name).min_by_key(|name| relevance(name, &Kv::default()))
+    holding.map(|(name, _)| name).min_by_key(|name| relevance.rank(name))
 }
 
 /// The labels that all alerts have, each with its value or all of its values.
@@ -270,7 +314,8 @@ impl Coverage {
                 .or_default();
             (found.count, kind.0) = (found.count + 1, kind.0 + 1);
             kind.1.extend(view.receivers.iter().map(|name| (*name).to_owned()));
-            if chosen.is_some_and(|chosen| !chosen.alerts.contains(&view.alert.fingerprint())) {
+            if chosen.is_some_and(|chosen| !chosen.fingerprints.contains(&view.alert.fingerprint()))
+            {
                 found.unchosen += 1;
                 for route in
                     routes.matching(&view.alert).into_iter().filter_map(|index| routes.get(index))

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use jiff::Timestamp;
-use tocsin_core::label::Fingerprint;
+use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::silence::Silence;
 use tocsin_go::regex::quote_meta;
@@ -12,7 +12,7 @@ use super::link;
 use super::when::{When, span};
 use crate::app::HttpRequest;
 use crate::engine::{AlertQuery, AlertView, Handle};
-use crate::message::{Kv, SUMMARY_NAMES, relevance, severity_rank};
+use crate::message::{Relevance, SUMMARY_NAMES, severity_rank, subject};
 
 const CHIP_MAX_CHARS: usize = 500;
 
@@ -26,11 +26,6 @@ pub(crate) struct Chip {
 }
 
 impl Chip {
-    /// Sorts labels that say where a problem is before others.
-    pub(crate) fn relevance(&self) -> (u8, usize) {
-        relevance(&self.name, &Kv::default())
-    }
-
     pub(crate) fn whole(name: &str, value: &str) -> Self {
         Self { name: name.to_owned(), value: value.to_owned(), is_cut: false }
     }
@@ -119,7 +114,8 @@ pub(crate) fn folded(chips: &[Chip]) -> (Vec<&Chip>, Vec<&Chip>) {
         return (shown, Vec::new());
     }
 
-    shown.sort_by_key(|chip| chip.relevance());
+    let relevance = Relevance::of(chips.iter().map(|chip| (&*chip.name, &*chip.value)));
+    shown.sort_by_cached_key(|chip| relevance.rank(&chip.name));
     let mut others = shown.split_off(TELLING);
     others.sort();
     (shown, others)
@@ -196,8 +192,12 @@ pub(crate) fn row(
     let summary = SUMMARY_NAMES
         .into_iter()
         .find_map(|wanted| notes.iter().find(|note| note.name == wanted && !note.value.is_empty()));
-    let chips =
+
+    let relevance = Relevance::of(view.alert.labels());
+    let mut chips =
         chips(view.alert.labels().filter(|(name, _)| !matches!(*name, "alertname" | "severity")));
+    chips.sort_by_cached_key(|chip| relevance.rank(&chip.name));
+
     let (acks, held) = held(engine, view, muted, now);
     AlertRow {
         fingerprint: view.alert.fingerprint().to_string(),
@@ -297,13 +297,17 @@ pub(crate) fn name_inhibitors<'a>(engine: &Handle, rows: impl Iterator<Item = &'
     }
 }
 
-/// The names of alerts, with their instance.
+/// An alert's name and subject, such as `DiskFull db-1:9100`.
+pub(crate) fn title(alert: &Labels) -> String {
+    let subject = subject(alert).map_or("", |(_, value)| value);
+    format!("{} {subject}", alert.get("alertname")).trim().to_owned()
+}
+
+/// The [`title`] of each firing alert.
 pub(crate) fn names(engine: &Handle, wanted: &[Fingerprint]) -> HashMap<Fingerprint, String> {
     let mut names = HashMap::new();
     engine.each_alert(wanted, |view| {
-        let words = [view.alert.label("alertname"), view.alert.label("instance")];
-        let name = words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-        names.insert(view.alert.fingerprint(), name);
+        names.insert(view.alert.fingerprint(), title(&Labels::new(view.alert.labels())));
     });
     names
 }

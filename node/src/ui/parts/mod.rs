@@ -9,7 +9,6 @@ pub(super) mod cover;
 pub(super) mod explanation;
 pub(super) mod frame;
 pub(super) mod group_state;
-pub(super) mod host;
 pub(super) mod labels;
 pub(super) mod link;
 pub(super) mod outages;

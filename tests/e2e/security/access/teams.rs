@@ -212,3 +212,19 @@ fn pages_offer_only_permitted_actions_and_fill_in_the_team() {
         assert_eq!(page.matches("<b>team=db</b>").count(), 1, "{query}");
     }
 }
+
+#[test]
+fn a_responder_of_two_teams_gets_a_silence_for_each() {
+    let site = Site::start(1);
+    let alerts = ["db", "web", "mail"].map(|team| site.bearer("admin").fire("Down", team));
+    let ann = site
+        .anonymous()
+        .with("X-Tocsin-Proxy-Secret", PROXY_SECRET)
+        .with("X-Forwarded-User", "ann")
+        .with("X-Forwarded-Groups", "dba,web");
+
+    let page = ann.get(&format!("/silences/new?alert={}", alerts.join("&alert="))).body;
+    for expected in ["Creates 2 silences", "Affected alerts: 2<", "Left out: 1 alert"] {
+        assert!(page.contains(expected), "{expected}: {page}");
+    }
+}

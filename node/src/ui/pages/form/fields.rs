@@ -1,0 +1,262 @@
+//! The values of the form's fields, and how they are read from a post.
+
+use jiff::Timestamp;
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers, Mode, parse_matchers};
+use tocsin_core::silence::rules::SilenceRule;
+use tocsin_core::silence::{self, RawMatcher, Silence};
+use tocsin_service::clock::time_zone;
+
+use super::scopes::{SILENCES_MAX, Scope};
+use super::times::follow;
+use crate::app::{App, Query};
+use crate::ui::parts::params::TOO_COSTLY;
+
+/// Matchers of one form.
+pub(super) const ROWS_MAX: usize = 64;
+/// Matchers of chosen alerts that are shown without unfolding them.
+const SHOWN_MAX: usize = 4;
+/// The fields that can be wrong, as they follow each other on the page.
+const FIELDS: [&str; 7] =
+    ["length", "ends", "starts", "creator", "comment", "matchers", "annotations"];
+
+/// The values of all fields.
+#[derive(Default, Clone)]
+pub(super) struct SilenceForm {
+    pub(super) rows: Vec<MatcherRow>,
+    /// The matchers of further silences with the same other fields, as `{a="b"}`.
+    pub(super) further: Vec<String>,
+    /// The silences of the wider scopes on offer, written as `further` is.
+    pub(super) wider: Vec<(Scope, Vec<String>)>,
+    pub(super) scope: Scope,
+    /// Times as the fields have them; an empty start is now.
+    pub(super) starts: String,
+    pub(super) length: String,
+    pub(super) ends: String,
+    /// Which of `length` and `ends` was changed last; the other is computed.
+    pub(super) by: &'static str,
+    pub(super) start_at: Option<Timestamp>,
+    pub(super) end_at: Option<Timestamp>,
+    pub(super) zone: String,
+    pub(super) creator: String,
+    pub(super) comment: String,
+    pub(super) mistakes: Vec<(&'static str, String)>,
+    /// Names and values.
+    pub(super) annotations: Vec<(String, String)>,
+    /// The query that has chosen alerts.
+    pub(super) chosen: String,
+    /// The rows were pre-filled with nothing but the visitor's team.
+    pub(super) has_only_team: bool,
+}
+
+#[derive(Default, Clone)]
+pub(super) struct MatcherRow {
+    pub(super) name: String,
+    pub(super) op: String,
+    pub(super) value: String,
+    pub(super) values: Vec<String>,
+}
+
+impl SilenceForm {
+    /// The form with the matchers of the chosen scope.
+    pub(super) fn with_scope(&self, app: &App) -> Self {
+        let mut form = self.clone();
+        let wider = self.wider.iter().find(|(scope, _)| *scope == self.scope);
+
+        if let Some((first, others)) = wider.and_then(|(_, silences)| silences.split_first()) {
+            form.rows = further(app, first).iter().map(row_of).collect();
+            form.further = others.to_vec();
+            form.wider.clear();
+            form.scope = Scope::Own;
+            form.chosen.clear();
+            form.mistakes.retain(|(field, _)| *field != "matchers");
+        }
+        form
+    }
+
+    /// Whether the matchers are few enough to be shown outside their fields.
+    pub(super) fn shows_matchers(&self) -> bool {
+        self.wider.is_empty()
+            && (self.chosen.is_empty()
+                || self.further.is_empty() && self.filled().count() <= SHOWN_MAX)
+    }
+
+    pub(super) fn mistake(&self, field: &str) -> &str {
+        self.mistakes.iter().find(|(name, _)| *name == field).map_or("", |(_, text)| text)
+    }
+
+    /// The matchers that have a name.
+    pub(super) fn filled(&self) -> impl Iterator<Item = &MatcherRow> {
+        self.rows.iter().filter(|row| !row.name.is_empty())
+    }
+
+    /// Tells whether the matchers have changed since they were shown.
+    pub(super) fn matchers_hash(&self) -> String {
+        let texts: String = self.filled().map(|row| raw(row).to_string()).collect();
+        format!("{:x}", xxhash_rust::xxh3::xxh3_64(texts.as_bytes()))
+    }
+
+    /// The first field that is wrong; on a fresh form else the first that must be filled in.
+    pub(super) fn focus(&self, is_fresh: bool) -> &'static str {
+        match FIELDS.into_iter().find(|field| !self.mistake(field).is_empty()) {
+            Some(field) => field,
+            None if !is_fresh => "",
+            None if self.has_only_team || self.filled().next().is_none() => "matchers",
+            None if self.creator.is_empty() => "creator",
+            None => "comment",
+        }
+    }
+
+    /// The annotations and an empty one to fill in.
+    pub(super) fn notes(&self) -> impl Iterator<Item = (&str, &str)> {
+        let notes = self.annotations.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        notes.chain([("", "")])
+    }
+
+    pub(super) fn zone_shown(&self) -> &str {
+        if time_zone(&self.zone).is_some() { &self.zone } else { "UTC" }
+    }
+}
+
+/// Reads the fields. A time that differs from the one shown before was changed by the user.
+pub(super) fn read(
+    sent: &Query<'_>,
+    mode: Mode,
+    current: Option<&Silence>,
+    now: Timestamp,
+) -> SilenceForm {
+    let text = |name: &str| sent.last(name).trim().to_owned();
+    let names = sent.all("name").zip(sent.all("op")).zip(sent.all("value"));
+    let remove: Option<usize> = sent.last("remove").parse().ok();
+    let rows =
+        names.enumerate().filter(|(at, _)| remove != Some(*at)).map(|(_, ((name, op), value))| {
+            MatcherRow {
+                name: name.trim().to_owned(),
+                op: op.to_owned(),
+                value: value.to_owned(),
+                values: Vec::new(),
+            }
+        });
+    let dropped: Option<usize> = sent.last("drop").parse().ok();
+    let further = sent.all("also").enumerate().filter(|(at, _)| dropped != Some(*at));
+
+    let mut form = SilenceForm {
+        rows: rows
+            .filter(|row| !row.name.is_empty() || !row.value.is_empty())
+            .take(ROWS_MAX + 1)
+            .collect(),
+        further: Vec::from_iter(further.map(|(_, text)| text.to_owned()).take(SILENCES_MAX - 1)),
+        starts: text("starts"),
+        length: text("length"),
+        ends: text("ends"),
+        zone: text("zone"),
+        creator: text("creator"),
+        comment: text("comment"),
+        chosen: text("chosen"),
+        annotations: sent
+            .all("annotation")
+            .zip(sent.all("note"))
+            .map(|(name, value)| (name.trim().to_owned(), value.to_owned()))
+            .filter(|(name, value)| !name.is_empty() || !value.is_empty())
+            .collect(),
+        ..SilenceForm::default()
+    };
+
+    for scope in Scope::WIDER {
+        let silences = Vec::from_iter(sent.all(scope.name()).map(str::to_owned).take(SILENCES_MAX));
+        form.wider.extend((!silences.is_empty()).then_some((scope, silences)));
+    }
+
+    let wider = form.wider.iter().flat_map(|(_, silences)| silences);
+    let lists = form.further.iter().chain(wider).map(String::as_str);
+    if silence::are_affordable(lists.chain(form.rows.iter().filter_map(pasted))) {
+        read_pasted(&mut form, mode);
+    } else {
+        form.further.clear();
+        form.wider.clear();
+        form.mistakes.push(("matchers", format!("Ignored: {TOO_COSTLY}")));
+    }
+
+    let mut offered = form.wider.iter().map(|(scope, _)| *scope);
+    form.scope = offered.find(|scope| scope.name() == sent.last("scope")).unwrap_or_default();
+
+    let quick = text("quick");
+    form.by = if form.ends != text("was_ends") { "ends" } else { "length" };
+    if form.by == "length" && form.length == text("was_length") && sent.last("by") == "ends" {
+        form.by = "ends";
+    }
+    if !quick.is_empty() {
+        (form.length, form.by) = (quick, "length");
+    }
+    follow(&mut form, current, now);
+    form
+}
+
+/// The text of a row that has whole matchers in one field, and nothing in the other.
+fn pasted(row: &MatcherRow) -> Option<&str> {
+    let ((text, "") | ("", text)) = (row.name.as_str(), row.value.trim()) else { return None };
+    (text.contains('=') || text.contains("!~")).then_some(text)
+}
+
+/// Gives each pasted matcher a row of its own.
+fn read_pasted(form: &mut SilenceForm, mode: Mode) {
+    for row in std::mem::take(&mut form.rows) {
+        match pasted(&row).map(|text| parse_matchers(text, mode)) {
+            Some(Ok(parsed)) if lacks_commas(&row, &parsed.value) => {
+                form.mistakes.push(("matchers", "Put commas between matchers".to_owned()));
+                form.rows.push(row);
+            }
+            Some(Ok(parsed)) => form.rows.extend(parsed.value.iter().map(row_of)),
+            Some(Err(error)) => {
+                form.mistakes
+                    .push(("matchers", format!("Neither a label name nor a matcher: {error}")));
+                form.rows.push(row);
+            }
+            None => form.rows.push(row),
+        }
+    }
+    form.rows.truncate(ROWS_MAX + 1);
+}
+
+/// Whether a text such as `a=b c=d` was read as one matcher.
+fn lacks_commas(row: &MatcherRow, parsed: &Matchers) -> bool {
+    let is_quoted = row.name.contains('"') || row.value.contains('"');
+    !is_quoted && parsed.iter().any(|one| one.value().contains(' ') && one.value().contains('='))
+}
+
+/// The field that a rule is about.
+pub(super) fn field_of(rule: &SilenceRule) -> &'static str {
+    match rule {
+        SilenceRule::Duration(_) => "length",
+        SilenceRule::Comment(_) => "comment",
+        SilenceRule::Matchers(_) => "matchers",
+    }
+}
+
+pub(super) fn row_of(matcher: &Matcher) -> MatcherRow {
+    MatcherRow {
+        name: matcher.name().to_owned(),
+        op: matcher.op().as_str().to_owned(),
+        value: matcher.value().to_owned(),
+        values: Vec::new(),
+    }
+}
+
+pub(super) fn raw(row: &MatcherRow) -> RawMatcher {
+    let op = match row.op.as_str() {
+        "!=" => MatchOp::NotEqual,
+        "=~" => MatchOp::Regex,
+        "!~" => MatchOp::NotRegex,
+        _ => MatchOp::Equal,
+    };
+    RawMatcher { name: row.name.as_str().into(), op, value: row.value.as_str().into() }
+}
+
+pub(super) fn compile(row: &MatcherRow) -> Option<Matcher> {
+    let raw = raw(row);
+    Matcher::new(raw.name, raw.op, raw.value).ok()
+}
+
+/// An invalid text has no matchers, which no silence may have.
+pub(super) fn further(app: &App, text: &str) -> Matchers {
+    parse_matchers(text, app.engine.matcher_mode()).map(|parsed| parsed.value).unwrap_or_default()
+}

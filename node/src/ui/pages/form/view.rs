@@ -1,0 +1,93 @@
+//! Renders the form.
+
+use std::sync::Arc;
+
+use askama::Template;
+use http::{Response, StatusCode};
+use jiff::Timestamp;
+use tocsin_core::silence::State;
+use tocsin_core::time::natural;
+use tocsin_service::web::Body;
+
+use super::command::{amtool, curl, link};
+use super::fields::{MatcherRow, SilenceForm, field_of};
+use super::preview::Preview;
+use super::scopes::Scope;
+use crate::app::{App, HttpRequest};
+use crate::ui::parts::frame::{Frame, page_with};
+
+/// Buttons for lengths: text and value.
+const QUICK: [(&str, &str); 6] = [
+    ("15 min", "15m"),
+    ("1 h", "1h"),
+    ("4 h", "4h"),
+    ("1 d", "1d"),
+    ("tomorrow 9:00", "tomorrow 9:00"),
+    ("1 week", "1w"),
+];
+
+#[derive(Template)]
+#[template(path = "silence_form.html", whitespace = "minimize")]
+struct FormPage {
+    f: Frame,
+    id: String,
+    form: SilenceForm,
+    quick: Vec<(&'static str, &'static str)>,
+    /// What the node asks of silences, by field.
+    rules: Vec<(&'static str, String)>,
+    preview: Preview,
+    forced: bool,
+    /// The field that has the focus; may be empty.
+    focus: &'static str,
+    amtool: String,
+    curl: String,
+    copy: String,
+}
+
+impl FormPage {
+    fn rule(&self, field: &str) -> Option<&str> {
+        self.rules.iter().find(|(name, _)| *name == field).map(|(_, text)| text.as_str())
+    }
+}
+
+pub(super) async fn show(
+    app: &Arc<App>,
+    request: &HttpRequest<'_>,
+    id: Option<&str>,
+    mut form: SilenceForm,
+    is_fresh: bool,
+    status: StatusCode,
+) -> Response<Body> {
+    let forced = request.vouched_creator();
+    if let Some(name) = forced {
+        name.clone_into(&mut form.creator);
+    }
+
+    let preview = Preview::new(app, request, id.filter(|_| !is_fresh), &mut form).await;
+    let scoped = form.with_scope(app);
+    if form.rows.is_empty() || form.rows.last().is_some_and(|row| !row.name.is_empty()) {
+        form.rows.push(MatcherRow { op: "=".to_owned(), ..MatcherRow::default() });
+    }
+
+    let rules = app.engine.options().silence_rules();
+    let is_allowed =
+        |length: &str| natural::span(length).is_none_or(|span| rules.allowed(span) == span);
+    let page = FormPage {
+        f: Frame::new(app, request, "form", "cluster"),
+        id: id.unwrap_or("").to_owned(),
+        quick: QUICK.into_iter().filter(|(_, length)| is_allowed(length)).collect(),
+        rules: rules.all().map(|rule| (field_of(&rule), rule.to_string())).collect(),
+        preview,
+        forced: forced.is_some(),
+        focus: form.focus(is_fresh),
+        amtool: amtool(&scoped, id.filter(|id| is_running(app, id, request.now))),
+        curl: curl(app, &scoped, id),
+        copy: link(&scoped, request.now),
+        form,
+    };
+    page_with(request, status, &page)
+}
+
+fn is_running(app: &App, id: &str, now: Timestamp) -> bool {
+    app.engine.silence(id).is_some_and(|silence| silence.state(now) != State::Expired)
+}
