@@ -30,14 +30,18 @@ await test(async (t) => {
 
   await ask('kill a peer');
   await appears('lost peer', /Peer .* (is down|does not respond)/);
+  await page.reload();
+  assert.match(await page.locator('#banners strong').first().innerText(), /notification/i);
   assert.match(await page.locator('header .cluster').innerText(), /2 of 3 peers/);
   await ask('start the peer');
   await goes(/Peer .* (is down|does not respond)/);
 
   await ask('kill the node');
   await appears('node killed', 'No connection to this node');
+  assert.ok(await page.locator('header .cluster').isHidden());
   await ask('start the node');
   await goes('No connection to this node');
+  await page.locator('header .cluster').waitFor();
   await t.close(page, /ERR_|Failed to load/);
   process.exit(0);
 });

@@ -36,7 +36,7 @@ struct AlertPage {
     upcoming: Vec<DueReceiver>,
     lengths: Vec<LengthChoice>,
     groups: Vec<GroupState>,
-    timelines: Vec<ShownTimeline>,
+    timeline: ShownTimeline,
     /// Link to the delivery attempts of its groups.
     attempts: String,
     rules: Vec<String>,
@@ -113,7 +113,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             upcoming: upcoming(app, coming, request.now),
             lengths: lengths(app),
             groups,
-            timelines: timeline::shown(timelines),
+            timeline: ShownTimeline::new(timelines, request.now),
             attempts,
             preview: has_preview.then(|| engine.preview(&[fingerprint], None)),
             rules: inhibitor.map(|source| rules(app, source, &set)).unwrap_or_default(),

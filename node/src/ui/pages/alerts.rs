@@ -142,7 +142,8 @@ struct Choice {
 struct ShownGroup {
     /// The name of its alerts; else its labels, or why it has none.
     title: String,
-    /// What else a collapsed group says: its other labels, its receivers and the first summary; or the names of the alerts.
+    /// What else a collapsed group says: the first summary and its other labels, or the names of
+    /// its alerts and the first summary.
     lead: String,
     chips: Vec<Chip>,
     shared: Vec<Chip>,
@@ -436,13 +437,14 @@ fn shown_group(
 /// See [`ShownGroup::title`] and [`ShownGroup::lead`].
 fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (String, String) {
     let labels = group.labels.iter().filter(|(name, _)| *name != "alertname");
-    let mut labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+    let summary = rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty());
+
     let name = group.labels.get("alertname");
     if !name.is_empty() {
-        labels.extend(group.routes.iter().map(|one| format!("for {}", one.route.receiver)));
-        labels.extend(rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty()));
-        return (name.to_owned(), labels.join(" · "));
+        return (name.to_owned(), Vec::from_iter(summary.into_iter().chain(labels)).join(" · "));
     }
+
     let title = match (labels.is_empty(), params.custom, &*params.group) {
         (false, ..) => labels.join(" "),
         (true, false, _) => "Not grouped".to_owned(),
@@ -451,7 +453,8 @@ fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (St
     };
     let mut seen = BTreeSet::new();
     let names = rows.iter().map(|row| row.name.as_str()).filter(|name| seen.insert(*name));
-    (title, names.take(NAMES_MAX).collect::<Vec<_>>().join(", "))
+    let names = Vec::from_iter(names.take(NAMES_MAX)).join(", ");
+    (title, Vec::from_iter([names].into_iter().chain(summary)).join(" · "))
 }
 
 /// Link to the form that silences all that passes the filter; empty without a filter.

@@ -16,7 +16,7 @@ use crate::ui::parts::attempts::{ShownAttempt, attempts, lanes};
 use crate::ui::parts::chart::Chart;
 use crate::ui::parts::frame::{Frame, error, page as answer};
 use crate::ui::parts::link;
-use crate::ui::parts::outages::{ListOptions, OutageList};
+use crate::ui::parts::outages::{Folding, ListOptions, OutageList};
 use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::timeline::{LastEvent, last_events};
 
@@ -65,6 +65,9 @@ struct HistoryPage<'a> {
     page: usize,
     previous: String,
     next: String,
+    folding: Folding,
+    /// Link to the background outages.
+    background: String,
     list: OutageList,
     last_events: Vec<LastEvent>,
     chart: Chart,
@@ -139,6 +142,16 @@ impl<'a> HistoryPage<'a> {
             page: params.page,
             previous: String::new(),
             next: String::new(),
+            folding: match query.last("fold") {
+                "no" => Folding::Off,
+                "background" => Folding::OnlyBackground,
+                _ => Folding::On,
+            },
+            background: address(
+                request,
+                &["filter", "receiver", "period", "from", "to", "zone"],
+                ("fold", "background"),
+            ),
             list: OutageList::default(),
             last_events: Vec::new(),
             chart: Chart::default(),
@@ -169,7 +182,7 @@ impl<'a> HistoryPage<'a> {
             period,
             now: request.now,
             page: self.page,
-            folds: query.last("fold") != "no",
+            folding: self.folding,
             filters: kept.filter(|(_, value)| !value.is_empty()).collect(),
         };
 
@@ -178,7 +191,7 @@ impl<'a> HistoryPage<'a> {
             let found = engine.outages(period, &params.matchers, &receiver, |labels, summary| {
                 params.holds_words(labels, std::iter::once(("", summary)))
             });
-            OutageList::new(engine, found, &options)
+            OutageList::new(engine, &found, &options)
         });
 
         self.list = list.await.unwrap_or_default();

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use http::Response;
 use hyper::body::Incoming;
-use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::message_id::MessageId;
 use tocsin_core::outages::Period;
@@ -13,9 +12,9 @@ use tocsin_service::web::Body;
 
 use super::acknowledge::{ALL, AckAction, AckButton, AcknowledgePage, act, is_any_permitted};
 use crate::app::{App, HttpRequest};
-use crate::engine::{AlertQuery, GroupQuery};
+use crate::engine::{AlertQuery, FoundOutages, GroupQuery};
 use crate::ui::parts::frame::{Frame, not_found, page as answer};
-use crate::ui::parts::outages::{ListOptions, OutageList};
+use crate::ui::parts::outages::{Folding, ListOptions, OutageList};
 
 /// The value of the button for [`MessageAlerts::joined`].
 const JOINED: &str = "joined";
@@ -42,22 +41,47 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respo
     let mut page = AcknowledgePage::new(app, request, f, button, &alerts.listed);
     page.joined = Some(alerts.joined.len());
     page.may_acknowledge_joined = is_any_permitted(app, request, &alerts.joined);
+
     if alerts.listed.is_empty() {
-        page.list = outages(app, &message, request.now);
+        let found = outages(app, &message);
+        page.offer_silence(app, request, &resolved(app, &message, &found));
+
+        let options = ListOptions {
+            period: Period { from: message.at, to: message.at },
+            now: request.now,
+            page: 0,
+            folding: Folding::Off,
+            filters: Vec::new(),
+        };
+        page.list = OutageList::new(&app.engine, &found, &options);
+    } else {
+        page.offer_silence(app, request, &alerts.listed);
     }
     answer(request, &page)
 }
 
 /// What has become of a message's alerts.
-fn outages(app: &App, message: &MessageId, now: Timestamp) -> OutageList {
+fn outages(app: &App, message: &MessageId) -> FoundOutages {
     let mut found = app.engine.outages_of(message);
     if found.outages.iter().any(|outage| !outage.notified.is_empty()) {
         found.outages.retain(|outage| !outage.notified.is_empty());
     }
+    found
+}
 
-    let period = Period { from: message.at, to: message.at };
-    let options = ListOptions { period, now, page: 0, folds: false, filters: Vec::new() };
-    OutageList::new(&app.engine, found, &options)
+/// The alerts of a message's outages. If the episode is no longer known, the group's alerts that
+/// had fired by then.
+fn resolved(app: &App, message: &MessageId, found: &FoundOutages) -> Vec<Fingerprint> {
+    let mut alerts = Vec::from_iter(found.outages.iter().flat_map(|one| &one.alerts).copied());
+    if alerts.is_empty() {
+        let mut timelines = app.engine.timelines().of_group(message.group);
+        timelines.retain(|_, one| one.events().first().is_some_and(|first| first.at <= message.at));
+        alerts.extend(timelines.into_keys());
+    }
+
+    alerts.sort_unstable();
+    alerts.dedup();
+    alerts
 }
 
 /// A button of the page.

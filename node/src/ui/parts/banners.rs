@@ -7,6 +7,10 @@ use super::link;
 use super::when::When;
 use crate::app::App;
 
+/// Findings about undelivered notifications, which come before all others.
+const UNDELIVERED: [Code; 3] =
+    [Code::ReceiverFailing, Code::NotificationsLost, Code::NotificationsLate];
+
 pub(crate) struct Banner {
     pub(crate) finding: Finding,
     /// The CSS class: `bad` or `odd`.
@@ -23,7 +27,10 @@ pub(crate) fn banners(app: &App) -> Vec<Banner> {
         to: details(&finding),
         finding,
     };
-    app.health.findings().into_iter().map(banner).collect()
+
+    let mut findings = app.health.findings();
+    findings.sort_by_key(|finding| !UNDELIVERED.iter().any(|code| finding.is(*code)));
+    findings.into_iter().map(banner).collect()
 }
 
 fn details(finding: &Finding) -> String {

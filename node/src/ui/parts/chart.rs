@@ -17,6 +17,8 @@ const TICKS_MAX: i64 = 6;
 const BAR_WIDTH_MIN: i64 = 80;
 /// Largest number of lanes.
 pub(crate) const LANES_MAX: usize = 12;
+/// The class of a bar for a time of which nothing is known.
+pub(crate) const UNKNOWN: &str = "unknown";
 
 /// The drawing.
 #[derive(Default)]
@@ -84,6 +86,10 @@ impl Draft {
 }
 
 impl Chart {
+    pub(crate) fn has_unknown(&self) -> bool {
+        self.lanes.iter().flat_map(|lane| &lane.spans).any(|bar| bar.class == UNKNOWN)
+    }
+
     /// Draws the first lanes, from the oldest time, but at most a day ago, until now.
     pub(crate) fn draw(what: &str, mut drafts: Vec<Draft>, now: Timestamp) -> Self {
         drafts.truncate(LANES_MAX);

@@ -1,20 +1,21 @@
 //! The list of outages on `/history`, with its chart.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::label::Labels;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::time;
 
-use super::chart::{Chart, Draft, DraftBar, LANES_MAX};
+use super::chart::{Chart, Draft, DraftBar, LANES_MAX, UNKNOWN};
 use super::labels::{Chip, chips, severity_class};
 use super::link;
+use super::story::{Story, stories};
 use super::when::{When, exact};
 use crate::engine::{FoundOutages, Handle, OutageView};
-use crate::message::{Kv, is_internal, relevance};
+use crate::message::{Relevance, is_internal, subject};
 
 const ROWS_MAX: usize = 50;
 /// This many outages of one name share a row, unless their starts are further apart than the gap.
@@ -23,14 +24,19 @@ const FOLDED_GAP: Duration = Duration::from_secs(15 * 60);
 /// Bars in one lane; closer outages share a bar.
 const BARS_MAX: u32 = 200;
 const CHIPS_MAX: usize = 3;
-/// Alerts whose hosts a row names.
-const PLACES_MAX: usize = 3;
+/// Alerts whose subjects a row names.
+const SUBJECTS_MAX: usize = 3;
+/// Alert names in the line of the background outages.
+const NAMES_MAX: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct OutageList {
     pub(crate) total: usize,
     pub(crate) rows: Vec<OutageRow>,
     pub(crate) has_next: bool,
+    /// How many outages are folded into one line, and their alert names.
+    pub(crate) background: usize,
+    pub(crate) background_names: String,
     pub(crate) chart: Chart,
     pub(crate) gaps: Vec<String>,
 }
@@ -54,118 +60,97 @@ pub(crate) struct ListOptions {
     pub(crate) period: Period,
     pub(crate) now: Timestamp,
     pub(crate) page: usize,
-    pub(crate) folds: bool,
+    pub(crate) folding: Folding,
     /// The page's filter and receiver, which links to folded outages keep.
     pub(crate) filters: Vec<(&'static str, String)>,
 }
 
-impl OutageList {
-    pub(crate) fn new(engine: &Handle, found: FoundOutages, options: &ListOptions) -> Self {
-        let (escalations, mut outages) = found
-            .outages
-            .into_iter()
-            .partition(|outage| found.escalation_groups.contains(&outage.group));
-        let escalations = Escalations::attach(escalations, &mut outages);
-        let runs = runs(&outages, options.folds);
+/// A background outage has no alert of [`FoundOutages::notable`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Folding {
+    /// Background outages share a line, and runs of one alert name share a row.
+    On,
+    Off,
+    OnlyBackground,
+}
 
+impl OutageList {
+    pub(crate) fn new(engine: &Handle, found: &FoundOutages, options: &ListOptions) -> Self {
+        let all = stories(&found.outages, &found.escalation_groups).into_iter();
+        let is_notable =
+            |story: &Story<'_>| story.main.alerts.iter().any(|alert| found.notable.contains(alert));
+        let (listed, background): (Vec<_>, Vec<_>) = match options.folding {
+            Folding::On => all.partition(is_notable),
+            Folding::Off => (all.collect(), Vec::new()),
+            Folding::OnlyBackground => (all.filter(|one| !is_notable(one)).collect(), Vec::new()),
+        };
+        let names = BTreeSet::from_iter(background.iter().map(|story| &*story.main.lead.2));
+
+        let runs = runs(&listed, options.folding != Folding::Off);
         let first = options.page.saturating_mul(ROWS_MAX);
         let shown = runs.iter().skip(first).take(ROWS_MAX);
         Self {
-            total: outages.len(),
-            rows: shown.filter_map(|run| row(engine, run, &escalations, options)).collect(),
+            total: listed.len(),
+            rows: shown.filter_map(|run| row(engine, run, found, options)).collect(),
             has_next: runs.len().saturating_sub(first) > ROWS_MAX,
-            chart: chart(&outages, options),
-            gaps: found.gaps,
+            background: background.len(),
+            background_names: Vec::from_iter(names.into_iter().take(NAMES_MAX)).join(", "),
+            chart: chart(&listed, found, options),
+            gaps: found.gaps.clone(),
         }
     }
 }
 
-/// The outages of escalation receivers that share the row of the outage that has escalated.
-struct Escalations {
-    outages: Vec<Outage>,
-    /// The places in `outages` of each alert.
-    by_alert: HashMap<Fingerprint, Vec<usize>>,
-}
-
-impl Escalations {
-    /// An escalation whose origin is not among `listed` is added there.
-    fn attach(outages: Vec<Outage>, listed: &mut Vec<Outage>) -> Self {
-        let mut by_alert = HashMap::<_, Vec<_>>::new();
-        for (place, outage) in outages.iter().enumerate() {
-            outage.alerts.iter().for_each(|alert| by_alert.entry(*alert).or_default().push(place));
-        }
-        let all = Self { outages, by_alert };
-
-        let attached = BTreeSet::from_iter(listed.iter().flat_map(|outage| all.places(outage)));
-        let unattached = (0..all.outages.len()).filter(|place| !attached.contains(place));
-        listed.extend(unattached.map(|place| all.outages[place].clone()));
-        listed.sort_by_key(|outage| std::cmp::Reverse(outage.starts_at));
-        all
-    }
-
-    fn places(&self, origin: &Outage) -> BTreeSet<usize> {
-        let places = origin.alerts.iter().filter_map(|alert| self.by_alert.get(alert)).flatten();
-        let is_of_origin = |place: &usize| {
-            let escalation = &self.outages[*place];
-            escalation.group != origin.group && escalation.overlaps(origin)
-        };
-        places.copied().filter(is_of_origin).collect()
-    }
-
-    /// Such as `; escalated to lead by pagerduty`.
-    fn text(&self, engine: &Handle, origin: &Outage) -> String {
-        let escalations = self.places(origin).into_iter().map(|place| &self.outages[place]);
-        let notified = escalations.filter(|one| !one.notified.is_empty()).take(PLACES_MAX);
-        let views = notified.filter_map(|one| engine.describe_outage(one));
-
-        let texts = views.map(|view| format!("; escalated to {}", view.notified_text()));
-        BTreeSet::from_iter(texts).into_iter().collect()
-    }
-}
-
-/// The outages of each row, the latest first.
-fn runs(outages: &[Outage], folds: bool) -> Vec<Vec<&Outage>> {
-    let mut runs: Vec<Vec<&Outage>> = Vec::new();
+/// The stories of each row, the latest first.
+fn runs<'a>(stories: &'a [Story<'a>], folds: bool) -> Vec<Vec<&'a Story<'a>>> {
+    let mut runs: Vec<Vec<&Story<'_>>> = Vec::new();
     let mut open = HashMap::<&str, usize>::new();
 
-    for outage in outages {
+    for story in stories {
+        let outage = story.main;
         let is_close = |place: &&usize| {
-            runs[**place]
-                .last()
-                .is_some_and(|last| time::since(last.starts_at, outage.starts_at) <= FOLDED_GAP)
+            runs[**place].last().is_some_and(|last| {
+                time::since(last.main.starts_at, outage.starts_at) <= FOLDED_GAP
+            })
         };
         match open.get(&*outage.lead.2).filter(|_| folds).filter(is_close) {
-            Some(place) => runs[*place].push(outage),
+            Some(place) => runs[*place].push(story),
             None => {
                 open.insert(&outage.lead.2, runs.len());
-                runs.push(vec![outage]);
+                runs.push(vec![story]);
             }
         }
     }
 
     let (mut rows, short): (Vec<_>, Vec<_>) =
         runs.into_iter().partition(|run| run.len() >= FOLDED_MIN);
-    rows.extend(short.into_iter().flatten().map(|outage| vec![outage]));
-    rows.sort_by_key(|run| run.last().map(|first| std::cmp::Reverse(first.starts_at)));
+    rows.extend(short.into_iter().flatten().map(|story| vec![story]));
+    rows.sort_by_key(|run| run.last().map(|first| std::cmp::Reverse(first.main.starts_at)));
     rows
 }
 
 fn row(
     engine: &Handle,
-    run: &[&Outage],
-    escalations: &Escalations,
+    stories: &[&Story<'_>],
+    found: &FoundOutages,
     options: &ListOptions,
 ) -> Option<OutageRow> {
     let now = options.now;
+    let run = &Vec::from_iter(stories.iter().map(|story| story.main));
     let lead = run.iter().min_by_key(|outage| &outage.lead)?;
     let mut view = engine.describe_outage(lead)?;
 
-    let (to, attempts) = if run.len() == 1 {
+    let owners = stories.iter().flat_map(|story| story.outages()).flat_map(|one| &one.owners);
+    view.acknowledged_by =
+        BTreeSet::from_iter(owners).into_iter().map(ToString::to_string).collect();
+
+    let (to, attempts) = if let [story] = stories {
         let matcher =
             |(name, value): (&String, &String)| Matcher::equal(&**name, &**value).to_string();
         let filters = Vec::from_iter(view.labels.iter().map(matcher));
-        let of_group = |tab| {
-            let pairs = [("view", tab), ("receiver", &*view.receiver)].into_iter();
+        let of_group = |tab, has_receiver: bool| {
+            let receiver = has_receiver.then_some(("receiver", &*view.receiver));
+            let pairs = [("view", tab)].into_iter().chain(receiver);
             format!(
                 "history{}",
                 link::query(pairs.chain(filters.iter().map(|text| ("filter", &**text))))
@@ -175,40 +160,64 @@ fn row(
         let to = if view.alerts == 1 {
             format!("alerts/{}", view.fingerprint)
         } else {
-            of_group("alerts")
+            of_group("alerts", true)
         };
-        (to, of_group("notifications"))
+        (to, of_group("notifications", story.others.is_empty()))
     } else {
         summarize(engine, &mut view, run);
         let starts = Period { from: view.starts_at, to: run.first()?.starts_at };
         (unfolded(Some(&lead.lead.2), starts, options), String::new())
     };
 
-    let labels =
-        view.labels.iter().filter(|(name, _)| !matches!(&***name, "alertname" | "severity"));
-    let mut chips = chips(labels.map(|(name, value)| (&**name, &**value)));
-    chips.extend(place(engine, run, &view));
-    chips.sort_by_key(Chip::relevance);
-    chips.truncate(CHIPS_MAX);
-
-    let notified = run.iter().filter(|outage| !outage.notified.is_empty()).count();
-    let escalated = run.iter().filter(|outage| !escalations.places(outage).is_empty()).count();
-
     Some(OutageRow {
-        notified: match run.len() {
-            1 => view.notified_text() + &escalations.text(engine, lead),
-            all if escalated == 0 => format!("in {notified} of {all} outages"),
-            all => format!("in {notified} of {all} outages; {escalated} escalated"),
+        notified: match stories {
+            [story] => notified(engine, story, found),
+            _ => notified_in_run(stories, found),
         },
         count: run.len(),
         starts: When::recent(view.starts_at, now),
         length: view.length_text(now),
         class: severity_class(lead.lead.0),
-        chips,
+        chips: row_chips(engine, run, &view),
         to,
         attempts,
         view,
     })
+}
+
+/// Such as `chat by slack; pager by pagerduty; escalated to lead by pushover`.
+fn notified(engine: &Handle, story: &Story<'_>, found: &FoundOutages) -> String {
+    // A receiver may have thousands of groups with the same result.
+    let results = BTreeMap::from_iter(story.outages().map(|one| {
+        let is_escalation = found.escalation_groups.contains(&one.group);
+        let receiver = found.receivers.get(&one.group);
+        ((is_escalation, one.notified.is_empty(), receiver, &one.notified), one)
+    }));
+
+    let texts = results.into_iter().filter_map(|((is_escalation, ..), outage)| {
+        let text = engine.describe_outage(outage)?.notified_text();
+        if !is_escalation || outage.group == story.main.group {
+            return Some(text);
+        }
+        (!outage.notified.is_empty()).then(|| format!("escalated to {text}"))
+    });
+    Vec::from_iter(texts).join("; ")
+}
+
+/// Such as `in 4 of 5 outages (chat, lead, pager); 1 escalated`.
+fn notified_in_run(run: &[&Story<'_>], found: &FoundOutages) -> String {
+    let is_notified = |one: &Outage| !one.notified.is_empty();
+    let has_escalated =
+        |one: &Outage| is_notified(one) && found.escalation_groups.contains(&one.group);
+    let notified = run.iter().filter(|story| story.outages().any(is_notified)).count();
+    let escalated = run.iter().filter(|story| story.outages().any(has_escalated)).count();
+
+    let outages = run.iter().flat_map(|story| story.outages());
+    let receivers = outages.filter_map(|one| Some(&**found.receivers.get(&one.group)?));
+    let receivers = Vec::from_iter(BTreeSet::from_iter(receivers)).join(", ");
+
+    let text = format!("in {notified} of {} outages ({receivers})", run.len());
+    if escalated == 0 { text } else { format!("{text}; {escalated} escalated") }
 }
 
 /// The link to each outage of a period, of one alert name or of all.
@@ -223,29 +232,43 @@ fn unfolded(name: Option<&str>, period: Period, options: &ListOptions) -> String
     format!("history{}", link::query(pairs.chain(kept)))
 }
 
-/// The hosts of a row's first alerts, or another label that distinguishes them from other alerts.
-fn place(engine: &Handle, run: &[&Outage], view: &OutageView) -> Option<Chip> {
+/// The subjects of a row's first alerts, and the labels of its group.
+fn row_chips(engine: &Handle, run: &[&Outage], view: &OutageView) -> Vec<Chip> {
     let alerts =
         run.iter().flat_map(|outage| outage.alerts.iter().map(move |alert| (outage, *alert)));
     let samples: Vec<Labels> = alerts
-        .take(PLACES_MAX)
+        .take(SUBJECTS_MAX)
         .filter_map(|(outage, alert)| engine.labels_in(outage, alert))
         .collect();
+    let Some(first) = samples.first() else { return Vec::new() };
 
-    let values =
-        |name: &str| BTreeSet::from_iter(samples.iter().filter_map(|labels| labels.find(name)));
-    let names = samples.first()?.iter().map(|(name, _)| name).filter(|name| {
-        !matches!(*name, "alertname" | "severity")
-            && !is_internal(name)
-            && !view.labels.contains_key(*name)
+    let mut subjects = BTreeMap::<&str, BTreeSet<&str>>::new();
+    for (name, value) in samples.iter().filter_map(subject_or_label) {
+        subjects.entry(name).or_default().insert(value);
+    }
+
+    let relevance = Relevance::of(first.iter());
+    let grouped = view.labels.iter().map(|(name, value)| (&**name, &**value));
+    let mut grouped =
+        chips(grouped.filter(|(name, _)| is_chip(name) && !subjects.contains_key(name)));
+    grouped.sort_by_key(|chip| relevance.rank(&chip.name));
+
+    let subjects = subjects.into_iter().map(|(name, values)| {
+        let has_more = view.alerts > SUBJECTS_MAX && !view.labels.contains_key(name);
+        Chip::short(name, &(Vec::from_iter(values).join(", ") + if has_more { ", …" } else { "" }))
     });
-    let name = names.min_by_key(|name| {
-        let relevance = relevance(name, &Kv::default());
-        (relevance.0 > 1, values(name).len() == 1, relevance)
-    })?;
+    subjects.chain(grouped).take(CHIPS_MAX).collect()
+}
 
-    let more = if view.alerts > PLACES_MAX { ", …" } else { "" };
-    Some(Chip::short(name, &(Vec::from_iter(values(name)).join(", ") + more)))
+/// An `instance` that is not the subject names an exporter.
+fn subject_or_label(labels: &Labels) -> Option<(&str, &str)> {
+    let relevance = Relevance::of(labels.iter());
+    let others = labels.iter().filter(|(name, _)| is_chip(name) && *name != "instance");
+    subject(labels.iter()).or_else(|| others.min_by_key(|(name, _)| relevance.rank(name)))
+}
+
+fn is_chip(name: &str) -> bool {
+    !matches!(name, "alertname" | "severity") && !is_internal(name)
 }
 
 /// Turns the view of one outage into that of all of a row.
@@ -261,55 +284,94 @@ fn summarize(engine: &Handle, view: &mut OutageView, run: &[&Outage]) {
     alerts.dedup();
     view.alerts = alerts.len();
 
-    let owners = BTreeSet::from_iter(run.iter().flat_map(|outage| &outage.owners));
-    view.acknowledged_by = owners.into_iter().map(ToString::to_string).collect();
     view.starts_at = run.last().map_or(view.starts_at, |first| first.starts_at);
     view.labels.clear();
 }
 
-/// A lane for each alert name, the most severe first.
-fn chart(outages: &[Outage], options: &ListOptions) -> Chart {
-    let ListOptions { period, now, .. } = *options;
-    let mut by_name = HashMap::<&str, Vec<&Outage>>::new();
-    for outage in outages.iter().rev() {
-        by_name.entry(&outage.lead.2).or_default().push(outage);
+/// A time on a lane, with the severity rank of its outages.
+type Span = (u8, Period);
+
+#[derive(Default)]
+struct LaneSpans {
+    outages: Vec<Span>,
+    unknown: Vec<Span>,
+}
+
+/// A lane for each alert name, the most severe first. The lane without a name has all the rest.
+fn lanes<'a>(
+    stories: &[Story<'a>],
+    found: &'a FoundOutages,
+    options: &ListOptions,
+) -> Vec<(Option<&'a str>, LaneSpans)> {
+    let mut by_name = HashMap::<Option<&str>, LaneSpans>::new();
+    for outage in stories.iter().map(|story| story.main) {
+        let period =
+            Period { from: outage.starts_at, to: outage.end.map_or(options.now, |(at, _)| at) };
+        by_name.entry(Some(&outage.lead.2)).or_default().outages.push((outage.lead.0, period));
+    }
+    if options.folding != Folding::OnlyBackground {
+        for (name, gaps) in &found.dropped {
+            by_name.entry(Some(name)).or_default().unknown.extend(gaps.iter().map(|gap| (0, *gap)));
+        }
     }
 
     let mut lanes = Vec::from_iter(by_name);
-    lanes.sort_by_cached_key(|(name, all)| (all.iter().map(|one| one.lead.0).min(), *name));
+    lanes.sort_by_cached_key(|(name, lane)| {
+        (lane.outages.iter().map(|(rank, _)| *rank).min().unwrap_or(u8::MAX), *name)
+    });
     if lanes.len() > LANES_MAX {
-        let mut others = Vec::from_iter(lanes.drain(LANES_MAX - 1..).flat_map(|(_, all)| all));
-        others.sort_by_key(|outage| outage.starts_at);
-        lanes.push(("other alerts", others));
+        let mut rest = LaneSpans::default();
+        for (_, lane) in lanes.drain(LANES_MAX - 1..) {
+            rest.outages.extend(lane.outages);
+            rest.unknown.extend(lane.unknown);
+        }
+        lanes.push((None, rest));
     }
+    lanes
+}
 
+fn chart(stories: &[Story<'_>], found: &FoundOutages, options: &ListOptions) -> Chart {
+    let ListOptions { period, now, .. } = *options;
+    let lanes = lanes(stories, found, options);
+
+    let spans = lanes.iter().flat_map(|(_, lane)| lane.outages.iter().chain(&lane.unknown));
+    let from = spans.map(|(_, span)| span.from).min().unwrap_or(period.from).max(period.from);
     let to = period.to.min(now);
-    let from = outages.last().map_or(period.from, |first| first.starts_at.max(period.from));
     let resolution = time::since(to, from) / BARS_MAX;
 
-    let lane = |(name, all): (&str, Vec<&Outage>)| {
-        let mut bars: Vec<(u8, Period)> = Vec::new();
-        for outage in &all {
-            let end = outage.end.map_or(now, |(at, _)| at);
-            match bars.last_mut() {
-                Some((rank, bar)) if outage.starts_at <= time::add(bar.to, resolution) => {
-                    *rank = outage.lead.0.min(*rank);
-                    bar.to = end.max(bar.to);
-                }
-                _ => bars.push((outage.lead.0, Period { from: outage.starts_at, to: end })),
-            }
-        }
+    let draft = |(only_name, mut lane): (Option<&str>, LaneSpans)| {
+        let name = only_name.unwrap_or("other alerts");
+        lane.unknown.extend(found.expired.filter(|gap| gap.to > from).map(|gap| (0, gap)));
 
-        let only_name = Some(name).filter(|name| all.iter().all(|one| *one.lead.2 == **name));
-        let mut draft = Draft::new(name.to_owned());
-        draft.spans.extend(bars.into_iter().map(|(rank, bar)| DraftBar {
+        let unknown = joined(lane.unknown, resolution).into_iter().map(|(_, bar)| DraftBar {
+            class: UNKNOWN,
+            begin: bar.from,
+            end: bar.to,
+            title: format!("{name}: unknown until {}", exact(bar.to)),
+            to: String::new(),
+        });
+        let outages = joined(lane.outages, resolution).into_iter().map(|(rank, bar)| DraftBar {
             class: severity_class(rank),
             begin: bar.from,
             end: bar.to,
             title: format!("{name} from {}", exact(bar.from)),
             to: unfolded(only_name, bar, options),
-        }));
-        draft
+        });
+        Draft { spans: unknown.chain(outages).collect(), ..Draft::new(name.to_owned()) }
     };
-    Chart::between("Outages", lanes.into_iter().map(lane).collect(), (from, to), now)
+    Chart::between("Outages", lanes.into_iter().map(draft).collect(), (from, to), now)
+}
+
+/// Joins the spans that are at most `resolution` apart.
+fn joined(mut spans: Vec<Span>, resolution: Duration) -> Vec<Span> {
+    spans.sort_by_key(|(_, span)| span.from);
+    spans.dedup_by(|(next_rank, next), (rank, bar)| {
+        let is_close = next.from <= time::add(bar.to, resolution);
+        if is_close {
+            *rank = (*rank).min(*next_rank);
+            bar.to = bar.to.max(next.to);
+        }
+        is_close
+    });
+    spans
 }

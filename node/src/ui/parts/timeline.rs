@@ -7,7 +7,7 @@ use http::Response;
 use jiff::Timestamp;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::time;
-use tocsin_core::timeline::TimelineLine;
+use tocsin_core::timeline::{EventKind, MutedBy, TimelineLine};
 use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
@@ -15,11 +15,14 @@ use super::labels::{Chip, chips};
 use super::when::When;
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertTimeline;
+use crate::message::Relevance;
 
-/// What happened to an alert in one of its groups.
+/// What happened to an alert in all its groups.
 pub(crate) struct ShownTimeline {
-    pub(crate) receiver: String,
+    /// The newest first.
     pub(crate) lines: Vec<ShownLine>,
+    /// Episodes that began this week.
+    fired: u32,
 }
 
 /// A [`TimelineLine`] whose times the script can show in the reader's zone.
@@ -37,19 +40,107 @@ impl From<TimelineLine> for ShownLine {
     }
 }
 
-impl From<AlertTimeline> for ShownTimeline {
-    fn from(timeline: AlertTimeline) -> Self {
-        let mut lines: Vec<TimelineLine> = Vec::new();
-        for line in timeline.timeline.lines(&timeline.receiver) {
-            match lines.last_mut().and_then(|last| Some((joined(last, &line)?, last))) {
-                Some((text, last)) => last.text = text,
-                None => lines.push(line),
-            }
+impl ShownTimeline {
+    pub(crate) fn new(mut timelines: Vec<AlertTimeline>, now: Timestamp) -> Self {
+        // The oldest timeline knows best whether the alert has "fired" or "fired again".
+        timelines.sort_by_cached_key(|one| {
+            let start = one.timeline.events().first().map(|event| event.at);
+            (start, one.receiver.clone(), one.group_key.clone())
+        });
+
+        let mut all = Vec::from_iter(timelines.iter().enumerate().flat_map(entries));
+        all.sort_by_key(|entry| entry.line.at);
+
+        let mut lines = distinct(all);
+        if let Some(first) = lines.first_mut()
+            && timelines.iter().any(|one| one.timeline.dropped() > 0)
+        {
+            first.suffix += "; some later events are no longer known";
         }
 
-        let lines = lines.into_iter().map(ShownLine::from).collect();
-        Self { lines, receiver: timeline.receiver.into() }
+        let fired = timelines.iter().map(|one| one.timeline.week(now, false).fired).max();
+        Self {
+            lines: lines.into_iter().rev().map(ShownLine::from).collect(),
+            fired: fired.unwrap_or_default(),
+        }
     }
+
+    pub(crate) fn frequency(&self) -> String {
+        match self.fired {
+            0 => String::new(),
+            1 => "Fired once this week.".to_owned(),
+            times => format!("Fired {times} times this week."),
+        }
+    }
+}
+
+/// An event, with the numbers of the groups that have recorded the event.
+struct Entry {
+    line: TimelineLine,
+    topic: Topic,
+    /// Equal for one event in all groups, although the groups may record different times.
+    fact: String,
+    groups: Vec<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Topic {
+    State,
+    Mute,
+    /// Notifications and time intervals, which concern only the group with this number.
+    Group(usize),
+}
+
+/// The events of one group, oldest first.
+fn entries((group, stored): (usize, &AlertTimeline)) -> Vec<Entry> {
+    let AlertTimeline { timeline, receiver, .. } = stored;
+    let mut entries: Vec<Entry> = Vec::new();
+    let mut is_interval = false;
+
+    for (event, mut line) in timeline.events().iter().zip(timeline.lines(receiver)) {
+        if let EventKind::Muted(mute) = &event.kind {
+            is_interval = matches!(mute, MutedBy::During(_) | MutedBy::Outside(_));
+        }
+        if entries.is_empty() {
+            // The number of dropped events holds only for this group.
+            line.suffix.clear();
+        }
+
+        let (topic, fact) = match event.kind {
+            EventKind::Fired => (Topic::State, "fired".to_owned()),
+            EventKind::Ended(_) => (Topic::State, "ended".to_owned()),
+            EventKind::Notified { .. } => (Topic::Group(group), String::new()),
+            _ if is_interval => {
+                line.suffix = format!(" for {receiver}");
+                (Topic::Group(group), String::new())
+            }
+            _ => (Topic::Mute, line.text.clone()),
+        };
+
+        match entries.last_mut().and_then(|last| Some((joined(&last.line, &line)?, last))) {
+            Some((text, last)) => last.line.text = text,
+            None => entries.push(Entry { line, topic, fact, groups: vec![group] }),
+        }
+    }
+    entries
+}
+
+/// Drops each event that repeats another group's latest or simultaneous event of the same topic.
+fn distinct(entries: Vec<Entry>) -> Vec<TimelineLine> {
+    let mut kept: Vec<Entry> = Vec::new();
+
+    for entry in entries {
+        let earlier = kept.iter_mut().rev().filter(|one| one.topic == entry.topic).enumerate();
+        let same = earlier
+            .take_while(|(age, one)| *age == 0 || one.line.at == entry.line.at)
+            .find(|(_, one)| one.fact == entry.fact && !one.groups.contains(&entry.groups[0]));
+
+        match same {
+            Some((_, same)) => same.groups.extend(entry.groups),
+            None => kept.push(entry),
+        }
+    }
+    kept.into_iter().map(|entry| entry.line).collect()
 }
 
 /// One line for two integrations that got the same message within a minute.
@@ -65,12 +156,6 @@ fn joined(first: &TimelineLine, next: &TimelineLine) -> Option<String> {
     (time::since(next.at, first.at).as_secs() < 60).then(|| format!("{whom} by {by}, {also}{end}"))
 }
 
-/// What happened to an alert, by receiver.
-pub(crate) fn shown(mut timelines: Vec<AlertTimeline>) -> Vec<ShownTimeline> {
-    timelines.sort_by(|a, b| (&a.receiver, &a.group_key).cmp(&(&b.receiver, &b.group_key)));
-    timelines.into_iter().map(ShownTimeline::from).collect()
-}
-
 #[derive(Template)]
 #[template(path = "ended.html", whitespace = "minimize")]
 struct EndedPage {
@@ -78,7 +163,10 @@ struct EndedPage {
     name: String,
     summary: String,
     labels: Vec<Chip>,
-    timelines: Vec<ShownTimeline>,
+    alert: Fingerprint,
+    /// Whether the visitor may silence the alert.
+    is_permitted: bool,
+    timeline: ShownTimeline,
 }
 
 /// The page of an alert that does not fire; `None` if nothing is known of it.
@@ -90,10 +178,18 @@ pub(crate) fn ended(
     let f = Frame::new(app, request, "history", "alerts silences log");
     let timelines = app.engine.timelines_of(alert);
     let labels = &timelines.last()?.labels;
-    let name = name(labels, alert);
-    let summary = timelines.last()?.timeline.summary().to_owned();
-    let page =
-        EndedPage { f, name, summary, labels: chips(labels.iter()), timelines: shown(timelines) };
+
+    let latest =
+        timelines.iter().max_by_key(|one| one.timeline.events().last().map(|last| last.at));
+    let page = EndedPage {
+        f,
+        name: name(labels, alert),
+        summary: latest?.timeline.summary().to_owned(),
+        labels: subject_first(labels).collect(),
+        alert,
+        is_permitted: request.actor.responds_to(labels),
+        timeline: ShownTimeline::new(timelines, request.now),
+    };
     Some(answer(request, &page))
 }
 
@@ -122,7 +218,7 @@ pub(crate) fn last_events(
         Some(LastEvent {
             when: When::distance(line.at, now),
             name: name(&labels, alert),
-            chips: chips(labels.iter().filter(|(name, _)| *name != "alertname")),
+            chips: subject_first(&labels).filter(|chip| chip.name != "alertname").collect(),
             to: format!("alerts/{alert}"),
             receiver: receiver.into(),
             line: line.into(),
@@ -131,9 +227,90 @@ pub(crate) fn last_events(
     found.filter_map(event).collect()
 }
 
+fn subject_first(labels: &Labels) -> impl Iterator<Item = Chip> {
+    let relevance = Relevance::of(labels.iter());
+    let mut chips = chips(labels.iter());
+    chips.sort_by_key(|chip| relevance.rank(&chip.name));
+    chips.into_iter()
+}
+
 pub(crate) fn name(labels: &Labels, alert: Fingerprint) -> String {
     match labels.get("alertname") {
         "" => alert.to_string(),
         name => name.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_core::report::Days;
+    use tocsin_core::timeline::{EndCause, Event, Timeline};
+
+    use super::*;
+
+    fn at(minute: i64) -> Timestamp {
+        Timestamp::from_second(minute * 60).unwrap()
+    }
+
+    fn group(receiver: &str, events: &[(i64, &str)]) -> AlertTimeline {
+        let event = |(minute, word): &(i64, &str)| Event {
+            at: at(*minute),
+            kind: match *word {
+                "fire" => EventKind::Fired,
+                "end" => EventKind::Ended(EndCause::Resolved),
+                "inhibit" => EventKind::Muted(MutedBy::Inhibition("NodeDown".into())),
+                "night" => EventKind::Muted(MutedBy::During("night".into())),
+                "unmute" => EventKind::Unmuted { by: "".into() },
+                name => EventKind::Notified { integration: name.into(), resolved: false },
+            },
+        };
+
+        AlertTimeline {
+            labels: Labels::default(),
+            receiver: receiver.into(),
+            group_key: String::new(),
+            group_labels: Labels::default(),
+            timeline: Timeline::new(events.iter().map(event).collect(), 0, Days::default()),
+        }
+    }
+
+    #[track_caller]
+    fn check(chat: &[(i64, &str)], pager: &[(i64, &str)], expected: &[&str]) {
+        let shown = ShownTimeline::new(vec![group("pager", pager), group("chat", chat)], at(60));
+        let texts = Vec::from_iter(shown.lines.into_iter().map(|line| line.text + &line.suffix));
+        assert_eq!(texts, expected);
+    }
+
+    #[test]
+    fn an_event_of_two_groups_is_one_line() {
+        check(
+            &[(0, "fire"), (1, "slack"), (1, "email"), (5, "inhibit")],
+            &[(0, "fire"), (2, "sns"), (7, "inhibit")],
+            &[
+                "inhibited by NodeDown",
+                "notified pager by sns",
+                "notified chat by slack, email",
+                "fired",
+            ],
+        );
+    }
+
+    #[test]
+    fn each_episode_is_listed_once() {
+        let both = [(0, "fire"), (5, "end"), (5, "fire"), (9, "end")];
+        let expected = ["resolved", "fired again", "resolved", "fired"];
+
+        check(&both, &both, &expected);
+        check(&[(0, "fire"), (9, "end")], &both, &expected);
+        check(&[(5, "fire"), (9, "end")], &both, &expected);
+    }
+
+    #[test]
+    fn a_time_interval_names_its_receiver() {
+        check(
+            &[(0, "fire")],
+            &[(0, "fire"), (1, "night"), (9, "unmute")],
+            &["no longer muted for pager", "muted during night for pager", "fired"],
+        );
     }
 }
