@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from .host import CONFIG, Json
 from .service import flag_value
+from .tree import digest
 
 # OpenSSL's X509_V_FLAG_PARTIAL_CHAIN: the balancer trusts any certificate in its CA file.
 PARTIAL_CHAIN = 0x80000
@@ -37,6 +38,11 @@ class Endpoint:
             "login": login_of_senders(has_users, access),
             "certificate": (self.tls.get("client_auth_type") or "").startswith("Require"),
         }
+
+    def shown_entrance(self) -> Json:
+        """For results, which only compare the prefix and must not show a flag's value."""
+        prefix = self.entrance["prefix"]
+        return {**self.entrance, "prefix": prefix and digest(prefix.encode())[:8]}
 
     def objection(self, server: Json, authorities: Json) -> Optional[str]:
         """Why a server of `balancer.describe` cannot use this node."""

@@ -32,7 +32,7 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
     is_running = unit.is_running(wanted.role)
     present = wanted.present_settings()
 
-    wrapper = future_view(wanted) if is_installed else []
+    wrapper = future_view(wanted, present) if is_installed else []
     setup = preview(wanted, wrapper, [])
     future = wanted.future_settings()
 
@@ -67,7 +67,7 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
     return {**result, "routes": routes, **node_facts(wanted, present, future, address, balancers)}
 
 
-def future_view(service: Service) -> List[object]:
+def future_view(service: Service, present: Json) -> List[object]:
     """The beginning of a command that sees the future /etc/tocsin in place of the present one."""
     files = dict(service.files)
     if service.role == "lb" and bridge.exists():
@@ -77,8 +77,19 @@ def future_view(service: Service) -> List[object]:
 
     future = service.scratch / "future"
     tree.make_future(future, files, service.deletions)
-    script = f'mount --bind -o ro "$0" {CONFIG} && exec "$@"'
-    return ["unshare", "--mount", "sh", "-c", script, future]
+    view = ["unshare", "--mount", *bound(future, CONFIG)]
+
+    # The check predicts a start, which may keep a deleted team. Here a reload follows.
+    storage = present["environment"].get("TOCSIN_STORAGE_PATH", "")
+    teams = CONFIG / (flag_value(present, "storage.path") or storage) / "teams.json"
+    if (service.deletions or DELETION_MARK.exists()) and teams.exists():
+        tree.write(service.scratch, teams.name, b"[]")
+        view += bound(service.scratch / teams.name, teams)
+    return view
+
+
+def bound(source: Path, target: Path) -> List[object]:
+    return ["sh", "-c", 'mount --bind -o ro "$0" "$1" && shift && exec "$@"', source, target]
 
 
 def preview(service: Service, wrapper: List[object], options: List[str]) -> SetupRun:
@@ -189,8 +200,8 @@ def node_facts(
     advertised = balancer.split(flag_value(future, "cluster.advertise-address"))[0]
 
     return {
-        "before": [before.entrance],
-        "after": [after.entrance],
+        "before": [before.shown_entrance()],
+        "after": [after.shown_entrance()],
         "has_secret": (CONFIG / SECRET).exists(),
         "addresses": [address, advertised],
         "links": {
