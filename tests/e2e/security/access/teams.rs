@@ -216,7 +216,7 @@ fn pages_offer_only_permitted_actions_and_fill_in_the_team() {
 #[test]
 fn a_responder_of_two_teams_gets_a_silence_for_each() {
     let site = Site::start(1);
-    let alerts = ["db", "web", "mail"].map(|team| site.bearer("admin").fire("Down", team));
+    let alerts = ["db", "web", "mail"].map(|team| site.bearer("admin").fire(team, team));
     let ann = site
         .anonymous()
         .with("X-Tocsin-Proxy-Secret", PROXY_SECRET)
