@@ -250,7 +250,7 @@ impl RandomTree {
         let hash = xxh3_64_with_seed(name.as_bytes(), self.seed);
         let shift = if self.edit && hash.is_multiple_of(7) { 32 } else { 8 };
 
-        choices[usize::try_from(hash >> shift).unwrap() % choices.len()]
+        choices[usize::try_from(hash >> shift).expect("64 bits") % choices.len()]
     }
 
     fn children(&self, path: &str) -> Vec<Value> {
@@ -273,7 +273,7 @@ impl RandomTree {
 
     fn config(&self) -> String {
         let route = json!({"receiver": "chat", "group_wait": "1h", "routes": self.children("")});
-        format!("route: {route}\n{}", &CONFIG[CONFIG.find("receivers:").unwrap()..])
+        format!("route: {route}\n{}", &CONFIG[CONFIG.find("receivers:").expect("a section")..])
     }
 }
 
