@@ -96,13 +96,8 @@ impl Core {
 
         response.is_configured = self.options.peers.iter().any(|peer| unused.contains(peer));
         for address in unused.iter().filter_map(|address| address.parse().ok()) {
-            let resolved_at = lock(&self.net.configured).get(&address).copied();
-            if resolved_at.is_some_and(|at| mono::now() < at + RESOLVED_WITHIN) {
-                response.is_configured = true;
-                lock(&self.net.retired).insert(address);
-            } else {
-                lock(&self.net.forgotten).insert(address);
-            }
+            let is_recent = |listed_at| mono::now() < listed_at + RESOLVED_WITHIN;
+            response.is_configured |= self.net.addresses.forget(address, is_recent);
         }
 
         // Has the stored peers written again, even if the view no longer counted the member.

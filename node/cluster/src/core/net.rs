@@ -1,7 +1,6 @@
 //! What the connections of one node share.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::net::SocketAddr;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -10,6 +9,7 @@ use bytes::Bytes;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::addresses::Addresses;
 use super::keyring::Keyring;
 use super::refusals::Refusals;
 use super::rounds::Rounds;
@@ -26,16 +26,7 @@ const SLOW_FOR: Duration = Duration::from_secs(5);
 pub(crate) struct Net {
     /// Outgoing control connections by node id, with their numbers.
     pub(crate) controls: Mutex<BTreeMap<String, (u64, mpsc::Sender<Message>)>>,
-    /// Addresses that are dialled. The notify lets the next try begin at once.
-    pub(crate) dialers: Mutex<HashMap<SocketAddr, Arc<Notify>>>,
-    /// Addresses of this node itself.
-    pub(crate) own: Mutex<HashSet<SocketAddr>>,
-    /// Addresses that were tried at least once.
-    pub(crate) attempted: Mutex<HashSet<SocketAddr>>,
-    /// Addresses from flags and name lookups, with the time of the last lookup.
-    pub(crate) configured: Mutex<HashMap<SocketAddr, Duration>>,
-    /// The error of each dialled address whose last attempt failed.
-    pub(crate) dial_errors: Mutex<BTreeMap<SocketAddr, String>>,
+    pub(crate) addresses: Addresses,
     /// This node's health report, which Pings carry.
     pub(crate) report: Mutex<Bytes>,
     pub(crate) rounds: Rounds,
@@ -45,10 +36,6 @@ pub(crate) struct Net {
     pub(crate) next_claim: AtomicU64,
     /// Responses to requests to forget a member, with the name of the responding node.
     pub(crate) forget_responses: broadcast::Sender<(String, ForgetResponse)>,
-    /// Addresses of forgotten members, until their dialers have ended.
-    pub(crate) forgotten: Mutex<HashSet<SocketAddr>>,
-    /// Configured addresses of forgotten members: still dialled, but not reported as missing.
-    pub(crate) retired: Mutex<HashSet<SocketAddr>>,
     /// Peers that did not answer a claim in time, and until when they count as slow.
     slow: Mutex<HashMap<String, Duration>>,
     /// Ends listening and dialling before this node leaves.
@@ -71,19 +58,13 @@ impl Net {
         Self {
             network,
             controls: Mutex::default(),
-            dialers: Mutex::default(),
-            own: Mutex::default(),
-            attempted: Mutex::default(),
-            configured: Mutex::default(),
-            dial_errors: Mutex::default(),
+            addresses: Addresses::default(),
             report: Mutex::default(),
             rounds: Rounds::default(),
             refusals: Mutex::default(),
             answers: Mutex::default(),
             next_claim: AtomicU64::new(1),
             forget_responses: broadcast::Sender::new(64),
-            forgotten: Mutex::default(),
-            retired: Mutex::default(),
             slow: Mutex::default(),
             closing: CancellationToken::new(),
             leave_acks: Notify::new(),
@@ -119,14 +100,6 @@ impl Net {
     pub(crate) fn mark_slow(&self, ids: impl Iterator<Item = String>) {
         let until = mono::now() + SLOW_FOR;
         lock(&self.slow).extend(ids.map(|id| (id, until)));
-    }
-
-    pub(crate) fn is_attempted(&self, address: SocketAddr) -> bool {
-        lock(&self.attempted).contains(&address)
-    }
-
-    pub(crate) fn is_own(&self, address: SocketAddr) -> bool {
-        lock(&self.own).contains(&address)
     }
 
     /// `None` on a simulated network, which needs no TLS.

@@ -462,11 +462,10 @@ mod tests {
         let port = tocsin_testkit::Port::reserve();
         let gone = port.address;
         let core = &cluster.core;
-        let configured = || crate::base::lock::lock(&core.net.configured);
-        configured().insert(gone, mono::now());
+        core.net.addresses.list(gone, mono::now());
         crate::mesh::ensure(core, gone, false);
         let given_up = async {
-            while configured().contains_key(&gone) {
+            while core.net.addresses.listed_at(gone).is_some() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };

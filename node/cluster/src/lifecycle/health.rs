@@ -80,15 +80,16 @@ impl Cluster {
         let bound = options.unreachable_after().saturating_sub(options.probe_interval);
         let is_recent = |at: Option<Duration>| at.is_some_and(|at| age(at) < bound);
 
-        let errors = lock(&self.core.net.dial_errors).clone();
+        let failures = self.core.net.addresses.failures();
         let members = lock(&self.core.members);
         let links = members.peers.iter().map(|(name, peer)| {
+            let failure = peer.address.parse().ok().and_then(|address| failures.get(&address));
             let link = PeerLink {
                 incoming: members.is_open(name, ConnectionKind::ControlIn)
                     && is_recent(peer.last_ping),
                 outgoing: members.is_open(name, ConnectionKind::ControlOut)
                     && is_recent(peer.last_pong),
-                error: peer.address.parse().ok().and_then(|address| errors.get(&address).cloned()),
+                error: failure.map(|failure| failure.error.clone()),
             };
             (name.clone(), link)
         });
@@ -96,9 +97,7 @@ impl Cluster {
     }
 
     fn unreached_peers(&self) -> BTreeMap<String, String> {
-        let errors = lock(&self.core.net.dial_errors).clone();
-        let mut configured = lock(&self.core.net.configured).clone();
-        configured.retain(|address, _| !lock(&self.core.net.retired).contains(address));
+        let failures = self.core.net.addresses.failures();
         let members = lock(&self.core.members);
 
         let mut unreached = BTreeMap::new();
@@ -109,11 +108,11 @@ impl Cluster {
             unreached.insert(name.to_owned(), "the name cannot be resolved".to_owned());
         }
 
-        for (address, error) in errors {
+        for (address, failure) in failures {
             // An address that has left DNS is still dialled for hours, but is not missing.
-            let is_listed = configured.get(&address).is_some_and(|at| age(*at) < RESOLVE_EVERY * 2);
+            let is_listed = failure.expected_at.is_some_and(|at| age(at) < RESOLVE_EVERY * 2);
             if is_listed || unreached.contains_key(&address.to_string()) {
-                unreached.insert(address.to_string(), error);
+                unreached.insert(address.to_string(), failure.error);
             }
         }
         unreached

@@ -142,7 +142,7 @@ async fn join(
 
 fn expect(core: &Arc<Core>, address: SocketAddr, id: Option<&str>) {
     let mine = lock(&core.members).me.address == address.to_string();
-    if !mine && !core.net.is_own(address) {
+    if !mine && !core.net.addresses.is_own(address) {
         core.with_members(|members, now| members.expect(address, id, now));
         mesh::ensure(core, address, false);
     }
@@ -173,8 +173,7 @@ async fn resolve_once(core: &Arc<Core>) {
         match found {
             Ok(found) => {
                 for address in found {
-                    let seen = lock(&core.net.configured).insert(address, mono::now());
-                    if seen.is_none() {
+                    if core.net.addresses.list(address, mono::now()) {
                         core.counts.refresh_joins.inc();
                         expect(core, address, None);
                     }
@@ -208,7 +207,7 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live).collect();
     let synced = |id: &String| core.net.rounds.is_synced(id);
     let unreached: Vec<SocketAddr> = members.unreached().collect();
-    let untried = unreached.iter().find(|it| !core.net.is_attempted(**it));
+    let untried = unreached.iter().find(|it| !core.net.addresses.is_attempted(**it));
     let connecting = members
         .peers
         .iter()

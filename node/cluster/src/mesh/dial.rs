@@ -48,25 +48,15 @@ enum DialError {
 
 /// Keeps `address` connected from now on, unless it is this node's own. `retry_now`: does not wait for the next try.
 pub(crate) fn ensure(core: &Arc<Core>, address: SocketAddr, retry_now: bool) {
-    if core.net.closing.is_cancelled() || core.net.is_own(address) {
+    if core.net.closing.is_cancelled() {
         return;
     }
-    lock(&core.net.forgotten).remove(&address);
-    let mut dialers = lock(&core.net.dialers);
-    if let Some(dialer) = dialers.get(&address) {
-        if retry_now {
-            dialer.notify_one();
-        }
-        return;
-    }
-    let dialer = Arc::new(Notify::new());
-    dialers.insert(address, Arc::clone(&dialer));
-    drop(dialers);
+    let Some(dialer) = core.net.addresses.start(address, retry_now) else { return };
+
     let (core, spawner) = (Arc::clone(core), core);
     spawner.spawn(async move {
         dial(&core, address, &dialer).await;
-        lock(&core.net.dial_errors).remove(&address);
-        lock(&core.net.dialers).remove(&address);
+        core.net.addresses.stop(address);
     });
 }
 
@@ -76,16 +66,13 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
     // The node that answered last.
     let mut known = None::<String>;
     loop {
-        let result = connect(core, address, false).await;
-        lock(&core.net.attempted).insert(address);
-        match result {
+        match connect(core, address, false).await {
             Ok(opened) => {
-                lock(&core.net.dial_errors).remove(&address);
-                lock(&core.net.retired).remove(&address);
+                let is_own = opened.peer.id == core.identity.id;
+                core.net.addresses.reach(address, is_own);
                 core.with_members(|members, _| members.address_answered(address));
                 refusals = 0;
-                if opened.peer.id == core.identity.id {
-                    lock(&core.net.own).insert(address);
+                if is_own {
                     return;
                 }
                 let open = lock(&core.members).is_open(&opened.peer.id, ConnectionKind::ControlOut);
@@ -105,7 +92,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
                 last_ok = mono::now();
             }
             Err(error) => {
-                lock(&core.net.dial_errors).insert(address, error.to_string());
+                core.net.addresses.fail(address, error.to_string());
                 let is_news = failures > 0 && known.is_none() && core.net.may_log("unreachable");
                 if is_news {
                     warn!(%address, error = %error, "cannot reach a peer, will retry");
@@ -131,7 +118,7 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
         }
         let idle = mono::now().saturating_sub(last_ok);
         if is_given_up(core, address, known.as_ref(), idle) && !is_only_incoming(core, address) {
-            lock(&core.net.configured).remove(&address);
+            core.net.addresses.unlist(address);
             return;
         }
         if failures > 1 && is_only_incoming(core, address) && core.net.may_log("one way") {
@@ -148,11 +135,11 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
 
 /// Whether the address is obsolete: no longer configured or resolved, and its member is gone for too long or has moved.
 fn is_given_up(core: &Core, address: SocketAddr, known: Option<&String>, idle: Duration) -> bool {
-    if lock(&core.net.forgotten).remove(&address) {
+    if core.net.addresses.take_forgotten(address) {
         return true;
     }
 
-    let seen = lock(&core.net.configured).get(&address).copied();
+    let seen = core.net.addresses.listed_at(address);
     let idle = seen.map_or(idle, |seen| idle.min(mono::now().saturating_sub(seen)));
     let text = address.to_string();
     let members = lock(&core.members);
