@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::cluster::Cluster;
-use super::ready::RESOLVE_EVERY;
+use super::resolve::RESOLVE_EVERY;
 use crate::base::lock::lock;
 use crate::base::mono;
 use crate::members::member::ConnectionKind;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
-use super::ready::RESOLVE_EVERY;
+use super::resolve::RESOLVE_EVERY;
 use crate::base::address;
 use crate::base::error::ClusterError;
 use crate::base::lock::lock;

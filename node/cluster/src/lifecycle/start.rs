@@ -177,7 +177,7 @@ impl Core {
                 match runtime {
                     Ok(runtime) => {
                         runtime.spawn(memory::keep_returning());
-                        runtime.block_on(crate::lifecycle::ready::run(&core, started));
+                        runtime.block_on(crate::lifecycle::tasks::run(&core, started));
                     }
                     Err(error) => {
                         // Fails only when the caller was dropped.

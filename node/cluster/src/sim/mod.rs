@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 pub use disk::Disk;
 pub use net::{HostNetwork, Hub, address, ip};
 
-use crate::lifecycle::ready;
+use crate::lifecycle::tasks;
 use crate::{Clocks, Cluster, ClusterError, Kind, Options, Table};
 
 impl Cluster {
@@ -37,7 +37,7 @@ impl Cluster {
 
         let (started, start) = oneshot::channel();
         let core = Arc::clone(&cluster.core);
-        tokio::spawn(async move { ready::run(&core, started).await });
+        tokio::spawn(async move { tasks::run(&core, started).await });
         start.await.expect("the task reports its start before it ends")?;
         Ok(cluster)
     }

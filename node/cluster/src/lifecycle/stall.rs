@@ -1,0 +1,44 @@
+//! The tick that detects silent members and stalls of this process.
+
+use std::time::Duration;
+
+use tracing::warn;
+
+use crate::base::mono;
+use crate::core::Core;
+use crate::members::view::MemberState;
+
+const TICK: Duration = Duration::from_millis(200);
+/// Stalls from this length on are ingest gaps: reports of alerts may have been missed.
+const LONG_STALL: Duration = Duration::from_secs(60);
+
+pub(super) async fn watch(core: &Core) {
+    let mut every = tokio::time::interval(TICK);
+    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        every.tick().await;
+        let now = mono::now();
+        let stalled = core.counts.stall(now);
+        let live: Vec<String> = core.with_members(|members, now| {
+            if stalled.is_none() {
+                return Vec::new();
+            }
+            members.restart_timers(now);
+            let live = members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live);
+            live.map(|(id, _)| id.clone()).collect()
+        });
+        if let Some(length) = stalled {
+            warn!(?length, "process stood still, catching up");
+            if LONG_STALL <= length {
+                // Before others see that the stall is over.
+                core.note_ingest_gap(Duration::ZERO);
+            }
+        }
+        if core.status().ready && !live.is_empty() {
+            core.caught_up.send_replace(false);
+        }
+        live.iter().for_each(|id| core.net.rounds.set_due(id));
+        core.counts.ticked(now);
+        core.ticks.send_modify(|ticks| *ticks += 1);
+    }
+}

@@ -1,0 +1,70 @@
+//! Once a second: expires records, and updates the status that pings carry.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::warn;
+
+use super::ready;
+use crate::base::lock::lock;
+use crate::core::{Core, Replica};
+use crate::members::view::MemberState;
+
+/// Difference between clocks above which a warning is logged.
+const CLOCKS_APART: Duration = Duration::from_secs(2);
+
+pub(super) async fn run(core: &Core) {
+    core.wait_clock_checked().await;
+
+    let mut every = tokio::time::interval(Duration::from_secs(1));
+    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut saw_fewer = false;
+    loop {
+        every.tick().await;
+        core.state.expire(core.now_ms());
+        warn_of_clocks(core);
+
+        let healthy = core.store.facts().healthy;
+        saw_fewer = update_status(core, healthy, saw_fewer);
+        ready::follow_disk(core, healthy);
+    }
+}
+
+/// Returns whether a peer reaches more members than this node; `saw_fewer` is the previous result.
+fn update_status(core: &Core, healthy: bool, saw_fewer: bool) -> bool {
+    let offset = lock(&core.members).clock_offset();
+    // Borrowed once: a second borrow could deadlock with a waiting writer.
+    let view = Arc::clone(&core.view.borrow());
+
+    // Twice in a row: a peer's count is up to a second old when a member joins or dies.
+    let ready_members = view.present().filter(|member| member.ready).count() as u64;
+    let sees_fewer = lock(&core.members).has_better_connected_peer(ready_members);
+    let has_cut_link = sees_fewer && saw_fewer;
+
+    core.set_status(|status| {
+        status.disk_failed = !healthy;
+        status.ready_members = ready_members;
+        status.has_cut_link = Some(has_cut_link && status.ready);
+        // Every node passes on the ingest gap whose grace ends last, so that it reaches nodes
+        // without a connection to its origin.
+        status.ingest_gap = view.ingest_gap(core.now_ms()).unwrap_or(status.ingest_gap);
+        if let Some(offset) = offset.filter(|at| 100 <= (status.clock_offset_ms - at).abs()) {
+            status.clock_offset_ms = offset;
+        }
+    });
+    sees_fewer
+}
+
+/// Of two clocks that differ either may be wrong.
+fn warn_of_clocks(core: &Core) {
+    let members = lock(&core.members);
+    for (peer, facts) in members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live) {
+        let Some(offset_ms) = facts.offset_ms else { continue };
+        // The offset is uncertain by half the round trip.
+        let doubt = facts.round_trip.unwrap_or_default() / 2;
+        let apart = Duration::from_millis(offset_ms.unsigned_abs()).saturating_sub(doubt);
+        if CLOCKS_APART < apart && core.net.may_log("clock") {
+            warn!(peer, offset_ms, "the clock of a peer differs from this node's, check both");
+        }
+    }
+}
