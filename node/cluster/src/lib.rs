@@ -18,6 +18,21 @@
 //! | `state` | all records: merges, digests, expiry |
 //! | `store` | the log and its snapshots on disk |
 //! | `base` | records and stamps, clocks, options, errors |
+//!
+//! # Lock order
+//!
+//! No lock is held across an `await`. A thread that holds a lock takes only locks of later rows:
+//!
+//! | Lock | Held while |
+//! |---|---|
+//! | 1. `State` | a write, a merge or an expiry runs; the tables take their own locks inside |
+//! | 2. `Core::members` | members change, and the new view is published |
+//! | 3. `Core::links`, `Net::controls`, `Deadlines` | one link, queue or wait is looked up |
+//! | 4. a link's queue, the log's queue | writes are queued or acknowledged |
+//! | 5. all others, such as `Addresses`, `Rounds`, `Claims` and a `Wait` | one method runs |
+//!
+//! A borrow of a `watch` channel is a lock of the last row. Clone the view's `Arc` rather than
+//! borrow twice: the second borrow could deadlock with a waiting writer.
 
 mod base;
 mod core;
