@@ -115,7 +115,8 @@
       when: tocsin_is_node and not tocsin_any_failure
       block:
         - name: Start the node
-          ansible.builtin.systemd: {name: tocsin-node, state: started, enabled: true}
+          ansible.builtin.command: systemctl enable --now tocsin-node
+          changed_when: true
       rescue: *note_failure
 
     # After the nodes, or the first health checks would mark all servers down.
@@ -123,7 +124,8 @@
       when: not tocsin_any_failure
       block:
         - name: Start the balancer
-          ansible.builtin.systemd: {name: tocsin-lb, state: started, enabled: true}
+          ansible.builtin.command: systemctl enable --now tocsin-lb
+          changed_when: true
           when: tocsin_is_balancer
 
         - name: Wait until the node is ready

@@ -73,7 +73,8 @@
             flags_file: "{{ tocsin_saved_flags.stdout_lines | last | default('') }}"
 
         - name: Stop the node
-          ansible.builtin.systemd: {name: tocsin-node, state: stopped}
+          ansible.builtin.command: systemctl stop tocsin-node
+          changed_when: true
 
         - name: Restore the data and the files, but keep the host's own certificates
           ansible.builtin.shell: |
@@ -98,7 +99,8 @@
               files=lookup('tocsin.cluster.files', tocsin_source, 'host', inventory_hostname)) }}
 
         - name: Start the node
-          ansible.builtin.systemd: {name: tocsin-node, state: started, enabled: true}
+          ansible.builtin.command: systemctl enable --now tocsin-node
+          changed_when: true
 
         - name: Wait until the node is ready
           tocsin.cluster.ready:

@@ -29,7 +29,7 @@
 
 # With tocsin-compat, the unit is only another name of tocsin-node.
 - name: Make sure that Alertmanager is installed
-  ansible.builtin.command:  # noqa: command-instead-of-module
+  ansible.builtin.command:
     argv: [systemctl, show, --property=LoadState, --property=Id, "{{ tocsin_old_unit }}"]
   register: tocsin_old_service
   failed_when: >-

@@ -1,9 +1,7 @@
 ---
 - name: Stop the nodes
-  ansible.builtin.systemd:
-    name: tocsin-node
-    state: stopped
-    enabled: false
+  ansible.builtin.command: systemctl disable --now tocsin-node
+  changed_when: true
   when: tocsin_is_node
 
 # Only newer files: the nodes may never have run, or Alertmanager may have run since.
@@ -20,22 +18,16 @@
 
 # During the nodes' pause, so that there is no second pause.
 - name: Stop the balancer
-  ansible.builtin.systemd:
-    name: tocsin-lb
-    state: stopped
-    enabled: false
+  ansible.builtin.command: systemctl disable --now tocsin-lb
+  changed_when: true
   when: tocsin_is_balancer
 
 - name: Start Alertmanager
-  ansible.builtin.systemd:
-    name: "{{ tocsin_old_unit }}"
-    state: started
-    enabled: true
+  ansible.builtin.command: systemctl enable --now {{ tocsin_old_unit | quote }}
+  changed_when: true
   when: tocsin_is_node
 
 - name: Start HAProxy
-  ansible.builtin.systemd:
-    name: haproxy
-    state: started
-    enabled: true
+  ansible.builtin.command: systemctl enable --now haproxy
+  changed_when: true
   when: tocsin_is_balancer
