@@ -343,10 +343,20 @@ impl Table for TimelineTable {
         let sum = read(body::decode(&body.story[..])?)?.sum();
         let Record { stamp, expires_at_ms, .. } = *record;
         let mut rows = self.lock();
-        let target = std::iter::once((&*body.receiver, &*body.route));
-        let data = Joined::new(&rows.pairs.pack(target.chain(labels)), &body.story);
-        let old = rows.rows.insert(key, TimelineRow { stamp, sum, expires_at_ms, data });
-        rows.release(old);
+        let TimelineRows { rows, pairs } = &mut *rows;
+        let texts = std::iter::once((&*body.receiver, &*body.route)).chain(labels);
+
+        // Packing the same texts again would intern the labels that only this alert has.
+        let data = match rows.get(&key).map(|row| row.data.parts().0) {
+            Some(packed) if pairs.equal(packed, texts.clone()) => Joined::new(packed, &body.story),
+            former => {
+                let data = Joined::new(&pairs.pack(texts), &body.story);
+                pairs.release(former.unwrap_or_default());
+                data
+            }
+        };
+
+        rows.insert(key, TimelineRow { stamp, sum, expires_at_ms, data });
         Ok(())
     }
 
@@ -533,6 +543,20 @@ mod tests {
         let down = Labels::from([("alertname", "Down")]);
         assert_eq!(table.labels(|alert| alert.0 > 0).filter(|one| one.0 == down).count(), 1499);
         assert_eq!(table.silenced_by("mine"), [Fingerprint(7)]);
+    }
+
+    #[test]
+    fn rewriting_a_timeline_interns_nothing() {
+        let table = TimelineTable::default();
+        let first = record(1, &["pod", "checkout-7d9f"], vec![event(0)]);
+        table.put(&first, true).unwrap();
+        let bytes = table.lock().pairs.bytes();
+
+        let second = record(1, &["pod", "checkout-7d9f"], vec![event(0), event(1)]);
+        table.put(&second, true).unwrap();
+
+        assert_eq!(table.lock().pairs.bytes(), bytes);
+        assert_eq!(table.read(&second.key), Some(second));
     }
 
     #[test]
