@@ -9,6 +9,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use tocsin_cluster::{Cluster, View};
 use tocsin_service::clock::Clock;
+use tocsin_service::host::cadence;
 use tocsin_service::host::uptime;
 use tracing::{info, warn};
 
@@ -142,7 +143,7 @@ impl ClusterClock {
             }
             tokio::select! {
                 changed = view.changed() => if changed.is_err() { return },
-                () = tokio::time::sleep(CHECK_EVERY) => {}
+                () = cadence::pause(CHECK_EVERY) => {}
             }
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tocsin_cluster::{Cluster, Options, Trust};
-use tocsin_service::host::{Job, Subject, files};
+use tocsin_service::host::{Job, Subject, cadence, files};
 use tocsin_service::mistake::{Code, Mistake, Mistakes};
 use tocsin_service::secret::{self, Line};
 use tracing::warn;
@@ -52,7 +52,7 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
 
     let mut previous = None;
     loop {
-        tokio::time::sleep(READ_EVERY).await;
+        cadence::pause(READ_EVERY).await;
 
         let flags = flags.clone();
         let cluster = Arc::clone(&cluster);

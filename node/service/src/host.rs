@@ -5,6 +5,7 @@
 //!
 //! With the feature `sim`, a test can replace the host on its own thread, so that a seed replays.
 
+pub mod cadence;
 mod compute;
 pub mod files;
 mod job;

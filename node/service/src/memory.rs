@@ -17,7 +17,7 @@ pub fn return_unused() {
 /// Calls [`return_unused`] from time to time, on a runtime with one thread.
 pub async fn keep_returning() {
     loop {
-        tokio::time::sleep(RETURN_AFTER).await;
+        crate::host::cadence::pause(RETURN_AFTER).await;
         return_unused();
     }
 }

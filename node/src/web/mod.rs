@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tocsin_core::rights::Role;
 use tocsin_go::duration::format_go_duration;
 use tocsin_go::quote::quoted;
+use tocsin_service::host::cadence;
 use tocsin_service::{
     host::Loops,
     throttle::LogThrottle,
@@ -432,7 +433,7 @@ async fn publish_health(web: Web, gate: Option<Arc<Gate>>) {
         web.guard.refresh(&web.app).await;
 
         web.app.health.publish();
-        tokio::time::sleep(crate::health::PUBLISH_EVERY).await;
+        cadence::pause(crate::health::PUBLISH_EVERY).await;
     }
 }
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use tocsin_service::host::cadence::Cadence;
 use tocsin_service::metrics::Registry;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -34,6 +35,9 @@ use crate::store::{Identity, Notice, Stage, Store};
 use crate::writes::claim::{Claims, TurnChange};
 use crate::writes::push::Link;
 use crate::writes::wait::{Deadlines, Durability, FIRST_COPY_TIMEOUT, Outcome, Wait};
+
+/// Interval of the tick that detects silent members and stalls. Other timers fire with a tick.
+pub(crate) const TICK: Duration = Duration::from_millis(200);
 
 pub(crate) struct Core {
     pub(crate) options: Options,
@@ -58,6 +62,7 @@ pub(crate) struct Core {
     /// The ingest gap of the previous run.
     pub(crate) stored_ingest_gap: IngestGap,
     pub(crate) started_at: Duration,
+    pub(crate) cadence: Cadence,
     /// Raised at each change of this node's status, which is then sent at once.
     pub(crate) status_changed: watch::Sender<u64>,
     pub(crate) claims: Arc<Claims>,

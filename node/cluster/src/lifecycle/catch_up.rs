@@ -51,7 +51,7 @@ pub(super) async fn sync_periodically(core: &Core) {
     let mut turn = 0;
     let mut last = mono::now();
     loop {
-        tokio::time::sleep(SPLIT_SYNC.min(core.options.pushpull_interval)).await;
+        core.cadence.next(SPLIT_SYNC.min(core.options.pushpull_interval)).await;
         let view = Arc::clone(&core.view.borrow());
         let is_due = core.options.pushpull_interval <= mono::now().saturating_sub(last);
         if !is_due && !view.split && !view.members.iter().any(|member| member.is_one_way) {

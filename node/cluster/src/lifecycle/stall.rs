@@ -5,18 +5,14 @@ use std::time::Duration;
 use tracing::warn;
 
 use crate::base::mono;
-use crate::core::Core;
+use crate::core::{Core, TICK};
 use crate::members::view::MemberState;
 
-const TICK: Duration = Duration::from_millis(200);
 /// Stalls from this length on are ingest gaps: reports of alerts may have been missed.
 const LONG_STALL: Duration = Duration::from_secs(60);
 
 pub(super) async fn watch(core: &Core) {
-    let mut every = tokio::time::interval(TICK);
-    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        every.tick().await;
         let now = mono::now();
         let stalled = core.counts.stall(now);
         let live: Vec<String> = core.with_members(|members, now| {
@@ -40,5 +36,7 @@ pub(super) async fn watch(core: &Core) {
         live.iter().for_each(|id| core.net.rounds.set_due(id));
         core.counts.ticked(now);
         core.ticks.send_modify(|ticks| *ticks += 1);
+
+        core.cadence.next(TICK).await;
     }
 }

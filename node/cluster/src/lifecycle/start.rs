@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use tocsin_service::clock::Clock;
+use tocsin_service::host::cadence::Cadence;
 use tocsin_service::memory;
 use tocsin_service::metrics::Registry;
 use tokio::sync::{oneshot, watch};
@@ -157,6 +158,7 @@ impl Cluster {
                 started_at: mono::now(),
                 status_changed: watch::Sender::new(0),
                 claims: Arc::new(Claims::new(node, Box::new(on_release))),
+                cadence: Cadence::of_process(),
                 net: Net::new(network),
                 stop: stop.clone(),
             }

@@ -16,17 +16,16 @@ const CLOCKS_APART: Duration = Duration::from_secs(2);
 pub(super) async fn run(core: &Core) {
     core.wait_clock_checked().await;
 
-    let mut every = tokio::time::interval(Duration::from_secs(1));
-    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut saw_fewer = false;
     loop {
-        every.tick().await;
         core.state.expire(core.now_ms());
         warn_of_clocks(core);
 
         let healthy = core.store.facts().healthy;
         saw_fewer = update_status(core, healthy, saw_fewer);
         ready::follow_disk(core, healthy);
+
+        core.cadence.pause(Duration::from_secs(1)).await;
     }
 }
 

@@ -1,6 +1,7 @@
 //! Control connections: heartbeats, gossip, claims, goodbyes. Small messages only.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,14 +31,16 @@ pub(crate) async fn run_outgoing(
     tx: &mpsc::Sender<Message>,
     peer: &member::PeerInfo,
 ) -> io::Result<()> {
-    let mut every = tokio::time::interval(core.options.probe_interval);
-    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut due = pin!(tokio::time::sleep(Duration::ZERO));
     let mut status = core.status_changed.subscribe();
     let mut sent_report = Bytes::new();
     loop {
         tokio::select! {
             read = stream::read(reader) => take_answer(core, read?.0, peer),
-            _ = every.tick() => ping(core, tx, &mut sent_report),
+            () = &mut due => {
+                ping(core, tx, &mut sent_report);
+                due.set(core.cadence.next(core.options.probe_interval));
+            }
             _ = status.changed() => ping(core, tx, &mut sent_report),
         }
     }

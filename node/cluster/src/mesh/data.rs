@@ -74,10 +74,8 @@ async fn push(link: &Link, tx: &mpsc::Sender<Message>) -> io::Result<()> {
 
 /// Ends the connection when the peer acknowledges nothing for the TCP timeout: it is dialled anew and synced.
 async fn watch_acks(core: &Core, link: &Link) -> io::Result<()> {
-    let mut every = tokio::time::interval(Duration::from_secs(1));
-    every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        every.tick().await;
+        core.cadence.next(Duration::from_secs(1)).await;
         if core.options.tcp_timeout < link.facts(mono::now()).lag {
             return Err(io::ErrorKind::TimedOut.into());
         }

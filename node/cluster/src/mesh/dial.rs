@@ -14,7 +14,7 @@ use super::stream::{self, Opened};
 use super::{control, count_reject, data, note_untrusted};
 use crate::base::lock::lock;
 use crate::base::mono;
-use crate::core::Core;
+use crate::core::{Core, TICK};
 use crate::members::member::{self, ConnectionKind, Status};
 use crate::members::view::MemberState;
 use crate::wire::frame::{FRAME_MAX, FrameReader, HELLO_MAX};
@@ -314,17 +314,18 @@ async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Optio
 /// Waits until the peer is silent, then opens a second connection, unless the first one recovers before.
 async fn replacement(core: &Arc<Core>, address: SocketAddr, peer: &member::PeerInfo) -> Opened {
     let opened = mono::now();
-    let silent = || {
+    let until_silent = || {
         let members = lock(&core.members);
         let pong = members.peers.get(&peer.id).and_then(|peer| peer.last_pong);
         let last = pong.unwrap_or(opened).max(opened);
-        SILENCE < mono::now().saturating_sub(last)
+        (last + SILENCE).saturating_sub(mono::now())
     };
+
     loop {
-        tokio::time::sleep(Duration::from_millis(250)).await;
-        if silent()
+        core.cadence.next_after(until_silent(), TICK).await;
+        if until_silent().is_zero()
             && let Ok(opened) = connect(core, address, false).await
-            && silent()
+            && until_silent().is_zero()
             && opened.peer.id == peer.id
         {
             return opened;

@@ -101,7 +101,10 @@ async fn connect_members(core: &Arc<Core>, bridge: &Arc<Bridge>, chitchat: &Chit
         }
 
         if !is_searching(core) {
-            let _unchanged = tokio::time::timeout(LOOK_EVERY, view.changed()).await;
+            tokio::select! {
+                _ = view.changed() => {}
+                () = core.cadence.next(LOOK_EVERY) => {}
+            }
             continue;
         }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tracing::{error, info};
 
+use super::cadence::Cadence;
 use super::real_uptime;
 use crate::systemd::Notifier;
 
@@ -79,7 +80,7 @@ impl Loops {
 
             loop {
                 pulse.age.store(0, Relaxed);
-                tokio::time::sleep(BEAT_EVERY).await;
+                Cadence::of_process().next(BEAT_EVERY).await;
             }
         }
     }
@@ -100,7 +101,7 @@ impl Loops {
     /// Waits until a loop is stuck.
     pub async fn until_stuck(&self) {
         while self.stuck().is_none() {
-            tokio::time::sleep(TICK).await;
+            Cadence::of_process().next(TICK).await;
         }
     }
 

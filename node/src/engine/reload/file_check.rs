@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tocsin_service::host::{Job, Subject};
+use tocsin_service::host::{Job, Subject, cadence};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -142,7 +142,7 @@ async fn watch_configuration(reloader: &Reloader, mut receiver_files: watch::Rec
             reloader.problems.lock().note_load(loaded.as_ref().map(|active| &*active.config));
         }
 
-        tokio::time::sleep(LOOK_EVERY).await;
+        cadence::pause(LOOK_EVERY).await;
     }
 }
 
@@ -166,7 +166,10 @@ async fn watch_receiver_files(reloader: &Reloader, last_version: watch::Sender<u
             drop(active);
         }
 
-        let _elapsed = tokio::time::timeout(LOOK_EVERY, reloader.rehearse_now.notified()).await;
+        tokio::select! {
+            () = reloader.rehearse_now.notified() => {}
+            () = cadence::pause(LOOK_EVERY) => {}
+        }
     }
 }
 
@@ -176,7 +179,7 @@ async fn watch_disk(reloader: &Reloader) {
         let free = look(reloader, subject, |options, _| scarce_bytes(&options.storage_path)).await;
         reloader.problems.lock().scarce_disk_bytes = free.flatten();
 
-        tokio::time::sleep(LOOK_EVERY).await;
+        cadence::pause(LOOK_EVERY).await;
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tocsin_service::host::{Job, Subject};
+use tocsin_service::host::{Job, Subject, cadence};
 use tracing::{info, warn};
 
 use super::this_node::{self, ReloadError, Reloader};
@@ -19,7 +19,7 @@ const FILE_DEADLINE: Duration = Duration::from_secs(30);
 /// Never ends.
 pub(super) async fn watch(reloader: &Reloader) {
     loop {
-        tokio::time::sleep(RETRY_EVERY).await;
+        cadence::pause(RETRY_EVERY).await;
 
         if let Err(error) = retry(reloader).await {
             warn!(component = "configuration", err = %error, "slow team files are not loaded yet");
