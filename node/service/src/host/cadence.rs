@@ -19,6 +19,7 @@ impl Cadence {
     /// In a simulation, each call starts a new cadence, as each node stands for a process.
     #[must_use]
     pub fn of_process() -> Self {
+        #[expect(clippy::disallowed_methods, reason = "the origin outlives any runtime")]
         static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
 
         #[cfg(feature = "sim")]
