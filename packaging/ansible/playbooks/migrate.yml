@@ -37,10 +37,13 @@
       failed_when: false
       changed_when: false
       check_mode: false
+      no_log: true
 
-    - name: Show the result of the check
+    - name: Show the result of the check, without excerpts of files
       ansible.builtin.debug:
-        msg: "{{ tocsin_check.stdout_lines + tocsin_check.stderr_lines }}"
+        msg: >-
+          {{ (tocsin_check.stdout_lines + tocsin_check.stderr_lines)
+          | reject('match', ' *[0-9]* [|]') | list }}
       failed_when: tocsin_check.rc != 0
 
     - name: Find Alertmanager

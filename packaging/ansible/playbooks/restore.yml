@@ -76,6 +76,13 @@
           ansible.builtin.command: systemctl stop tocsin-node
           changed_when: true
 
+        - name: Install the host's own files
+          tocsin.cluster.step: &own_files
+            name: install_files
+            service: >-
+              {{ dict(tocsin_bare_node,
+              files=lookup('tocsin.cluster.files', tocsin_source, 'host', inventory_hostname)) }}
+
         - name: Restore the data and the files, but keep the host's own certificates
           ansible.builtin.shell: |
             set -e
@@ -91,12 +98,8 @@
           ansible.builtin.debug:
             msg: "{{ tocsin_restored.stdout_lines }}"
 
-        - name: Install the host's own files
-          tocsin.cluster.step:
-            name: install_files
-            service: >-
-              {{ dict(tocsin_bare_node,
-              files=lookup('tocsin.cluster.files', tocsin_source, 'host', inventory_hostname)) }}
+        - name: Install those of the host's own files that the restore has replaced
+          tocsin.cluster.step: *own_files
 
         - name: Start the node
           ansible.builtin.command: systemctl enable --now tocsin-node

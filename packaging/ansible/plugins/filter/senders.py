@@ -52,7 +52,7 @@ def section(who: str, before: List[Json], after: List[Json]) -> Iterator[str]:
 def admits(new: Json, old: Json) -> bool:
     """Whether a sender with the settings for `old` gets through `new`."""
     return (
-        all(new[key] == old[key] for key in ("port", "scheme", "prefix"))
+        all(new[key] == old[key] for key in ("port", "scheme", "prefix", "issuer"))
         and new["login"] in ("", old["login"])
         and (old["certificate"] or not new["certificate"])
     )
@@ -62,7 +62,7 @@ def settings(entrance: Json) -> Iterator[str]:
     yield f"scheme: {entrance['scheme']}"
     if entrance["scheme"] == "https":
         own = ", cert_file: FILE, key_file: FILE" if entrance["certificate"] else ""
-        yield f"tls_config: {{ca_file: FILE{own}}}"
+        yield f"tls_config: {{ca_file: FILE{own}}}  # must trust the new certificates' CA"
 
     if entrance["login"] == "password":
         yield "basic_auth: {username: USER, password_file: FILE}"

@@ -10,12 +10,17 @@ from typing import Any, Dict, List
 
 from ansible.errors import AnsibleError  # type: ignore[import]
 from ansible.plugins.lookup import LookupBase  # type: ignore[import]
+from ansible.utils.display import Display  # type: ignore[import]
 
 
 class LookupModule(LookupBase):  # type: ignore[misc]
     def run(self, terms: List[str], variables: Any = None, **_: Any) -> List[str]:
         directory, role, host = map(str, terms)
         root = Path(directory)
+
+        for path in root.glob("hosts/[!.]*"):
+            if path.name not in variables["groups"]["all"]:
+                Display().warning(f"{path} is ignored, because the inventory has no such host")
 
         own = self.files(root / "hosts" / host)
         own.pop("alertmanager.yml" if role == "lb" else "lb.yml", None)

@@ -2,13 +2,12 @@
 
 import csv
 import http.client
-import re
 import socket
 import ssl
 from pathlib import Path
 from typing import Callable, Dict, Iterator, List, Optional, Tuple
 
-from . import tree, unit
+from . import certificates, tree, unit
 from .endpoint import trusting
 from .host import CONFIG, STAGE, Failure, Json, read
 
@@ -18,7 +17,6 @@ Locate = Callable[[Path], Path]
 FUTURE_CONFIG = STAGE / "lb.yml"
 SERVERS = STAGE / "servers.json"
 
-CERTIFICATE = re.compile(b"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 TIMEOUT_SECONDS = 3
 
 
@@ -42,12 +40,14 @@ def binds(section: Json) -> List[Json]:
     return [{"address": bind} if isinstance(bind, str) else bind for bind in section["bind"]]
 
 
-def entrances(config: Json) -> Iterator[Json]:
+def entrances(config: Json, locate: Locate) -> Iterator[Json]:
     """What each address demands of senders."""
     for frontend in config["frontends"]:
         for bind in binds(frontend):
             tls = bind.get("tls") or frontend.get("tls") or {}
+            chain = certificates.content(locate(Path("/", tls["cert_file"]))) if tls else b""
             yield {
+                "issuer": certificates.issuer(chain),
                 "port": split(bind["address"])[1],
                 "scheme": "https" if tls else "http",
                 "login": "password" if frontend.get("basic_auth") else "",
@@ -69,7 +69,7 @@ def describe(config: Json, locate: Locate, authorities: Json) -> Iterator[Json]:
         host, port = split(server["address"])
         tls = server.get("tls") or {}
         check = server["health_check"]
-        prefix, is_usual_path, _ = check["path"].partition("/-/")
+        prefix, is_usual_path, page = check["path"].partition("/-/")
 
         authority = authority_of(tls, locate)
         key = tree.digest(authority.encode()) if authority else ""
@@ -85,6 +85,7 @@ def describe(config: Json, locate: Locate, authorities: Json) -> Iterator[Json]:
                 "authority": key,
                 "has_certificate": bool(tls.get("cert_file")),
                 "prefix": prefix if is_usual_path else None,
+                "page": page.partition("?")[0],
                 "statuses": statuses(server),
             }
 
@@ -100,8 +101,7 @@ def statuses(server: Json) -> List[int]:
 def authority_of(tls: Json, locate: Locate) -> str:
     """Only certificates, because the file may also hold a key. Empty without verification."""
     name = tls.get("verify") and (tls["ca_file"] or ssl.get_default_verify_paths().cafile)
-    content = read(locate(Path("/", name))) if name else None
-    return b"\n".join(CERTIFICATE.findall(content or b"")).decode("ascii", "ignore")
+    return certificates.public_part(certificates.content(locate(Path("/", name)))) if name else ""
 
 
 def responding(config: Json, locate: Locate) -> List[str]:

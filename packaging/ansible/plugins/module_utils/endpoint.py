@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Callable, Optional
 from urllib.parse import urlsplit
 
+from . import certificates
 from .host import CONFIG, Json
 from .service import flag_value
 from .tree import digest
@@ -37,7 +38,23 @@ class Endpoint:
             "prefix": f"/{prefix}" if prefix else "",
             "login": login_of_senders(has_users, access),
             "certificate": (self.tls.get("client_auth_type") or "").startswith("Require"),
+            "issuer": certificates.issuer(self.pem("cert")),
         }
+
+    def pem(self, key: str) -> bytes:
+        file = self.tls.get(f"{key}_file")
+        if file:
+            return certificates.content(self.locate(self.directory / file))
+        return str(self.tls.get(key) or "").encode()
+
+    def differs_from(self, other: "Endpoint") -> bool:
+        """Whether a balancer that works with one endpoint may fail with the other."""
+        return (
+            self.entrance != other.entrance
+            or self.check_status != other.check_status
+            or self.tls != other.tls
+            or any(self.pem(key) != other.pem(key) for key in ("cert", "client_ca"))
+        )
 
     def shown_entrance(self) -> Json:
         """For results, which only compare the prefix and must not show a flag's value."""
@@ -58,6 +75,8 @@ class Endpoint:
                 return f"add {self.check_status} to `health_check.expect` in lb/lb.yml"
             if self.check_status == 200 and server["prefix"] not in (None, self.entrance["prefix"]):
                 return "begin `health_check.path` in lb/lb.yml with the node's route prefix"
+            if self.check_status == 200 and server["page"] not in ("", "healthy", "ready"):
+                return "end `health_check.path` in lb/lb.yml with /-/healthy"
 
         if server["authority"]:
             return self.distrust(authorities[server["authority"]], server["server_name"])

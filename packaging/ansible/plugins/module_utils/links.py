@@ -4,6 +4,7 @@ import ipaddress
 import socket
 from typing import List
 
+from . import unit
 from .endpoint import Endpoint
 from .host import Failure, Json, warn
 
@@ -34,12 +35,14 @@ def check(present: Endpoint, future: Endpoint, name: str, described: Json, addre
             raise Failure(message)
         warn(message)
 
+    # For a node that stays as it runs, the balancer's probe knows better than this prediction.
+    differs = present.differs_from(future)
+    is_predicted = differs or not unit.is_running("node")
     return {
         "serving": serving,
-        "judged": [server["name"] for server in servers("future", present)],
-        "needs_bridge": bool(
-            serving and working("present", present) and not working("present", future)
-        ),
+        "gained": serving if is_predicted else [],
+        "judged": [server["name"] for server in servers("future", present) if is_predicted],
+        "needs_bridge": differs and bool(serving and working("present", present)),
     }
 
 

@@ -1,10 +1,12 @@
 """The binary of a package that may not be installed yet."""
 
+import os
 from pathlib import Path
 
 from .host import INSTALLED, STAGE, Failure, output, run
 
-UNPACKED = STAGE / "tocsin"
+# For hosts whose /var forbids programs.
+OUTSIDE_STAGE = Path("/usr/lib/tocsin-staged")
 
 UNPACK_DEB = 'dpkg-deb --fsys-tarfile "$0" | tar -xOf - ./usr/bin/tocsin'
 UNPACK_RPM = (
@@ -15,8 +17,8 @@ UNPACK_RPM = (
 
 def program_of(package: Path) -> Path:
     program = INSTALLED if is_installed(package) else unpack(package)
-    if program == INSTALLED and UNPACKED.exists():
-        UNPACKED.unlink()
+    if program == INSTALLED and unpacked_path().exists():
+        unpacked_path().unlink()
 
     if not is_recent(program):
         raise Failure("tocsin_package is older than this collection; use both from one release")
@@ -37,11 +39,27 @@ def is_installed(package: Path) -> bool:
     return INSTALLED.exists() and present == wanted
 
 
+def refuse_downgrade(package: Path) -> None:
+    """As apt would, but before any change."""
+    if package.suffix != ".deb" or not INSTALLED.exists():
+        return
+
+    present = run(["dpkg-query", "--show", "--showformat=${Version}", "tocsin"]).stdout
+    wanted = output(["dpkg-deb", "--field", package, "Version"]).strip()
+    if run(["dpkg", "--compare-versions", wanted, "lt", present]).returncode == 0:
+        raise Failure(f"tocsin_package is {wanted}, but the newer {present} is installed")
+
+
+def unpacked_path() -> Path:
+    return OUTSIDE_STAGE if os.statvfs(STAGE).f_flag & os.ST_NOEXEC else STAGE / "tocsin"
+
+
 def unpack(package: Path) -> Path:
-    if UNPACKED.exists() and UNPACKED.stat().st_mtime > package.stat().st_ctime:
-        return UNPACKED
+    program = unpacked_path()
+    if program.exists() and program.stat().st_mtime > package.stat().st_ctime:
+        return program
 
     command = UNPACK_DEB if package.suffix == ".deb" else UNPACK_RPM
-    script = f'({command}) >"$1.new" && chmod 700 "$1.new" && mv "$1.new" "$1"'
-    output(["sh", "-c", script, package, UNPACKED])
-    return UNPACKED
+    script = f'({command}) >"$1.new" && chmod 755 "$1.new" && mv "$1.new" "$1"'
+    output(["sh", "-c", script, package, program])
+    return program

@@ -9,7 +9,7 @@ from typing import List, Optional, Sequence
 
 from . import tree, unit
 from .host import BACKUPS, CONFIG, STAGE, Failure, Json, output, run, warn
-from .package import program_of
+from .package import OUTSIDE_STAGE, program_of
 
 SERVICE: Json = {
     "type": "dict",
@@ -94,12 +94,13 @@ class Service:
 
         BACKUPS.mkdir(mode=0o700, exist_ok=True)
         words += [f"--backup-dir={BACKUPS}", *self.options, *options]
-        done = run([*wrapper, *words], timeout=SETUP_SECONDS)
+        unpacked = {"TOCSIN_SETUP_PROGRAM": str(OUTSIDE_STAGE)} if OUTSIDE_STAGE.exists() else {}
+        done = run([*wrapper, *words], variables=unpacked, timeout=SETUP_SECONDS)
 
         # The other lines of standard output have the values of flags.
         results = [line for line in done.stdout.splitlines() if RESULT.match(line)]
         stderr = done.stderr and without_flag_values(done.stderr, self.future_settings())
-        return SetupRun(done.returncode, results, stderr)
+        return SetupRun(done.returncode, results, without_excerpts(stderr))
 
 
 class SetupRun:
@@ -135,6 +136,11 @@ def flag_value(settings: Json, name: str) -> str:
     """The last value of a flag; empty without the flag."""
     values = [flag.partition("=")[2] for flag in settings["flags"] if flag.startswith(f"--{name}=")]
     return str(values[-1]) if values else ""
+
+
+def without_excerpts(text: str) -> str:
+    """Drops the lines of a file that follow the location of a mistake."""
+    return re.sub(r"(?m)^ *\d* \|.*\n?", "", text)
 
 
 def without_flag_values(text: str, settings: Json) -> str:

@@ -6,13 +6,15 @@ from typing import List
 
 from ..module_utils import balancer, unit
 from ..module_utils.host import INSTALLED, Failure, Json, output, serve, wait_until
-from ..module_utils.package import UNPACKED
+from ..module_utils.package import unpacked_path
 
-SECONDS = 30
+SECONDS = 45
+# A node may use its previous web.yml for two more seconds.
+STABLE_SECONDS = 4
 
 
 def await_servers(names: List[str]) -> Json:
-    program = UNPACKED if UNPACKED.exists() else INSTALLED
+    program = unpacked_path() if unpacked_path().exists() else INSTALLED
     config = json.loads(output([program, "setup", "inspect", "lb", unit.flags_file("lb")]))["lb"]
 
     # The bridge keeps the present names of the backends.
@@ -26,7 +28,10 @@ def await_servers(names: List[str]) -> Json:
             return balancer.responds(servers[name], Path)
         return bool(states[name]["status"].startswith(("UP", "DRAIN", "MAINT")))
 
-    if not wait_until(SECONDS, lambda: all(map(is_up, awaited))):
+    def stay_up() -> bool:
+        return not wait_until(STABLE_SECONDS, lambda: not all(map(is_up, awaited)))
+
+    if not wait_until(SECONDS, stay_up):
         raise Failure(
             f"The balancer cannot use {', '.join(awaited)} with the new settings, so no further "
             "node is changed. `tocsin doctor` on the balancer names the cause. Correct or revert "

@@ -8,15 +8,16 @@ import json
 from pathlib import Path
 from typing import Dict, Iterator, List
 
-from ..module_utils import balancer, bridge, contact, links, tree, unit
+from ..module_utils import balancer, bridge, contact, exposure, links, package, tree, unit
 from ..module_utils.endpoint import Endpoint
-from ..module_utils.host import CONFIG, INSTALLED, Failure, Json, output, read, run, serve, warn
+from ..module_utils.host import CONFIG, INSTALLED, Failure, Json, output, read, run, serve
 from ..module_utils.service import (
     DELETION_MARK,
     SERVICE,
     Service,
     SetupRun,
     flag_value,
+    without_excerpts,
     without_variable_values,
 )
 
@@ -28,6 +29,7 @@ MATCHER_MODES = ("classic-mode", "utf8-strict-mode")
 
 def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes: bool) -> Json:
     wanted = Service(service)
+    package.refuse_downgrade(wanted.package)
     is_installed = INSTALLED.exists()
     is_running = unit.is_running(wanted.role)
     present = wanted.present_settings()
@@ -36,10 +38,8 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
     setup = preview(wanted, wrapper, [])
     future = wanted.future_settings()
 
-    options = []
-    if is_running and exposes(wanted, setup, present, future):
-        warn("a closed port stays closed; open it with --allow-from in tocsin_setup_options")
-        options = ["--firewall=none"]
+    options = exposure.firewall_options(wanted, setup, present, future)
+    if options:
         setup = preview(wanted, wrapper, options)
     setup.report(needs_complete_files=is_installed)
 
@@ -110,21 +110,6 @@ def preview(service: Service, wrapper: List[object], options: List[str]) -> Setu
     return setup
 
 
-def exposes(service: Service, setup: SetupRun, present: Json, future: Json) -> bool:
-    """Whether the setup would open a port to everybody that is closed although it is in use."""
-    if any(option.startswith("--firewall") for option in service.options):
-        return False
-
-    if service.role == "node":
-        addresses = [flag_value(present, "web.listen-address") or ":9093"]
-        addresses.append(flag_value(present, "cluster.listen-address") or ":9094")
-    else:
-        config = present["lb"] or future["lb"] or {}
-        sections = [it for it in [*config.get("frontends", []), config.get("stats")] if it]
-        addresses = [bind["address"] for section in sections for bind in balancer.binds(section)]
-    return any([balancer.split(it)[1], "any"] in setup.firewall_rules() for it in addresses)
-
-
 def action_of(role: str, setup: SetupRun, has_new_files: bool) -> str:
     if setup.has("flags_changed") or setup.has("program_changed"):
         return "restart" if role == "node" else "upgrade"
@@ -178,14 +163,12 @@ def balancer_facts(service: Service, present: Json, future: Json, address: str) 
     balancer.SERVERS.write_text(json.dumps(described))
     balancer.FUTURE_CONFIG.write_bytes((service.overlay / "lb.yml").read_bytes())
 
-    responding = balancer.responding(present, Path)
-    has_server = bool(responding)
-    if has_server and described["present"] != described["future"]:
-        responding = balancer.responding(future, service.future_path)
+    has_server = bool(balancer.responding(present, Path))
+    responding = balancer.responding(future, service.future_path) if has_server else []
 
     return {
-        "before": list(balancer.entrances(present)),
-        "after": list(balancer.entrances(future)),
+        "before": list(balancer.entrances(present, Path)),
+        "after": list(balancer.entrances(future, service.future_path)),
         "has_server": has_server,
         "responding": responding,
         "has_bridge": bridge.exists(),
@@ -202,6 +185,7 @@ def node_facts(
     return {
         "before": [before.shown_entrance()],
         "after": [after.shown_entrance()],
+        "changes_endpoint": unit.is_running("node") and before.differs_from(after),
         "has_secret": (CONFIG / SECRET).exists(),
         "addresses": [address, advertised],
         "links": {
@@ -229,7 +213,7 @@ def routes_diff(service: Service, future: Json, wrapper: List[object], address: 
     except Failure:
         return []
 
-    text = done.stdout + done.stderr
+    text = done.stdout + without_excerpts(done.stderr)
     return without_variable_values(text, service.present_settings(), future).splitlines()
 
 
