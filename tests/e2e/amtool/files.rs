@@ -1,8 +1,6 @@
 //! The files that the command lines name.
 
-use tempfile::TempDir;
-
-const FILES: &[(&str, &str)] = &[
+pub(super) const FILES: &[(&str, &str)] = &[
     (
         "am.yml",
         r#"global: {resolve_timeout: 30m, smtp_smarthost: 'localhost:25', smtp_from: a@b.example}
@@ -86,14 +84,3 @@ inhibit_rules:
     ("home-wrong/.config/prometheus/amtool.yml", "output: xml\n"),
     ("home-list/.config/prometheus/amtool.yml", "- output\n"),
 ];
-
-/// A directory with all of them.
-pub(super) fn directory() -> TempDir {
-    let directory = TempDir::new().expect("a temporary directory");
-    for (name, text) in FILES {
-        let path = directory.path().join(name);
-        std::fs::create_dir_all(path.parent().expect("below the directory")).expect("writable");
-        std::fs::write(path, text).expect("writable");
-    }
-    directory
-}

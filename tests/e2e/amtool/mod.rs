@@ -11,13 +11,9 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
 
-use tempfile::TempDir;
-
+use crate::harness::node::Node;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http};
-use tocsin_testkit::Process;
 
 use lines::{Case, DIFFERENCES, LINES};
 use plain::Transcript;
@@ -29,41 +25,25 @@ enum Kind {
     Ours,
 }
 
-/// A server with the files that command lines name.
-struct Server {
-    port: u16,
-    directory: TempDir,
-    _process: Process,
+/// Starts a server with the files that command lines name.
+fn start(kind: Kind) -> Node {
+    start_with(kind, &[], &[])
 }
 
-impl Server {
-    fn start(kind: Kind) -> Self {
-        Self::start_in(kind, files::directory(), &[])
+/// The same with some files replaced, and with more flags.
+fn start_with(kind: Kind, replaced: &[(&str, &str)], flags: &[&str]) -> Node {
+    let mut node = Node::solo(&[files::FILES, replaced].concat());
+    if kind == Kind::Debian {
+        node.command = Command::new("prometheus-alertmanager");
+        node.command.args([&node.web_flag(), "--cluster.listen-address="]);
+        node.command.current_dir(&node.directory);
     }
 
-    /// Starts it on the `am.yml` of a directory, with more flags.
-    fn start_in(kind: Kind, directory: TempDir, flags: &[&str]) -> Self {
-        let port = free_port();
-        let mut command = match kind {
-            Kind::Debian => Command::new("prometheus-alertmanager"),
-            Kind::Ours => tocsin(),
-        };
-        if kind == Kind::Ours {
-            command.arg("node");
-        }
-        command
-            .current_dir(directory.path())
-            .arg("--config.file=am.yml")
-            .arg(format!("--storage.path={}", directory.path().join("data").display()))
-            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .arg("--cluster.listen-address=")
-            .args(flags);
-        let process = Process::start(&format!("{kind:?} server"), &mut command);
-        eventually("the server answers", Duration::from_secs(60), || {
-            http::get(port, "/api/v2/status").ok().filter(|answer| answer.status == 200)
-        });
-        Self { port, directory, _process: process }
-    }
+    node.command.args(["--config.file=am.yml", &node.path_flag("--storage.path", "data")]);
+    node.command.args(flags);
+    node.start();
+    node.wait_ok("/api/v2/status", &[]);
+    node
 }
 
 /// What a tool has said and with which code, made plain.
@@ -77,13 +57,13 @@ struct Said {
 /// A tool, its server, and the ids that it has been told.
 struct Tool {
     kind: Kind,
-    server: Server,
+    server: Node,
     transcript: Transcript,
 }
 
 impl Tool {
     fn new(kind: Kind, server: Kind) -> Self {
-        let server = Server::start(server);
+        let server = start(server);
         let transcript = Transcript::new(server.port);
         Self { kind, server, transcript }
     }

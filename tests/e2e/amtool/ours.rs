@@ -2,19 +2,19 @@
 
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Kind, Server, files};
+use super::{Kind, files, start, start_with};
+use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http};
+use crate::harness::{eventually, http};
 use tocsin_testkit::{Message, Process};
 
-fn run(server: &Server, words: &[&str]) -> Output {
+fn run(server: &Node, words: &[&str]) -> Output {
     tocsin()
         .arg("amtool")
         .arg(format!("--alertmanager.url=http://127.0.0.1:{}", server.port))
@@ -27,7 +27,7 @@ fn run(server: &Server, words: &[&str]) -> Output {
 }
 
 #[track_caller]
-fn said(server: &Server, words: &[&str]) -> String {
+fn said(server: &Node, words: &[&str]) -> String {
     let output = run(server, words);
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && error.is_empty(), "{words:?}: {error}");
@@ -36,7 +36,7 @@ fn said(server: &Server, words: &[&str]) -> String {
 
 #[test]
 fn dry_run_shows_what_would_be_silenced_and_adds_nothing() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     said(&server, &["alert", "add", "Disk", "node=a"]);
     said(&server, &["alert", "add", "Disk", "node=b"]);
     said(&server, &["alert", "add", "Other", "node=a"]);
@@ -50,7 +50,7 @@ fn dry_run_shows_what_would_be_silenced_and_adds_nothing() {
 
 #[test]
 fn explanation_names_receiver_group_and_silence() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     said(&server, &["alert", "add", "Disk", "severity=critical", "team=db"]);
     let id =
         said(&server, &["silence", "add", "Disk", "-a", "ann", "-c", "new disk comes", "-d", "1d"]);
@@ -76,14 +76,12 @@ fn explanation_names_receiver_group_and_silence() {
 #[test]
 fn explanation_shows_what_was_sent_and_what_was_not() {
     let sink = Sink::start();
-    let directory = files::directory();
     let config = format!(
         "route: {{receiver: web, group_by: [alertname], group_wait: 0s}}\n\
          receivers: [{{name: web, webhook_configs: [{{url: '{}'}}, {{url: 'http://127.0.0.1:1/'}}]}}]\n",
         sink.url()
     );
-    std::fs::write(directory.path().join("am.yml"), config).expect("writable");
-    let server = Server::start_in(Kind::Ours, directory, &[]);
+    let server = start_with(Kind::Ours, &[("am.yml", &config)], &[]);
     said(&server, &["alert", "add", "Disk", "node=a"]);
     let parts = [
         "  goes to receiver web by route {}\n",
@@ -113,14 +111,12 @@ fn explanation_shows_what_was_sent_and_what_was_not() {
 #[test]
 fn explanation_says_that_a_rejected_notification_waits_for_the_next_flush() {
     let sink = Sink::refusing();
-    let directory = files::directory();
     let config = format!(
         "route: {{receiver: web, group_wait: 0s, group_interval: 1s}}\n\
          receivers: [{{name: web, webhook_configs: [{{url: '{}'}}]}}]\n",
         sink.url()
     );
-    std::fs::write(directory.path().join("am.yml"), config).expect("writable");
-    let server = Server::start_in(Kind::Ours, directory, &[]);
+    let server = start_with(Kind::Ours, &[("am.yml", &config)], &[]);
 
     said(&server, &["alert", "add", "Disk"]);
     eventually("a second attempt", Duration::from_secs(60), || (sink.count() >= 2).then_some(()));
@@ -132,7 +128,6 @@ fn explanation_says_that_a_rejected_notification_waits_for_the_next_flush() {
 #[test]
 fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
     let sink = Sink::start();
-    let directory = files::directory();
     let config = format!(
         "route:\n  receiver: on-call\n  group_wait: 0s\n  routes:\n\
          \x20 - {{receiver: on-call, continue: true}}\n\
@@ -140,8 +135,7 @@ fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
          receivers:\n- name: on-call\n  webhook_configs: [{{url: '{0}'}}]\n- name: team-lead\n  webhook_configs: [{{url: '{0}'}}]\n",
         sink.url()
     );
-    std::fs::write(directory.path().join("am.yml"), config).expect("writable");
-    let server = Server::start_in(Kind::Ours, directory, &[]);
+    let server = start_with(Kind::Ours, &[("am.yml", &config)], &[]);
     said(&server, &["alert", "add", "Disk", "node=a"]);
     let explained = |part: &str| {
         eventually(part, Duration::from_secs(60), || {
@@ -178,7 +172,7 @@ fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
 }
 
 /// As [`said`], on a terminal.
-fn on_terminal(server: &Server, words: &[&str]) -> String {
+fn on_terminal(server: &Node, words: &[&str]) -> String {
     let words = words.join(" ");
     let amtool = env!("CARGO_BIN_EXE_tocsin");
     let line =
@@ -194,14 +188,12 @@ fn on_terminal(server: &Server, words: &[&str]) -> String {
 #[test]
 fn explanation_tells_what_happened_to_an_alert_that_has_ended() {
     let sink = Sink::start();
-    let directory = files::directory();
     let config = format!(
         "route: {{receiver: web, group_by: [alertname], group_wait: 0s, group_interval: 1s}}\n\
          receivers: [{{name: web, webhook_configs: [{{url: '{}'}}]}}]\n",
         sink.url()
     );
-    std::fs::write(directory.path().join("am.yml"), config).expect("writable");
-    let server = Server::start_in(Kind::Ours, directory, &[]);
+    let server = start_with(Kind::Ours, &[("am.yml", &config)], &[]);
     let explained = |part: &str| {
         eventually(part, Duration::from_secs(60), || {
             let shown = said(&server, &["alert", "explain", "Disk"]);
@@ -224,7 +216,7 @@ fn explanation_tells_what_happened_to_an_alert_that_has_ended() {
 
 #[test]
 fn server_without_history_is_named() {
-    let server = Server::start(Kind::Debian);
+    let server = start(Kind::Debian);
     said(&server, &["alert", "add", "Disk", "severity=critical", "team=db"]);
     let shown = said(&server, &["alert", "explain", "Disk"]);
     assert!(shown.contains("  goes to receiver db-pager by route "), "{shown}");
@@ -233,7 +225,7 @@ fn server_without_history_is_named() {
 
 /// What `alert ack` and `alert unack` say of each alert.
 #[track_caller]
-fn results(server: &Server, words: &[&str]) -> Vec<String> {
+fn results(server: &Node, words: &[&str]) -> Vec<String> {
     let rows: Value = serde_json::from_str(&said(server, &[words, &["-o", "json"]].concat()))
         .expect("it is JSON");
     let rows = rows.as_array().expect("a list");
@@ -243,14 +235,12 @@ fn results(server: &Server, words: &[&str]) -> Vec<String> {
 #[test]
 fn alerts_that_somebody_has_taken_are_silent_and_the_next_one_is_not() {
     let sink = Sink::start();
-    let directory = files::directory();
     let config = format!(
         "route: {{receiver: web, group_by: [job], group_wait: 1s, group_interval: 1s}}\n\
          receivers: [{{name: web, webhook_configs: [{{url: '{}'}}]}}]\n",
         sink.url()
     );
-    std::fs::write(directory.path().join("am.yml"), config).expect("writable");
-    let server = Server::start_in(Kind::Ours, directory, &[]);
+    let server = start_with(Kind::Ours, &[("am.yml", &config)], &[]);
     let alert = |instance: String| json!({"labels": {"alertname": "Down", "job": "api", "instance": instance}});
     let post = |alerts: Vec<Value>| {
         let answer =
@@ -290,7 +280,7 @@ fn alerts_that_somebody_has_taken_are_silent_and_the_next_one_is_not() {
 
 #[test]
 fn alerts_are_taken_on_upstreams_server_too() {
-    let server = Server::start(Kind::Debian);
+    let server = start(Kind::Debian);
     said(&server, &["alert", "add", "Disk", "node=a"]);
     let shown = said(&server, &["alert", "ack", "Disk", "-a", "ann", "-c", "new disk"]);
     let row = shown.lines().nth(1).unwrap_or_default();
@@ -307,7 +297,7 @@ fn alerts_are_taken_on_upstreams_server_too() {
 
 #[test]
 fn alerts_that_cannot_be_taken_hide_no_others() {
-    let server = Server::start_in(Kind::Ours, files::directory(), &["--silences.max-silences=2"]);
+    let server = start_with(Kind::Ours, &[], &["--silences.max-silences=2"]);
     for node in ["node=a", "node=b", "node=c"] {
         said(&server, &["alert", "add", "Disk", node]);
     }
@@ -326,7 +316,7 @@ fn alerts_that_cannot_be_taken_hide_no_others() {
 
 #[test]
 fn watching_tells_each_change() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     let mut watch = Process::start(
         "amtool --watch",
         tocsin()
@@ -345,7 +335,7 @@ fn watching_tells_each_change() {
 
 #[test]
 fn bad_file_is_told_with_place_line_and_hint() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     for command in [&["check-config"][..], &["config", "check"]] {
         let output = run(&server, &[command, &["unknown-key.yml"]].concat());
         assert_eq!(output.status.code(), Some(1));
@@ -362,7 +352,7 @@ fn bad_file_is_told_with_place_line_and_hint() {
 
 /// The words end with 1, nothing on standard output, and one line with `part` on standard error.
 #[track_caller]
-fn check_refused(server: &Server, words: &[&str], part: &str) {
+fn check_refused(server: &Node, words: &[&str], part: &str) {
     let output = run(server, words);
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{words:?}: {error}");
@@ -373,7 +363,7 @@ fn check_refused(server: &Server, words: &[&str], part: &str) {
 
 #[test]
 fn mistakes_are_one_clear_line() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     check_refused(
         &server,
         &["alert", "query", "foo", "bar"],
@@ -415,7 +405,7 @@ fn check_unreachable(url: &str, part: &str) {
 
 #[test]
 fn server_that_is_none_is_one_clear_line() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     let port = server.port;
     check_unreachable("http://me:secret@127.0.0.1:1", "connect: connection refused");
     check_unreachable(&format!("https://127.0.0.1:{port}"), "the server does not speak TLS");
@@ -427,36 +417,31 @@ fn server_that_is_none_is_one_clear_line() {
 }
 
 /// A node with TLS and this certificate, kept as `cert.pem` beside `http.yml`, which trusts it.
-fn secured(directory: &Path, params: rcgen::CertificateParams) -> (Process, u16) {
+fn secured(params: rcgen::CertificateParams) -> Node {
     let key = rcgen::KeyPair::generate().expect("a key");
     let certificate = params.self_signed(&key).expect("a certificate");
-    let port = free_port();
-    let path = |name: &str| directory.join(name).display().to_string();
-    let write =
-        |name: &str, text: &str| std::fs::write(directory.join(name), text).expect("writable");
-    write("cert.pem", &certificate.pem());
-    write("key.pem", &key.serialize_pem());
-    write("web.yml", "tls_server_config: {cert_file: cert.pem, key_file: key.pem}\n");
-    write("http.yml", &format!("tls_config: {{ca_file: '{}'}}\n", path("cert.pem")));
-    let mut node = Process::start(
-        "node with TLS",
-        tocsin()
-            .arg("node")
-            .arg(format!("--config.file={}", path("am.yml")))
-            .arg(format!("--storage.path={}", path("data")))
-            .arg(format!("--web.config.file={}", path("web.yml")))
-            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .arg("--cluster.listen-address="),
-    );
-    node.wait_line("speaks TLS", |line| line.contains("TLS is enabled").then_some(()));
-    (node, port)
+    let mut node = Node::solo(files::FILES);
+    let trusted = node.directory.path().join("cert.pem");
+    node.write("cert.pem", &certificate.pem());
+    node.write("key.pem", &key.serialize_pem());
+    node.write("web.yml", "tls_server_config: {cert_file: cert.pem, key_file: key.pem}\n");
+    node.write("http.yml", &format!("tls_config: {{ca_file: '{}'}}\n", trusted.display()));
+
+    node.command.args([
+        node.path_flag("--config.file", "am.yml"),
+        node.path_flag("--storage.path", "data"),
+        node.path_flag("--web.config.file", "web.yml"),
+    ]);
+    node.start();
+    node.wait_line("TLS is enabled");
+    node
 }
 
 #[test]
 fn certificate_that_is_not_trusted_is_one_clear_line() {
-    let directory = files::directory();
     let params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
-    let (_node, port) = secured(directory.path(), params);
+    let node = secured(params);
+    let port = node.port;
     check_unreachable(
         &format!("https://me:secret@127.0.0.1:{port}"),
         "the server's certificate \"rcgen self signed cert\" is signed by no authority known here: ",
@@ -465,7 +450,7 @@ fn certificate_that_is_not_trusted_is_one_clear_line() {
         tocsin()
             .args(["amtool", "--no-version-check", "--http.config.file=http.yml", "-o", "json"])
             .args([format!("--alertmanager.url=https://{host}:{port}"), "alert".to_owned()])
-            .current_dir(directory.path())
+            .current_dir(&node.directory)
             .output()
             .expect("the binary runs")
     };
@@ -480,16 +465,16 @@ fn certificate_that_is_not_trusted_is_one_clear_line() {
 
 #[test]
 fn certificate_of_an_authority_is_named_as_such() {
-    let directory = files::directory();
     let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let (_node, port) = secured(directory.path(), params);
+    let node = secured(params);
+    let port = node.port;
     check_unreachable(&format!("https://127.0.0.1:{port}"), "is that of an authority (CA:TRUE)");
 }
 
 #[test]
 fn credentials_of_a_file_or_an_address_are_sent() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
     let port = listener.local_addr().expect("bound").port();
     let heads = std::thread::spawn(move || {
@@ -530,7 +515,7 @@ fn answer(mut stream: TcpStream, status: &str, header: &str, body: &str) -> Mess
 
 #[test]
 fn redirect_is_followed() {
-    let server = Server::start(Kind::Ours);
+    let server = start(Kind::Ours);
     said(&server, &["alert", "add", "Moved"]);
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
     let old = listener.local_addr().expect("bound");

@@ -6,8 +6,8 @@ use std::slice;
 use serde_json::{Value, json};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Kind, Server, files};
-use crate::harness::pod::{Pod, until};
+use super::{Kind, start_with};
+use crate::harness::node::{Node, until};
 use crate::harness::sink::Sink;
 use crate::harness::{from_now, http};
 
@@ -47,20 +47,20 @@ fn alerts() -> Value {
     ])
 }
 
-fn offline(old: &str, new: &str, alerts: &Value) -> Pod {
-    Pod::new(&[("old.yml", old), ("new.yml", new), ("alerts.json", &alerts.to_string())])
+fn offline(old: &str, new: &str, alerts: &Value) -> Node {
+    Node::new(&[("old.yml", old), ("new.yml", new), ("alerts.json", &alerts.to_string())])
 }
 
-fn start(pod: &mut Pod) {
-    pod.start();
-    until(slice::from_ref(pod), "the node is ready", |pod| {
-        pod.json("/api/v2/status/ha")["ready"] == true
+fn start(node: &mut Node) {
+    node.start();
+    until(slice::from_ref(node), "the node is ready", |node| {
+        node.json("/api/v2/status/ha")["ready"] == true
     });
 }
 
 #[track_caller]
-fn check(pod: &Pod, words: &str, code: i32, expected: &str) -> String {
-    let (status, text) = pod.amtool(words);
+fn check(node: &Node, words: &str, code: i32, expected: &str) -> String {
+    let (status, text) = node.amtool(words);
 
     assert_eq!(status, Some(code), "{text}");
     assert!(text.contains(expected), "no {expected:?} in:\n{text}");
@@ -92,27 +92,27 @@ fn each_edit_is_named_with_its_effect() {
 
     for (old, new, code, expected) in edits {
         assert!(CONFIG.contains(old), "{old}");
-        let pod = offline(CONFIG, &CONFIG.replace(old, new), &alerts());
+        let node = offline(CONFIG, &CONFIG.replace(old, new), &alerts());
 
-        assert!(check(&pod, OFFLINE, code, expected).ends_with(LAST_LINE));
+        assert!(check(&node, OFFLINE, code, expected).ends_with(LAST_LINE));
     }
 }
 
 #[test]
 fn secret_file_in_another_directory_is_a_change() {
     let old = CONFIG.replace("routing_key: hunter2", "routing_key_file: /secrets/prod/key");
-    let pod = offline(&old, &old.replace("prod", "test"), &alerts());
+    let node = offline(&old, &old.replace("prod", "test"), &alerts());
 
-    check(&pod, OFFLINE, 1, "pager changed in pagerduty_configs[0].routing_key_file");
+    check(&node, OFFLINE, 1, "pager changed in pagerduty_configs[0].routing_key_file");
 }
 
 #[test]
 fn moved_routes_without_alerts_are_named() {
     let mut lines = Vec::from_iter(CONFIG.lines());
     lines.swap(5, 6);
-    let pod = offline(CONFIG, &lines.join("\n"), &json!([alerts()[1]]));
+    let node = offline(CONFIG, &lines.join("\n"), &json!([alerts()[1]]));
 
-    check(&pod, OFFLINE, 1, "effect of these changed routes: new.yml:6, 7.");
+    check(&node, OFFLINE, 1, "effect of these changed routes: new.yml:6, 7.");
 }
 
 #[test]
@@ -124,26 +124,26 @@ fn every_kind_of_receiver_can_be_compared() {
 
 #[test]
 fn trouble_is_never_a_difference() {
-    let pod = offline(CONFIG, CONFIG, &json!([]));
-    check(&pod, OFFLINE, 0, "No differences.");
-    check(&pod, &format!("--mistyped {OFFLINE}"), 2, "unknown long flag");
-    check(&pod, "config routes diff absent.yml", 2, "absent.yml");
+    let node = offline(CONFIG, CONFIG, &json!([]));
+    check(&node, OFFLINE, 0, "No differences.");
+    check(&node, &format!("--mistyped {OFFLINE}"), 2, "unknown long flag");
+    check(&node, "config routes diff absent.yml", 2, "absent.yml");
 
-    let closed = format!("--alertmanager.url=127.0.0.1:{} config routes diff new.yml", pod.port);
-    check(&pod, &closed, 2, "connection refused");
+    let closed = format!("--alertmanager.url=127.0.0.1:{} config routes diff new.yml", node.port);
+    check(&node, &closed, 2, "connection refused");
 
-    pod.write("new.yml", &CONFIG.replace("1h", "2h"));
-    check(&pod, OFFLINE, 2, "no alert is known");
+    node.write("new.yml", &CONFIG.replace("1h", "2h"));
+    check(&node, OFFLINE, 2, "no alert is known");
 
-    pod.write("alerts.json", "{\"outages\": []}");
-    check(&pod, OFFLINE, 2, "export-alerts");
+    node.write("alerts.json", "{\"outages\": []}");
+    check(&node, OFFLINE, 2, "export-alerts");
 
-    pod.write("new.yml", &CONFIG.replace("receiver: db", "receiver: bd"));
-    check(&pod, OFFLINE, 2, "new.yml:7:");
+    node.write("new.yml", &CONFIG.replace("receiver: db", "receiver: bd"));
+    check(&node, OFFLINE, 2, "new.yml:7:");
 
-    pod.write("bad.tmpl", "{{ define");
-    pod.write("new.yml", &format!("{CONFIG}templates: [bad.tmpl]\n"));
-    check(&pod, OFFLINE, 2, "bad.tmpl");
+    node.write("bad.tmpl", "{{ define");
+    node.write("new.yml", &format!("{CONFIG}templates: [bad.tmpl]\n"));
+    check(&node, OFFLINE, 2, "bad.tmpl");
 }
 
 #[test]
@@ -158,40 +158,40 @@ fn text_is_bounded_and_json_is_complete() {
     };
     let name = "A\nNo differences.".repeat(100);
     let alerts = (0..300).map(|at| json!({"labels": {"alertname": name, "n": at.to_string()}}));
-    let pod = offline(&routes("db"), &routes("nobody"), &alerts.collect());
+    let node = offline(&routes("db"), &routes("nobody"), &alerts.collect());
 
-    let text = check(&pod, OFFLINE, 1, "and 291 more changes of this kind");
+    let text = check(&node, OFFLINE, 1, "and 291 more changes of this kind");
     assert!(text.starts_with("Nobody is notified"), "{text}");
     assert!(text.lines().count() < 40 && text.len() < 6000, "{text}");
 
-    let text = check(&pod, &format!("{OFFLINE} -o json"), 1, "\"changedAlerts\":300");
+    let text = check(&node, &format!("{OFFLINE} -o json"), 1, "\"changedAlerts\":300");
     assert_eq!(items(&serde_json::from_str::<Value>(&text).unwrap()["changes"]).count(), 300);
 }
 
 #[test]
 fn checkout_with_teams_and_dummy_variables_equals_the_running_files() {
     let config = CONFIG.replace("channel: ops", "channel: '${CHANNEL}'");
-    let mut pod = Pod::new(&[("teams/web/url", "http://127.0.0.1:1/")]);
+    let mut node = Node::new(&[("teams/web/url", "http://127.0.0.1:1/")]);
     for directory in ["", "git/"] {
-        pod.write(&format!("{directory}alertmanager.yml"), &config);
-        pod.write(&format!("{directory}teams/web.yml"), TEAM);
+        node.write(&format!("{directory}alertmanager.yml"), &config);
+        node.write(&format!("{directory}teams/web.yml"), TEAM);
     }
-    pod.command.args(["--config.teams=teams/*.yml", "--config.expand-env"]);
-    pod.command.env("CHANNEL", "hunter2");
-    start(&mut pod);
-    pod.post("/api/v2/alerts", &alerts());
+    node.command.args(["--config.teams=teams/*.yml", "--config.expand-env"]);
+    node.command.env("CHANNEL", "hunter2");
+    start(&mut node);
+    node.post("/api/v2/alerts", &alerts());
 
-    pod.command.env("CHANNEL", "example");
+    node.command.env("CHANNEL", "example");
     let diff = "config routes diff --config.expand-env --config.teams=git/teams/*.yml \
                 git/alertmanager.yml";
-    check(&pod, diff, 0, "routes: git/alertmanager.yml:8, git/teams/web.yml:4.");
+    check(&node, diff, 0, "routes: git/alertmanager.yml:8, git/teams/web.yml:4.");
 
-    pod.write("git/teams/web.yml", &TEAM.replace("info", "warning"));
-    check(&pod, diff, 1, "after: web/none [no integration] (git/teams/web.yml:4)");
+    node.write("git/teams/web.yml", &TEAM.replace("info", "warning"));
+    check(&node, diff, 1, "after: web/none [no integration] (git/teams/web.yml:4)");
 
     let files = format!("{diff} --config.file=alertmanager.yml");
-    check(&pod, &files, 0, "Both sides use the same team files");
-    check(&pod, &format!("{files} --before.teams=teams/*.yml"), 1, "lost: web/hook");
+    check(&node, &files, 0, "Both sides use the same team files");
+    check(&node, &format!("{files} --before.teams=teams/*.yml"), 1, "lost: web/hook");
 }
 
 #[test]
@@ -202,22 +202,23 @@ fn resolved_alerts_count_on_the_server_and_in_its_export() {
          receivers: [{{name: none}}, {{name: hook, webhook_configs: [{{url: '{}'}}]}}]\n",
         sink.url()
     );
-    let mut pod = offline(&config, &config.replace("receiver: hook", "receiver: none"), &json!([]));
-    pod.command.arg("--config.file=old.yml");
-    start(&mut pod);
+    let mut node =
+        offline(&config, &config.replace("receiver: hook", "receiver: none"), &json!([]));
+    node.command.arg("--config.file=old.yml");
+    start(&mut node);
 
     for (messages, seconds) in [(1, 600), (2, 0)] {
         let alert = json!([{"labels": {"alertname": "Lag"}, "endsAt": from_now(seconds)}]);
-        pod.post("/api/v2/alerts", &alert);
-        until(slice::from_ref(&pod), "the message arrives", |_| sink.count() == messages);
+        node.post("/api/v2/alerts", &alert);
+        until(slice::from_ref(&node), "the message arrives", |_| sink.count() == messages);
     }
-    assert_eq!(pod.json("/api/v2/alerts"), json!([]));
+    assert_eq!(node.json("/api/v2/alerts"), json!([]));
 
-    check(&pod, "config routes diff new.yml", 1, "Lag{}; fired once");
-    pod.write("alerts.json", &check(&pod, "config routes export-alerts", 0, "Lag"));
-    pod.kill();
+    check(&node, "config routes diff new.yml", 1, "Lag{}; fired once");
+    node.write("alerts.json", &check(&node, "config routes export-alerts", 0, "Lag"));
+    node.kill();
 
-    let text = check(&pod, OFFLINE, 1, "Lag{}; fired once");
+    let text = check(&node, OFFLINE, 1, "Lag{}; fired once");
     assert!(text.contains("The history reaches back only"), "{text}");
 }
 
@@ -228,15 +229,13 @@ fn alertmanager_supplies_its_firing_alerts() {
         .replace("{to:", "{html: '', tls_config: {min_version: TLS12}, to:")
         .replace("[area=office]", "[area=office], match_re: {floor: ''}");
 
-    let directory = files::directory();
-    std::fs::write(directory.path().join("am.yml"), &config).unwrap();
-    let server = Server::start_in(Kind::Debian, directory, &[]);
+    let server = start_with(Kind::Debian, &[("am.yml", &config)], &[]);
     http::post_json(server.port, "/api/v2/alerts", &alerts().to_string()).unwrap();
 
-    let pod = offline(&config, &config.replace(", continue: true", ""), &json!([]));
+    let node = offline(&config, &config.replace(", continue: true", ""), &json!([]));
     let diff = format!("--alertmanager.url=127.0.0.1:{} config routes diff", server.port);
-    check(&pod, &format!("{diff} old.yml"), 0, "only firing alerts were used");
-    check(&pod, &format!("{diff} new.yml"), 1, "No longer notified: db");
+    check(&node, &format!("{diff} old.yml"), 0, "only firing alerts were used");
+    check(&node, &format!("{diff} new.yml"), 1, "No longer notified: db");
 }
 
 /// Each choice follows from the seed and the choice's name. An `edit` draws some choices anew.
@@ -282,11 +281,11 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// The labels of the engine's groups, for each alert and each receiver that has an integration.
-fn engine_groups(pod: &Pod, config: &str) -> BTreeMap<(String, String), BTreeSet<String>> {
-    pod.write("alertmanager.yml", config);
-    assert_eq!(pod.reload().status, 200);
+fn engine_groups(node: &Node, config: &str) -> BTreeMap<(String, String), BTreeSet<String>> {
+    node.write("alertmanager.yml", config);
+    assert_eq!(node.reload().status, 200);
 
-    let groups = pod.json("/api/v2/alerts/groups");
+    let groups = node.json("/api/v2/alerts/groups");
     let mut found: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
     for group in items(&groups).filter(|group| group["receiver"]["name"] != "nobody") {
         for alert in items(&group["alerts"]) {
@@ -311,26 +310,26 @@ fn reported(report: &Value, kind: &str) -> BTreeSet<(String, String)> {
 
 #[test]
 fn verdict_is_what_the_engine_routes_after_a_reload() {
-    let mut pod = Pod::new(&[("alertmanager.yml", CONFIG)]);
-    start(&mut pod);
+    let mut node = Node::new(&[("alertmanager.yml", CONFIG)]);
+    start(&mut node);
 
     let alerts = (0..27).map(|number: usize| {
         let [a, b, c] = [1, 3, 9].map(|digit| ["", "1", "2"][number / digit % 3]);
         json!({"labels": {"alertname": "A", "a": a, "b": b, "c": c}, "endsAt": from_now(3000)})
     });
-    assert_eq!(pod.post("/api/v2/alerts", &alerts.collect()).status, 200);
+    assert_eq!(node.post("/api/v2/alerts", &alerts.collect()).status, 200);
 
     let mut seen = BTreeSet::new();
     for seed in 0..40 {
-        let before = engine_groups(&pod, &RandomTree { seed, edit: false }.config());
-        check(&pod, "config routes diff alertmanager.yml", 0, "0 of 27 known alerts");
+        let before = engine_groups(&node, &RandomTree { seed, edit: false }.config());
+        check(&node, "config routes diff alertmanager.yml", 0, "0 of 27 known alerts");
 
         let edited = RandomTree { seed, edit: true }.config();
-        pod.write("new.yml", &edited);
-        let (code, text) = pod.amtool("config routes diff -o json new.yml");
+        node.write("new.yml", &edited);
+        let (code, text) = node.amtool("config routes diff -o json new.yml");
         let report: Value = serde_json::from_str(&text).expect(&text);
 
-        let after = engine_groups(&pod, &edited);
+        let after = engine_groups(&node, &edited);
         assert!(before == after || code == Some(1), "seed {seed}");
 
         let missing = before.keys().filter(|pair| !after.contains_key(pair)).cloned();

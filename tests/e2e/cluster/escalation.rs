@@ -58,7 +58,7 @@ fn amtool(topology: &Topology, verb: &str, name: &str) {
 fn without(dead: usize, topology: &mut Topology, act: impl FnOnce(&Topology)) {
     topology.nodes[dead].kill();
     act(topology);
-    topology.nodes[dead].restart();
+    topology.nodes[dead].start();
     topology.nodes[dead].wait_ready();
 }
 

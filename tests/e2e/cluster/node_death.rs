@@ -29,7 +29,7 @@ fn killed_node_costs_no_request_and_is_shown_down_then_up() {
         topology.nodes[0].kill();
         wait_sent(&sent, 20);
         wait_state(&topology, "alertmanager1", "DOWN");
-        topology.nodes[0].restart();
+        topology.nodes[0].start();
         wait_state(&topology, "alertmanager1", "UP");
         wait_sent(&sent, 20);
     });

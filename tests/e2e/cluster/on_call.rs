@@ -216,7 +216,7 @@ fn the_noisiest_alert_is_counted_beyond_the_events_that_are_kept() {
     };
     topology.nodes.iter().for_each(|node| has_all(node.port));
     topology.nodes[0].kill();
-    topology.nodes[0].restart();
+    topology.nodes[0].start();
     has_all(topology.nodes[0].port);
     let (_, table) =
         amtool(topology.port, &["alert", "report", "severity=warning", "--by=instance"]);

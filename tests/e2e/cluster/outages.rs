@@ -75,7 +75,7 @@ fn end_in_a_silence_longer_than_the_log_is_told_though_all_nodes_were_restarted(
         node.kill();
     }
     for node in &mut topology.nodes {
-        node.restart();
+        node.start();
     }
     eventually("the end is told after the silence", Duration::from_secs(60), || {
         title(&chat).starts_with("[RESOLVED").then_some(())

@@ -128,7 +128,7 @@ fn everything_survives_the_death_of_all_nodes() {
         node.kill();
     }
     for node in &mut topology.nodes {
-        node.restart();
+        node.start();
     }
     eventually("all ten are told", Duration::from_secs(60), || {
         (sink.told().len() >= 10).then_some(())

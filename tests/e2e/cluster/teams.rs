@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::harness::from_now;
-use crate::harness::pod::{Pod, cluster, until, until_joined};
+use crate::harness::node::{Node, cluster, until, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 
@@ -28,16 +28,16 @@ fn team_file(sink: &Sink) -> String {
     format!("route: {{receiver: chat}}\nreceivers:\n{}", hook("chat", sink))
 }
 
-fn post(pod: &Pod, name: &str, team: &str, ends_in: i64) {
+fn post(node: &Node, name: &str, team: &str, ends_in: i64) {
     let alert = json!({"labels": {"alertname": name, "team": team}, "endsAt": from_now(ends_in)});
-    assert_eq!(pod.post("/api/v2/alerts", &json!([alert])).status, 200);
+    assert_eq!(node.post("/api/v2/alerts", &json!([alert])).status, 200);
 }
 
 /// Posts an alert and waits for its notification.
 #[track_caller]
-fn deliver(pods: &[Pod], name: &str, team: &str, sink: &Sink) {
-    post(&pods[0], name, team, 600);
-    until(pods, name, |_| !statuses(sink, name).is_empty());
+fn deliver(nodes: &[Node], name: &str, team: &str, sink: &Sink) {
+    post(&nodes[0], name, team, 600);
+    until(nodes, name, |_| !statuses(sink, name).is_empty());
 }
 
 fn statuses(sink: &Sink, name: &str) -> Vec<String> {
@@ -46,15 +46,15 @@ fn statuses(sink: &Sink, name: &str) -> Vec<String> {
     messages.iter().map(|one| one.status().to_owned()).collect()
 }
 
-fn write(pods: &[Pod], name: &str, text: &str) {
-    for pod in pods {
-        pod.write(name, text);
+fn write(nodes: &[Node], name: &str, text: &str) {
+    for node in nodes {
+        node.write(name, text);
     }
 }
 
 #[track_caller]
-fn reload(pods: &[Pod], code: i32) -> String {
-    let (exit, output) = pods[0].amtool("config reload");
+fn reload(nodes: &[Node], code: i32) -> String {
+    let (exit, output) = nodes[0].amtool("config reload");
     assert_eq!(exit, Some(code), "{output}");
     output
 }
@@ -63,10 +63,10 @@ fn reload(pods: &[Pod], code: i32) -> String {
 fn one_reload_adds_a_team_with_its_template_fallback_and_escalation() {
     let [default, spare, lead] = [(); 3].map(|()| Sink::start());
     let chat = Sink::refusing();
-    let pods =
-        cluster(&[("alertmanager.yml", &main_file(&default, "", ""))], |node| node.arg(FLAG));
-    deliver(&pods, "Older", "web", &default);
-    deliver(&pods, "Watchdog", "db", &default);
+    let nodes =
+        cluster(&[("alertmanager.yml", &main_file(&default, "", ""))], |command| command.arg(FLAG));
+    deliver(&nodes, "Older", "web", &default);
+    deliver(&nodes, "Watchdog", "db", &default);
 
     let file = format!(
         "route:\n  receiver: chat\n  routes: [{{continue: true}}, {{receiver: lead, group_wait: 2s}}]\n\
@@ -76,18 +76,18 @@ fn one_reload_adds_a_team_with_its_template_fallback_and_escalation() {
         hook("spare", &spare),
         hook("lead", &lead)
     );
-    write(&pods, "teams/db/url", &chat.url());
-    write(&pods, "teams/db/text.tmpl", r#"{{ define "db.text" }}Our own words{{ end }}"#);
-    write(&pods, "teams/db.yml", &file);
-    let output = reload(&pods, 0);
+    write(&nodes, "teams/db/url", &chat.url());
+    write(&nodes, "teams/db/text.tmpl", r#"{{ define "db.text" }}Our own words{{ end }}"#);
+    write(&nodes, "teams/db.yml", &file);
+    let output = reload(&nodes, 0);
     assert!(output.contains("Watchdog would notify db/"), "{output}");
     assert!(output.contains("group keys of team db change"), "{output}");
 
-    deliver(&pods, "Disk", "db", &spare);
-    until(&pods, "it escalates", |_| statuses(&lead, "Disk") == ["firing"]);
+    deliver(&nodes, "Disk", "db", &spare);
+    until(&nodes, "it escalates", |_| statuses(&lead, "Disk") == ["firing"]);
     assert!(chat.heard().contains("Our own words"));
-    assert!(pods[1].get("/routes").contains("teams/db.yml"));
-    assert!(pods[2].amtool("alert explain Disk").1.contains("goes to receiver db/chat"));
+    assert!(nodes[1].get("/routes").contains("teams/db.yml"));
+    assert!(nodes[2].amtool("alert explain Disk").1.contains("goes to receiver db/chat"));
 
     assert_eq!(statuses(&default, "Older"), ["firing"]);
     assert_eq!(statuses(&default, "Disk"), [""; 0]);
@@ -97,19 +97,19 @@ fn one_reload_adds_a_team_with_its_template_fallback_and_escalation() {
 fn a_team_that_moves_out_of_the_main_file_is_not_notified_again() {
     let [default, chat] = [(); 2].map(|()| Sink::start());
     let before = main_file(&default, "{matchers: [team=db], receiver: db}", &hook("db", &chat));
-    let pods = cluster(&[("alertmanager.yml", &before)], |node| node.arg(FLAG));
-    deliver(&pods, "Disk", "db", &chat);
+    let nodes = cluster(&[("alertmanager.yml", &before)], |command| command.arg(FLAG));
+    deliver(&nodes, "Disk", "db", &chat);
 
-    write(&pods, "teams/db.yml", &team_file(&chat));
-    write(&pods, "alertmanager.yml", &main_file(&default, "", ""));
-    let output = reload(&pods, 0);
+    write(&nodes, "teams/db.yml", &team_file(&chat));
+    write(&nodes, "alertmanager.yml", &main_file(&default, "", ""));
+    let output = reload(&nodes, 0);
     assert!(!output.contains("group keys"), "{output}");
 
     // A whole outage of another group outlasts a flush of the moved one.
-    deliver(&pods, "Load", "db", &chat);
+    deliver(&nodes, "Load", "db", &chat);
     for name in ["Load", "Disk"] {
-        post(&pods[1], name, "db", 0);
-        until(&pods, "it resolves", |_| statuses(&chat, name).len() > 1);
+        post(&nodes[1], name, "db", 0);
+        until(&nodes, "it resolves", |_| statuses(&chat, name).len() > 1);
         assert_eq!(statuses(&chat, name), ["firing", "resolved"]);
     }
     assert_eq!(default.count(), 0);
@@ -123,53 +123,53 @@ fn a_broken_file_harms_only_its_team() {
         ("teams/db.yml", &team_file(&db)),
         ("teams/web.yml", &team_file(&web)),
     ];
-    let mut pods = cluster(&files, |node| node.arg(FLAG));
+    let mut nodes = cluster(&files, |command| command.arg(FLAG));
 
     // One node cannot load the file, so all keep the team's version.
-    write(&pods, "teams/db.yml", &team_file(&default));
-    pods[1].write("teams/db.yml", "route:\n  reciever: chat\n");
-    write(&pods, "teams/web.yml", &team_file(&new_web));
-    let output = reload(&pods, 1);
+    write(&nodes, "teams/db.yml", &team_file(&default));
+    nodes[1].write("teams/db.yml", "route:\n  reciever: chat\n");
+    write(&nodes, "teams/web.yml", &team_file(&new_web));
+    let output = reload(&nodes, 1);
     assert!(output.contains("not those of these teams: db"), "{output}");
-    deliver(&pods, "First", "db", &db);
-    deliver(&pods, "First", "web", &new_web);
+    deliver(&nodes, "First", "db", &db);
+    deliver(&nodes, "First", "web", &new_web);
 
-    write(&pods, "teams/db.yml", "route:\n  reciever: chat\n");
-    for pod in &mut pods {
-        pod.stop();
-        pod.start();
+    write(&nodes, "teams/db.yml", "route:\n  reciever: chat\n");
+    for node in &mut nodes {
+        node.stop();
+        node.start();
     }
-    until_joined(&pods);
-    deliver(&pods, "Second", "db", &db);
-    deliver(&pods, "Second", "web", &new_web);
+    until_joined(&nodes);
+    deliver(&nodes, "Second", "db", &db);
+    deliver(&nodes, "Second", "web", &new_web);
     assert_eq!((default.count(), web.count(), db.count()), (0, 0, 2));
 
-    until(&pods, "a finding names the line", |pod| {
-        let findings = pod.get("/api/v2/status/health");
+    until(&nodes, "a finding names the line", |node| {
+        let findings = node.get("/api/v2/status/health");
         findings.contains("team_file_invalid") && findings.contains("db.yml:2")
     });
-    let copy = pods[0].directory.path().join("data/teams.json").metadata().expect("it exists");
+    let copy = nodes[0].directory.path().join("data/teams.json").metadata().expect("it exists");
     assert_eq!(copy.permissions().mode() & 0o777, 0o600);
 
     let flags = ["--config.file=alertmanager.yml", "--storage.path=data", "--", FLAG];
     let mut backup = tocsin();
-    backup.current_dir(&pods[0].directory).args(["backup", "b.tgz"]).args(flags);
+    backup.current_dir(&nodes[0].directory).args(["backup", "b.tgz"]).args(flags);
     let output = backup.output().expect("it runs");
     let summary = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(summary.contains("team db runs") && !summary.contains("team web runs"), "{summary}");
 
     // A team is removed only when no node has its file.
-    let remove = |pod: &Pod| {
-        std::fs::remove_file(pod.directory.path().join("teams/db.yml")).expect("it exists");
+    let remove = |node: &Node| {
+        std::fs::remove_file(node.directory.path().join("teams/db.yml")).expect("it exists");
     };
-    write(&pods, "teams/db.yml", &team_file(&db));
-    remove(&pods[0]);
-    reload(&pods, 1);
-    assert!(pods[0].get("/api/v2/receivers").contains("db/chat"));
+    write(&nodes, "teams/db.yml", &team_file(&db));
+    remove(&nodes[0]);
+    reload(&nodes, 1);
+    assert!(nodes[0].get("/api/v2/receivers").contains("db/chat"));
 
-    pods[1..].iter().for_each(remove);
-    assert!(reload(&pods, 0).contains("team db is removed"));
-    deliver(&pods, "Third", "db", &default);
+    nodes[1..].iter().for_each(remove);
+    assert!(reload(&nodes, 0).contains("team db is removed"));
+    deliver(&nodes, "Third", "db", &default);
 }
 
 #[test]
@@ -180,15 +180,15 @@ fn alertmanager_routes_the_expanded_file_as_tocsin_routes_the_files() {
                 receivers: [name: default, name: pager, name: none]\n";
     let team = "route:\n  receiver: chat\n  routes: [{matchers: [env=test], receiver: quiet}]\n\
                 receivers: [name: chat, name: quiet]\n";
-    let pod =
-        Pod::new(&[("alertmanager.yml", main), ("teams/db.yml", team), ("teams/web.yml", team)]);
+    let node =
+        Node::new(&[("alertmanager.yml", main), ("teams/db.yml", team), ("teams/web.yml", team)]);
 
-    let (code, expanded) = pod.amtool(&format!("config expand {FLAG} alertmanager.yml"));
+    let (code, expanded) = node.amtool(&format!("config expand {FLAG} alertmanager.yml"));
     assert_eq!(code, Some(0), "{expanded}");
-    pod.write("all.yml", &expanded);
+    node.write("all.yml", &expanded);
     let theirs = |words: &str| {
         let mut amtool = Command::new("/usr/bin/amtool");
-        let output = amtool.current_dir(&pod.directory).args(words.split(' ')).output();
+        let output = amtool.current_dir(&node.directory).args(words.split(' ')).output();
         let output = output.expect("Debian's amtool is installed");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     };
@@ -197,7 +197,7 @@ fn alertmanager_routes_the_expanded_file_as_tocsin_routes_the_files() {
     for team in ["db", "web", "other"] {
         for more in ["env=prod", "env=test", "severity=critical", "env=test severity=critical"] {
             let test = format!("config routes test team={team} {more} --config.file");
-            let ours = pod.amtool(&format!("{test}=alertmanager.yml {FLAG}"));
+            let ours = node.amtool(&format!("{test}=alertmanager.yml {FLAG}"));
             assert_eq!(ours, theirs(&format!("{test}=all.yml")), "{test}");
         }
     }

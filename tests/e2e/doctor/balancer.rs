@@ -20,7 +20,7 @@ fn password_hash(site: &Site, password: &str) -> String {
 fn mistakes_in_the_balancers_file_are_named_at_every_address() {
     let mut site = Site::new(2);
     site.start();
-    let ports = [site.stats, site.frontend, site.nodes[1].web];
+    let ports = [site.stats, site.frontend, site.nodes[1].port];
 
     site.restart_balancer(2, "path: /health", "");
     site.finds(site.frontend, "no_server", "503");
@@ -43,7 +43,7 @@ fn nodes_behind_a_login_are_unknown_without_credentials_and_sign_in() {
     let mut site = Site::new(1);
     site.write("web.yml", &format!("basic_auth_users:\n  ann: {}", password_hash(&site, "xyzzy")));
     site.restart(0, &["--web.config.file=web.yml"]);
-    site.finds(site.nodes[0].web, "status_unknown", "401");
+    site.finds(site.nodes[0].port, "status_unknown", "401");
 
     site.restart_balancer(1, "", "");
     site.finds(site.stats, "check_unauthorized", "health_check.expect");
@@ -80,7 +80,7 @@ fn a_server_without_a_report_is_not_healthy() {
     site.finds(site.stats, "status_unknown", "refused");
 
     let alertmanager = Alertmanager::start("route: {receiver: r}\nreceivers: [{name: r}]\n");
-    site.nodes[0].web = alertmanager.address.port();
+    site.nodes[0].port = alertmanager.address.port();
     site.restart_balancer(1, "", "");
     site.finds(site.frontend, "status_unknown", "older release");
     site.finds(site.stats, "status_unknown", "older release");

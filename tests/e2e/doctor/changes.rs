@@ -24,7 +24,7 @@ fn report(port: u16) -> Value {
 }
 
 fn receivers(site: &Site) -> String {
-    http::get(site.nodes[0].web, "/api/v2/receivers").expect("responds").body
+    http::get(site.nodes[0].port, "/api/v2/receivers").expect("responds").body
 }
 
 fn stores_db(site: &Site) -> bool {
@@ -48,7 +48,7 @@ fn start_with_slow_team() -> (Site, Process) {
     lease.wait_line("the lease", |line| line.contains("held").then_some(()));
 
     site.restart(0, &[TEAMS]);
-    site.finds(site.nodes[0].web, "team_file_invalid", "no response in time");
+    site.finds(site.nodes[0].port, "team_file_invalid", "no response in time");
     (site, lease)
 }
 
@@ -70,7 +70,7 @@ fn a_reload_prints_objections_and_every_node_knows_them_at_once() {
         assert_eq!(text.contains("warning: n2.yml:3:"), is_broken, "{text}");
         assert_eq!(text.contains("no notification will be sent"), is_broken, "{text}");
 
-        for report in site.nodes.iter().map(|node| report(node.web)) {
+        for report in site.nodes.iter().map(|node| report(node.port)) {
             assert_eq!(has(&report, "receiver_unusable", "ops").is_some(), is_broken, "{report:#}");
             assert_eq!(has(&report, "config_differs", ""), None, "{report:#}");
         }
@@ -80,7 +80,7 @@ fn a_reload_prints_objections_and_every_node_knows_them_at_once() {
 #[test]
 fn a_repairing_reload_ends_the_finding_about_the_file_at_once() {
     let mut site = Site::new(1);
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
     site.restart(0, &[]);
     site.write("n0.yml", "nonsense: 1");
     site.finds(node, "config_invalid", "");
@@ -93,7 +93,7 @@ fn a_repairing_reload_ends_the_finding_about_the_file_at_once() {
 #[test]
 fn a_team_that_a_start_removes_is_named_and_stays_stored_until_a_reload() {
     let mut site = with_teams();
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
     site.restart(0, &[TEAMS]);
     eventually("the stored version", LIMIT, || stores_db(&site).then_some(()));
     std::fs::remove_file(site.path("teams/db.yml")).expect("it exists");
@@ -119,9 +119,9 @@ fn a_slow_team_is_loaded_later_without_the_edits_of_other_teams() {
     site.write("teams/web.yml", &TEAM.replace("chat", "draft"));
     drop(lease);
 
-    shows(site.nodes[0].web, "/api/v2/receivers", "db/chat");
+    shows(site.nodes[0].port, "/api/v2/receivers", "db/chat");
     assert!(receivers(&site).contains("web/chat"));
-    site.wait_for(&[&url(site.nodes[0].web)], is_healthy);
+    site.wait_for(&[&url(site.nodes[0].port)], is_healthy);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_slow_team_does_not_load_an_edit_of_the_main_file() {
     site.write("n0.yml", &QUIET.replace("pager", "draft"));
     drop(lease);
 
-    let process = site.nodes[0].process.as_mut().expect("it runs");
+    let process = site.nodes[0].process();
     process.wait_line("a warning", |line| line.contains("other files have changed").then_some(()));
     assert!(!receivers(&site).contains("draft"));
 }

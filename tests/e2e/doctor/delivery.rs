@@ -31,7 +31,7 @@ fn fire(port: u16, name: &str) {
 fn a_rejected_group_is_reported_while_other_groups_are_delivered() {
     let webhook = Server::start([Reply::text(400, ""), Reply::text(200, "")]);
     let mut site = start(&webhook, &[]);
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
 
     fire(node, "Rejected");
     site.finds(node, "receiver_failing", "400");
@@ -72,7 +72,7 @@ fn a_successful_test_notification_ends_the_finding_on_all_nodes() {
         site.write(&format!("n{index}.yml"), &config);
         site.restart(index, &["--web.enable-receiver-test", "--cluster.peer-timeout=10m"]);
     }
-    let [first, second] = [0, 1].map(|index| site.nodes[index].web);
+    let [first, second] = [0, 1].map(|index| site.nodes[index].port);
     site.wait_for(&[&url(first)], is_healthy);
 
     fire(first, "Refused");
@@ -90,7 +90,7 @@ fn a_successful_test_notification_ends_the_finding_on_all_nodes() {
 fn a_receiver_that_never_responds_is_reported_before_the_request_times_out() {
     let webhook = Server::start([Reply::hang()]);
     let site = start(&webhook, &["--cluster.peer-timeout=1s"]);
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
 
     fire(node, "Waiting");
     site.finds(node, "notifications_late", "1 alert is not delivered");
@@ -104,7 +104,7 @@ fn a_frozen_node_is_named_through_the_frontend() {
 
     site.nodes[1].process.as_ref().expect("it runs").signal("STOP");
     for observer in [0, 2] {
-        site.finds(site.nodes[observer].web, "peer_unreachable", "n1");
+        site.finds(site.nodes[observer].port, "peer_unreachable", "n1");
     }
 
     // One call for each server in the rotation.

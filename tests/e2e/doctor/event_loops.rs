@@ -160,7 +160,7 @@ fn the_event_loops_of_a_node_leave_files_to_other_threads() {
         "--log.level=debug",
     ];
     site.restart_with(0, &flags, &[("AWS_CONFIG_FILE", "aws")]);
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
     let node = site.nodes[0].process.take().expect("it runs");
     site.restart(1, &[]);
 
@@ -201,7 +201,7 @@ fn the_event_loops_of_the_balancer_leave_files_to_other_threads() {
         ("STATS", site.stats),
         ("FRONTEND", site.frontend),
         ("SECURE", crate::harness::free_port()),
-        ("NODE", site.nodes[0].web),
+        ("NODE", site.nodes[0].port),
     ];
     let config = ports
         .iter()

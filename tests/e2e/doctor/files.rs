@@ -29,7 +29,7 @@ fn start(count: usize, flags: &[&str]) -> Site {
         site.restart(index, flags);
     }
 
-    site.wait_for(&[&url(site.nodes[0].web)], is_healthy);
+    site.wait_for(&[&url(site.nodes[0].port)], is_healthy);
     site
 }
 
@@ -42,7 +42,7 @@ fn reload(site: &Site) -> (bool, String) {
 #[test]
 fn a_file_that_a_receiver_needs_is_checked_without_a_reload() {
     let site = start(1, &["--web.enable-receiver-test"]);
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
     let finds = |text: &str| site.finds(node, "receiver_file_unusable", text);
 
     site.write("pager.url", " \n");
@@ -68,7 +68,7 @@ fn a_file_that_a_receiver_needs_is_checked_without_a_reload() {
 #[test]
 fn a_secret_in_place_of_its_file_is_shown_nowhere() {
     let site = start(1, &["--web.enable-receiver-test"]);
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
 
     site.write("n0.yml", &config(&format!("https://chat.example/{KEY}")));
     let (_, mut shown) = reload(&site);
@@ -86,7 +86,7 @@ fn a_secret_in_place_of_its_file_is_shown_nowhere() {
 #[test]
 fn a_configuration_that_would_not_load_is_reported_before_and_after_a_reload() {
     let site = start(2, &[]);
-    let [first, second] = [0, 1].map(|index| site.nodes[index].web);
+    let [first, second] = [0, 1].map(|index| site.nodes[index].port);
 
     site.write("n1.yml", &format!("{}nonsense: 1\n", config("pager.url")));
     site.finds(first, "config_invalid", "Node n1 would not start again");
@@ -106,7 +106,7 @@ fn a_configuration_that_would_not_load_is_reported_before_and_after_a_reload() {
 #[test]
 fn a_reload_warns_of_different_files_and_of_a_flag_that_it_breaks() {
     let site = start(2, &["--notify.escalation-receiver=unused"]);
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
 
     site.write("other.url", "http://127.0.0.1:2/");
     site.write("n1.yml", &config("other.url"));
@@ -149,7 +149,7 @@ fn an_emptied_web_yml_keeps_the_passwords() {
     site.write("web.yml", &format!("basic_auth_users: {{ann: '{hash}'}}"));
     site.restart(0, &["--web.config.file=web.yml"]);
 
-    let node = site.nodes[0].web;
+    let node = site.nodes[0].port;
     let with_login = format!("http://ann:password@127.0.0.1:{node}");
     for empty in ["", "# Managed centrally.\nbasic_auth_users:\n"] {
         site.write("web.yml", empty);
@@ -159,7 +159,7 @@ fn an_emptied_web_yml_keeps_the_passwords() {
 
     site.write("web.yml", "basic_auth_users: {}");
     site.wait_for(&[&url(node)], is_healthy);
-    let process = site.nodes[0].process.as_mut().expect("it runs");
+    let process = site.nodes[0].process();
     process.wait_line("a warning", |line| line.contains("removed=passwords").then_some(()));
 }
 
@@ -196,7 +196,7 @@ fn a_shared_comment_is_no_shared_secret() {
         site.write(&format!("n{index}.secret"), &format!("{COMMENT}\n{index}{SECRET}\n"));
         site.restart(index, &[]);
     }
-    site.finds(site.nodes[0].web, "peer_untrusted", "");
+    site.finds(site.nodes[0].port, "peer_untrusted", "");
 
     let hash = |text: &str| {
         site.write("token", text);
@@ -213,25 +213,25 @@ fn a_healthy_cluster_has_no_finding_during_a_reload_and_a_rotation_of_secrets() 
     let site = start(3, &[]);
     let assert_healthy = || {
         for node in &site.nodes {
-            let report = http::get(node.web, "/api/v2/status/health").expect("responds").json();
+            let report = http::get(node.port, "/api/v2/status/health").expect("responds").json();
             assert!(is_healthy(&report).is_some(), "{report:#}");
         }
     };
-    site.nodes.iter().for_each(|node| site.wait_for(&[&url(node.web)], is_healthy));
+    site.nodes.iter().for_each(|node| site.wait_for(&[&url(node.port)], is_healthy));
 
     for node in &site.nodes {
-        site.write("pager.url", &format!("http://127.0.0.1:1/{}", node.web));
-        assert_eq!(http::post_json(node.web, "/-/reload", "").expect("responds").status, 200);
+        site.write("pager.url", &format!("http://127.0.0.1:1/{}", node.port));
+        assert_eq!(http::post_json(node.port, "/-/reload", "").expect("responds").status, 200);
         assert_healthy();
     }
 
     let new = SECRET.to_uppercase();
     for secrets in [format!("{SECRET}\n{new}"), format!("{new}\n{SECRET}"), new] {
-        let credentials = || http::get(site.nodes[0].web, "/api/v2/cluster/credentials").ok();
+        let credentials = || http::get(site.nodes[0].port, "/api/v2/cluster/credentials").ok();
         let before = credentials().expect("responds").body;
         (0..3).for_each(|index| site.write(&format!("n{index}.secret"), &secrets));
 
-        site.wait_for(&[&url(site.nodes[0].web)], |_| {
+        site.wait_for(&[&url(site.nodes[0].port)], |_| {
             assert_healthy();
             credentials().filter(|now| now.body != before && now.json()["inSync"] == true)
         });

@@ -63,7 +63,7 @@ fn a_hung_secret_keeps_its_last_contents_and_delays_neither_a_reload_nor_a_stop(
     let mut site = site(1, &config(&pager, "webhook_configs: [{url_file: chat.url}]"));
     site.write("chat.url", &chat.url());
     site.start();
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
 
     hang(&site, "chat.url");
     post(port, "Chatter", "chat");
@@ -83,7 +83,7 @@ fn a_node_starts_while_a_certificate_hangs() {
     let mut site = site(1, &config(&pager, chat));
     hang(&site, "ca.pem");
     site.restart(0, &[]);
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
 
     post(port, "DiskFull", "");
     arrives(&pager, "DiskFull");
@@ -107,7 +107,7 @@ fn delays_only_its_own_integration(text: &str) {
     let slack = format!("slack_configs: [{{api_url: '{}', text: '{text}'}}]", chat.url());
     let mut site = site(1, &config(&pager, &slack));
     site.start();
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
 
     (0..40).for_each(|group| post(port, &format!("Chatter{group}"), "chat"));
     post(port, "DiskFull", "");
@@ -124,7 +124,7 @@ fn a_stuck_engine_fails_the_probes_and_loses_its_turn_until_it_runs_again() {
     for index in 0..2 {
         site.restart(index, &["--cluster.peer-timeout=10m"]);
     }
-    let (stuck, peer) = (site.nodes[0].web, site.nodes[1].web);
+    let (stuck, peer) = (site.nodes[0].port, site.nodes[1].port);
     site.wait_for(&[&url(stuck)], is_healthy);
 
     let held = Strace::hold(node(&site, 0), "tocsin-engine", WAITS_FOR_EVENTS);
@@ -158,7 +158,7 @@ fn a_stuck_worker_fails_the_balancers_probes() {
 fn a_suspended_node_is_healthy_from_the_moment_it_resumes() {
     let mut site = Site::new(1);
     site.start();
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
 
     node(&site, 0).freeze();
     let mut probe = http::send(port, "GET", "/-/healthy", &[], "").expect("the kernel accepts");
@@ -176,7 +176,7 @@ fn a_hung_disk_is_a_failed_disk_and_has_everything_once_it_returns() {
     let pager = Sink::start();
     let mut site = site(1, &config(&pager, ""));
     site.start();
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
 
     let held = Strace::hold(node(&site, 0), "tocsin-log", "fdatasync");
     post(port, "Before", "");
@@ -200,7 +200,7 @@ fn a_hung_disk_is_a_failed_disk_and_has_everything_once_it_returns() {
     drop(held);
     site.wait_for(&[&url(port)], is_healthy);
     post(port, "After", "");
-    site.nodes[0].process.take().expect("it runs").kill();
+    site.nodes[0].kill();
     site.restart(0, &[]);
 
     let alerts = http::get(port, "/api/v2/alerts").expect("a response").body;
@@ -211,7 +211,7 @@ fn a_hung_disk_is_a_failed_disk_and_has_everything_once_it_returns() {
 fn a_stalled_log_reader_is_reported_and_stops_neither_pages_nor_the_exit() {
     let pager = Sink::start();
     let site = site(1, &config(&pager, ""));
-    let port = site.nodes[0].web;
+    let port = site.nodes[0].port;
 
     let (_reader, writer) = std::io::pipe().expect("a pipe");
     let mut filler = writer.try_clone().expect("a descriptor");

@@ -22,8 +22,8 @@ fn webhook(url: &str) -> String {
 fn start(site: &mut Site, config: &str, flags: &[&str]) -> u16 {
     site.write("n0.yml", config);
     site.restart(0, flags);
-    shows(site.nodes[0].web, "/-/ready", "OK");
-    site.nodes[0].web
+    shows(site.nodes[0].port, "/-/ready", "OK");
+    site.nodes[0].port
 }
 
 fn post(port: u16, alert: &serde_json::Value) {

@@ -6,15 +6,13 @@ use super::site::{SECRET, Site, shows};
 #[test]
 fn firewalls_and_partitions_are_told_apart() {
     let mut site = Site::new(2);
-    let firewalls = [0, 1].map(|index| Firewall::before(site.nodes[index].listens));
-    for (node, firewall) in site.nodes.iter_mut().zip(&firewalls) {
-        node.advertises = firewall.port;
-        node.listed_as = firewall.port;
-    }
+    let firewalls = [0, 1].map(|index| Firewall::before(site.nodes[index].gossip));
+    site.advertises = firewalls.iter().map(|firewall| firewall.port).collect();
+    site.listed_as = site.advertises.clone();
     site.start();
 
     firewalls[1].block(true);
-    for port in [site.stats, site.nodes[0].web, site.nodes[1].web] {
+    for port in [site.stats, site.nodes[0].port, site.nodes[1].port] {
         site.finds(port, "peer_one_way", "n1 reaches n0, but n0 cannot reach n1");
     }
 
@@ -33,7 +31,7 @@ fn firewalls_and_partitions_are_told_apart() {
 fn a_wrong_secret_a_wrong_address_and_a_missing_node_are_named() {
     let mut site = Site::new(2);
     site.start();
-    let first = site.nodes[0].web;
+    let first = site.nodes[0].port;
     let healthy = site.amtool(&["cluster", "show"]);
     assert!(healthy.status.success() && healthy.stderr.is_empty(), "{healthy:?}");
 
@@ -49,11 +47,11 @@ fn a_wrong_secret_a_wrong_address_and_a_missing_node_are_named() {
     site.wait_healthy();
 
     let closed = tocsin_testkit::Port::reserve();
-    site.nodes[1].advertises = closed.address.port();
+    site.advertises[1] = closed.address.port();
     site.restart(1, &[]);
     site.finds(site.stats, "advertise_address", &closed.address.to_string());
 
-    site.nodes[1].process.take().expect("it runs").kill();
+    site.nodes[1].kill();
     site.finds(first, "peer_down", "n1");
     site.finds(site.stats, "server_down", "L4CON");
     shows(site.stats, "/stats", ">n1</a>");

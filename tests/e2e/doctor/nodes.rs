@@ -50,7 +50,7 @@ fn a_rolling_restart_leaves_no_finding_unless_flags_or_clocks_differ() {
 
     for (index, delay) in ["2h", "120m", "7200s"].into_iter().enumerate() {
         site.restart(index, &[&format!("--notify.max-delay={delay}")]);
-        shows(site.nodes[index].web, "/-/ready", "OK");
+        shows(site.nodes[index].port, "/-/ready", "OK");
     }
     site.wait_healthy();
 
@@ -75,8 +75,8 @@ fn different_files_and_a_failed_reload_are_named() {
     site.finds(site.stats, "config_differs", "on n1");
 
     site.write("n1.yml", "route: [");
-    http::request(site.nodes[1].web, "POST", "/-/reload", &[], "").expect("answers");
-    site.finds(site.nodes[0].web, "reload_failed", "n1.yml:");
+    http::request(site.nodes[1].port, "POST", "/-/reload", &[], "").expect("answers");
+    site.finds(site.nodes[0].port, "reload_failed", "n1.yml:");
 
     let same = format!("# Only the spelling differs.\n{}", good.replace('\'', "\""));
     assert_eq!(reload(&site, [&good, &same]), "");
@@ -92,7 +92,7 @@ fn a_failing_receiver_shows_everywhere_and_no_node_leaves_the_rotation() {
     let tile = |name, count| shows(site.stats, "/stats", &format!("{name}</dt><dd>{count}<"));
 
     reload(&site, [&failing, &failing]);
-    let node = site.nodes[1].web;
+    let node = site.nodes[1].port;
     let alerts = json!([firing("A"), firing("B"), firing("Later")]).to_string();
     assert_eq!(http::post_json(node, "/api/v2/alerts", &alerts).expect("answers").status, 200);
     site.finds(site.stats, "receiver_failing", "2 alerts are not delivered");
@@ -143,7 +143,7 @@ fn the_certificate_in_use_is_named_until_it_is_renewed() {
         "frontends: [{{bind: ['127.0.0.1:{}'], tls: {{cert_file: tls.crt, key_file: tls.key}}}}]\n\
          backends: [{{health_check: {{interval: 300ms}}, servers: [{{address: '127.0.0.1:{}', \
          tls: {{ca_file: ca.crt, server_name: localhost}}}}]}}]\n",
-        site.frontend, site.nodes[0].web,
+        site.frontend, site.nodes[0].port,
     ));
     site.finds(site.stats, "certificate_expiring", "of n0 expires soon");
 

@@ -23,7 +23,7 @@ fn refusals_by_nodes_and_balancer_are_reported_with_their_causes_once_they_persi
     site.restart_balancer_with(&format!(
         "frontends: [{{bind: ['127.0.0.1:{}'], limits: {{body_bytes: 1000}}}}]\n\
          backends: [{{health_check: {{interval: 300ms}}, servers: ['127.0.0.1:{}', '127.0.0.1:{}']}}]",
-        site.frontend, site.nodes[0].web, site.nodes[1].web,
+        site.frontend, site.nodes[0].port, site.nodes[1].port,
     ));
     site.wait_healthy();
 
@@ -35,7 +35,7 @@ fn refusals_by_nodes_and_balancer_are_reported_with_their_causes_once_they_persi
     };
 
     refuse_all();
-    let report = http::get(site.nodes[0].web, "/api/v2/status/health").expect("responds").json();
+    let report = http::get(site.nodes[0].port, "/api/v2/status/health").expect("responds").json();
     assert!(is_healthy(&report).is_some(), "{report}");
 
     site.wait_for(&[&url(site.stats)], |report| {
@@ -61,5 +61,5 @@ fn a_password_for_a_proxy_in_front_is_ignored_while_the_node_has_no_users() {
     site.restart(0, &["--web.access-file=access.yml"]);
 
     let alerts = json!([firing("A")]).to_string();
-    assert_eq!(post(site.nodes[0].web, &[("Authorization", "Basic dTpw")], &alerts), 200);
+    assert_eq!(post(site.nodes[0].port, &[("Authorization", "Basic dTpw")], &alerts), 200);
 }

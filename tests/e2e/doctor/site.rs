@@ -9,6 +9,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tocsin_testkit::Process;
 
+use crate::harness::node::Node;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http};
 
@@ -18,36 +19,25 @@ pub(super) const ADMIN_TOKEN: &str = "admin-token-0123456789";
 
 pub(super) struct Site {
     pub(super) nodes: Vec<Node>,
+    /// The cluster port that each node advertises.
+    pub(super) advertises: Vec<u16>,
+    /// Each node's port in the other nodes' `--cluster.peer`.
+    pub(super) listed_as: Vec<u16>,
     pub(super) balancer: Option<Process>,
     pub(super) frontend: u16,
     pub(super) stats: u16,
     directory: TempDir,
 }
 
-pub(super) struct Node {
-    pub(super) web: u16,
-    pub(super) listens: u16,
-    pub(super) advertises: u16,
-    /// The port in the other nodes' `--cluster.peer`.
-    pub(super) listed_as: u16,
-    pub(super) process: Option<Process>,
-}
-
 impl Site {
     /// Writes the files; nothing runs yet.
     pub(super) fn new(count: usize) -> Self {
-        let node = |_| {
-            let port = free_port();
-            Node {
-                web: free_port(),
-                listens: port,
-                advertises: port,
-                listed_as: port,
-                process: None,
-            }
-        };
+        let nodes = Vec::from_iter((0..count).map(|_| Node::without_flags(&[])));
+        let gossip = Vec::from_iter(nodes.iter().map(|node| node.gossip));
         let site = Self {
-            nodes: (0..count).map(node).collect(),
+            nodes,
+            advertises: gossip.clone(),
+            listed_as: gossip,
             balancer: None,
             frontend: free_port(),
             stats: free_port(),
@@ -97,24 +87,24 @@ impl Site {
     ) {
         self.stop(index);
 
-        let Node { web, listens, advertises, .. } = self.nodes[index];
-        let peers = self.nodes.iter().filter(|peer| peer.web != web);
+        let peers = self.listed_as.iter().enumerate().filter(|(peer, _)| *peer != index);
         let mut command = self.command(&["node", "--cluster.reconnect-interval=500ms"]);
+        let node = &mut self.nodes[index];
         command
             .arg(format!("--config.file=n{index}.yml"))
             .arg(format!("--storage.path=n{index}"))
-            .arg(format!("--web.listen-address=127.0.0.1:{web}"))
+            .arg(node.web_flag())
             .arg(format!("--cluster.peer-name=n{index}"))
             .arg(format!("--cluster.secret-file=n{index}.secret"))
-            .arg(format!("--cluster.listen-address=127.0.0.1:{listens}"))
-            .arg(format!("--cluster.advertise-address=127.0.0.1:{advertises}"))
-            .args(peers.map(|peer| format!("--cluster.peer=127.0.0.1:{}", peer.listed_as)))
+            .arg(format!("--cluster.listen-address=127.0.0.1:{}", node.gossip))
+            .arg(format!("--cluster.advertise-address=127.0.0.1:{}", self.advertises[index]))
+            .args(peers.map(|(_, port)| format!("--cluster.peer=127.0.0.1:{port}")))
             .args(flags)
             .envs(variables.iter().copied());
 
-        let mut process = Process::start(&format!("n{index}"), &mut command);
-        process.wait_line("it listens", |line| line.contains("Listening on").then_some(()));
-        self.nodes[index].process = Some(process);
+        node.command = command;
+        node.start();
+        node.wait_line("Listening on");
     }
 
     pub(super) fn stop(&mut self, index: usize) {
@@ -128,7 +118,7 @@ impl Site {
     pub(super) fn restart_balancer(&mut self, listed: usize, check: &str, backend: &str) {
         let servers =
             self.nodes.iter().take(listed).enumerate().map(|(index, node)| {
-                format!("{{name: s{index}, address: '127.0.0.1:{}'}}", node.web)
+                format!("{{name: s{index}, address: '127.0.0.1:{}'}}", node.port)
             });
         let servers = Vec::from_iter(servers).join(", ");
 
@@ -151,7 +141,7 @@ impl Site {
     }
 
     pub(super) fn amtool(&self, arguments: &[&str]) -> Output {
-        let server = format!("--alertmanager.url={}", url(self.nodes[0].web));
+        let server = format!("--alertmanager.url={}", url(self.nodes[0].port));
         self.command(&["amtool", &server]).args(arguments).output().expect("it runs")
     }
 
@@ -176,7 +166,7 @@ impl Site {
 
     #[track_caller]
     pub(super) fn wait_healthy(&self) {
-        for port in [self.stats, self.frontend, self.nodes[0].web] {
+        for port in [self.stats, self.frontend, self.nodes[0].port] {
             self.wait_for(&[&url(port)], is_healthy);
         }
     }

@@ -3,7 +3,7 @@
 
 pub(crate) mod browser;
 pub(crate) mod http;
-pub(crate) mod pod;
+pub(crate) mod node;
 pub(crate) mod prometheus;
 pub(crate) mod sink;
 pub(crate) mod strace;

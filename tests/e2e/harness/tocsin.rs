@@ -1,73 +1,18 @@
-//! The binary under test: nodes, the balancer, and the guide's topology made of them.
+//! The binary under test: its command line, and the guide's topology of nodes and a balancer.
 
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use super::node::Node;
 use super::{eventually, free_port, http};
 use tocsin_testkit::Process;
 
 /// A `tocsin` command line.
 pub(crate) fn tocsin() -> Command {
     Command::new(env!("CARGO_BIN_EXE_tocsin"))
-}
-
-/// One node: its ports and directory outlive its process.
-pub(crate) struct Node {
-    pub(crate) port: u16,
-    gossip: u16,
-    directory: PathBuf,
-    peers: Vec<u16>,
-    extra: Vec<String>,
-    pub(crate) process: Option<Process>,
-}
-
-impl Node {
-    fn start(&mut self) {
-        let mut command = tocsin();
-        command
-            .arg("node")
-            .arg(format!("--config.file={}", self.directory.join("alertmanager.yml").display()))
-            .arg(format!("--storage.path={}", self.directory.join("data").display()))
-            .arg(format!("--web.listen-address=127.0.0.1:{}", self.port))
-            .arg(format!("--cluster.listen-address=127.0.0.1:{}", self.gossip))
-            .arg(format!("--cluster.advertise-address=127.0.0.1:{}", self.gossip))
-            .args(self.peers.iter().map(|peer| format!("--cluster.peer=127.0.0.1:{peer}")))
-            .args(&self.extra);
-        self.process = Some(Process::start(&format!("node :{}", self.port), &mut command));
-    }
-
-    #[track_caller]
-    pub(crate) fn wait_ready(&self) {
-        eventually(&format!("node :{} is ready", self.port), Duration::from_secs(60), || {
-            http::get(self.port, "/-/ready").ok().filter(|answer| answer.status == 200)
-        });
-    }
-
-    pub(crate) fn config_file(&self) -> PathBuf {
-        self.directory.join("alertmanager.yml")
-    }
-
-    pub(crate) fn kill(&mut self) {
-        self.process.take().expect("runs").kill();
-    }
-
-    pub(crate) fn restart(&mut self) {
-        self.start();
-    }
-
-    /// The alerts' names as its API shows them.
-    pub(crate) fn alert_names(&self) -> Vec<String> {
-        let Ok(answer) = http::get(self.port, "/api/v2/alerts") else { return Vec::new() };
-        answer.json().as_array().expect("a list").iter().map(name_of).collect()
-    }
-}
-
-fn name_of(alert: &Value) -> String {
-    alert["labels"]["alertname"].as_str().unwrap_or("").to_owned()
 }
 
 /// Three nodes behind one balancer.
@@ -104,26 +49,19 @@ impl Topology {
         check_interval: &str,
     ) -> Self {
         let directory = TempDir::new().expect("a temporary directory");
-        let gossip: Vec<u16> = (0..count).map(|_| free_port()).collect();
-        let nodes: Vec<Node> = (0..count)
-            .map(|i| {
-                let directory = directory.path().join(format!("node{i}"));
-                std::fs::create_dir(&directory).expect("writable");
-                std::fs::write(directory.join("alertmanager.yml"), config).expect("writable");
-                let peers = gossip.iter().copied().filter(|g| *g != gossip[i]).collect();
-                let extra = node_flags.iter().map(|flag| (*flag).to_owned()).collect();
-                let mut node = Node {
-                    port: free_port(),
-                    gossip: gossip[i],
-                    directory,
-                    peers,
-                    extra,
-                    process: None,
-                };
-                node.start();
-                node
-            })
-            .collect();
+        let mut nodes =
+            Vec::from_iter((0..count).map(|_| Node::new(&[("alertmanager.yml", config)])));
+        let gossip = Vec::from_iter(nodes.iter().map(|node| node.gossip));
+        for node in &mut nodes {
+            let peers = gossip.iter().filter(|peer| **peer != node.gossip);
+            node.command
+                .args(node.absolute_paths())
+                .arg(format!("--cluster.advertise-address=127.0.0.1:{}", node.gossip))
+                .args(peers.map(|peer| format!("--cluster.peer=127.0.0.1:{peer}")))
+                .args(node_flags);
+            node.start();
+        }
+
         for node in &nodes {
             node.wait_ready();
         }

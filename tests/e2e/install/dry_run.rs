@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tocsin_testkit::{Process, Reply, Server};
 
-use crate::harness::pod::{Pod, until};
+use crate::harness::node::{Node, until};
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, from_now, http};
 
@@ -25,12 +25,12 @@ fn config(receiver: &Server, team: &str, text: &str) -> String {
     )
 }
 
-fn dry_run(config: &str, flags: &[&str]) -> Pod {
-    let mut pod = Pod::new(&[("alertmanager.yml", config)]);
-    pod.command.arg("--notify.dry-run").args(flags);
-    pod.start();
-    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
-    pod
+fn dry_run(config: &str, flags: &[&str]) -> Node {
+    let mut node = Node::new(&[("alertmanager.yml", config)]);
+    node.command.arg("--notify.dry-run").args(flags);
+    node.start();
+    until(from_ref(&node), "the node is ready", |node| node.get("/-/ready") == "OK");
+    node
 }
 
 fn post(port: u16, names: &[&str], ends_in: i64) {
@@ -52,9 +52,9 @@ struct Production {
 }
 
 impl Production {
-    fn start(pod: &Pod) -> Self {
+    fn start(node: &Node) -> Self {
         let receiver = Server::start([Reply::text(200, "ok")]);
-        pod.write("old.yml", &config(&receiver, "db", "text"));
+        node.write("old.yml", &config(&receiver, "db", "text"));
 
         let port = free_port();
         let mut command = Command::new("prometheus-alertmanager");
@@ -62,21 +62,21 @@ impl Production {
             .args(["--config.file=old.yml", "--storage.path=old", "--cluster.listen-address="])
             .arg("--data.maintenance-interval=500ms")
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .current_dir(&pod.directory);
+            .current_dir(&node.directory);
         let process = Process::start("alertmanager", &mut command);
 
         eventually("it is ready", LIMIT, || http::get(port, "/-/ready").ok());
         Self { port, receiver, _process: process }
     }
 
-    fn compare(&self, pod: &Pod, flags: &[&str]) -> Process {
+    fn compare(&self, node: &Node, flags: &[&str]) -> Process {
         let mut command = tocsin();
         command
             .args(["migrate", "--compare", "--state=old", "--every=500ms"])
             .arg(format!("--follow=http://127.0.0.1:{}", self.port))
-            .arg(format!("--to=http://127.0.0.1:{}", pod.port))
+            .arg(format!("--to=http://127.0.0.1:{}", node.port))
             .args(flags)
-            .current_dir(&pod.directory);
+            .current_dir(&node.directory);
         Process::start("comparison", &mut command)
     }
 }
@@ -87,25 +87,25 @@ fn a_dry_run_records_everything_and_sends_only_tests() {
     let events =
         format!("event_recorder: {{webhook_outputs: [{{name: e, url: '{}'}}]}}", receiver.url("/"));
     let flags = ["--web.enable-receiver-test", "--enable-feature=event-recorder"];
-    let mut pod = dry_run(&(config(&receiver, "db", "text") + &events), &flags);
+    let mut node = dry_run(&(config(&receiver, "db", "text") + &events), &flags);
 
-    post(pod.port, &["Host", "Query"], 600);
-    until(from_ref(&pod), "both groups are recorded", |pod| {
-        pod.get("/api/v2/history/alerts").matches("(dry run)").count() == 2
+    post(node.port, &["Host", "Query"], 600);
+    until(from_ref(&node), "both groups are recorded", |node| {
+        node.get("/api/v2/history/alerts").matches("(dry run)").count() == 2
     });
-    assert!(pod.amtool("alert explain Host").1.contains("dry run: nobody was notified"));
-    assert!(pod.get("/history").contains("slack (dry run)"));
-    assert!(pod.get("/alerts").contains("This is a dry run: nobody is notified."));
-    assert!(pod.get("/metrics").contains("\ntocsin_dry_run 1\n"));
-    assert_eq!(pod.json("/api/v2/status/health")["findings"][0]["code"], "dry_run");
+    assert!(node.amtool("alert explain Host").1.contains("dry run: nobody was notified"));
+    assert!(node.get("/history").contains("slack (dry run)"));
+    assert!(node.get("/alerts").contains("This is a dry run: nobody is notified."));
+    assert!(node.get("/metrics").contains("\ntocsin_dry_run 1\n"));
+    assert_eq!(node.json("/api/v2/status/health")["findings"][0]["code"], "dry_run");
 
-    assert!(pod.get("/routes").contains("does send a real notification"));
-    assert_eq!(pod.post("/api/v2/receivers/ops/test", &Value::Null).status, 200);
-    pod.stop();
+    assert!(node.get("/routes").contains("does send a real notification"));
+    assert_eq!(node.post("/api/v2/receivers/ops/test", &Value::Null).status, 200);
+    node.stop();
     assert!(receiver.only().body.contains("The sender is a dry run"));
 
     let list = |path: &str| {
-        let entries = std::fs::read_dir(pod.directory.path().join(path)).expect("a directory");
+        let entries = std::fs::read_dir(node.directory.path().join(path)).expect("a directory");
         Vec::from_iter(entries.flatten().map(|entry| entry.file_name()))
     };
     assert_eq!(list("data"), ["dry-run"]);
@@ -117,15 +117,15 @@ fn a_dry_run_does_not_join_a_live_node() {
     let receiver = Server::start([Reply::text(200, "ok")]);
     let config = config(&receiver, "db", "text");
 
-    let mut live = Pod::new(&[("alertmanager.yml", &config)]);
+    let mut live = Node::new(&[("alertmanager.yml", &config)]);
     live.start();
 
-    let mut dry = Pod::new(&[("alertmanager.yml", &config)]);
+    let mut dry = Node::new(&[("alertmanager.yml", &config)]);
     dry.command.args(["--notify.dry-run", "--cluster.reconnect-interval=200ms"]);
     dry.command.arg(format!("--cluster.peer=127.0.0.1:{}", live.gossip));
     dry.start();
 
-    until(from_ref(&dry), "it is refused", |pod| pod.logged("and --notify.dry-run") > 0);
+    until(from_ref(&dry), "it is refused", |node| node.logged("and --notify.dry-run") > 0);
     assert_eq!(dry.logged("would take its records for sent notifications"), 1);
     assert_eq!(live.json("/api/v2/status")["cluster"]["peers"].as_array().map(Vec::len), Some(1));
 }
@@ -133,8 +133,8 @@ fn a_dry_run_does_not_join_a_live_node() {
 #[test]
 fn the_same_configuration_behaves_the_same() {
     let unused = Server::start([Reply::text(200, "ok")]);
-    let pod = dry_run(&config(&unused, "db", "text"), &[]);
-    let old = Production::start(&pod);
+    let node = dry_run(&config(&unused, "db", "text"), &[]);
+    let old = Production::start(&node);
 
     let matchers = json!([{"name": "alertname", "value": "Noise", "isRegex": false}]);
     let silence = json!({
@@ -142,22 +142,22 @@ fn the_same_configuration_behaves_the_same() {
         "createdBy": "ann", "comment": "known",
     });
     http::post_json(old.port, "/api/v2/silences", &silence.to_string()).expect("responds");
-    let mut comparison = old.compare(&pod, &["--for=10s", "-o", "json"]);
-    until(from_ref(&pod), "the silence is copied", |pod| {
-        pod.get("/api/v2/silences").contains("ann")
+    let mut comparison = old.compare(&node, &["--for=10s", "-o", "json"]);
+    until(from_ref(&node), "the silence is copied", |node| {
+        node.get("/api/v2/silences").contains("ann")
     });
 
-    for port in [old.port, pod.port] {
+    for port in [old.port, node.port] {
         post(port, &["Host"], 600);
         post(port, &["Disk", "Noise", "Query", "Load"], 600);
     }
     eventually("three groups are notified", LIMIT, || {
         (old.receiver.seen().len() >= 3).then_some(())
     });
-    until(from_ref(&pod), "the node has recorded them too", |pod| {
-        pod.get("/api/v2/history/alerts").matches("(dry run)").count() >= 3
+    until(from_ref(&node), "the node has recorded them too", |node| {
+        node.get("/api/v2/history/alerts").matches("(dry run)").count() >= 3
     });
-    [old.port, pod.port].into_iter().for_each(|port| post(port, &["Load"], 0));
+    [old.port, node.port].into_iter().for_each(|port| post(port, &["Load"], 0));
 
     assert!(comparison.wait_end(LIMIT).success(), "{:?}", comparison.output());
     let verdict: Value = comparison.wait_line("a verdict", |line| serde_json::from_str(line).ok());
@@ -169,13 +169,13 @@ fn the_same_configuration_behaves_the_same() {
 #[test]
 fn a_side_that_has_died_gives_no_verdict() {
     let unused = Server::start([Reply::text(200, "ok")]);
-    let mut pod = dry_run(&config(&unused, "db", "text"), &[]);
-    let old = Production::start(&pod);
-    [old.port, pod.port].into_iter().for_each(|port| post(port, &["Host"], 600));
+    let mut node = dry_run(&config(&unused, "db", "text"), &[]);
+    let old = Production::start(&node);
+    [old.port, node.port].into_iter().for_each(|port| post(port, &["Host"], 600));
 
-    let mut comparison = old.compare(&pod, &["--for=5s"]);
+    let mut comparison = old.compare(&node, &["--for=5s"]);
     comparison.wait_line("it runs", |line| line.starts_with("following").then_some(()));
-    pod.kill();
+    node.kill();
 
     assert_eq!(comparison.wait_end(LIMIT).code(), Some(1));
     comparison.wait_line("why", |line| line.contains("polls have failed").then_some(()));
@@ -186,11 +186,11 @@ fn a_changed_route_a_broken_template_and_a_missing_secret_are_reported() {
     let unused = Server::start([Reply::text(200, "ok")]);
     let changed = config(&unused, "web", "{{ index .Alerts 9 }}")
         .replace(&format!("url: '{}'}}]}}\n- ", unused.url("/")), "url_file: pager.url}]}\n- ");
-    let pod = dry_run(&changed, &[]);
-    let old = Production::start(&pod);
+    let node = dry_run(&changed, &[]);
+    let old = Production::start(&node);
 
-    let mut comparison = old.compare(&pod, &[]);
-    [old.port, pod.port].into_iter().for_each(|port| post(port, &["Host"], 600));
+    let mut comparison = old.compare(&node, &[]);
+    [old.port, node.port].into_iter().for_each(|port| post(port, &["Host"], 600));
 
     for expected in [
         "difference: Alertmanager routes to ops by [alertname], Tocsin to chat by [alertname]",

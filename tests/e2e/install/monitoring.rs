@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use crate::harness::node::Node;
 use crate::harness::prometheus::Prometheus;
 use crate::harness::tocsin::{Topology, tocsin};
 use crate::harness::{eventually, free_port, http};
@@ -127,22 +128,17 @@ fn certificate(directory: &Path) {
 
 #[test]
 fn end_of_certificates_is_a_metric() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let here = directory.path();
-    certificate(here);
     let tls = "tls_server_config: {cert_file: c.pem, key_file: k.pem, client_ca_file: c.pem, client_auth_type: RequireAndVerifyClientCert}\ntls_client_config: {cert_file: c.pem, key_file: k.pem, ca_file: c.pem}\n";
-    std::fs::write(here.join("cluster.yml"), tls).expect("writable");
     let config = "route: {receiver: a}\nreceivers: [{name: a}]\n";
-    std::fs::write(here.join("am.yml"), config).expect("writable");
-    let (node, stats) = (free_port(), free_port());
-    let _node = Process::start(
-        "node",
-        tocsin()
-            .current_dir(here)
-            .args(["node", "--config.file=am.yml", "--storage.path=data"])
-            .args(["--cluster.tls-config=cluster.yml", "--cluster.listen-address=127.0.0.1:0"])
-            .arg(format!("--web.listen-address=127.0.0.1:{node}")),
-    );
+    let mut node = Node::without_flags(&[("am.yml", config), ("cluster.yml", tls)]);
+    certificate(node.directory.path());
+    node.command
+        .args(["node", &node.web_flag(), "--config.file=am.yml", "--storage.path=data"])
+        .args(["--cluster.tls-config=cluster.yml", "--cluster.listen-address=127.0.0.1:0"]);
+    node.start();
+
+    let here = node.directory.path();
+    let stats = free_port();
     let lb = format!(
         "frontends: [{{name: f, bind: ['127.0.0.1:{}'], tls: {{cert_file: {0}/c.pem, key_file: {0}/k.pem}}}}]\n",
         here.display()
@@ -154,10 +150,10 @@ fn end_of_certificates_is_a_metric() {
         tocsin()
             .current_dir(here)
             .args(["lb", "--config.file=lb.yml", "--admin.socket="])
-            .arg(format!("--backend=127.0.0.1:{node}"))
+            .arg(format!("--backend=127.0.0.1:{}", node.port))
             .arg(format!("--stats.listen-address=127.0.0.1:{stats}")),
     );
-    for port in [node, stats] {
+    for port in [node.port, stats] {
         let line = eventually("the metric is there", Duration::from_secs(60), || {
             let text = http::get(port, "/metrics").ok()?.body;
             text.lines().find(|line| line.starts_with(EXPIRY)).map(str::to_owned)

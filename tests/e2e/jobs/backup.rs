@@ -8,46 +8,46 @@ use std::slice;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use super::{LIMIT, SECRET, assert_no_duplicates, config, post, run, with_alerts};
-use crate::harness::pod::{Pod, QUIET, until_joined};
+use crate::harness::node::{Node, QUIET, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, under_load};
 
-fn path(pod: &Pod, name: &str) -> PathBuf {
-    pod.directory.path().join(name)
+fn path(node: &Node, name: &str) -> PathBuf {
+    node.directory.path().join(name)
 }
 
-/// A command on a host whose only units are those in the pod's directory.
-fn on(pod: &Pod, words: &str) -> Command {
+/// A command on a host whose only units are those in the node's directory.
+fn on(node: &Node, words: &str) -> Command {
     let mut command = tocsin();
-    command.current_dir(&pod.directory).env("SYSTEMD_UNIT_PATH", path(pod, "units"));
+    command.current_dir(&node.directory).env("SYSTEMD_UNIT_PATH", path(node, "units"));
     command.args(words.split(' '));
     command
 }
 
-fn shell(pod: &Pod, script: &str) -> String {
-    run(Command::new("sh").current_dir(&pod.directory).args(["-ec", script]), 0, "")
+fn shell(node: &Node, script: &str) -> String {
+    run(Command::new("sh").current_dir(&node.directory).args(["-ec", script]), 0, "")
 }
 
-fn start(pod: &mut Pod) {
-    pod.start();
-    until_joined(slice::from_ref(pod));
+fn start(node: &mut Node) {
+    node.start();
+    until_joined(slice::from_ref(node));
 }
 
-/// A host with the packaged unit and configuration, moved into the pod's directory.
-fn packaged_host() -> Pod {
-    let mut pod = Pod::new(&[
+/// A host with the packaged unit and configuration, moved into the node's directory.
+fn packaged_host() -> Node {
+    let mut node = Node::new(&[
         ("etc/tocsin/alertmanager.yml", include_str!("../../../packaging/etc/alertmanager.yml")),
         ("etc/default/tocsin-node", "ARGS=\"\"\n"),
         ("units/tocsin-node.service.d/user.conf", "[Service]\nUser=daemon\nGroup=daemon\n"),
     ]);
-    let root = pod.directory.path().display().to_string();
+    let root = node.directory.path().display().to_string();
     let unit = include_str!("../../../packaging/systemd/tocsin-node.service");
     let unit = unit.replace("/var/lib/tocsin", &format!("{root}/data"));
-    pod.write("units/tocsin-node.service", &unit.replace("/etc/", &format!("{root}/etc/")));
+    node.write("units/tocsin-node.service", &unit.replace("/etc/", &format!("{root}/etc/")));
 
-    pod.command.arg("--config.file=etc/tocsin/alertmanager.yml");
-    pod
+    node.command.arg("--config.file=etc/tocsin/alertmanager.yml");
+    node
 }
 
 #[test]
@@ -111,11 +111,11 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
 
 #[test]
 fn backups_are_whole_during_compaction() {
-    let mut pod = Pod::new(&[QUIET]);
-    start(&mut pod);
-    assert!(post(pod.port, "Kept"));
+    let mut node = Node::new(&[QUIET]);
+    start(&mut node);
+    assert!(post(node.port, "Kept"));
 
-    let mut backup = on(&pod, "backup b.tgz");
+    let mut backup = on(&node, "backup b.tgz");
     let back_up = move |stop: &AtomicBool| {
         while !stop.load(SeqCst) {
             run(&mut backup, 0, " 1 alerts");
@@ -124,16 +124,16 @@ fn backups_are_whole_during_compaction() {
     under_load([back_up], || {
         // Each start adds a segment, and a write after too many segments causes a snapshot.
         eventually("the first segment is compacted", LIMIT, || {
-            pod.kill();
-            start(&mut pod);
-            assert!(post(pod.port, "Kept"));
-            (!path(&pod, "data/tocsin/wal-000000000001").exists()).then_some(())
+            node.kill();
+            start(&mut node);
+            assert!(post(node.port, "Kept"));
+            (!path(&node, "data/tocsin/wal-000000000001").exists()).then_some(())
         });
     });
 
-    let piped = path(&pod, "piped.tgz");
-    run(on(&pod, "backup -").stdout(File::create(&piped).expect("writable")), 0, " 1 alerts");
-    let mut new = Pod::new(&[QUIET]);
+    let piped = path(&node, "piped.tgz");
+    run(on(&node, "backup -").stdout(File::create(&piped).expect("writable")), 0, " 1 alerts");
+    let mut new = Node::new(&[QUIET]);
     start(&mut new);
     new.kill();
     run(on(&new, "restore -").stdin(File::open(&piped).expect("written")), 0, "Restored");
@@ -144,28 +144,28 @@ fn backups_are_whole_during_compaction() {
 #[test]
 fn a_bad_archive_changes_nothing_and_none_writes_elsewhere() {
     let config = format!("{}templates: [../outside.tmpl, linked/a.tmpl]\n", QUIET.1);
-    let mut pod =
-        Pod::new(&[("etc/am.yml", &config), ("outside.tmpl", "x"), ("etc/linked/a.tmpl", "x")]);
-    pod.command.arg("--config.file=etc/am.yml");
-    start(&mut pod);
-    assert!(post(pod.port, "Kept"));
-    run(&mut on(&pod, "backup good --config.file=etc/am.yml"), 0, "outside.tmpl");
-    pod.kill();
+    let mut node =
+        Node::new(&[("etc/am.yml", &config), ("outside.tmpl", "x"), ("etc/linked/a.tmpl", "x")]);
+    node.command.arg("--config.file=etc/am.yml");
+    start(&mut node);
+    assert!(post(node.port, "Kept"));
+    run(&mut on(&node, "backup good --config.file=etc/am.yml"), 0, "outside.tmpl");
+    node.kill();
 
     let restore = |name| {
-        on(&pod, &format!("restore {name} --config.file=new/am.yml --storage.path=new/data"))
+        on(&node, &format!("restore {name} --config.file=new/am.yml --storage.path=new/data"))
     };
     let refused = |cause| {
         run(&mut restore("bad"), 1, cause);
-        assert!(!path(&pod, "new").exists());
+        assert!(!path(&node, "new").exists());
     };
 
-    let good = fs::read(path(&pod, "good")).expect("written");
+    let good = fs::read(path(&node, "good")).expect("written");
     for at in [0, good.len() / 2, good.len() - 1] {
         let mut flipped = good.clone();
         flipped[at] ^= 0xff;
         for bad in [&good[..at], &flipped] {
-            fs::write(path(&pod, "bad"), bad).expect("writable");
+            fs::write(path(&node, "bad"), bad).expect("writable");
             refused("damaged or not a backup");
         }
     }
@@ -179,12 +179,12 @@ fn a_bad_archive_changes_nothing_and_none_writes_elsewhere() {
         ("sed -i '1a files/../list' list", "unexpected entry"),
     ] {
         let unpack = "rm -rf x; mkdir x; cd x; tar -xvf ../good >list; sha256sum -c SHA256SUMS";
-        shell(&pod, &format!("{unpack}; {change}; tar -Pczf ../bad -T list"));
+        shell(&node, &format!("{unpack}; {change}; tar -Pczf ../bad -T list"));
         refused(cause);
     }
 
-    shell(&pod, "rm outside.tmpl; mkdir new elsewhere; ln -s ../elsewhere new/linked");
+    shell(&node, "rm outside.tmpl; mkdir new elsewhere; ln -s ../elsewhere new/linked");
     run(&mut restore("good"), 0, "Not installed");
-    assert!(!path(&pod, "outside.tmpl").exists() && !path(&pod, "elsewhere/a.tmpl").exists());
-    assert_eq!(shell(&pod, "find new/data -name '*.tmpl' | wc -l"), "2\n");
+    assert!(!path(&node, "outside.tmpl").exists() && !path(&node, "elsewhere/a.tmpl").exists());
+    assert_eq!(shell(&node, "find new/data -name '*.tmpl' | wc -l"), "2\n");
 }

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tocsin_testkit::Process;
 
 use super::{LIMIT, config, with_alerts};
-use crate::harness::pod::Pod;
+use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port};
@@ -56,7 +56,7 @@ fn states(here: &Path) -> Vec<String> {
 fn a_drained_server_gets_no_alert_across_a_crash_and_a_restart() {
     let sink = Sink::start();
     let drained = Sink::start();
-    let mut node = Pod::new(&[("alertmanager.yml", &config(&sink))]);
+    let mut node = Node::new(&[("alertmanager.yml", &config(&sink))]);
     node.start();
     let port = free_port();
     let directory = prepare(port, [node.port, drained.port]);

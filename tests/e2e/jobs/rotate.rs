@@ -6,21 +6,21 @@ use serde_json::{Value, json};
 use tocsin_testkit::{Issued, Process};
 
 use super::{LIMIT, SECRET, config, with_alerts};
-use crate::harness::pod::{self, Pod, QUIET, until, until_joined};
+use crate::harness::node::{self, Node, QUIET, until, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http};
 
 const NEW_SECRET: &str = "the-second-secret-of-this-test-cluster";
 
-fn status(pod: &Pod) -> Value {
-    pod.json("/api/v2/cluster/credentials")
+fn status(node: &Node) -> Value {
+    node.json("/api/v2/cluster/credentials")
 }
 
 #[track_caller]
-fn until_in_sync(pods: &[Pod], uses: usize, accepts: &[usize]) {
-    until(pods, "the phase is complete", |pod| {
-        let status = status(pod);
+fn until_in_sync(nodes: &[Node], uses: usize, accepts: &[usize]) {
+    until(nodes, "the phase is complete", |node| {
+        let status = status(node);
         let first = &status["members"][0];
         status["inSync"] == true
             && first["uses"] == json!([uses])
@@ -29,41 +29,41 @@ fn until_in_sync(pods: &[Pod], uses: usize, accepts: &[usize]) {
 }
 
 #[track_caller]
-fn until_refused(pod: &Pod, cause: &str) {
-    eventually("the change is refused", LIMIT, || status(pod)["error"].as_str()?.find(cause));
+fn until_refused(node: &Node, cause: &str) {
+    eventually("the change is refused", LIMIT, || status(node)["error"].as_str()?.find(cause));
 }
 
 #[test]
 fn the_secret_is_rotated_and_the_old_one_is_shut_out() {
     let sink = Sink::start();
     let files = [("alertmanager.yml", &*config(&sink)), ("secret", SECRET)];
-    let pods = pod::cluster(&files, |node| node.arg("--cluster.secret-file=secret"));
-    let write = |pods: &[Pod], lines: &[&str]| {
-        pods.iter().for_each(|pod| pod.write("secret", &lines.join("\n")));
+    let nodes = node::cluster(&files, |command| command.arg("--cluster.secret-file=secret"));
+    let write = |nodes: &[Node], lines: &[&str]| {
+        nodes.iter().for_each(|node| node.write("secret", &lines.join("\n")));
     };
 
-    with_alerts(&sink, &pods.each_ref().map(|pod| pod.port), || {
-        write(&pods[..1], &[SECRET, "cut-off"]);
-        write(&pods[1..], &[SECRET, NEW_SECRET]);
-        until_refused(&pods[0], "at least 32 bytes");
-        until(&pods, "every node shows the invalid file", |pod| {
-            let (code, output) = pod.amtool("cluster credentials");
+    with_alerts(&sink, &nodes.each_ref().map(|node| node.port), || {
+        write(&nodes[..1], &[SECRET, "cut-off"]);
+        write(&nodes[1..], &[SECRET, NEW_SECRET]);
+        until_refused(&nodes[0], "at least 32 bytes");
+        until(&nodes, "every node shows the invalid file", |node| {
+            let (code, output) = node.amtool("cluster credentials");
             code == Some(1) && output.contains("invalid") && output.contains("#1 #2")
         });
 
-        write(&pods, &[SECRET, NEW_SECRET]);
-        until_in_sync(&pods, 1, &[1, 2]);
-        write(&pods, &[NEW_SECRET, SECRET]);
-        until_in_sync(&pods, 2, &[1, 2]);
-        write(&pods, &[NEW_SECRET]);
-        until_in_sync(&pods, 2, &[2]);
-        assert_eq!(pods[0].amtool("cluster credentials").0, Some(0));
+        write(&nodes, &[SECRET, NEW_SECRET]);
+        until_in_sync(&nodes, 1, &[1, 2]);
+        write(&nodes, &[NEW_SECRET, SECRET]);
+        until_in_sync(&nodes, 2, &[1, 2]);
+        write(&nodes, &[NEW_SECRET]);
+        until_in_sync(&nodes, 2, &[2]);
+        assert_eq!(nodes[0].amtool("cluster credentials").0, Some(0));
     });
-    assert_eq!(pods[0].logged("cut-off") + pods[0].logged("-secret-of-"), 0);
+    assert_eq!(nodes[0].logged("cut-off") + nodes[0].logged("-secret-of-"), 0);
 
     // The third node stays connected only if connections outlive their secret.
-    write(&pods[..2], &[SECRET]);
-    until_joined(&pods[..2]);
+    write(&nodes[..2], &[SECRET]);
+    until_joined(&nodes[..2]);
 }
 
 fn ending_in(year: i32) -> impl FnOnce(&mut rcgen::CertificateParams) {
@@ -95,27 +95,28 @@ fn the_authority_is_rotated_and_the_metric_follows() {
         ("ca.pem", &old.pem()),
         ("node.pem", &issue(&old, 2081)),
     ];
-    let pods = pod::cluster(&files, |node| node.arg("--cluster.tls-config=tls.yml"));
-    let write = |name, text: &str| pods.iter().for_each(|pod| pod.write(name, text));
-    let years = || ["node.pem", "ca.pem"].map(|file| expiry_year(&pods[0].get("/metrics"), file));
+    let nodes = node::cluster(&files, |command| command.arg("--cluster.tls-config=tls.yml"));
+    let write = |name, text: &str| nodes.iter().for_each(|node| node.write(name, text));
+    let years = || ["node.pem", "ca.pem"].map(|file| expiry_year(&nodes[0].get("/metrics"), file));
 
-    with_alerts(&sink, &pods.each_ref().map(|pod| pod.port), || {
-        pods[0].write("node.pem", &issue(&new, 2082));
-        pods[1].write("node.pem", &issue(&old, 2001));
-        pods[2].write("node.pem", &(old.pem() + &new.key.serialize_pem()));
-        for (pod, cause) in pods.iter().zip(["against ca.pem", "expired", "another certificate"]) {
-            until_refused(pod, cause);
+    with_alerts(&sink, &nodes.each_ref().map(|node| node.port), || {
+        nodes[0].write("node.pem", &issue(&new, 2082));
+        nodes[1].write("node.pem", &issue(&old, 2001));
+        nodes[2].write("node.pem", &(old.pem() + &new.key.serialize_pem()));
+        for (node, cause) in nodes.iter().zip(["against ca.pem", "expired", "another certificate"])
+        {
+            until_refused(node, cause);
         }
         assert_eq!(years(), [Some(2081), Some(2091)]);
 
         write("node.pem", files[3].1);
         write("ca.pem", &(old.pem() + &new.pem()));
-        until_in_sync(&pods, 1, &[1, 2]);
+        until_in_sync(&nodes, 1, &[1, 2]);
         write("node.pem", &issue(&new, 2082));
-        until_in_sync(&pods, 2, &[1, 2]);
+        until_in_sync(&nodes, 2, &[1, 2]);
         assert_eq!(years(), [Some(2082), Some(2092)]);
         write("ca.pem", &new.pem());
-        until_in_sync(&pods, 2, &[2]);
+        until_in_sync(&nodes, 2, &[2]);
     });
 }
 
@@ -124,33 +125,33 @@ fn the_expiry_on_web_ports_is_that_of_the_served_certificate() {
     let ca = Issued::ca("ca", |_| {});
     let tls = "{cert_file: web.pem, key_file: web.pem}";
     let stats = free_port();
-    let mut pod = Pod::new(&[
+    let mut node = Node::new(&[
         QUIET,
         ("web.pem", &issue(&ca, 2081)),
         ("web.yml", &format!("tls_server_config: {tls}")),
         ("lb.yml", &format!("frontends: [{{bind: ['127.0.0.1:{}'], tls: {tls}}}]", free_port())),
     ]);
-    pod.command.arg("--web.config.file=web.yml");
-    pod.start();
+    node.command.arg("--web.config.file=web.yml");
+    node.start();
 
     let mut command = tocsin();
-    command.current_dir(&pod.directory).args(["lb", "--config.file=lb.yml", "--admin.socket="]);
-    command.arg(format!("--backend=127.0.0.1:{}", pod.port));
+    command.current_dir(&node.directory).args(["lb", "--config.file=lb.yml", "--admin.socket="]);
+    command.arg(format!("--backend=127.0.0.1:{}", node.port));
     let balancer =
         Process::start("lb", command.arg(format!("--stats.listen-address=127.0.0.1:{stats}")));
 
     let years = || {
-        let url = format!("https://127.0.0.1:{}/metrics", pod.port);
-        let node =
+        let url = format!("https://127.0.0.1:{}/metrics", node.port);
+        let output =
             Command::new("curl").args(["-sk", "--noproxy", "*", &url]).output().expect("curl runs");
-        let of_node = expiry_year(&String::from_utf8_lossy(&node.stdout), "web.pem")?;
+        let of_node = expiry_year(&String::from_utf8_lossy(&output.stdout), "web.pem")?;
         Some([of_node, expiry_year(&http::get(stats, "/metrics").ok()?.body, "web.pem")?])
     };
     assert_eq!(eventually("both serve", LIMIT, years), [2081, 2081]);
 
-    pod.write("web.pem", &ca.sign("without.key", ending_in(2082)).pem());
+    node.write("web.pem", &ca.sign("without.key", ending_in(2082)).pem());
     assert_eq!(years(), Some([2081, 2081]));
-    pod.write("web.pem", &issue(&ca, 2083));
+    node.write("web.pem", &issue(&ca, 2083));
     assert_eq!(years(), Some([2083, 2081]));
     balancer.signal("HUP");
     eventually("the balancer has reloaded", LIMIT, || years().filter(|years| *years == [2083; 2]));

@@ -8,7 +8,7 @@ mod templates;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::harness::pod::{Pod, QUIET};
+use crate::harness::node::{Node, QUIET};
 use crate::harness::tocsin::tocsin;
 
 fn docs() -> PathBuf {
@@ -172,14 +172,14 @@ const TEAMS: &str = "guides/teams.md";
 
 #[test]
 fn the_example_of_a_team_passes_the_check() {
-    let pod = Pod::new(&[
+    let node = Node::new(&[
         QUIET,
         ("teams/db.yml", &blocks(&page(TEAMS), "yaml")[0]),
         ("teams/db/db.tmpl", r#"{{ define "db.text" }}text{{ end }}"#),
     ]);
 
     let (code, output) =
-        pod.amtool("check-config --strict --config.teams=teams/db.yml alertmanager.yml");
+        node.amtool("check-config --strict --config.teams=teams/db.yml alertmanager.yml");
     assert_eq!(code, Some(0), "{output}");
 }
 

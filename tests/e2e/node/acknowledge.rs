@@ -5,8 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::ui::Solo;
+use super::ui::start_with;
 use crate::cluster::on_call::amtool;
+use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::{eventually, from_now, http};
 
@@ -19,13 +20,13 @@ route: {receiver: team, group_by: [alertname], group_wait: 0s, group_interval: 1
 receivers: [{name: team, webhook_configs: [{url: 'SINK'}]}]
 ";
 
-fn start(config: &str, flags: &[&str]) -> (Solo, Sink) {
+fn start(config: &str, flags: &[&str]) -> (Node, Sink) {
     let sink = Sink::start();
-    (Solo::with_config(&config.replace("SINK", &sink.url()), flags, "/-/ready"), sink)
+    (start_with(&config.replace("SINK", &sink.url()), flags, "/-/ready"), sink)
 }
 
 /// Posts alerts such as `Down/a`, which started ten minutes ago.
-fn post(node: &Solo, alerts: &[&str], ends_in_seconds: i64) {
+fn post(node: &Node, alerts: &[&str], ends_in_seconds: i64) {
     let alert = |text: &&str| {
         let (name, instance) = text.split_once('/').expect("a name and an instance");
         let labels = json!({"alertname": name, "instance": instance});
@@ -36,15 +37,15 @@ fn post(node: &Solo, alerts: &[&str], ends_in_seconds: i64) {
     assert_eq!(http::post_json(node.port, "/api/v2/alerts", &body).expect("an answer").status, 200);
 }
 
-fn get(node: &Solo, path: &str) -> Value {
+fn get(node: &Node, path: &str) -> Value {
     http::get(node.port, path).expect("an answer").json()
 }
 
-fn acknowledge(node: &Solo, body: &Value) -> http::Answer {
+fn acknowledge(node: &Node, body: &Value) -> http::Answer {
     http::post_json(node.port, PATH, &body.to_string()).expect("an answer")
 }
 
-fn submit(node: &Solo, path: &str, form: &str) -> http::Answer {
+fn submit(node: &Node, path: &str, form: &str) -> http::Answer {
     let headers = [("Content-Type", "application/x-www-form-urlencoded")];
     http::request(node.port, "POST", path, &headers, form).expect("an answer")
 }
@@ -58,11 +59,11 @@ fn rows(list: &Value, field: &str) -> Vec<String> {
     rows
 }
 
-fn wait_for_page(node: &Solo, path: &str, part: &str) -> String {
+fn wait_for_page(node: &Node, path: &str, part: &str) -> String {
     eventually(part, SOON, || Some(node.page(path)).filter(|page| page.contains(part)))
 }
 
-fn alert_page(node: &Solo, instance: &str) -> String {
+fn alert_page(node: &Node, instance: &str) -> String {
     let alerts = get(node, &format!("/api/v2/alerts?filter=instance%3D{instance}"));
     format!("/alerts/{}", alerts[0]["fingerprint"].as_str().expect("a fingerprint"))
 }

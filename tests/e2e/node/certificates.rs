@@ -5,24 +5,24 @@ use std::time::Duration;
 use tocsin_testkit::Issued;
 
 use crate::harness::eventually;
-use crate::harness::pod::{Pod, QUIET};
+use crate::harness::node::{Node, QUIET};
 
-fn write(pod: &Pod, name: &str, issued: &Issued) {
-    pod.write(name, &(issued.pem() + &issued.key.serialize_pem()));
+fn write(node: &Node, name: &str, issued: &Issued) {
+    node.write(name, &(issued.pem() + &issued.key.serialize_pem()));
 }
 
-fn wait_logged(pod: &Pod, text: &str) {
-    eventually(text, Duration::from_secs(20), || (pod.logged(text) > 0).then_some(()));
+fn wait_logged(node: &Node, text: &str) {
+    eventually(text, Duration::from_secs(20), || (node.logged(text) > 0).then_some(()));
 }
 
 /// Runs amtool with these TLS settings and `system` as the system's store; returns its error.
-fn ask(pod: &Pod, tls: &str) -> Result<(), String> {
-    pod.write("http.yml", &format!("tls_config: {{{tls}}}"));
+fn ask(node: &Node, tls: &str) -> Result<(), String> {
+    node.write("http.yml", &format!("tls_config: {{{tls}}}"));
     let output = crate::harness::tocsin::tocsin()
         .args(["amtool", "--no-version-check", "--http.config.file=http.yml", "alert"])
-        .arg(format!("--alertmanager.url=https://127.0.0.1:{}", pod.port))
+        .arg(format!("--alertmanager.url=https://127.0.0.1:{}", node.port))
         .env("SSL_CERT_FILE", "system")
-        .current_dir(&pod.directory)
+        .current_dir(&node.directory)
         .output()
         .expect("runs");
 
@@ -33,15 +33,15 @@ fn ask(pod: &Pod, tls: &str) -> Result<(), String> {
         .ok_or_else(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-fn start(own: &Issued, ca: &Issued, settings: &str) -> Pod {
+fn start(own: &Issued, ca: &Issued, settings: &str) -> Node {
     let web = format!("tls_server_config: {{cert_file: own, key_file: own, {settings}}}");
-    let mut pod = Pod::new(&[QUIET, ("web.yml", &web), ("system", &ca.pem())]);
-    write(&pod, "own", own);
+    let mut node = Node::new(&[QUIET, ("web.yml", &web), ("system", &ca.pem())]);
+    write(&node, "own", own);
 
-    pod.command.arg("--web.config.file=web.yml").env("SSL_CERT_FILE", "system");
-    pod.start();
-    wait_logged(&pod, "Listening on");
-    pod
+    node.command.arg("--web.config.file=web.yml").env("SSL_CERT_FILE", "system");
+    node.start();
+    wait_logged(&node, "Listening on");
+    node
 }
 
 #[test]
@@ -56,27 +56,27 @@ fn v1_certificates_need_a_configured_ca_and_refusals_are_logged_and_counted() {
     write(&configured, "client", &client);
     assert_eq!(ask(&configured, CLIENT), Ok(()));
 
-    let pod = start(&own, &ca, VERIFY);
-    write(&pod, "client", &client);
-    (0..3).for_each(|_| assert!(ask(&pod, CLIENT).is_err()));
-    assert!(ask(&pod, "insecure_skip_verify: true").is_err());
-    wait_logged(&pod, "the client sent no certificate");
-    assert_eq!(pod.logged(r#"\"prometheus\" is X.509 v1"#), 1);
+    let node = start(&own, &ca, VERIFY);
+    write(&node, "client", &client);
+    (0..3).for_each(|_| assert!(ask(&node, CLIENT).is_err()));
+    assert!(ask(&node, "insecure_skip_verify: true").is_err());
+    wait_logged(&node, "the client sent no certificate");
+    assert_eq!(node.logged(r#"\"prometheus\" is X.509 v1"#), 1);
 
-    pod.write("web.yml", "basic_auth_users: {}");
-    assert!(pod.get("/metrics").contains("tocsin_tls_handshakes_refused_total 4\n"));
+    node.write("web.yml", "basic_auth_users: {}");
+    assert!(node.get("/metrics").contains("tocsin_tls_handshakes_refused_total 4\n"));
 }
 
 #[test]
 fn a_server_certificate_may_itself_be_in_the_system_store() {
     let own = Issued::ca("127.0.0.1", |_| {});
-    let pod = start(&own, &own, "");
-    assert_eq!(ask(&pod, ""), Ok(()));
-    assert!(ask(&pod, "server_name: other").unwrap_err().contains("not valid for name"));
+    let node = start(&own, &own, "");
+    assert_eq!(ask(&node, ""), Ok(()));
+    assert!(ask(&node, "server_name: other").unwrap_err().contains("not valid for name"));
 
     let expired =
         Issued::ca("127.0.0.1", |params| params.not_after = rcgen::date_time_ymd(2001, 1, 1));
-    pod.write("system", &expired.pem());
-    assert!(ask(&pod, "").unwrap_err().contains("set ca_file"));
+    node.write("system", &expired.pem());
+    assert!(ask(&node, "").unwrap_err().contains("set ca_file"));
     assert!(ask(&start(&expired, &expired, ""), "").unwrap_err().contains("has expired"));
 }

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::http::{Answer, get, request};
-use crate::harness::tocsin::{firing, tocsin};
+use crate::harness::node::Node;
+use crate::harness::tocsin::firing;
 use crate::harness::{eventually, free_port, from_now};
 use tocsin_testkit::Process;
 
@@ -52,61 +53,40 @@ const KARMA_PAGE: Headers<'_> = &[
     ("X-Forwarded-For", "192.0.2.7"),
 ];
 
-struct Node {
-    port: u16,
-    process: Process,
-    _directory: TempDir,
+fn start(web: &str, flags: &[&str]) -> Node {
+    let mut node = Node::solo(&[("alertmanager.yml", CONFIG), ("web.yml", web)]);
+    node.command.args(["--config.file=alertmanager.yml", "--storage.path=data"]);
+    node.command.arg("--web.config.file=web.yml").args(flags);
+    node.start();
+    node.wait_ok("/-/ready", &[SCRAPER]);
+    node
 }
 
-impl Node {
-    /// A node on its own, when it is ready.
-    fn start(web: &str, flags: &[&str]) -> Self {
-        let directory = TempDir::new().expect("a temporary directory");
-        let here = directory.path();
-        std::fs::write(here.join("alertmanager.yml"), CONFIG).expect("writable");
-        std::fs::write(here.join("web.yml"), web).expect("writable");
-        let port = free_port();
-        let mut command = tocsin();
-        command
-            .current_dir(here)
-            .args(["node", "--config.file=alertmanager.yml", "--storage.path=data"])
-            .args(["--web.config.file=web.yml", "--cluster.listen-address="])
-            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .args(flags);
-        let process = Process::start("node", &mut command);
-        eventually("the node is ready", Duration::from_secs(60), || {
-            let answer = request(port, "GET", "/-/ready", &[SCRAPER], "").ok()?;
-            (answer.status == 200).then_some(())
-        });
-        Self { port, process, _directory: directory }
+#[track_caller]
+fn ask(node: &Node, method: &str, path: &str, headers: Headers<'_>, body: &str) -> Answer {
+    let mut headers = headers.to_vec();
+    if !body.is_empty() {
+        headers.push(("Content-Type", "application/json"));
     }
+    request(node.port, method, path, &headers, body).expect("the node answers")
+}
 
-    #[track_caller]
-    fn ask(&self, method: &str, path: &str, headers: Headers<'_>, body: &str) -> Answer {
-        let mut headers = headers.to_vec();
-        if !body.is_empty() {
-            headers.push(("Content-Type", "application/json"));
-        }
-        request(self.port, method, path, &headers, body).expect("the node answers")
-    }
+/// A JSON answer with 200.
+#[track_caller]
+fn read(node: &Node, path: &str, headers: Headers<'_>) -> Value {
+    let answer = ask(node, "GET", path, headers, "");
+    assert_eq!(answer.status, 200, "{path}: {}", answer.body);
+    assert_eq!(answer.header("Content-Type"), Some("application/json"), "{path}");
+    answer.json()
+}
 
-    /// A JSON answer with 200.
-    #[track_caller]
-    fn read(&self, path: &str, headers: Headers<'_>) -> Value {
-        let answer = self.ask("GET", path, headers, "");
-        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
-        assert_eq!(answer.header("Content-Type"), Some("application/json"), "{path}");
-        answer.json()
-    }
-
-    #[track_caller]
-    fn fire(&self, name: &str) {
-        let answer = self.ask("POST", "/api/v2/alerts", &[], &json!([firing(name)]).to_string());
-        assert_eq!(answer.status, 200, "{}", answer.body);
-        eventually("it is in a group", Duration::from_secs(10), || {
-            self.ask("GET", "/api/v2/alerts/groups", &[], "").body.contains(name).then_some(())
-        });
-    }
+#[track_caller]
+fn fire(node: &Node, name: &str) {
+    let answer = ask(node, "POST", "/api/v2/alerts", &[], &json!([firing(name)]).to_string());
+    assert_eq!(answer.status, 200, "{}", answer.body);
+    eventually("it is in a group", Duration::from_secs(10), || {
+        ask(node, "GET", "/api/v2/alerts/groups", &[], "").body.contains(name).then_some(())
+    });
 }
 
 /// A silence as both pages post it.
@@ -170,12 +150,12 @@ fn value(prometheus: u16, query: &str) -> Option<f64> {
 
 #[test]
 fn prometheus_sends_as_one_user_and_scrapes_as_another_who_may_only_read() {
-    let node = Node::start(USERS, &[]);
+    let node = start(USERS, &[]);
     let directory = TempDir::new().expect("a temporary directory");
     let (port, _process) = prometheus(node.port, &directory);
     let limit = Duration::from_secs(60);
     eventually("the alert is there", limit, || {
-        let groups = node.read("/api/v2/alerts/groups", &[SCRAPER]);
+        let groups = read(&node, "/api/v2/alerts/groups", &[SCRAPER]);
         (shown(&groups) == [("nobody", "Always", "active")]).then_some(())
     });
     // The node's own figures, by the eyes of Prometheus.
@@ -197,77 +177,83 @@ fn prometheus_sends_as_one_user_and_scrapes_as_another_who_may_only_read() {
     };
     assert!(count("prometheus_notifications_sent_total{") >= 1.0, "{metrics}");
     assert!(count("prometheus_notifications_errors_total{") < 0.5, "{metrics}");
-    let refused = node.ask("POST", "/api/v2/alerts", &[SCRAPER], "[]");
+    let refused = ask(&node, "POST", "/api/v2/alerts", &[SCRAPER], "[]");
     let said = "Forbidden: user \"scraper\" may only read (read_only_users of web.yml)\n";
     assert_eq!((refused.status, refused.body.as_str()), (403, said));
 }
 
 #[test]
 fn grafana_finds_alertmanager_and_silences() {
-    let node = Node::start("", &[]);
-    node.fire("Disk");
+    let node = start("", &[]);
+    fire(&node, "Disk");
     // The health check of the data source: the paths of others must not be there.
     for path in ["/alertmanager/api/v2/status", "/api/v1/status/buildinfo"] {
-        assert_eq!(node.ask("GET", path, GRAFANA, "").status, 404, "{path}");
+        assert_eq!(ask(&node, "GET", path, GRAFANA, "").status, 404, "{path}");
     }
-    let status = node.read("/api/v2/status", GRAFANA);
+    let status = read(&node, "/api/v2/status", GRAFANA);
     assert!(status["config"]["original"].is_string(), "{status}");
     assert_eq!(status["cluster"]["peers"], json!([]));
-    assert_eq!(shown(&node.read("/api/v2/alerts/groups", GRAFANA)), [("nobody", "Disk", "active")]);
-    assert_eq!(node.read("/api/v2/silences", GRAFANA), json!([]));
+    assert_eq!(
+        shown(&read(&node, "/api/v2/alerts/groups", GRAFANA)),
+        [("nobody", "Disk", "active")]
+    );
+    assert_eq!(read(&node, "/api/v2/silences", GRAFANA), json!([]));
 
-    let made = node.ask("POST", "/api/v2/silences", GRAFANA, &silence("Disk"));
+    let made = ask(&node, "POST", "/api/v2/silences", GRAFANA, &silence("Disk"));
     assert_eq!(made.status, 200, "{}", made.body);
     let id = made.json()["silenceID"].as_str().expect("an id").to_owned();
-    let silences = node.read("/api/v2/silences", GRAFANA);
+    let silences = read(&node, "/api/v2/silences", GRAFANA);
     assert_eq!(
         (&silences[0]["id"], &silences[0]["status"]["state"]),
         (&json!(id), &json!("active"))
     );
-    let groups = node.read("/api/v2/alerts/groups", GRAFANA);
+    let groups = read(&node, "/api/v2/alerts/groups", GRAFANA);
     assert_eq!(groups[0]["alerts"][0]["status"]["silencedBy"], json!([id]));
     assert_eq!(shown(&groups), [("nobody", "Disk", "suppressed")]);
 
-    let ended = node.ask("DELETE", &format!("/api/v2/silence/{id}"), GRAFANA, "");
+    let ended = ask(&node, "DELETE", &format!("/api/v2/silence/{id}"), GRAFANA, "");
     assert_eq!((ended.status, ended.body.as_str()), (200, ""));
-    let silences = node.read("/api/v2/silences", GRAFANA);
+    let silences = read(&node, "/api/v2/silences", GRAFANA);
     assert_eq!(silences[0]["status"]["state"], "expired");
-    assert_eq!(shown(&node.read("/api/v2/alerts/groups", GRAFANA)), [("nobody", "Disk", "active")]);
+    assert_eq!(
+        shown(&read(&node, "/api/v2/alerts/groups", GRAFANA)),
+        [("nobody", "Disk", "active")]
+    );
 }
 
 #[test]
 fn karma_reads_and_its_page_silences_where_its_origin_is_listed() {
-    let node = Node::start("", &["--web.cors.origin=http://karma\\.example:8080"]);
-    node.fire("Disk");
+    let node = start("", &["--web.cors.origin=http://karma\\.example:8080"]);
+    fire(&node, "Disk");
     karma_reads(&node);
-    let made = node.ask("POST", "/api/v2/silences", KARMA_PAGE, &silence("Disk"));
+    let made = ask(&node, "POST", "/api/v2/silences", KARMA_PAGE, &silence("Disk"));
     assert_eq!(made.status, 200, "{}", made.body);
     let id = made.json()["silenceID"].as_str().expect("an id").to_owned();
-    let silences = node.read("/api/v2/silences", KARMA);
+    let silences = read(&node, "/api/v2/silences", KARMA);
     let matcher = json!({"name": "alertname", "value": "Disk", "isRegex": false, "isEqual": true});
     assert_eq!(silences[0]["matchers"], json!([matcher]));
     for key in ["id", "startsAt", "endsAt", "createdBy", "comment"] {
         assert!(silences[0][key].is_string(), "{key} of {silences}");
     }
-    let ended = node.ask("DELETE", &format!("/api/v2/silence/{id}"), KARMA_PAGE, "");
+    let ended = ask(&node, "DELETE", &format!("/api/v2/silence/{id}"), KARMA_PAGE, "");
     assert_eq!(ended.status, 200, "{}", ended.body);
 }
 
 #[test]
 fn karma_on_plain_http_is_told_which_flag_it_needs() {
-    let mut node = Node::start("", &[]);
-    node.fire("Disk");
+    let mut node = start("", &[]);
+    fire(&node, "Disk");
     karma_reads(&node);
-    let refused = node.ask("POST", "/api/v2/silences", KARMA_PAGE, &silence("Disk"));
+    let refused = ask(&node, "POST", "/api/v2/silences", KARMA_PAGE, &silence("Disk"));
     assert_eq!(refused.status, 403);
     assert!(refused.body.contains("--web.cors.origin"), "{}", refused.body);
     let is_refusal = |line: &str| line.contains("refused") && line.contains("karma.example:8080");
-    node.process.wait_line("the origin is logged", |line| is_refusal(line).then_some(()));
+    node.process().wait_line("the origin is logged", |line| is_refusal(line).then_some(()));
 
     // On HTTPS the browser itself says that the page and karma are of one origin.
     let mut secure = KARMA_PAGE.to_vec();
     secure.extend([("Sec-Fetch-Site", "same-origin"), ("Sec-Fetch-Mode", "cors")]);
-    let made = node.ask("POST", "/api/v2/silences", &secure, &silence("Disk"));
+    let made = ask(&node, "POST", "/api/v2/silences", &secure, &silence("Disk"));
     assert_eq!(made.status, 200, "{}", made.body);
 }
 
@@ -282,8 +268,8 @@ fn only_literal_origins_may_send_credentials() {
         (r"http://karma.example:8080", None),
         (r"http://.*", None),
     ] {
-        let node = Node::start(USERS, &[&format!("--web.cors.origin={pattern}")]);
-        let response = node.ask("OPTIONS", "/api/v2/silences", &preflight, "");
+        let node = start(USERS, &[&format!("--web.cors.origin={pattern}")]);
+        let response = ask(&node, "OPTIONS", "/api/v2/silences", &preflight, "");
 
         assert_eq!(response.header("Access-Control-Allow-Origin"), Some(preflight[0].1));
         assert_eq!(response.header("Access-Control-Allow-Credentials"), credentials, "{pattern}");
@@ -293,11 +279,11 @@ fn only_literal_origins_may_send_credentials() {
 /// What karma asks for at every look.
 #[track_caller]
 fn karma_reads(node: &Node) {
-    let metrics = node.ask("GET", "/metrics", &[("User-Agent", "karma/v0.121")], "").body;
+    let metrics = ask(node, "GET", "/metrics", &[("User-Agent", "karma/v0.121")], "").body;
     let build = metrics.lines().find(|line| line.starts_with("alertmanager_build_info{"));
     let build = build.expect("karma reads the version there");
     let (_, version) = build.split_once(",version=\"").expect("a version");
-    let status = node.read("/api/v2/status", KARMA);
+    let status = read(node, "/api/v2/status", KARMA);
     assert_eq!(version.split('"').next(), status["versionInfo"]["version"].as_str());
     // Three numbers, as karma's choice of an API goes by them.
     let number = version.split(['+', '"']).next().unwrap_or_default();
@@ -306,7 +292,7 @@ fn karma_reads(node: &Node) {
     for key in ["status", "peers"] {
         assert!(!status["cluster"][key].is_null(), "{key} of {status}");
     }
-    let groups = node.read("/api/v2/alerts/groups", KARMA);
+    let groups = read(node, "/api/v2/alerts/groups", KARMA);
     assert_eq!(shown(&groups), [("nobody", "Disk", "active")]);
     let alert = &groups[0]["alerts"][0];
     for key in ["fingerprint", "startsAt", "endsAt", "updatedAt"] {
@@ -316,5 +302,5 @@ fn karma_reads(node: &Node) {
         assert_eq!(alert["status"][key], json!([]));
     }
     assert_eq!(groups[0]["labels"], json!({"alertname": "Disk"}));
-    assert_eq!(node.read("/api/v2/silences", KARMA), json!([]));
+    assert_eq!(read(node, "/api/v2/silences", KARMA), json!([]));
 }

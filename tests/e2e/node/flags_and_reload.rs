@@ -11,6 +11,7 @@ use rustix::fs::{Mode, OFlags};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::harness::node::{Node, listening_port};
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http};
 use tocsin_testkit::Process;
@@ -19,69 +20,39 @@ const GOOD: &str = "route: {receiver: r}\nreceivers: [{name: r}]\n";
 const OTHER: &str = "route: {receiver: s, group_wait: 7s}\nreceivers: [{name: s}]\n";
 const BAD: &str = "route:\n  receiver: nobody\n  group_wiat: 1s\nreceivers:\n- name: r\n";
 
-/// A node on a port of the kernel's choice.
-struct Node {
-    directory: TempDir,
-    process: Process,
-    port: u16,
+/// Starts a node on a port of the kernel's choice, with its flags in an argument file.
+fn start(extra: &[&str]) -> Node {
+    let mut node = Node::without_flags(&[("alertmanager.yml", GOOD)]);
+    let [config, storage] = node.absolute_paths();
+    let flags =
+        [&config, &storage, "--cluster.listen-address=", "--web.listen-address=127.0.0.1:0"];
+    node.write("flags", &[&flags, extra].concat().join("\n"));
+    node.command.args(["node", &format!("@{}", path(&node.directory, "flags"))]);
+
+    node.start();
+    node.wait_port();
+    node.wait_ready();
+    node
 }
 
-impl Node {
-    /// Starts it with its flags in a file that the command line names.
-    fn start(extra: &[&str]) -> Self {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        write(&directory, "alertmanager.yml", GOOD);
-        let flags = [
-            &format!("--config.file={}", path(&directory, "alertmanager.yml")),
-            &format!("--storage.path={}", path(&directory, "data")),
-            "--cluster.listen-address=",
-            "--web.listen-address=127.0.0.1:0",
-        ];
-        write(&directory, "flags", &[&flags, extra].concat().join("\n"));
-        let mut command = tocsin();
-        command.args(["node", &format!("@{}", path(&directory, "flags"))]);
-        let mut process = Process::start("node", &mut command);
-        let port = process.wait_line("the port it listens on", listening_port);
-        eventually("the node is ready", Duration::from_secs(60), || {
-            http::get(port, "/-/ready").ok().filter(|answer| answer.status == 200)
-        });
-        Self { directory, process, port }
-    }
+fn get(node: &Node, path: &str) -> http::Answer {
+    http::get(node.port, path).expect("answers")
+}
 
-    fn configure(&self, text: &str) {
-        write(&self.directory, "alertmanager.yml", text);
-    }
+/// The running configuration as the API shows it.
+fn shown_config(node: &Node) -> Value {
+    get(node, "/api/v2/status").json()["config"].clone()
+}
 
-    fn get(&self, path: &str) -> http::Answer {
-        http::get(self.port, path).expect("answers")
-    }
+fn metric(node: &Node, name: &str) -> f64 {
+    let body = get(node, "/metrics").body;
+    let value = body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("no {name} in\n{body}")).parse().expect("a number")
+}
 
-    /// The running configuration as the API shows it.
-    fn shown(&self) -> Value {
-        self.get("/api/v2/status").json()["config"].clone()
-    }
-
-    fn metric(&self, name: &str) -> f64 {
-        let body = self.get("/metrics").body;
-        let value = body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        value.unwrap_or_else(|| panic!("no {name} in\n{body}")).parse().expect("a number")
-    }
-
-    /// Whether the page says that the file is not what is in effect.
-    fn page_warns(&self) -> bool {
-        self.get("/").body.contains("The configuration file could not be loaded")
-    }
-
-    fn reload(&self) -> http::Answer {
-        http::request(self.port, "POST", "/-/reload", &[], "").expect("answers")
-    }
-
-    /// The first line with the text; the process writes it before it answers, but we may read it later.
-    #[track_caller]
-    fn wait_line(&mut self, text: &str) -> String {
-        self.process
-            .wait_line(&format!("{text:?}"), |line| line.contains(text).then(|| line.to_owned()))
-    }
+/// Whether the page says that the file is not what is in effect.
+fn page_warns(node: &Node) -> bool {
+    get(node, "/").body.contains("The configuration file could not be loaded")
 }
 
 fn path(directory: &TempDir, name: &str) -> String {
@@ -92,39 +63,27 @@ fn write(directory: &TempDir, name: &str, text: &str) {
     std::fs::write(directory.path().join(name), text).expect("writable");
 }
 
-/// The port in the line that upstream's tests look for, in either format.
-fn listening_port(line: &str) -> Option<u16> {
-    if !line.contains("Listening on") {
-        return None;
-    }
-    let address = match serde_json::from_str::<Value>(line) {
-        Ok(event) => event["address"].as_str()?.to_owned(),
-        Err(_) => line.split("address=").nth(1)?.split_whitespace().next()?.to_owned(),
-    };
-    address.rsplit(':').next()?.parse().ok().filter(|port| *port != 0)
-}
-
 const SUCCESSFUL: &str = "alertmanager_config_last_reload_successful";
 const HASH: &str = "alertmanager_config_hash";
 
 /// Nothing has changed, and the metric says that something was wrong.
 #[track_caller]
 fn check_unchanged(node: &Node, shown: &Value, hash: f64) {
-    assert_eq!(node.metric(SUCCESSFUL), 0.0);
-    assert_eq!(node.metric(HASH), hash);
-    assert_eq!(&node.shown(), shown);
-    assert_eq!(node.get("/-/ready").status, 200);
-    assert!(node.page_warns(), "the page says nothing of the failed reload");
+    assert_eq!(metric(node, SUCCESSFUL), 0.0);
+    assert_eq!(metric(node, HASH), hash);
+    assert_eq!(&shown_config(node), shown);
+    assert_eq!(get(node, "/-/ready").status, 200);
+    assert!(page_warns(node), "the page says nothing of the failed reload");
 }
 
 #[test]
 fn bad_file_changes_nothing_and_a_good_one_all_by_request() {
-    let mut node = Node::start(&[]);
-    let (shown, hash) = (node.shown(), node.metric(HASH));
-    assert_eq!(node.metric(SUCCESSFUL), 1.0);
-    assert!(!node.page_warns());
+    let mut node = start(&[]);
+    let (shown, hash) = (shown_config(&node), metric(&node, HASH));
+    assert_eq!(metric(&node, SUCCESSFUL), 1.0);
+    assert!(!page_warns(&node));
 
-    node.configure(BAD);
+    node.write("alertmanager.yml", BAD);
     let answer = node.reload();
     assert_eq!(answer.status, 500);
     let start = format!("failed to reload config: {}:", path(&node.directory, "alertmanager.yml"));
@@ -136,37 +95,37 @@ fn bad_file_changes_nothing_and_a_good_one_all_by_request() {
         assert!(told.contains(part), "no {part} in {told}");
     }
 
-    node.configure(OTHER);
+    node.write("alertmanager.yml", OTHER);
     assert_eq!(node.reload().status, 200);
     check_changed(&mut node, &shown, hash);
 }
 
 #[track_caller]
 fn check_changed(node: &mut Node, shown: &Value, hash: f64) {
-    assert_eq!(node.metric(SUCCESSFUL), 1.0);
-    assert!(!node.page_warns());
-    assert_ne!(node.metric(HASH), hash);
-    assert_ne!(&node.shown(), shown);
-    let original = node.shown()["original"].as_str().expect("a text").to_owned();
+    assert_eq!(metric(node, SUCCESSFUL), 1.0);
+    assert!(!page_warns(node));
+    assert_ne!(metric(node, HASH), hash);
+    assert_ne!(&shown_config(node), shown);
+    let original = shown_config(node)["original"].as_str().expect("a text").to_owned();
     assert!(original.contains("group_wait: 7s"), "{original}");
     node.wait_line("Completed loading of configuration file");
 }
 
 #[test]
 fn bad_file_changes_nothing_and_a_good_one_all_by_signal() {
-    let mut node = Node::start(&[]);
-    let (shown, hash) = (node.shown(), node.metric(HASH));
-    node.configure(BAD);
-    node.process.signal("HUP");
+    let mut node = start(&[]);
+    let (shown, hash) = (shown_config(&node), metric(&node, HASH));
+    node.write("alertmanager.yml", BAD);
+    node.process().signal("HUP");
     node.wait_line("Loading configuration file failed");
     check_unchanged(&node, &shown, hash);
 
-    node.configure(OTHER);
-    node.process.signal("HUP");
+    node.write("alertmanager.yml", OTHER);
+    node.process().signal("HUP");
     node.wait_line("Completed loading of configuration file");
     check_changed(&mut node, &shown, hash);
-    node.process.signal("TERM");
-    assert!(node.process.wait_end(Duration::from_secs(30)).success());
+    node.process().signal("TERM");
+    assert!(node.process().wait_end(Duration::from_secs(30)).success());
 }
 
 #[test]
@@ -197,8 +156,11 @@ fn hangup_during_the_start_reloads_after_it() {
 /// In upstream's words, which log alerts look for.
 #[test]
 fn times_of_routes_that_do_not_go_together_are_told() {
-    let mut node = Node::start(&[]);
-    node.configure("route: {receiver: r, repeat_interval: 1m}\nreceivers: [{name: r}]\n");
+    let mut node = start(&[]);
+    node.write(
+        "alertmanager.yml",
+        "route: {receiver: r, repeat_interval: 1m}\nreceivers: [{name: r}]\n",
+    );
     assert_eq!(node.reload().status, 200);
     let told = node.wait_line("repeat_interval is less than group_interval.");
     let values = "component=configuration repeat_interval=1m0s group_interval=5m0s route={}";
@@ -207,7 +169,7 @@ fn times_of_routes_that_do_not_go_together_are_told() {
 
 #[test]
 fn silences_are_logged_by_their_own_component() {
-    let mut node = Node::start(&["--log.silences"]);
+    let mut node = start(&["--log.silences"]);
     let silence = serde_json::json!({
         "matchers": [{"name": "a", "value": "b", "isRegex": false}],
         "startsAt": "2026-01-01T00:00:00Z", "endsAt": "2099-01-01T00:00:00Z",
@@ -221,11 +183,11 @@ fn silences_are_logged_by_their_own_component() {
 
 #[test]
 fn json_lines_have_the_keys_of_every_line() {
-    let mut node = Node::start(&["--log.format=json", "--log.level=debug"]);
+    let mut node = start(&["--log.format=json", "--log.level=debug"]);
     assert_eq!(node.reload().status, 200);
-    node.process.signal("TERM");
-    assert!(node.process.wait_end(Duration::from_secs(30)).success());
-    let lines = node.process.output();
+    node.process().signal("TERM");
+    assert!(node.process().wait_end(Duration::from_secs(30)).success());
+    let lines = node.process().output();
     assert!(lines.len() > 3, "{lines:?}");
     for line in lines {
         let event: Value = serde_json::from_str(&line).unwrap_or_else(|e| panic!("{e} in {line}"));
@@ -297,14 +259,14 @@ fn missing_argument_file_is_one_clear_line() {
 
 #[test]
 fn events_are_lines_of_standard_output() {
-    let mut node = Node::start(&["--enable-feature=event-recorder"]);
-    node.configure(&format!("{GOOD}event_recorder: {{stdout_outputs: [{{}}]}}\n"));
+    let mut node = start(&["--enable-feature=event-recorder"]);
+    node.write("alertmanager.yml", &format!("{GOOD}event_recorder: {{stdout_outputs: [{{}}]}}\n"));
     let reloaded = http::request(node.port, "POST", "/-/reload", &[], "").expect("answers");
     assert_eq!(reloaded.status, 200, "{}", reloaded.body);
     let alert = serde_json::json!([{"labels": {"alertname": "Down"}}]);
     let posted = http::post_json(node.port, "/api/v2/alerts", &alert.to_string()).expect("answers");
     assert_eq!(posted.status, 200, "{}", posted.body);
-    let created: Value = node.process.wait_line("the event of the alert", |line| {
+    let created: Value = node.process().wait_line("the event of the alert", |line| {
         let event: Value = serde_json::from_str(line).ok()?;
         event["data"].get("alertCreated").cloned()
     });
@@ -313,19 +275,20 @@ fn events_are_lines_of_standard_output() {
 
 #[test]
 fn node_takes_no_huge_pages_whatever_the_system_prefers() {
-    let node = Node::start(&[]);
-    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.pid()));
+    let mut node = start(&[]);
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process().pid()));
     let status = status.expect("it lives");
     assert!(status.contains("THP_enabled:\t0"), "{status}");
 }
 
 #[test]
 fn privileged_start_is_said_once_and_nothing_else_is_needed() {
-    let mut node = Node::start(&[]);
+    let mut node = start(&[]);
     let root = rustix::process::geteuid().is_root();
-    assert_eq!(node.get("/-/ready").status, 200);
-    node.process.wait_line("the address", listening_port);
-    let said = node.process.output().iter().filter(|line| line.contains("running as root")).count();
+    assert_eq!(get(&node, "/-/ready").status, 200);
+    node.process().wait_line("the address", listening_port);
+    let said =
+        node.process().output().iter().filter(|line| line.contains("running as root")).count();
     assert_eq!(said, usize::from(root));
 }
 

@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use tocsin_testkit::{Reply, Server};
 
 use crate::harness::browser::browse;
-use crate::harness::pod::{Pod, cluster, until};
+use crate::harness::node::{Node, cluster, until};
 use crate::harness::{from_now, http};
 
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 
-fn start(receiver: &Server, interval: &str, flags: &[&str]) -> Pod {
+fn start(receiver: &Server, interval: &str, flags: &[&str]) -> Node {
     let config = format!(
         "route: {{receiver: chat, group_by: [alertname, namespace], group_wait: 0s, \
          group_interval: {interval}}}\nreceivers:\n\
@@ -19,35 +19,37 @@ fn start(receiver: &Server, interval: &str, flags: &[&str]) -> Pod {
         receiver.url("/")
     );
 
-    let mut pod = Pod::new(&[("alertmanager.yml", &config)]);
-    pod.command.args(flags);
-    pod.start();
-    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
-    pod
+    let mut node = Node::new(&[("alertmanager.yml", &config)]);
+    node.command.args(flags);
+    node.start();
+    until(from_ref(&node), "the node is ready", |node| node.get("/-/ready") == "OK");
+    node
 }
 
-fn post(pod: &Pod, labels: &Value, ends_in: i64) {
+fn post(node: &Node, labels: &Value, ends_in: i64) {
     let alert = json!({
         "labels": labels,
         "annotations": {"summary": "The disk of rack-3 is full"},
         "startsAt": from_now(-600),
         "endsAt": from_now(ends_in),
     });
-    assert_eq!(pod.post("/api/v2/alerts", &json!([alert])).status, 200);
+    assert_eq!(node.post("/api/v2/alerts", &json!([alert])).status, 200);
 }
 
-fn outage(pod: &Pod, name: &str) -> Value {
-    pod.json(&format!("/api/v2/history/outages?filter=alertname%3D{name}"))["outages"][0].clone()
+fn outage(node: &Node, name: &str) -> Value {
+    node.json(&format!("/api/v2/history/outages?filter=alertname%3D{name}"))["outages"][0].clone()
 }
 
-fn until_notified(pod: &Pod, name: &str) {
-    until(from_ref(pod), "it is notified", |pod| outage(pod, name)["notified"] == json!(["slack"]));
+fn until_notified(node: &Node, name: &str) {
+    until(from_ref(node), "it is notified", |node| {
+        outage(node, name)["notified"] == json!(["slack"])
+    });
 }
 
 /// Posts a form, and returns where it leads.
-fn submit(pod: &Pod, path: &str, fields: &[(&str, &str)]) -> String {
+fn submit(node: &Node, path: &str, fields: &[(&str, &str)]) -> String {
     let body = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-    let response = http::request(pod.port, "POST", path, &[FORM], &body).expect("it responds");
+    let response = http::request(node.port, "POST", path, &[FORM], &body).expect("it responds");
     assert_eq!(response.status, 303, "{}", response.body);
     response.header("Location").expect("an address").to_owned()
 }
@@ -60,8 +62,8 @@ fn values(page: &str, name: &str) -> Vec<String> {
 }
 
 /// The names of the alerts that are silenced or acknowledged.
-fn muted(pod: &Pod) -> Vec<String> {
-    let alerts = pod.json("/api/v2/alerts?active=false");
+fn muted(node: &Node) -> Vec<String> {
+    let alerts = node.json("/api/v2/alerts?active=false");
     let name = |alert: &Value| alert["labels"]["alertname"].as_str().map(str::to_owned);
 
     let mut names = Vec::from_iter(alerts.as_array().into_iter().flatten().filter_map(name));
@@ -77,38 +79,38 @@ fn a_phone_shows_the_alerts_first_while_a_node_is_down() {
          receivers: [{{name: chat, slack_configs: [{{api_url: '{}'}}]}}]",
         slack.url("/")
     );
-    let mut pods = cluster(&[("alertmanager.yml", &config)], |command| command);
+    let mut nodes = cluster(&[("alertmanager.yml", &config)], |command| command);
 
-    pods[2].kill();
-    until(&pods[..1], "the loss is reported", |pod| pod.get("/alerts").contains("findings bad"));
-    browse("phone", &json!({"base": format!("http://127.0.0.1:{}", pods[0].port)}));
+    nodes[2].kill();
+    until(&nodes[..1], "the loss is reported", |node| node.get("/alerts").contains("findings bad"));
+    browse("phone", &json!({"base": format!("http://127.0.0.1:{}", nodes[0].port)}));
 }
 
 #[test]
 fn a_follow_up_names_the_new_alert_and_its_link_later_shows_the_outage() {
     let slack = Server::start([Reply::text(200, "ok")]);
-    let pod =
+    let node =
         start(&slack, "1s", &["--notify.style=readable", "--web.external-url=http://a.example"]);
     let hosts = ["db-1", "db-2"].map(|node| json!({"alertname": "Lag", "node": node}));
     let texts = || Vec::from_iter(slack.seen().iter().map(|request| request.json().to_string()));
 
     for (sent, labels) in hosts.iter().enumerate() {
-        post(&pod, labels, 600);
-        until(from_ref(&pod), "it is notified", |_| texts().len() > sent);
+        post(&node, labels, 600);
+        until(from_ref(&node), "it is notified", |_| texts().len() > sent);
     }
 
     let texts = texts();
     assert!(!texts[0].contains("New:") && texts[1].contains("New: Lag (db-2)"), "{texts:?}");
 
-    hosts.iter().for_each(|labels| post(&pod, labels, -1));
+    hosts.iter().for_each(|labels| post(&node, labels, -1));
     let link =
         texts[1].split("http://a.example").nth(1).and_then(|rest| rest.split(['|', '"']).next());
     let link = link.expect("a link");
 
-    until(from_ref(&pod), "the link shows the end", |pod| {
-        pod.get(link).contains("resolved by its source")
+    until(from_ref(&node), "the link shows the end", |node| {
+        node.get(link).contains("resolved by its source")
     });
-    assert!(pod.get(link).contains("db-1, db-2"), "{}", pod.get(link));
+    assert!(node.get(link).contains("db-1, db-2"), "{}", node.get(link));
 }
 
 #[test]
@@ -121,16 +123,16 @@ fn an_escalated_outage_is_one_row() {
         hook.url("/team"),
         hook.url("/lead")
     );
-    let mut pod = Pod::new(&[("alertmanager.yml", &config)]);
-    pod.command.arg("--notify.escalation-receiver=lead");
-    pod.start();
-    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
+    let mut node = Node::new(&[("alertmanager.yml", &config)]);
+    node.command.arg("--notify.escalation-receiver=lead");
+    node.start();
+    until(from_ref(&node), "the node is ready", |node| node.get("/-/ready") == "OK");
 
-    post(&pod, &json!({"alertname": "Lag"}), 600);
-    until(from_ref(&pod), "the row names both receivers", |pod| {
-        pod.get("/history").contains("team by webhook; escalated to lead by webhook")
+    post(&node, &json!({"alertname": "Lag"}), 600);
+    until(from_ref(&node), "the row names both receivers", |node| {
+        node.get("/history").contains("team by webhook; escalated to lead by webhook")
     });
-    assert_eq!(pod.get("/history").matches("<th scope=\"row\">").count(), 1);
+    assert_eq!(node.get("/history").matches("<th scope=\"row\">").count(), 1);
 }
 
 #[test]
@@ -153,51 +155,53 @@ receivers:
 - {{name: chat, slack_configs: [{{api_url: '{url}', send_resolved: true}}]}}"
     );
 
-    let mut pod = Pod::new(&[("alertmanager.yml", &config)]);
-    pod.command.args(["--notify.style=readable", "--web.external-url=http://alerts.example"]);
-    pod.start();
-    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
+    let mut node = Node::new(&[("alertmanager.yml", &config)]);
+    node.command.args(["--notify.style=readable", "--web.external-url=http://alerts.example"]);
+    node.start();
+    until(from_ref(&node), "the node is ready", |node| node.get("/-/ready") == "OK");
 
-    browse("week", &json!({"base": format!("http://127.0.0.1:{}", pod.port)}));
+    browse("week", &json!({"base": format!("http://127.0.0.1:{}", node.port)}));
 }
 
 #[test]
 fn a_night_is_found_after_a_storm() {
     let slack = Server::start([Reply::text(200, "ok")]);
-    let pod = start(&slack, "1s", &["--web.external-url=http://alerts.example"]);
+    let node = start(&slack, "1s", &["--web.external-url=http://alerts.example"]);
 
     let into = std::env::var("PAGE_PICTURES").ok();
-    browse("history", &json!({"base": format!("http://127.0.0.1:{}", pod.port), "into": into}));
+    browse("history", &json!({"base": format!("http://127.0.0.1:{}", node.port), "into": into}));
 }
 
 #[test]
 fn the_history_is_true_before_the_next_flush() {
     let slack = Server::start([Reply::text(200, "ok")]);
-    let mut pod = start(&slack, "1h", &[]);
+    let mut node = start(&slack, "1h", &[]);
     let disk = json!({"alertname": "Disk", "severity": "critical"});
-    post(&pod, &disk, 600);
-    until_notified(&pod, "Disk");
+    post(&node, &disk, 600);
+    until_notified(&node, "Disk");
 
-    assert_eq!(pod.amtool("alert ack Disk --author=ann").0, Some(0));
-    assert_eq!(pod.amtool("alert ack Disk --author=bob --take-over").0, Some(0));
-    submit(&pod, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy")]);
-    post(&pod, &disk, 0);
+    assert_eq!(node.amtool("alert ack Disk --author=ann").0, Some(0));
+    assert_eq!(node.amtool("alert ack Disk --author=bob --take-over").0, Some(0));
+    submit(&node, "/alerts", &[("withdraw", "owner-bob"), ("creator", "cy")]);
+    post(&node, &disk, 0);
 
-    let explained = pod.amtool("alert explain Disk").1;
+    let explained = node.amtool("alert explain Disk").1;
     let mut rest = explained.as_str();
     for event in ["by ann", "by bob", "withdrawn by cy", "  resolved\n", "the next flush notifies"]
     {
         rest = rest.split_once(event).unwrap_or_else(|| panic!("{event}: {explained}")).1;
     }
 
-    let found = outage(&pod, "Disk");
+    let found = outage(&node, "Disk");
     assert_eq!(found["acknowledgedBy"], json!(["ann", "bob"]));
     assert_eq!((&found["state"], &found["severity"]), (&json!("resolved"), &json!("critical")));
 
-    pod.stop();
-    pod.start();
-    until(from_ref(&pod), "it is stored", |pod| outage(pod, "Disk")["acknowledgedBy"][1] == "bob");
-    let table = pod.amtool("alert history").1;
+    node.stop();
+    node.start();
+    until(from_ref(&node), "it is stored", |node| {
+        outage(node, "Disk")["acknowledgedBy"][1] == "bob"
+    });
+    let table = node.amtool("alert history").1;
     for cell in ["10 min", "chat by slack", "ann, bob", "resolved by its source", "rack-3 is full"]
     {
         assert!(table.contains(cell), "{cell}: {table}");
@@ -207,42 +211,42 @@ fn the_history_is_true_before_the_next_flush() {
 #[test]
 fn an_expiry_differs_from_a_resolution() {
     let slack = Server::start([Reply::text(200, "ok")]);
-    let pod = start(&slack, "1s", &[]);
-    post(&pod, &json!({"alertname": "Once"}), 5);
+    let node = start(&slack, "1s", &[]);
+    post(&node, &json!({"alertname": "Once"}), 5);
 
-    until(from_ref(&pod), "it expires", |pod| outage(pod, "Once")["state"] == "expired");
-    assert!(pod.amtool("alert explain Once").1.contains("expired because nobody resent it"));
-    assert!(pod.get("/api/v2/history/alerts").contains(r#""expired":true,"text":"ended""#));
+    until(from_ref(&node), "it expires", |node| outage(node, "Once")["state"] == "expired");
+    assert!(node.amtool("alert explain Once").1.contains("expired because nobody resent it"));
+    assert!(node.get("/api/v2/history/alerts").contains(r#""expired":true,"text":"ended""#));
 }
 
 #[test]
 fn a_period_that_cannot_be_read_is_refused() {
     let slack = Server::start([Reply::text(200, "ok")]);
-    let pod = start(&slack, "1s", &[]);
+    let node = start(&slack, "1s", &[]);
 
     for query in ["period=soon", "from=yesterday", "zone=Mars", "from=9999-01-01T00:00"] {
         for path in ["/history", "/api/v2/history/outages"] {
-            let response = http::get(pod.port, &format!("{path}?{query}")).expect("it responds");
+            let response = http::get(node.port, &format!("{path}?{query}")).expect("it responds");
             assert_eq!(response.status, 400, "{path}?{query}");
         }
     }
-    assert!(pod.get("/history?period=30d").contains("may be missing"));
+    assert!(node.get("/history?period=30d").contains("may be missing"));
 }
 
 #[test]
 fn a_silence_from_a_search_keeps_what_was_searched_for() {
     for word in ["worker-07", "rack-3"] {
         let slack = Server::start([Reply::text(200, "ok")]);
-        let pod = start(&slack, "1s", &[]);
+        let node = start(&slack, "1s", &[]);
         let fail = |host: &str, names: [&str; 2]| {
             let instance = format!("{host}:9100");
-            post(&pod, &json!({"alertname": names[0], "env": "prod", "instance": instance}), 600);
-            post(&pod, &json!({"alertname": names[1], "env": "prod", "node": host}), 600);
-            names.into_iter().for_each(|name| until_notified(&pod, name));
+            post(&node, &json!({"alertname": names[0], "env": "prod", "instance": instance}), 600);
+            post(&node, &json!({"alertname": names[1], "env": "prod", "node": host}), 600);
+            names.into_iter().for_each(|name| until_notified(&node, name));
         };
         fail("worker-07", ["Disk", "Node"]);
 
-        let form = pod.get(&format!("/silences/new?view=filter%3D{word}"));
+        let form = node.get(&format!("/silences/new?view=filter%3D{word}"));
         let [names, texts, further] = ["name", "value", "also"].map(|name| values(&form, name));
         let mut fields = vec![("do", "save"), ("length", "1h"), ("creator", "a"), ("comment", "b")];
         for (name, text) in names.iter().zip(&texts) {
@@ -250,33 +254,33 @@ fn a_silence_from_a_search_keeps_what_was_searched_for() {
             fields.extend([("name", &**name), ("op", op), ("value", text)]);
         }
         fields.extend(further.iter().map(|text| ("also", &**text)));
-        submit(&pod, "/silences/new", &fields);
-        assert_eq!(pod.json("/api/v2/silences").as_array().map(Vec::len), Some(2));
+        submit(&node, "/silences/new", &fields);
+        assert_eq!(node.json("/api/v2/silences").as_array().map(Vec::len), Some(2));
 
         fail("worker-08", ["Disk", "Node"]);
-        assert_eq!(muted(&pod), ["Disk", "Node"], "{word}");
+        assert_eq!(muted(&node), ["Disk", "Node"], "{word}");
     }
 }
 
 #[test]
 fn acknowledge_all_spares_heartbeats_and_can_be_undone() {
     let slack = Server::start([Reply::text(200, "ok")]);
-    let pod = start(&slack, "1s", &["--alerts.heartbeat=alertname=Pulse"]);
+    let node = start(&slack, "1s", &["--alerts.heartbeat=alertname=Pulse"]);
     for name in ["Watchdog", "Pulse", "Disk", "Load", "Older"] {
-        post(&pod, &json!({"alertname": name}), 600);
-        until_notified(&pod, name);
+        post(&node, &json!({"alertname": name}), 600);
+        until_notified(&node, name);
     }
-    assert_eq!(pod.amtool("alert ack Older --author=ann").0, Some(0));
-    assert!(pod.get("/alerts").contains("Acknowledge all 2<"));
+    assert_eq!(node.amtool("alert ack Older --author=ann").0, Some(0));
+    assert!(node.get("/alerts").contains("Acknowledge all 2<"));
 
-    let asked = http::request(pod.port, "POST", "/alerts", &[FORM], "take=all").expect("responds");
+    let asked = http::request(node.port, "POST", "/alerts", &[FORM], "take=all").expect("responds");
     assert!(asked.body.contains("Heartbeats and alerts named Watchdog are left out."));
-    let back = submit(&pod, "/alerts", &[("take", "all"), ("creator", "ann"), ("duration", "1h")]);
-    assert_eq!(muted(&pod), ["Disk", "Load", "Older"]);
+    let back = submit(&node, "/alerts", &[("take", "all"), ("creator", "ann"), ("duration", "1h")]);
+    assert_eq!(muted(&node), ["Disk", "Load", "Older"]);
 
-    let page = pod.get(&format!("/{}", back.trim_start_matches("./")));
+    let page = node.get(&format!("/{}", back.trim_start_matches("./")));
     let undo = values(&page, "withdraw").into_iter().find(|value| value.starts_with("made-"));
-    assert_eq!(pod.amtool("alert ack Load --author=ann --for=20h").0, Some(0));
-    submit(&pod, "/alerts", &[("withdraw", &undo.expect("a button"))]);
-    assert_eq!(muted(&pod), ["Load", "Older"]);
+    assert_eq!(node.amtool("alert ack Load --author=ann --for=20h").0, Some(0));
+    submit(&node, "/alerts", &[("withdraw", &undo.expect("a button"))]);
+    assert_eq!(muted(&node), ["Load", "Older"]);
 }

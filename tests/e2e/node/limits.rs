@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use crate::harness::eventually;
 use crate::harness::http::{self, Answer};
+use crate::harness::node::Node;
 use crate::harness::sink::Sink;
-use crate::harness::tocsin::{Node, Topology, firing};
+use crate::harness::tocsin::{Topology, firing};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -53,7 +54,7 @@ fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
     assert_eq!(post_traces(node, 0..20).status, 200);
 
     node.kill();
-    node.restart();
+    node.start();
     node.wait_ready();
     // This request waits until the stored alerts are in their groups, and so charged in full.
     get(node, "/api/v2/alerts/groups");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tocsin_testkit::{Reply, Server};
 
-use crate::harness::pod::{Pod, cluster, until};
+use crate::harness::node::{Node, cluster, until};
 use crate::harness::{eventually, from_now, http};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -20,15 +20,15 @@ fn chat(name: &str, server: &Server, more: &str) -> String {
     )
 }
 
-fn start(config: &str, flags: &[&str]) -> Pod {
-    let mut pod = Pod::new(&[("alertmanager.yml", config)]);
-    pod.command.args(flags);
-    pod.start();
-    until(from_ref(&pod), "the node is ready", |pod| pod.get("/-/ready") == "OK");
-    pod
+fn start(config: &str, flags: &[&str]) -> Node {
+    let mut node = Node::new(&[("alertmanager.yml", config)]);
+    node.command.args(flags);
+    node.start();
+    until(from_ref(&node), "the node is ready", |node| node.get("/-/ready") == "OK");
+    node
 }
 
-fn post(pod: &Pod, alerts: &[(&str, &str)], ends_in: i64) {
+fn post(node: &Node, alerts: &[(&str, &str)], ends_in: i64) {
     let alert = |(name, zone): &(&str, &str)| {
         json!({
             "labels": {"alertname": name, "zone": zone},
@@ -37,7 +37,7 @@ fn post(pod: &Pod, alerts: &[(&str, &str)], ends_in: i64) {
             "endsAt": from_now(ends_in),
         })
     };
-    assert_eq!(pod.post("/api/v2/alerts", &alerts.iter().map(alert).collect()).status, 200);
+    assert_eq!(node.post("/api/v2/alerts", &alerts.iter().map(alert).collect()).status, 200);
 }
 
 #[track_caller]
@@ -69,21 +69,21 @@ fn each_action_is_announced_once_in_each_channel_that_was_notified() {
         chat("late", &slack, "channel: '#late'"),
         pager.url("/"),
     );
-    let pods = cluster(&[("alertmanager.yml", &config)], |command| command.args(READABLE));
+    let nodes = cluster(&[("alertmanager.yml", &config)], |command| command.args(READABLE));
 
-    post(&pods[0], &[("Checkout", "east"), ("Search", "east"), ("Login", "west")], 600);
-    until(&pods, "all is notified", |pod| {
-        pod.get("/api/v2/history/alerts").matches("notified chat").count() == 3
+    post(&nodes[0], &[("Checkout", "east"), ("Search", "east"), ("Login", "west")], 600);
+    until(&nodes, "all is notified", |node| {
+        node.get("/api/v2/history/alerts").matches("notified chat").count() == 3
     });
 
     let mut expected = Vec::new();
-    for (pod, command, line) in [
+    for (node, command, line) in [
         (0, "ack --author=ann", "ann is on it"),
         (1, "ack --author=bob --take-over", "bob has taken over"),
         (2, "unack", "No longer acknowledged by bob"),
     ] {
-        assert_eq!(pods[pod].amtool(&format!("alert {command} zone=~.+")).0, Some(0));
-        let names = |names| if pod == 2 { format!(" ({names})") } else { String::new() };
+        assert_eq!(nodes[node].amtool(&format!("alert {command} zone=~.+")).0, Some(0));
+        let names = |names| if node == 2 { format!(" ({names})") } else { String::new() };
         expected.push(format!("#east {line}: 2 alerts{}", names("Checkout, Search")));
         expected.push(format!("#west {line}: 1 alert{}", names("Login")));
         eventually(line, LIMIT, || (lines(&slack).len() >= expected.len()).then_some(()));
@@ -100,23 +100,23 @@ fn each_action_is_announced_once_in_each_channel_that_was_notified() {
 fn a_line_waits_for_notifications_and_is_dropped_once_it_is_untrue() {
     let slack = Server::start([Reply::text(200, "ok"), Reply::text(503, "")]);
     let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
-    let pod = start(&(config + &chat("chat", &slack, "channel: c")), &READABLE);
+    let node = start(&(config + &chat("chat", &slack, "channel: c")), &READABLE);
 
-    post(&pod, &[("Checkout", "east")], 600);
-    until(from_ref(&pod), "it is notified", |pod| {
-        pod.get("/api/v2/history/alerts").contains("notified chat")
+    post(&node, &[("Checkout", "east")], 600);
+    until(from_ref(&node), "it is notified", |node| {
+        node.get("/api/v2/history/alerts").contains("notified chat")
     });
-    post(&pod, &[("Search", "east")], 600);
+    post(&node, &[("Search", "east")], 600);
     message_with(&slack, "Search");
-    assert_eq!(pod.amtool("alert ack --author=ann Checkout").0, Some(0));
+    assert_eq!(node.amtool("alert ack --author=ann Checkout").0, Some(0));
 
-    assert_eq!(pod.amtool("alert ack --author=bob --take-over Checkout").0, Some(0));
+    assert_eq!(node.amtool("alert ack --author=bob --take-over Checkout").0, Some(0));
 
     let attempts = slack.seen().len();
     eventually("the node retries", LIMIT, || (slack.seen().len() >= attempts + 3).then_some(()));
     assert_eq!(lines(&slack), [""; 0]);
 
-    assert_eq!(pod.amtool("silence add --author=ann --comment=known Search").0, Some(0));
+    assert_eq!(node.amtool("silence add --author=ann --comment=known Search").0, Some(0));
     message_with(&slack, "bob has taken over");
     assert_eq!(lines(&slack), ["c bob has taken over: 1 alert"]);
 }
@@ -133,15 +133,15 @@ fn a_resolution_tells_what_still_fires() {
     ] {
         let slack = Server::start([Reply::text(200, "ok")]);
         let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
-        let pod = start(&(config + &chat("chat", &slack, "channel: c, text: own")), flags);
+        let node = start(&(config + &chat("chat", &slack, "channel: c, text: own")), flags);
 
-        post(&pod, &[("Checkout", "east"), ("Checkout", "west"), ("Checkout", "north")], 600);
-        until(from_ref(&pod), "all is notified", |pod| {
-            pod.get("/api/v2/history/alerts").matches("notified chat").count() == 3
+        post(&node, &[("Checkout", "east"), ("Checkout", "west"), ("Checkout", "north")], 600);
+        until(from_ref(&node), "all is notified", |node| {
+            node.get("/api/v2/history/alerts").matches("notified chat").count() == 3
         });
-        assert_eq!(pod.amtool("alert ack --author=ann zone=east").0, Some(0));
-        assert_eq!(pod.amtool("silence add --author=ann --comment=known zone=north").0, Some(0));
-        post(&pod, &[("Checkout", "west")], 0);
+        assert_eq!(node.amtool("alert ack --author=ann zone=east").0, Some(0));
+        assert_eq!(node.amtool("silence add --author=ann --comment=known zone=north").0, Some(0));
+        post(&node, &[("Checkout", "west")], 0);
 
         assert_eq!(message_with(&slack, "RESOLVED")["attachments"][0]["text"], notice);
     }
@@ -159,8 +159,8 @@ fn escalations_and_fallbacks_say_so_and_link_to_their_alerts() {
         chat("lead", &lead, "text: own"),
     );
     let flags = ["--notify.fallback=team=backstop", "--notify.escalation-receiver=lead"];
-    let pod = start(&config, &[flags[0], flags[1], "--notify.fallback-after=1s"]);
-    post(&pod, &[("Checkout", "east")], 600);
+    let node = start(&config, &[flags[0], flags[1], "--notify.fallback-after=1s"]);
+    post(&node, &[("Checkout", "east")], 600);
 
     let escalation = message_with(&lead, "own");
     assert_eq!(escalation["attachments"][0]["text"], "own\nescalated: not acknowledged for 2 s");
@@ -168,25 +168,27 @@ fn escalations_and_fallbacks_say_so_and_link_to_their_alerts() {
     let fallback = message_with(&backstop, "own\\nReceiver team (slack) failed: credentials");
     let link = fallback["attachments"][0]["title_link"].as_str().expect("a link");
     let path = link.split_once("/#").expect("a page").1;
-    until(from_ref(&pod), "the link shows it", |pod| pod.get(path).contains("Nobody can pay"));
+    until(from_ref(&node), "the link shows it", |node| node.get(path).contains("Nobody can pay"));
 }
 
 #[test]
 fn the_preview_shows_an_email_in_a_sandbox() {
     let config = "route: {receiver: mail, group_wait: 1h}\nreceivers:\n- {name: mail, \
                   email_configs: [{to: a@x.org, from: b@x.org, smarthost: '127.0.0.1:1'}]}\n";
-    let pod = start(config, &READABLE);
-    post(&pod, &[("Checkout", "east")], 600);
-    until(from_ref(&pod), "it is grouped", |pod| pod.get("/api/v2/alerts/groups").contains("east"));
+    let node = start(config, &READABLE);
+    post(&node, &[("Checkout", "east")], 600);
+    until(from_ref(&node), "it is grouped", |node| {
+        node.get("/api/v2/alerts/groups").contains("east")
+    });
 
-    let alerts = pod.json("/api/v2/alerts");
+    let alerts = node.json("/api/v2/alerts");
     let page = format!("/alerts/{}", alerts[0]["fingerprint"].as_str().expect("a text"));
-    assert!(pod.get(&format!("{page}?preview=true")).contains("<iframe sandbox"));
+    assert!(node.get(&format!("{page}?preview=true")).contains("<iframe sandbox"));
 
-    let email = http::get(pod.port, &format!("{page}?html=0-0")).expect("it responds");
+    let email = http::get(node.port, &format!("{page}?html=0-0")).expect("it responds");
     assert!(email.body.contains("[FIRING] Checkout: east") && email.body.contains("/ack/"));
     assert!(email.header("Content-Security-Policy").is_some_and(|it| it.starts_with("sandbox;")));
 
     let local = "alert preview --config.file=alertmanager.yml --notify.style=readable";
-    assert!(pod.amtool(local).1.contains("[FIRING] Checkout: east"));
+    assert!(node.amtool(local).1.contains("[FIRING] Checkout: east"));
 }

@@ -8,9 +8,10 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::harness::browser::{browse, browser};
+use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, tocsin};
-use crate::harness::{eventually, free_port, http};
+use crate::harness::{eventually, http};
 use tocsin_testkit::Process;
 
 /// Several teams; one receiver has an integration that nobody listens to.
@@ -59,62 +60,34 @@ fn night() -> (Topology, Sink) {
     (topology, sink)
 }
 
-/// One node without peers.
-pub(crate) struct Solo {
-    pub(crate) port: u16,
-    _process: Process,
-    pub(crate) directory: TempDir,
+fn start(flags: &[&str], ready: &str) -> Node {
+    start_with(&CONFIG.replace("SINK", "http://127.0.0.1:9/"), flags, ready)
 }
 
-impl Solo {
-    fn start(flags: &[&str], ready: &str) -> Self {
-        Self::with_config(&CONFIG.replace("SINK", "http://127.0.0.1:9/"), flags, ready)
-    }
+/// Starts a node without peers, and waits until the path `ready` returns 200.
+pub(super) fn start_with(config: &str, flags: &[&str], ready: &str) -> Node {
+    let mut node = Node::solo(&[("alertmanager.yml", config)]);
+    node.command.args(node.absolute_paths()).args(flags);
+    node.start();
+    node.wait_ok(ready, &[]);
+    node
+}
 
-    pub(crate) fn with_config(config: &str, flags: &[&str], ready: &str) -> Self {
-        let directory = TempDir::new().expect("a temporary directory");
-        let file = directory.path().join("alertmanager.yml");
-        std::fs::write(&file, config).expect("writable");
-        let port = free_port();
-        let mut command = tocsin();
-        command
-            .arg("node")
-            .arg(format!("--config.file={}", file.display()))
-            .arg(format!("--storage.path={}", directory.path().join("data").display()))
-            .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-            .arg("--cluster.listen-address=")
-            .args(flags);
-        let process = Process::start("solo", &mut command);
-        eventually("the node is ready", Duration::from_secs(60), || {
-            http::get(port, ready).ok().filter(|answer| answer.status == 200)
-        });
-        Self { port, _process: process, directory }
+/// Runs the amtool line of a page as it stands there, on this node.
+fn run_shown(node: &Node, path: &str) -> String {
+    let page = node.page(path);
+    let line = page.split("<pre tabindex=\"0\">").find(|part| part.starts_with("amtool "));
+    let line = line.and_then(|part| part.split("</pre>").next()).expect("a line for amtool");
+    let amtool = node.directory.path().join("amtool");
+    if !amtool.exists() {
+        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_tocsin"), &amtool).expect("writable");
     }
-
-    /// A page as a browser shows its text, more or less.
-    pub(crate) fn page(&self, path: &str) -> String {
-        let body = http::get(self.port, path).expect("the node answers").body;
-        let signs =
-            [("&#34;", "\""), ("&#39;", "'"), ("&#60;", "<"), ("&#62;", ">"), ("&#38;", "&")];
-        signs.iter().fold(body, |text, (code, sign)| text.replace(code, sign))
-    }
-
-    /// Runs the amtool line of a page as it stands there, on this node.
-    fn run_shown(&self, path: &str) -> String {
-        let page = self.page(path);
-        let line = page.split("<pre tabindex=\"0\">").find(|part| part.starts_with("amtool "));
-        let line = line.and_then(|part| part.split("</pre>").next()).expect("a line for amtool");
-        let amtool = self.directory.path().join("amtool");
-        if !amtool.exists() {
-            std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_tocsin"), &amtool).expect("writable");
-        }
-        let line = format!("./{line} --alertmanager.url={}", address(self.port));
-        let mut shell = Command::new("sh");
-        let output = shell.args(["-c", &line]).current_dir(self.directory.path()).output();
-        let output = output.expect("a shell");
-        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("text")
-    }
+    let line = format!("./{line} --alertmanager.url={}", address(node.port));
+    let mut shell = Command::new("sh");
+    let output = shell.args(["-c", &line]).current_dir(node.directory.path()).output();
+    let output = output.expect("a shell");
+    assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("text")
 }
 
 #[test]
@@ -131,8 +104,8 @@ fn open_pages_keep_up_and_leave_their_reader_alone() {
 
 #[test]
 fn old_links_lead_on_under_a_prefix_and_other_sites_cannot_write() {
-    let node = Solo::start(&["--web.external-url=http://tocsin.example/a/b/"], "/a/b/-/ready");
-    let open = Solo::start(&["--web.cors.origin=http://localhost:.*"], "/-/ready");
+    let node = start(&["--web.external-url=http://tocsin.example/a/b/"], "/a/b/-/ready");
+    let open = start(&["--web.cors.origin=http://localhost:.*"], "/-/ready");
     let base = format!("{}/a/b", address(node.port));
     browse("night", &json!({"base": base}));
     browse("opens", &json!({"base": base}));
@@ -158,9 +131,9 @@ fn banner_comes_for_a_broken_reload_a_lost_peer_and_a_dead_node() {
             "break the configuration" => reload(&topology, "route: [", 500),
             "mend the configuration" => reload(&topology, &good, 200),
             "kill a peer" => topology.nodes[1].kill(),
-            "start the peer" => topology.nodes[1].restart(),
+            "start the peer" => topology.nodes[1].start(),
             "kill the node" => topology.nodes[0].kill(),
-            _ => topology.nodes[0].restart(),
+            _ => topology.nodes[0].start(),
         }
         page.write_line("done");
     }
@@ -176,7 +149,7 @@ fn reload(topology: &Topology, config: &str, status: u16) {
 }
 
 /// An alert that no silence, rule or interval keeps quiet, and one that an interval mutes.
-fn post_two(node: &Solo) {
+fn post_two(node: &Node) {
     let alerts = json!([
         {"labels": {"alertname": "Down", "team": "ops", "instance": "a b"}},
         {"labels": {"alertname": "Expires", "team": "web", "severity": "info", "instance": "c"}},
@@ -187,7 +160,7 @@ fn post_two(node: &Solo) {
 
 #[test]
 fn an_alert_in_two_groups_is_listed_once() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     let alert =
         |team| json!({"labels": {"alertname": "Down", "severity": "critical", "team": team}});
     let alerts = json!([alert("db"), alert("ops")]);
@@ -203,7 +176,7 @@ fn an_alert_in_two_groups_is_listed_once() {
 
 #[test]
 fn muted_alerts_are_muted_however_they_are_grouped() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     post_two(&node);
     let counts = ["<b>1</b> active", "<b>1</b> muted"];
     let told = |page: &str| counts.iter().all(|count| page.contains(count));
@@ -229,7 +202,7 @@ fn links<'a>(page: &'a str, text: &str) -> Vec<&'a str> {
 
 #[test]
 fn silences_offered_for_what_is_seen_cover_nothing_else() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     let teams = ["db", "web", "none"];
     let labels = |team: &str, cluster: &str, n: i32| json!({"labels": {"alertname": "Full", "team": team, "cluster": cluster, "instance": format!("{team}{n}")}});
     let alerts = teams.iter().flat_map(|team| ["", "x"].map(|cluster| (team, cluster)));
@@ -268,7 +241,7 @@ fn silences_offered_for_what_is_seen_cover_nothing_else() {
 
 #[test]
 fn pages_of_a_large_group_show_each_alert_once_and_in_order() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     let hosts: Vec<_> = (100..400).map(|n| format!("host{n}")).collect();
     // Alerts that started together lie on both sides of each page's end.
     let starts = [-300, -200, -100].map(crate::harness::from_now);
@@ -295,7 +268,7 @@ fn pages_of_a_large_group_show_each_alert_once_and_in_order() {
 
 #[test]
 fn old_alerts_are_all_counted_and_no_part_of_a_groups_silence() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     let alert = |name: &str, severity: &str, env: &str, hours: i64| {
         let labels =
             json!({"alertname": name, "severity": severity, "env": env, "n": hours.to_string()});
@@ -322,7 +295,7 @@ fn old_alerts_are_all_counted_and_no_part_of_a_groups_silence() {
 
 #[test]
 fn refused_silences_of_an_import_are_numbered_as_in_the_text() {
-    let node = Solo::start(&["--silences.max-silences=1"], "/-/ready");
+    let node = start(&["--silences.max-silences=1"], "/-/ready");
     let silence = |name: &str| {
         json!({
             "matchers": [{"name": name, "value": "x", "isRegex": false}], "createdBy": "nina", "comment": name,
@@ -341,11 +314,11 @@ fn refused_silences_of_an_import_are_numbered_as_in_the_text() {
 
 #[test]
 fn amtool_lines_of_the_pages_do_what_they_say() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     post_two(&node);
     let form = "/silences/new?filter=%7Binstance%3D%22a%20b%22%7D&creator=nina&comment=it's%20me";
     for length in ["tomorrow%209:00", "1%20day", "1d%2012h"] {
-        node.run_shown(&format!("{form}&duration={length}"));
+        run_shown(&node, &format!("{form}&duration={length}"));
     }
     let silences = http::get(node.port, "/api/v2/silences").expect("the node answers").json();
     assert_eq!(silences.as_array().map(Vec::len), Some(3), "{silences}");
@@ -353,15 +326,15 @@ fn amtool_lines_of_the_pages_do_what_they_say() {
     let alerts = http::get(node.port, "/api/v2/alerts").expect("the node answers").json();
     for alert in alerts.as_array().expect("a list") {
         let path = format!("/alerts/{}", alert["fingerprint"].as_str().expect("a text"));
-        let found = node.run_shown(&path);
+        let found = run_shown(&node, &path);
         assert!(found.contains(alert["labels"]["alertname"].as_str().expect("a text")), "{found}");
     }
 }
 
 #[test]
 fn configuration_page_tells_that_the_file_has_changed() {
-    let node = Solo::start(&[], "/-/ready");
-    let file = node.directory.path().join("alertmanager.yml");
+    let node = start(&[], "/-/ready");
+    let file = node.config_file();
     let text = std::fs::read_to_string(&file).expect("readable");
     for (text, expected) in [
         (text.clone(), ""),
@@ -381,7 +354,7 @@ fn configuration_page_tells_that_the_file_has_changed() {
 
 #[test]
 fn silence_form_has_every_field() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     browse("form", &json!({"base": address(node.port)}));
 }
 
@@ -389,7 +362,7 @@ fn silence_form_has_every_field() {
 fn silence_form_previews_its_scopes_against_the_history() {
     let config = "route: {receiver: ops, group_wait: 0s, group_interval: 1s}\n\
                   receivers: [{name: ops}]";
-    let node = Solo::with_config(config, &[], "/-/ready");
+    let node = start_with(config, &[], "/-/ready");
     browse("scopes", &json!({"base": address(node.port)}));
 }
 
@@ -398,17 +371,17 @@ fn every_form_works_by_keyboard_and_by_mouse() {
     for device in ["keyboard", "mouse"] {
         let flags = ["--web.enable-receiver-test", "--alerts.heartbeat=alertname=Watchdog"];
         let sink = Sink::start();
-        let node = Solo::with_config(&CONFIG.replace("SINK", &sink.url()), &flags, "/-/ready");
+        let node = start_with(&CONFIG.replace("SINK", &sink.url()), &flags, "/-/ready");
         browse("form", &json!({"base": address(node.port), "device": device}));
     }
 }
 
 #[test]
 fn who_takes_alerts_is_asked_once_and_seen_by_all() {
-    let node = Solo::start(&[], "/-/ready");
+    let node = start(&[], "/-/ready");
     // Nobody is notified during the test.
     let config = CONFIG.replace("SINK", "http://127.0.0.1:9/").replace("wait: 1s", "wait: 1h");
-    std::fs::write(node.directory.path().join("alertmanager.yml"), config).expect("writable");
+    std::fs::write(node.config_file(), config).expect("writable");
     let answer = http::request(node.port, "POST", "/-/reload", &[], "").expect("answers");
     assert_eq!(answer.status, 200, "{}", answer.body);
     let base = address(node.port);
@@ -471,10 +444,10 @@ fn link_of_a_message_outlives_a_reload_and_knows_who_has_logged_in() {
     std::fs::write(&file, "").expect("writable");
     let flag = format!("--web.config.file={}", file.display());
     let external = "--web.external-url=http://tocsin.example/a/b/";
-    let node = Solo::start(&[&flag, external], "/a/b/-/ready");
+    let node = start(&[&flag, external], "/a/b/-/ready");
     let config = escalating(&sink);
     let load = |config: String| {
-        std::fs::write(node.directory.path().join("alertmanager.yml"), config).expect("writable");
+        std::fs::write(node.config_file(), config).expect("writable");
         let answer = http::request(node.port, "POST", "/a/b/-/reload", &[], "").expect("answers");
         assert_eq!(answer.status, 200, "{}", answer.body);
     };
@@ -504,7 +477,7 @@ fn readers_are_offered_nothing_that_writes() {
     let file = web.path().join("web.yml");
     std::fs::write(&file, "").expect("writable");
     let flag = format!("--web.config.file={}", file.display());
-    let node = Solo::start(&[&flag], "/-/ready");
+    let node = start(&[&flag], "/-/ready");
     let base = json!({"base": address(node.port)});
     browse("night", &base);
     std::fs::write(&file, format!("{WEB}read_only_users: [eve]\n")).expect("writable");

@@ -10,60 +10,39 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::harness::node::{Node, QUIET};
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, from_now, http};
 use tocsin_testkit::Process;
 
-const CONFIG: &str = "route: {receiver: none}\nreceivers: [{name: none}]\n";
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A node with files of its own below `directory`, ready.
-struct Node {
-    _process: Process,
-    port: u16,
-    gossip: u16,
+fn start(name: &str, flags: &[&str]) -> Node {
+    let mut node = Node::new(&[QUIET]);
+    node.command.args(node.absolute_paths()).arg(format!("--cluster.peer-name={name}"));
+    node.command.arg("--cluster.settle-timeout=2s").args(flags);
+    node.start();
+    node.wait_ready();
+    node
 }
 
-impl Node {
-    fn start(directory: &Path, name: &str, flags: &[String]) -> Self {
-        let at = directory.join(name);
-        std::fs::create_dir_all(&at).expect("writable");
-        std::fs::write(at.join("alertmanager.yml"), CONFIG).expect("writable");
-        let (port, gossip) = (free_port(), free_port());
-        let mut command = tocsin();
-        command.arg("node").args([
-            format!("--config.file={}", at.join("alertmanager.yml").display()),
-            format!("--storage.path={}", at.join("data").display()),
-            format!("--web.listen-address=127.0.0.1:{port}"),
-            format!("--cluster.listen-address=127.0.0.1:{gossip}"),
-            format!("--cluster.peer-name={name}"),
-            "--cluster.settle-timeout=2s".to_owned(),
-        ]);
-        let process = Process::start(name, command.args(flags));
-        eventually(&format!("{name} is ready"), LIMIT, || {
-            http::get(port, "/-/ready").ok().filter(|answer| answer.status == 200)
-        });
-        Self { _process: process, port, gossip }
-    }
+fn peers(node: &Node) -> usize {
+    let status = http::get(node.port, "/api/v2/status").expect("answers").json();
+    status["cluster"]["peers"].as_array().map_or(0, Vec::len)
+}
 
-    fn peers(&self) -> usize {
-        let status = http::get(self.port, "/api/v2/status").expect("answers").json();
-        status["cluster"]["peers"].as_array().map_or(0, Vec::len)
-    }
+fn silences(node: &Node) -> usize {
+    let all = http::get(node.port, "/api/v2/silences").expect("answers").json();
+    all.as_array().map_or(0, Vec::len)
+}
 
-    fn silences(&self) -> usize {
-        let all = http::get(self.port, "/api/v2/silences").expect("answers").json();
-        all.as_array().map_or(0, Vec::len)
-    }
-
-    fn silence(&self) {
-        let body = json!({
-            "matchers": [{"name": "alertname", "value": "A", "isRegex": false, "isEqual": true}],
-            "startsAt": from_now(0), "endsAt": from_now(3600), "createdBy": "me", "comment": "c",
-        });
-        let answer = http::post_json(self.port, "/api/v2/silences", &body.to_string());
-        assert_eq!(answer.expect("answers").status, 200);
-    }
+fn silence(node: &Node) {
+    let body = json!({
+        "matchers": [{"name": "alertname", "value": "A", "isRegex": false, "isEqual": true}],
+        "startsAt": from_now(0), "endsAt": from_now(3600), "createdBy": "me", "comment": "c",
+    });
+    let answer = http::post_json(node.port, "/api/v2/silences", &body.to_string());
+    assert_eq!(answer.expect("answers").status, 200);
 }
 
 fn secret(directory: &Path, name: &str, text: &str) -> String {
@@ -119,15 +98,14 @@ fn pass(mut from: TcpStream, mut to: TcpStream, mut hear: impl FnMut(&[u8])) -> 
 #[test]
 fn a_recorded_cluster_connection_is_worth_nothing() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let at = directory.path();
-    let secret = secret(at, "secret.txt", "0123456789abcdef0123456789abcdef-a");
-    let a = Node::start(at, "a", std::slice::from_ref(&secret));
+    let secret = secret(directory.path(), "secret.txt", "0123456789abcdef0123456789abcdef-a");
+    let a = start("a", &[&secret]);
     let relay = Relay::to(a.gossip);
     // It is known by the relay's address alone, so that whoever dials it is heard.
-    let b = Node::start(at, "b", &[secret, format!("--cluster.peer=127.0.0.1:{}", relay.port)]);
-    eventually("both see each other", LIMIT, || (a.peers() == 2 && b.peers() == 2).then_some(()));
-    b.silence();
-    eventually("the silence is everywhere", LIMIT, || (a.silences() == 1).then_some(()));
+    let b = start("b", &[&secret, &format!("--cluster.peer=127.0.0.1:{}", relay.port)]);
+    eventually("both see each other", LIMIT, || (peers(&a) == 2 && peers(&b) == 2).then_some(()));
+    silence(&b);
+    eventually("the silence is everywhere", LIMIT, || (silences(&a) == 1).then_some(()));
     let heard: Vec<_> = relay.heard.lock().expect("not poisoned").clone();
     assert!(heard.iter().any(|bytes| bytes.len() > 300), "nothing was recorded");
     let before = http::get(a.port, "/api/v2/silences").expect("answers").body;
@@ -143,7 +121,7 @@ fn a_recorded_cluster_connection_is_worth_nothing() {
         let timed_out = ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
         assert!(!timed_out, "a replayed connection stays open");
     }
-    eventually("b is gone and nobody stands in for it", LIMIT, || (a.peers() == 1).then_some(()));
+    eventually("b is gone and nobody stands in for it", LIMIT, || (peers(&a) == 1).then_some(()));
     assert_eq!(http::get(a.port, "/api/v2/silences").expect("answers").body, before);
 }
 
@@ -151,7 +129,7 @@ fn a_recorded_cluster_connection_is_worth_nothing() {
 fn an_open_cluster_and_an_open_port_are_warned_of_or_refused() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let path = directory.path().join("alertmanager.yml");
-    std::fs::write(&path, CONFIG).expect("writable");
+    std::fs::write(&path, QUIET.1).expect("writable");
     let command = |flags: &[&str]| {
         let mut command = tocsin();
         command
@@ -182,23 +160,15 @@ fn an_open_cluster_and_an_open_port_are_warned_of_or_refused() {
 
 #[test]
 fn wrong_passwords_open_nothing() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let web = directory.path().join("web.yml");
     // ann:secret
     let hash = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.";
-    std::fs::write(&web, format!("basic_auth_users: {{ann: {hash}}}\n")).expect("writable");
-    let mut command = tocsin();
-    let path = directory.path().join("alertmanager.yml");
-    std::fs::write(&path, CONFIG).expect("writable");
-    let port = free_port();
-    command.arg("node").args([
-        format!("--config.file={}", path.display()),
-        format!("--storage.path={}", directory.path().join("data").display()),
-        format!("--web.listen-address=127.0.0.1:{port}"),
-        format!("--web.config.file={}", web.display()),
-        "--cluster.listen-address=".to_owned(),
-    ]);
-    let _node = Process::start("node", &mut command);
+    let web = format!("basic_auth_users: {{ann: {hash}}}\n");
+    let mut node = Node::solo(&[QUIET, ("web.yml", &web)]);
+    node.command.args(node.absolute_paths());
+    node.command.arg(node.path_flag("--web.config.file", "web.yml"));
+    node.start();
+
+    let port = node.port;
     eventually("it answers", LIMIT, || http::get(port, "/-/healthy").ok());
     let ask = |word: &str, method: &str, path: &str| {
         http::request(port, method, path, &[("Authorization", word)], "").expect("answers").status
@@ -222,28 +192,18 @@ fn wrong_passwords_open_nothing() {
 
 #[test]
 fn allowed_hosts_apply_to_both_versions_of_http() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
-    let write = |name: &str, text: &str| {
-        std::fs::write(directory.path().join(name), text).expect("writable");
-    };
-    write("node.crt", &made.cert.pem());
-    write("node.key", &made.signing_key.serialize_pem());
-    write("web.yml", "tls_server_config: {cert_file: node.crt, key_file: node.key}");
-    write("am.yml", "{route: {receiver: nobody}, receivers: [name: nobody]}");
-
-    let port = free_port();
-    let mut command = tocsin();
-    command.current_dir(directory.path()).args([
-        "node",
-        "--config.file=am.yml",
-        "--web.config.file=web.yml",
-        "--web.allowed-hosts=listed.example",
-        "--cluster.listen-address=",
-        &format!("--web.listen-address=127.0.0.1:{port}"),
+    let mut node = Node::solo(&[
+        ("node.crt", &made.cert.pem()),
+        ("node.key", &made.signing_key.serialize_pem()),
+        ("web.yml", "tls_server_config: {cert_file: node.crt, key_file: node.key}"),
+        ("am.yml", "{route: {receiver: nobody}, receivers: [name: nobody]}"),
     ]);
-    let _node = Process::start("node", &mut command);
+    node.command.args(["--config.file=am.yml", "--web.config.file=web.yml"]);
+    node.command.arg("--web.allowed-hosts=listed.example");
+    node.start();
 
+    let port = node.port;
     let ask = |version: &str, host: &str| {
         let mut curl = Command::new("curl");
         curl.args([
@@ -271,7 +231,7 @@ fn allowed_hosts_apply_to_both_versions_of_http() {
 #[test]
 fn the_balancer_lets_no_other_site_write() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let node = Node::start(directory.path(), "node", &["--web.allowed-hosts=127.0.0.1".to_owned()]);
+    let node = start("node", &["--web.allowed-hosts=127.0.0.1"]);
     let socket = directory.path().join("lb.sock");
     let (port, stats) = (free_port(), free_port());
     let mut command: Command = tocsin();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 use tocsin_node::config::secret_keys;
 
+use crate::harness::node::Node;
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::{firing, tocsin};
 use crate::harness::{eventually, free_port, http};
@@ -197,26 +198,21 @@ fn secrets_are_not_logged_shown_or_counted() {
     let missing: Vec<_> = keys.iter().filter(|(_, given)| !**given).map(|(key, _)| key).collect();
     assert!(missing.is_empty() && keys.len() > 30, "not tried: {missing:?} of {}", keys.len());
 
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let path = |name: &str| directory.path().join(name).display().to_string();
-    let write = |name: &str, text: &str| std::fs::write(path(name), text).expect("writable");
-    write("alertmanager.yml", &text);
-    write("cluster.secret", &format!("{MARK}-cluster-0123456789abcdef0123456789abcdef\n"));
-    let mut command = tocsin();
-    command.arg("node").args([
-        format!("--config.file={}", path("alertmanager.yml")),
-        format!("--storage.path={}", path("data")),
-        format!("--cluster.secret-file={}", path("cluster.secret")),
-        "--cluster.listen-address=127.0.0.1:0".to_owned(),
-        "--web.listen-address=127.0.0.1:0".to_owned(),
-        "--log.level=debug".to_owned(),
-        "--enable-feature=event-recorder".to_owned(),
+    let mut node = Node::without_flags(&[("alertmanager.yml", &text)]);
+    node.write("cluster.secret", &format!("{MARK}-cluster-0123456789abcdef0123456789abcdef\n"));
+    node.command.args(node.absolute_paths());
+    node.command.args([
+        &node.path_flag("--cluster.secret-file", "cluster.secret"),
+        "--cluster.listen-address=127.0.0.1:0",
+        "--web.listen-address=127.0.0.1:0",
+        "--log.level=debug",
+        "--enable-feature=event-recorder",
     ]);
-    let mut node = Process::start("node", &mut command);
-    let port = node.wait_line("the port it listens on", listening_port);
-    eventually("the node is ready", Duration::from_secs(60), || {
-        http::get(port, "/-/ready").ok().filter(|answer| answer.status == 200)
-    });
+    node.start();
+    node.wait_port();
+    node.wait_ready();
+
+    let port = node.port;
     let posted = http::post_json(port, "/api/v2/alerts", &json!([firing("Down")]).to_string());
     assert_eq!(posted.expect("answers").status, 200);
     eventually("every integration has failed once", Duration::from_secs(60), || {
@@ -231,13 +227,13 @@ fn secrets_are_not_logged_shown_or_counted() {
     }
     let broken = broken(&text);
     let mut check = tocsin();
-    check.args(["amtool", "check-config"]).current_dir(directory.path());
+    check.args(["amtool", "check-config"]).current_dir(&node.directory);
     for (number, (what, text)) in broken.iter().enumerate() {
         let name = format!("{number}.yml");
-        write(&name, text);
+        node.write(&name, text);
         check.arg(name);
         if number < SORTS {
-            write("alertmanager.yml", text);
+            node.write("alertmanager.yml", text);
             let answer = http::request(port, "POST", "/-/reload", &[], "").expect("answers");
             assert_eq!(answer.status, 500, "{what}: {}", answer.body);
             let page = http::get(port, "/").expect("answers").body;
@@ -264,9 +260,9 @@ fn secrets_are_not_logged_shown_or_counted() {
         let _ = writeln!(seen, "== {words:?}\n{}", String::from_utf8_lossy(&told.stdout));
     }
     seen += &bug_report(port);
-    node.signal("TERM");
-    node.wait_end(Duration::from_secs(30));
-    let _ = writeln!(seen, "== log\n{}", node.output().join("\n"));
+    node.process().signal("TERM");
+    node.process().wait_end(Duration::from_secs(30));
+    let _ = writeln!(seen, "== log\n{}", node.process().output().join("\n"));
     let spans = traces.heard();
     assert!(spans.contains("receiver"), "no span of a notification: {spans:?}");
     let _ = writeln!(seen, "== traces\n{spans}");
@@ -400,11 +396,6 @@ fn told_on(socket: &str, command: &str) -> String {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("text");
     answer
-}
-
-fn listening_port(line: &str) -> Option<u16> {
-    let address = line.split("Listening on").nth(1)?.split("address=").nth(1)?;
-    address.split_whitespace().next()?.rsplit(':').next()?.parse().ok()
 }
 
 /// Integrations that have not failed yet.

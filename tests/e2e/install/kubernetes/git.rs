@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::example;
-use crate::harness::pod::{Pod, cluster, until};
+use crate::harness::node::{Node, cluster, until};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::firing;
 
@@ -13,20 +13,20 @@ fn changed_files_are_reloaded_and_a_bad_one_is_told_once() {
         "route: {receiver: old}\nreceivers: [{name: old, webhook_configs: [{url_file: url}]}]\n";
     let files =
         [("alertmanager.yml", CONFIG), ("url", "http://127.0.0.1/a"), ("a.tmpl", "{{ end }}")];
-    let mut pods = cluster(&files, |node| node.arg("--config.auto-reload-interval=20ms"));
-    let loads = |pod: &Pod| [pod.logged("Completed loading"), pod.logged("file failed")];
+    let mut nodes = cluster(&files, |command| command.arg("--config.auto-reload-interval=20ms"));
+    let loads = |node: &Node| [node.logged("Completed loading"), node.logged("file failed")];
     let new = CONFIG.replace("old", "new") + "templates: ['*.tmpl']\n";
-    pods.iter().for_each(|pod| pod.write("alertmanager.yml", &new));
-    pods[2].kill();
-    until(&pods[..2], "the template is refused", |pod| loads(pod) == [0, 1]);
-    // The second pod has its bad file for as long as the first takes for three reloads.
-    for pod in &pods[..2] {
-        assert!(pod.get("/api/v2/receivers").contains("old"));
+    nodes.iter().for_each(|node| node.write("alertmanager.yml", &new));
+    nodes[2].kill();
+    until(&nodes[..2], "the template is refused", |node| loads(node) == [0, 1]);
+    // The second node has its bad file for as long as the first takes for three reloads.
+    for node in &nodes[..2] {
+        assert!(node.get("/api/v2/receivers").contains("old"));
         for (count, file) in (1..).zip(["a.tmpl", "b.tmpl", "url"]) {
-            pod.write(file, "http://127.0.0.1/b");
-            until(std::slice::from_ref(pod), file, |pod| loads(pod) == [count, 1]);
+            node.write(file, "http://127.0.0.1/b");
+            until(std::slice::from_ref(node), file, |node| loads(node) == [count, 1]);
         }
-        assert!(pod.get("/api/v2/receivers").contains("new"));
+        assert!(node.get("/api/v2/receivers").contains("new"));
     }
 }
 
@@ -49,30 +49,30 @@ receivers:
         ("TEAM", "storage"),
         ("HOOK", &sink.url()),
     ];
-    let mut pods = cluster(&[("alertmanager.yml", &config)], |node| {
-        node.arg("--config.expand-env").envs(variables)
+    let mut nodes = cluster(&[("alertmanager.yml", &config)], |command| {
+        command.arg("--config.expand-env").envs(variables)
     });
-    assert_eq!(pods[0].post("/api/v2/alerts", &json!([firing("Down")])).status, 200);
-    until(&pods, "all have the alert", |pod| pod.get("/api/v2/alerts").contains("Down"));
-    pods[0].kill();
-    until(&pods, "it is notified", |_| !sink.told().is_empty());
+    assert_eq!(nodes[0].post("/api/v2/alerts", &json!([firing("Down")])).status, 200);
+    until(&nodes, "all have the alert", |node| node.get("/api/v2/alerts").contains("Down"));
+    nodes[0].kill();
+    until(&nodes, "it is notified", |_| !sink.told().is_empty());
     assert_eq!(
         sink.told()[0].body,
         json!({"word": "is hunter2,]'", "id": -1_007_654_321, "kept": "${ID}"})
     );
 
-    let pod = &pods[1];
-    assert_eq!(pod.amtool("config routes test a=b"), (Some(0), "storage\n".to_owned()));
+    let node = &nodes[1];
+    assert_eq!(node.amtool("config routes test a=b"), (Some(0), "storage\n".to_owned()));
 
     // Grafana reads the shown configuration with Alertmanager's parser.
-    let status = pod.json("/api/v2/status");
+    let status = node.json("/api/v2/status");
     let shown = status["config"]["original"].as_str().expect("a configuration");
     let typed = shown.lines().map(|line| line.trim_start_matches([' ', '-']));
     let typed = Vec::from_iter(typed.filter(|line| {
         ["smarthost:", "chat_id:", "api_url:"].iter().any(|key| line.starts_with(key))
     }));
     let [smarthost, api_url, chat_id] = typed[..] else { panic!("{shown}") };
-    pod.write(
+    node.write(
         "typed.yml",
         &format!(
             "route: {{receiver: r}}\nreceivers:\n- name: r\n  \
@@ -81,21 +81,21 @@ receivers:
         ),
     );
     let mut amtool = std::process::Command::new("amtool");
-    let checked = amtool.args(["check-config", "typed.yml"]).current_dir(&pod.directory).output();
+    let checked = amtool.args(["check-config", "typed.yml"]).current_dir(&node.directory).output();
     assert!(checked.expect("Debian's amtool").status.success(), "{shown}");
 
-    assert_eq!(pod.amtool("--config.expand-env check-config alertmanager.yml").0, Some(0));
-    let (_, plain) = pod.amtool("config expand alertmanager.yml");
+    assert_eq!(node.amtool("--config.expand-env check-config alertmanager.yml").0, Some(0));
+    let (_, plain) = node.amtool("config expand alertmanager.yml");
     assert!(plain.contains("chat_id: -1007654321\n"), "{plain}");
-    pod.write("plain.yml", &plain);
-    assert_eq!(pod.amtool("check-config plain.yml").0, Some(0));
+    node.write("plain.yml", &plain);
+    assert_eq!(node.amtool("check-config plain.yml").0, Some(0));
 
-    pod.write("alertmanager.yml", &config.replace("WAIT:-1s", "NOT_SET"));
-    assert!(pod.reload().body.contains("alertmanager.yml:6:42: variable NOT_SET is not set"));
-    pod.write("alertmanager.yml", &config.replace("WAIT", "SMTP_PASSWORD"));
-    assert!(pod.reload().body.contains("route.group_wait"));
+    node.write("alertmanager.yml", &config.replace("WAIT:-1s", "NOT_SET"));
+    assert!(node.reload().body.contains("alertmanager.yml:6:42: variable NOT_SET is not set"));
+    node.write("alertmanager.yml", &config.replace("WAIT", "SMTP_PASSWORD"));
+    assert!(node.reload().body.contains("route.group_wait"));
     for path in ["/api/v2/status", "/api/v1/status", "/config", "/routes"] {
-        let shown = pod.get(path);
+        let shown = node.get(path);
         assert!(
             shown.contains("storage")
                 && !shown.contains("hunter2")
@@ -103,16 +103,16 @@ receivers:
             "{shown}"
         );
     }
-    assert_eq!(pod.logged("hunter2"), 0);
+    assert_eq!(node.logged("hunter2"), 0);
 }
 
 #[test]
 fn routing_tests_pass_or_say_what_differs() {
-    let pod = Pod::new(&[("am.yml", &example("guides/git.md", "inhibit_rules:"))]);
+    let node = Node::new(&[("am.yml", &example("guides/git.md", "inhibit_rules:"))]);
     let tests = example("guides/git.md", "tests:");
     let run = |tests: &str| {
-        pod.write("routing-tests.yml", tests);
-        pod.amtool("config routes test --config.file=am.yml --test-file routing-tests.yml")
+        node.write("routing-tests.yml", tests);
+        node.amtool("config routes test --config.file=am.yml --test-file routing-tests.yml")
     };
     let (code, said) = run(&tests);
     assert!(code == Some(0) && said.ends_with("2 passed, 0 failed\n"), "{said}");

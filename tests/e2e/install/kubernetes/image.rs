@@ -5,7 +5,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::example;
-use crate::harness::pod::{Pod, QUIET, until, until_joined};
+use crate::harness::node::{Node, QUIET, until, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::firing;
 
@@ -25,7 +25,7 @@ const OPERATOR_FLAGS: [&str; 11] = [
 ];
 
 /// Lays the image out in the pod's directory, with the libraries of its base. Names are looked up in its `/etc/hosts` alone.
-fn unpack(pod: &Pod) {
+fn unpack(pod: &Node) {
     const SCRIPT: &str = r#"
         mkdir -p package/usr/bin package/etc/tocsin package/usr/share/doc/tocsin
         ln "$1" package/usr/bin/tocsin
@@ -37,7 +37,7 @@ fn unpack(pod: &Pod) {
     assert!(shell.current_dir(&pod.directory).status().expect("runs").success());
 }
 
-fn inside(pod: &Pod, program: &str) -> Command {
+fn inside(pod: &Node, program: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
     command
@@ -79,7 +79,7 @@ fn operators_pods_find_each_other_by_names_that_appear_later() {
         ("etc/alertmanager/web_config/web-config.yaml", ""),
         ("tls.yml", &tls),
     ];
-    let mut pods = [(); 3].map(|()| Pod::new(&files));
+    let mut pods = [(); 3].map(|()| Node::new(&files));
     let names = [0, 1, 2].map(|at| format!("alertmanager-main-{at}.alertmanager-operated"));
     let peers = [0, 1, 2].map(|at| format!("--cluster.peer={}:{}", names[at], pods[at].gossip));
     for (at, pod) in pods.iter_mut().enumerate() {
@@ -113,7 +113,7 @@ fn operators_pods_find_each_other_by_names_that_appear_later() {
 
 #[test]
 fn nodes_that_refuse_each_others_certificate_say_so() {
-    let mut pods = [(); 2].map(|()| Pod::new(&[QUIET, ("tls.yml", &self_signed())]));
+    let mut pods = [(); 2].map(|()| Node::new(&[QUIET, ("tls.yml", &self_signed())]));
     let peer = format!("--cluster.peer=127.0.0.1:{}", pods[0].gossip);
     for pod in &mut pods {
         pod.command.args(["--cluster.tls-config=tls.yml", &peer]);
@@ -128,7 +128,7 @@ fn nodes_that_refuse_each_others_certificate_say_so() {
 #[test]
 fn flags_of_the_manuals_resources_are_taken() {
     let secret = "0123456789abcdef".repeat(2);
-    let pod = Pod::new(&[
+    let pod = Node::new(&[
         QUIET,
         ("etc/tocsin-cluster/secret", &secret),
         ("etc/alertmanager/secrets/tocsin-cluster/secret", &secret),

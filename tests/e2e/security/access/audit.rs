@@ -88,7 +88,7 @@ fn silences_keep_their_logins_on_all_nodes_and_through_a_restart() {
     let vouched = site.bearer("db").with("X-Creator", "Zoë").save(&forged);
 
     site.topology.nodes[0].kill();
-    site.topology.nodes[0].restart();
+    site.topology.nodes[0].start();
     for node in &site.topology.nodes {
         node.wait_ready();
         let client = Client::at(node.port).basic("eve", "secret");
