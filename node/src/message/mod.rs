@@ -27,7 +27,7 @@ pub use notice::Situation;
 pub(crate) use notice::{ACKNOWLEDGE_LABEL, notice_line};
 pub use object::dot;
 pub(crate) use readable::{Readable, SUMMARY_NAMES, time_of_day};
-pub(crate) use severity::{most_severe_first, severity_rank};
+pub(crate) use severity::{CRITICAL_RANK_MAX, most_severe_first, severity_rank};
 pub(crate) use subject::{HOSTS, subject, without_port};
 pub use text::{Rendering, TemplateError, Templates};
 pub(crate) use text::{function_names, read_template};

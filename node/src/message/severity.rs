@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{Alert, AlertStatus};
 
+/// The pages show `critical`, `error` and their synonyms as critical.
+pub(crate) const CRITICAL_RANK_MAX: u8 = 1;
+
 /// Rank of a value of the label `severity`: 0 is the most severe, 4 is unknown.
 /// Source: common collections of alerting rules.
 pub(crate) fn severity_rank(word: &str) -> u8 {

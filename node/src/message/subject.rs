@@ -41,6 +41,10 @@ pub(super) const OBJECTS: [&str; 31] = [
     "validatingwebhookconfiguration",
 ];
 
+/// Labels of kube-state-metrics that name no object, although alert names contain them.
+const NOT_KINDS: [&str; 7] =
+    ["condition", "endpoint", "phase", "reason", "resource", "status", "type"];
+
 const STATE_METRICS: &str = "kube-state-metrics";
 /// Parts of the names of programs that report on something else.
 const EXPORTERS: [&str; 4] = [STATE_METRICS, "exporter", "pushgateway", "cadvisor"];
@@ -71,17 +75,52 @@ impl<'a> AlertLabels<'a> {
             Some((*name, self.get(name)))
         };
 
-        let host = first(&HOSTS);
+        let host = first(if self.has_exporter_node() { &HOSTS[1..] } else { &HOSTS[..] });
+        let host = host.or_else(|| first(&[self.remote_target()?]));
         if !self.is_from_kubernetes() {
             return host;
         }
 
-        // `name` is a custom resource. Beside a host, it is a systemd unit or a container's ID.
+        // `name` is a custom resource. On a host, it is a systemd unit or a container's ID.
+        let has_resource = (host.is_none() || self.has_pod_address()) && !self.is_from("cadvisor");
         first(&OBJECTS)
-            .or_else(|| first(&["name"]).filter(|_| host.is_none()))
+            .or_else(|| first(&["name"]).filter(|_| has_resource))
             .or_else(|| first(&["exported_pod", "pod"]))
             .or(host)
-            .or_else(|| first(&["workload", "service"]))
+            .or_else(|| self.other_object())
+            .or_else(|| first(&["workload", "exported_service", "service"]))
+    }
+
+    /// An object whose kind is part of the alert's name, as in `KubeGatewayNotReady`.
+    fn other_object(&self) -> Option<(&'a str, &'a str)> {
+        if !self.is_from(STATE_METRICS) {
+            return None;
+        }
+
+        let alertname = self.get("alertname").to_ascii_lowercase();
+        let kinds = self.0.iter().copied().filter(|(name, _)| {
+            alertname.contains(*name) && !NOT_KINDS.contains(name) && !self.is_of_exporter(name)
+        });
+        kinds.max_by_key(|(name, _)| name.len())
+    }
+
+    /// The label for what the scraped `instance` has probed or passed on.
+    fn remote_target(&self) -> Option<&'static str> {
+        let labels = [
+            ("exported_instance", true),
+            ("exported_job", self.is_from("pushgateway")),
+            ("target", self.is_from("blackbox") && !self.get("instance").contains('/')),
+        ];
+        labels.into_iter().find(|(name, applies)| *applies && self.has(name)).map(|(name, _)| name)
+    }
+
+    /// Whether `node` may only be where an exporter's pod runs.
+    fn has_exporter_node(&self) -> bool {
+        let reports_on_nodes = self.is_from(STATE_METRICS)
+            || self.is_from("node-exporter")
+            || self.get("pod").contains("node-exporter");
+
+        self.has_exporter_pod() && !reports_on_nodes
     }
 
     /// Whether a label describes the exporter, and so says nothing about what is failing.
@@ -90,8 +129,11 @@ impl<'a> AlertLabels<'a> {
 
         match name {
             _ if value.is_empty() => false,
+            "instance" if self.remote_target().is_some() => true,
+            "exported_instance" => is_local(value) || is_exporter(value),
             "instance" => is_local(value) || is_exporter(value) || self.has_pod_address(),
             "pod" | "container" => self.has_exporter_pod(),
+            "name" | "service" if self.is_from(STATE_METRICS) => value.contains(STATE_METRICS),
             "job" | "service" => value.contains(STATE_METRICS) || self.has_exporter_pod(),
             _ => HOSTS.contains(&name) && is_local(value),
         }
@@ -172,6 +214,27 @@ mod tests {
         check(&format!("{own_pod} exported_pod=relay-0"), "exported_pod");
         check(&format!("{target} pod=node-exporter-x node=w1"), "pod");
         check("job=kube-state-metrics instance=metrics.example:8080", "");
+    }
+
+    #[test]
+    fn an_object_may_be_of_any_kind() {
+        let exporter = "job=kube-state-metrics pod=kube-state-metrics-5c";
+
+        check(&format!("{exporter} alertname=GatewayCondition gateway=a condition=b"), "gateway");
+        check(&format!("{exporter} service=relay"), "service");
+        check(&format!("{exporter} name=relay node=w1"), "name");
+        check("instance=10.2.0.4:9402 pod=cert-manager-x node=w1 name=relay-tls", "name");
+        check("instance=10.0.0.7:10250 job=cadvisor pod=relay-0 name=4f2a", "pod");
+    }
+
+    #[test]
+    fn the_host_of_an_exporter_is_no_subject() {
+        check("instance=10.2.0.4:9187 pod=pg-exporter-x node=w1", "");
+        check("instance=10.0.0.7:9100 pod=node-exporter-x node=w1", "node");
+        check("instance=mon:9091 exported_instance=db-1", "exported_instance");
+        check("instance=mon:9091 job=pushgateway exported_job=backup", "exported_job");
+        check("instance=mon:9115 job=blackbox target=mail.example", "target");
+        check("instance=https://mail.example job=blackbox target=mail", "instance");
     }
 
     #[test]

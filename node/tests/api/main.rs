@@ -14,6 +14,7 @@ mod bytes;
 mod client;
 mod metrics;
 mod node;
+mod silence_form;
 mod surface;
 mod threats;
 mod tracing;

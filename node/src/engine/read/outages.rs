@@ -2,12 +2,14 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tocsin_core::heartbeat::is_heartbeat;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::Matchers;
+use tocsin_core::message_id::group_sum;
 use tocsin_core::outages::{Member, Outage, Outages, Period};
 use tocsin_core::time;
 use tocsin_core::timeline::{
@@ -17,9 +19,7 @@ use tocsin_core::timeline::{
 use crate::engine::state::Shared;
 use crate::engine::tables::pairs::Iter as PairIter;
 use crate::engine::tables::timeline::{AlertTimeline, TimelineSketch, timeline_key};
-
-/// The pages show `critical`, `error` and their synonyms as critical.
-const CRITICAL_RANK_MAX: u8 = 1;
+use crate::message::CRITICAL_RANK_MAX;
 
 /// The outages of a period.
 #[derive(Default)]
@@ -146,6 +146,9 @@ impl Shared {
             wanted(labels, receiver, summary)
         };
 
+        // The outages of a single group are never folded.
+        let repeating = if group.is_none() { self.notified_groups(period) } else { HashSet::new() };
+
         let mut roles = BTreeMap::new();
         let mut outages = Outages::default();
         let mut found = FoundOutages { expired: self.expired(period), ..FoundOutages::default() };
@@ -166,8 +169,9 @@ impl Shared {
             outages.add(&Member { group, alert, name: &name, rank, timeline: &timeline });
             found.receivers.insert(group, receiver);
 
+            let is_repeated = repeating.contains(&group) && is_in_repeats(&timeline, period);
             if !heartbeats.borrow().contains(&alert)
-                && is_notable(&timeline, rank, is_discarded, period)
+                && (is_repeated || is_notable(&timeline, rank, is_discarded, period))
             {
                 found.notable.insert(alert);
                 if let Some(gap) = dropped_within(&timeline, period) {
@@ -179,6 +183,20 @@ impl Shared {
         found.outages = outages.within(period);
         found.gaps = self.gaps(&found);
         found
+    }
+
+    /// The groups with a notification in the period, including repeats, which timelines omit.
+    fn notified_groups(&self, period: Period) -> HashSet<u64> {
+        let active = self.active.load_full();
+        let routes = active.routes();
+
+        let notified = self.tables.log.all().filter(|(key, logged)| {
+            has_repeat(logged.entry.timestamp, period, || {
+                let index = *routes.of_group(key.group_key(), key.receiver()).first()?;
+                Some(routes.get(index)?.repeat_interval)
+            })
+        });
+        notified.map(|(key, _)| group_sum(key.group_key(), key.receiver())).collect()
     }
 
     /// Adds an end that no flush has written yet, or that none will write after a reload.
@@ -294,6 +312,38 @@ fn is_notable(timeline: &Timeline, rank: u8, is_discarded: bool, period: Period)
         || (!is_discarded && dropped_within(timeline, period).is_some())
 }
 
+/// Only the `last` notification is stored, so earlier repeats are estimated from their interval.
+fn has_repeat(
+    last: Timestamp,
+    period: Period,
+    interval: impl FnOnce() -> Option<Duration>,
+) -> bool {
+    if last <= period.to {
+        return last >= period.from;
+    }
+
+    let elapsed_ms = time::since(last, period.from).as_millis();
+    let first_ms = interval().and_then(|interval| elapsed_ms.checked_rem(interval.as_millis()));
+    first_ms.is_none_or(|first_ms| first_ms <= time::since(period.to, period.from).as_millis())
+}
+
+/// Whether an alert was notified before the period, and was not muted throughout the period.
+fn is_in_repeats(timeline: &Timeline, period: Period) -> bool {
+    let mut is_notified = false;
+    let mut is_muted = false;
+
+    for event in timeline.events().iter().filter(|event| event.at <= period.to) {
+        match event.kind {
+            EventKind::Notified { resolved, .. } => is_notified = !resolved,
+            EventKind::Ended(_) => is_notified = false,
+            EventKind::Muted(_) => is_muted |= event.at <= period.from,
+            EventKind::Unmuted { .. } => is_muted = false,
+            EventKind::Fired => {}
+        }
+    }
+    is_notified && !is_muted
+}
+
 /// The part of the period between a timeline's first event and its first complete episode.
 fn dropped_within(timeline: &Timeline, period: Period) -> Option<Period> {
     let (first, kept) = timeline.events().split_first().filter(|_| timeline.has_gap())?;
@@ -341,6 +391,31 @@ mod tests {
                 expected,
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn repeats_are_counted_back_from_the_last_notification() {
+        let daily = || Some(Duration::from_secs(24 * 3600));
+
+        for (last, expected) in [(9, false), (15, true), (25, false), (39, true)] {
+            assert_eq!(has_repeat(at(last), period(10, 20), daily), expected, "{last}");
+        }
+    }
+
+    #[test]
+    fn a_muted_alert_is_in_no_repeat() {
+        let events = [
+            (1, EventKind::Fired),
+            (1, EventKind::Notified { integration: "slack".into(), resolved: false }),
+            (10, EventKind::Muted(timeline::MutedBy::During("night".into()))),
+            (20, EventKind::Unmuted { by: "".into() }),
+        ];
+        let events = events.map(|(hour, kind)| Event { at: at(hour), kind });
+        let timeline = Timeline::new(events.into(), 0, tocsin_core::report::Days::default());
+
+        for (from, to, expected) in [(5, 15, true), (12, 18, false), (15, 25, true)] {
+            assert_eq!(is_in_repeats(&timeline, period(from, to)), expected, "{from}");
         }
     }
 

@@ -27,7 +27,6 @@ use crate::api::status_of;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::{AcknowledgedAlert, AlertQuery, SilenceError};
 use crate::message::severity_rank;
-use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, error, forbidden, not_found, page as answer, see_other};
 use crate::ui::parts::group_state::{DueReceiver, upcoming};
 use crate::ui::parts::labels::{self, AlertRow, Chip};
@@ -126,7 +125,7 @@ pub(super) struct AcknowledgePage<'a> {
     /// Only on the page of a message whose alerts have ended: their outage.
     pub(super) list: OutageList,
     /// Only on the page of a message: the link to the silence form.
-    silence: Option<String>,
+    pub(super) silence: Option<String>,
     /// The button is *Acknowledge all*, which leaves heartbeats out.
     is_all: bool,
     /// The labels that all alerts have.
@@ -190,16 +189,6 @@ impl<'a> AcknowledgePage<'a> {
             upcoming: upcoming(app, app.engine.upcoming(alerts), request.now),
             button,
         }
-    }
-
-    /// Adds *Silence* for a message's alerts, which may have resolved.
-    pub(super) fn offer_silence(
-        &mut self,
-        app: &App,
-        request: &HttpRequest<'_>,
-        alerts: &[Fingerprint],
-    ) {
-        self.silence = cover::link_for(app, &request.actor.rights, alerts);
     }
 
     /// The alerts that are not folded: the button must stay on the first screen of a phone.

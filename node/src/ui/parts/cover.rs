@@ -1,12 +1,14 @@
 //! What a silence covers: matchers for the alerts that somebody has chosen, and which alerts some matchers select.
 //!
-//! A link chooses alerts by `alert` (any number), or by `view`, the query of the alerts page. What that page hides is not chosen.
+//! A link chooses alerts by `alert` (any number), by `message`, or by `view`, the query of the
+//! alerts page. What that page hides is not chosen.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::message_id::MessageId;
 use tocsin_core::route::RouteRef;
 use tocsin_go::regex::quote_meta;
 
@@ -14,6 +16,7 @@ use super::labels::severity_class;
 use tocsin_core::rights::{Rights, Role};
 
 use super::link;
+use super::message::to_silence;
 use super::params::{Age, AlertsParams, holds};
 use super::survey::{Survey, SurveyGroup};
 use crate::app::{App, Query};
@@ -36,8 +39,13 @@ pub(crate) fn link(params: &AlertsParams, group: &str) -> String {
     format!("silences/new{}", link::query([("view", view)]))
 }
 
-/// Link to the form for alerts that fire or have resolved; `None` if the visitor may silence none.
-pub(crate) fn link_for(app: &App, rights: &Rights, alerts: &[Fingerprint]) -> Option<String> {
+/// Link to the form for the alerts of a message; `None` if the visitor may silence none.
+pub(crate) fn link_for(
+    app: &App,
+    rights: &Rights,
+    message: &MessageId,
+    alerts: &[Fingerprint],
+) -> Option<String> {
     let mut alerts = app.engine.labels_of(alerts);
     alerts.retain(|alert| rights.covers_alert(Role::Responder, alert));
 
@@ -46,7 +54,7 @@ pub(crate) fn link_for(app: &App, rights: &Rights, alerts: &[Fingerprint]) -> Op
         1..=LINKED_MAX => {
             ("alert", alerts.iter().map(|one| one.fingerprint().to_string()).collect())
         }
-        _ => ("filter", vec![shared(&alerts, &environment(&alerts)).to_string()]),
+        _ => ("message", vec![message.to_string()]),
     };
     Some(format!("silences/new{}", link::query(values.iter().map(|value| (name, &**value)))))
 }
@@ -92,7 +100,7 @@ pub(crate) struct ChosenAlerts {
 impl ChosenAlerts {
     /// The parameters of a link that choose alerts, as a query.
     pub(crate) fn query(link: &Query<'_>) -> String {
-        let pairs = ["alert", "view"]
+        let pairs = ["alert", "message", "view"]
             .into_iter()
             .flat_map(|name| link.all(name).map(move |value| (name, value)));
         link::query(pairs).trim_start_matches('?').to_owned()
@@ -101,6 +109,11 @@ impl ChosenAlerts {
     /// The alerts that the visitor may silence; `None` if the query chooses nothing.
     pub(crate) fn read(app: &App, rights: &Rights, query: &str) -> Option<Self> {
         let query = Query::parse(Some(query).filter(|query| !query.is_empty())?);
+        if let Ok(message) = query.last("message").parse::<MessageId>() {
+            let chosen = Self::permitted(app, rights, &to_silence(app, &message));
+            return Some(Self { known: Some(Vec::new()), ..chosen });
+        }
+
         let Some(view) = query.all("view").next() else {
             let alerts = Vec::from_iter(query.all("alert").filter_map(|text| text.parse().ok()));
             return Some(Self::permitted(app, rights, &alerts));
@@ -168,7 +181,7 @@ impl ChosenAlerts {
     /// `holders` has the label that holds each word in all these alerts.
     fn matchers(&self, app: &App, holders: &[Option<&str>], alerts: &[Labels]) -> Vec<Matcher> {
         let Some(known) = self.known.as_ref().filter(|_| !holders.contains(&None)) else {
-            return [common(alerts), environment(alerts)].concat();
+            return listed(alerts);
         };
 
         let mut known = [known.clone(), environment(alerts)].concat();
@@ -199,11 +212,10 @@ fn holder<'a>(alert: &'a Labels, word: &str) -> Option<&'a str> {
     holding.map(|(name, _)| name).min_by_key(|name| relevance.rank(name))
 }
 
-/// The labels that all alerts have, each with its value or all of its values.
-fn common(alerts: &[Labels]) -> Vec<Matcher> {
-    let names = alerts.first().into_iter().flatten().map(|(name, _)| name);
-    let names = names.filter(|name| alerts.iter().all(|alert| alert.has(name)));
-    names.filter_map(|name| any_of(name, &values(alerts, name))).collect()
+/// Each label of the alerts with all its values, including the empty value if an alert lacks it.
+fn listed(alerts: &[Labels]) -> Vec<Matcher> {
+    let names = BTreeSet::from_iter(alerts.iter().flatten().map(|(name, _)| name));
+    names.into_iter().filter_map(|name| any_of(name, &values(alerts, name))).collect()
 }
 
 /// The labels that all alerts share, and what is known about other labels.
@@ -427,7 +439,10 @@ mod tests {
     #[test]
     fn several_alerts_share_one_silence() {
         let matchers =
-            common(&alerts(&["alertname=Down,instance=a:1,job=x", "alertname=Down,instance=b:1"]));
-        assert_eq!(Matchers(matchers).to_string(), r#"{alertname="Down",instance=~"a:1|b:1"}"#);
+            listed(&alerts(&["alertname=Down,instance=a:1,job=x", "alertname=Down,instance=b:1"]));
+        assert_eq!(
+            Matchers(matchers).to_string(),
+            r#"{alertname="Down",instance=~"a:1|b:1",job=~"|x"}"#
+        );
     }
 }

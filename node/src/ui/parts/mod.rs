@@ -11,6 +11,7 @@ pub(super) mod frame;
 pub(super) mod group_state;
 pub(super) mod labels;
 pub(super) mod link;
+pub(super) mod message;
 pub(super) mod outages;
 pub(super) mod owners;
 pub(super) mod params;

@@ -73,6 +73,16 @@ impl SilenceForm {
         form
     }
 
+    /// A form for each of the further silences.
+    pub(super) fn further_forms(&self, app: &App) -> Vec<Self> {
+        let form = |text: &String| Self {
+            rows: further(app, text).iter().map(row_of).collect(),
+            further: Vec::new(),
+            ..self.clone()
+        };
+        self.further.iter().map(form).collect()
+    }
+
     /// Whether the matchers are few enough to be shown outside their fields.
     pub(super) fn shows_matchers(&self) -> bool {
         self.wider.is_empty()

@@ -15,7 +15,7 @@ use super::hints::{Completions, Hint};
 use super::scopes::Scope;
 use crate::app::{App, HttpRequest};
 use crate::engine::LastFired;
-use crate::message::severity_rank;
+use crate::message::{CRITICAL_RANK_MAX, severity_rank};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage, LINES_MAX};
 use crate::ui::parts::labels::severity_class;
 
@@ -130,7 +130,7 @@ impl ScopePreview {
         let rank = severity_rank(severity);
         self.recent += 1;
         self.firing += usize::from(last_fired == LastFired::Now);
-        self.critical += usize::from(rank == 0);
+        self.critical += usize::from(rank <= CRITICAL_RANK_MAX);
 
         let kind = (rank, alert.get("alertname").to_owned(), severity.to_owned());
         *self.kinds.entry(kind).or_default() += 1;
@@ -217,7 +217,7 @@ mod tests {
     fn the_summary_counts_the_period_that_it_names() {
         let mut preview = ScopePreview::new(Scope::Own, vec![Matchers::default()]);
         preview.add(&Labels::from([("severity", "warning")]), LastFired::Now);
-        preview.add(&Labels::from([("severity", "critical")]), LastFired::Recently);
+        preview.add(&Labels::from([("severity", "error")]), LastFired::Recently);
         preview.add(&Labels::from([("severity", "critical")]), LastFired::Earlier);
 
         for (timelines, period) in [(10, "last week"), (timeline::TIMELINES_MAX, "in the last 6 h")]

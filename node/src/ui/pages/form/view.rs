@@ -41,7 +41,8 @@ struct FormPage {
     focus: &'static str,
     amtool: String,
     curl: String,
-    copy: String,
+    /// A link holds the matchers of only one silence.
+    copy: Option<String>,
 }
 
 impl FormPage {
@@ -69,6 +70,13 @@ pub(super) async fn show(
         form.rows.push(MatcherRow { op: "=".to_owned(), ..MatcherRow::default() });
     }
 
+    let mut amtool_lines = vec![amtool(&scoped, id.filter(|id| is_running(app, id, request.now)))];
+    let mut curl_lines = vec![curl(app, &scoped, id)];
+    for further in scoped.further_forms(app) {
+        amtool_lines.push(amtool(&further, None));
+        curl_lines.push(curl(app, &further, None));
+    }
+
     let rules = app.engine.options().silence_rules();
     let is_allowed =
         |length: &str| natural::span(length).is_none_or(|span| rules.allowed(span) == span);
@@ -80,9 +88,9 @@ pub(super) async fn show(
         preview,
         forced: forced.is_some(),
         focus: form.focus(is_fresh),
-        amtool: amtool(&scoped, id.filter(|id| is_running(app, id, request.now))),
-        curl: curl(app, &scoped, id),
-        copy: link(&scoped, request.now),
+        amtool: amtool_lines.join("\n"),
+        curl: curl_lines.join("\n"),
+        copy: scoped.further.is_empty().then(|| link(&scoped, request.now)),
         form,
     };
     page_with(request, status, &page)
