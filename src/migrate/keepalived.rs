@@ -2,6 +2,7 @@
 //! the address that senders use.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use tocsin_node::glob;
@@ -19,6 +20,8 @@ const SCRIPT_DIRECTORIES: [&str; 5] =
     ["/etc/keepalived", "/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin"];
 /// How many scripts that call each other are followed.
 const SCRIPT_DEPTH: usize = 3;
+/// The kernel cuts the name of a process to this length.
+const PROCESS_NAME_BYTES: usize = 15;
 
 /// The lines of keepalived's configuration whose checks need one of the programs.
 pub(super) fn find(root: &Path, programs: &[&'static str]) -> Search {
@@ -183,8 +186,10 @@ impl Reader<'_> {
     fn program_in(&mut self, command: &str, depth: usize) -> Option<&'static str> {
         // As in `grep [h]aproxy`, `${1:-haproxy}` and the socket /var/lib/haproxy/stats.
         let plain = command.replace(['[', ']'], "").replace(":-", " ").replace("/var/lib/", " ");
-        let plain = format!("run {plain}");
-        if let Some(program) = self.programs.iter().find(|program| names(&plain, program)) {
+        let is_url = |word: &&str| word.contains("://");
+        let plain = Vec::from_iter(words(&plain).filter(|word| !is_url(word)));
+        let is_named = |program: &str| plain.iter().any(|word| self.means(word, program));
+        if let Some(program) = self.programs.iter().find(|program| is_named(program)) {
             return Some(program);
         }
 
@@ -197,9 +202,28 @@ impl Reader<'_> {
             .find_map(|line| self.program_in(line, depth))
     }
 
+    /// Also by a longer name, as of a unit or socket, unless that name is a script, log or host.
+    fn means(&self, word: &str, program: &str) -> bool {
+        let name = word.rsplit('/').next().unwrap_or(word);
+        let rest = name.strip_prefix(program.get(..PROCESS_NAME_BYTES).unwrap_or(program));
+        let is_other =
+            name.contains(':') || word.starts_with("/var/log/") || self.is_executable(word);
+
+        names(word, program) || (rest.is_some() && !is_other)
+    }
+
+    fn places(&self, word: &str) -> [PathBuf; SCRIPT_DIRECTORIES.len()] {
+        SCRIPT_DIRECTORIES.map(|directory| self.below_root(Path::new(directory).join(word)))
+    }
+
+    fn is_executable(&self, word: &str) -> bool {
+        let mut files = self.places(word).into_iter().flat_map(|path| path.metadata());
+        files.any(|file| file.is_file() && file.mode() & 0o111 != 0)
+    }
+
     /// The text of the script that a word names.
     fn script(&mut self, word: &str) -> Option<String> {
-        let places = SCRIPT_DIRECTORIES.map(|at| self.below_root(Path::new(at).join(word)));
+        let places = self.places(word);
         let is_candidate = |path: &&PathBuf| match path.metadata() {
             Ok(file) => file.is_file() && (1..=FILE_MAX).contains(&file.len()),
             Err(error) => error.kind() == std::io::ErrorKind::PermissionDenied,
@@ -224,7 +248,7 @@ mod tests {
             std::fs::write(path, text).unwrap();
         }
 
-        let found = find(root.path(), &["haproxy"]);
+        let found = find(root.path(), &["haproxy", "prometheus-alertmanager"]);
         assert_eq!(found.errors, [""; 0]);
         assert_eq!(!found.watchers.is_empty(), expected, "{config}");
     }
@@ -234,6 +258,8 @@ mod tests {
         check("vrrp_script up {\n script \"killall -0 haproxy\"\n}", &[], true);
         check("vrrp_script up { script \"sh -c 'ps ax | grep [h]aproxy'\" }", &[], true);
         check("vrrp_track_process up {\n @lb1 process /usr/sbin/haproxy\n}", &[], true);
+        check("vrrp_track_process up { process prometheus-aler }", &[], true);
+        check("vrrp_script up { script \"test -S /run/haproxy-master.sock\" }", &[], true);
         check("$P=haproxy\nvrrp_track_process up {\n process ${P}\n}", &[], true);
     }
 
@@ -252,6 +278,7 @@ mod tests {
     fn names_comments_and_unused_checks_do_not_count() {
         check("vrrp_script haproxy { script true }\ntrack_script { haproxy }", &[], false);
         check("vrrp_script up {\n script true ! pidof haproxy\n}", &[], false);
+        check("vrrp_script up { script \"curl http://a/haproxy/-/healthy\" }", &[], false);
         check("vrrp_script unused { script \"pidof haproxy\" }", &[], false);
         check("vrrp_script up { script /srv/a }", &[("srv/a", "# haproxy\n/srv/a")], false);
     }
