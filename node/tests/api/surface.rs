@@ -725,7 +725,7 @@ receivers: [{name: quiet}]
         200,
         concat!(
             r#"[{"events":[{"at":"2026-01-02T03:04:05.678Z","text":"fired"}],"#,
-            r#""fingerprint":"b095cbba435360b4","groupKey":"{}:{alertname=\"Down\"}","#,
+            r#""fingerprint":"b095cbba435360b4","fired":0,"groupKey":"{}:{alertname=\"Down\"}","#,
             r#""labels":{"alertname":"Down","instance":"a"},"receiver":"quiet"}]"#,
             "\n"
         ),
