@@ -49,16 +49,20 @@ pub(super) async fn supervise(core: &Core) {
 
 pub(super) async fn sync_periodically(core: &Core) {
     let mut turn = 0;
-    let mut last = mono::now();
+    let mut last = tokio::time::Instant::now();
     loop {
-        core.cadence.next(SPLIT_SYNC.min(core.options.pushpull_interval)).await;
+        // Deadlines are whole steps apart, whereas wake-ups may fall just short of the interval.
+        let step = core.cadence.next(SPLIT_SYNC.min(core.options.pushpull_interval));
+        let now = step.deadline();
+        step.await;
+
         let view = Arc::clone(&core.view.borrow());
-        let is_due = core.options.pushpull_interval <= mono::now().saturating_sub(last);
+        let is_due = core.options.pushpull_interval <= now.duration_since(last);
         if !is_due && !view.split && !view.members.iter().any(|member| member.is_one_way) {
             continue;
         }
 
-        last = mono::now();
+        last = now;
         let is_reached = |member: &&Member| {
             !member.me && (member.state == MemberState::Live || member.is_one_way)
         };

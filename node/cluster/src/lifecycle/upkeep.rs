@@ -10,6 +10,7 @@ use crate::base::lock::lock;
 use crate::core::{Core, Replica};
 use crate::members::view::MemberState;
 
+const EVERY: Duration = Duration::from_secs(1);
 /// Difference between clocks above which a warning is logged.
 const CLOCKS_APART: Duration = Duration::from_secs(2);
 
@@ -25,7 +26,9 @@ pub(super) async fn run(core: &Core) {
         saw_fewer = update_status(core, healthy, saw_fewer);
         ready::follow_disk(core, healthy);
 
-        core.cadence.pause(Duration::from_secs(1)).await;
+        // A cut link is confirmed only after the peer has had a whole period to count again.
+        let pause = if saw_fewer { tokio::time::sleep(EVERY) } else { core.cadence.next(EVERY) };
+        pause.await;
     }
 }
 
