@@ -142,17 +142,27 @@ fn blocks(text: &str, language: &str) -> Vec<String> {
     let opening = format!("```{language}\n");
     text.split(&opening)
         .skip(1)
-        .map(|rest| rest.split("\n```").next().unwrap_or_default().to_owned() + "\n")
+        .map(|rest| {
+            let lines = rest.split_inclusive('\n');
+            lines.take_while(|line| !line.trim_start().starts_with("```")).collect()
+        })
         .collect()
 }
 
 #[test]
 fn examples_of_the_balancer_load() {
     let directory = tempfile::tempdir().expect("a temporary directory");
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    let key = made.signing_key.serialize_pem();
+    for (name, pem) in [("lb.crt", made.cert.pem()), ("ca.crt", made.cert.pem()), ("lb.key", key)] {
+        std::fs::write(directory.path().join(name), pem).expect("writable");
+    }
+
     let mut loaded = 0;
     for (name, text) in pages() {
         for block in blocks(&text, "yaml").iter().filter(|block| block.contains("backends:")) {
             let file = directory.path().join("lb.yml");
+            let block = block.replace("/etc/tocsin/tls", &directory.path().to_string_lossy());
             std::fs::write(&file, block).expect("writable");
             let output = tocsin()
                 .args(["lb", "--config.check", "--config.file"])
