@@ -21,7 +21,7 @@ pub(crate) fn hash() -> ExitCode {
         tocsin_service::web::hash(password.reveal().lines().next().unwrap_or_default())
     });
 
-    print_hash(hash, "a password has 1 to 72 bytes")
+    print_hash(hash, "the password on standard input must be 1 to 72 bytes long")
 }
 
 /// Prints the hash of the first token on standard input.
@@ -29,7 +29,9 @@ pub(crate) fn hash_token() -> ExitCode {
     let hash = read_token().map(|token| Some(TokenHash::of(token?.reveal())?.to_string()));
 
     let least = TokenHash::TOKEN_MIN_BYTES;
-    let rule = format!("a token has at least {least} bytes; create one with: tocsin secret new");
+    let rule = format!(
+        "the token must be at least {least} bytes long; create one with: tocsin secret new"
+    );
     print_hash(hash, &rule)
 }
 
@@ -74,7 +76,9 @@ fn print_hash(hash: io::Result<Option<String>>, rule: &str) -> ExitCode {
 pub(crate) fn new() -> ExitCode {
     let mut secret = [0; SECRET_BYTES];
     if let Err(error) = getrandom::fill(&mut secret) {
-        return fail(&format!("tocsin secret: error: the system gives no random bytes: {error}\n"));
+        return fail(&format!(
+            "tocsin secret: error: cannot get random bytes from the system: {error}\n"
+        ));
     }
     print(&STANDARD.encode(secret))
 }

@@ -274,7 +274,7 @@ pub(crate) fn expanded(unit: &str, name: &str, host: &str) -> Result<String, Str
         {
             Some(next) => {
                 expanded += specifier(next, name, host)
-                    .ok_or_else(|| format!("it uses the specifier %{next}"))?;
+                    .ok_or_else(|| format!("the unit uses the unsupported specifier %{next}"))?;
             }
             None => expanded.push(letter),
         }

@@ -17,7 +17,7 @@ main_pid() { systemctl show --value -p MainPID "$1.service"; }
 # A balancer passes its sockets to the new program, so that no request fails. If the new program
 # cannot serve, a restart would only end the working one.
 hand_over() {
-    save_server_state || echo "warning: drained servers will be in use again" >&2
+    save_server_state || echo "warning: cannot save the balancer's server states; drain or disable servers again after the upgrade" >&2
     old=$(main_pid tocsin-lb)
     systemctl kill --kill-who=main --signal=USR2 tocsin-lb.service || return 1
 
@@ -30,7 +30,7 @@ hand_over() {
 
 keeps_old_program() {
     echo "warning: $1 keeps running the previous version: $2" >&2
-    echo "warning: correct what journalctl -u $1 shows, then run: systemctl restart $1" >&2
+    echo "warning: fix the error shown by journalctl -u $1, then run: systemctl restart $1" >&2
 }
 
 # After an upgrade, running services get the new program, unless that would end them.
@@ -48,7 +48,7 @@ restart_what_ran() {
             hand_over || keeps_old_program "$unit" "the new version did not take over"
         else
             systemctl restart "$unit.service" ||
-                echo "warning: $unit did not restart: journalctl -u $unit" >&2
+                echo "warning: $unit did not restart; see: journalctl -u $unit" >&2
         fi
     done
 }
@@ -67,6 +67,6 @@ stop_all() {
 }
 
 welcome() {
-    echo "tocsin: nothing was started. Edit /etc/tocsin/alertmanager.yml (a node) or /etc/tocsin/lb.yml (a balancer),"
-    echo "tocsin: or set this host up with: tocsin-setup node|lb --help"
+    echo "tocsin: installed, but no service was started. To set up this host, see: tocsin-setup node|lb --help"
+    echo "tocsin: for a manual setup, edit /etc/tocsin/alertmanager.yml (node) or /etc/tocsin/lb.yml (balancer)."
 }

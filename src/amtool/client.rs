@@ -33,8 +33,9 @@ impl Client {
     /// # Errors
     /// When the address is none, or the file that says how to speak with it.
     pub(super) fn new(address: &str, http_config: Option<&Path>) -> Result<Self, Failure> {
-        let base =
-            base(address).ok_or_else(|| format!("not the address of a server: {address:?}"))?;
+        let base = base(address).ok_or_else(|| {
+            format!("invalid server URL {address:?}; write it as http://HOST:9093")
+        })?;
         if http_config.is_some() && (!base.username().is_empty() || base.password().is_some()) {
             let why = "basic authentication and http.config.file are mutually exclusive";
             return Err(why.into());
@@ -85,8 +86,12 @@ impl Client {
         let mut url = self.url(path)?;
         add_query(&mut url, query);
         match self.exchange(&method, &url, None).await? {
-            answer if answer.status == 404 => good(&method, &url, answer)
-                .map_err(|why| why.of("the server is an Alertmanager or an older Tocsin")),
+            answer if answer.status == 404 => good(&method, &url, answer).map_err(|why| {
+                why.of(
+                    "this command is not supported, because the server is an Alertmanager or an \
+                     older Tocsin",
+                )
+            }),
             answer => good(&method, &url, answer),
         }
     }
@@ -140,8 +145,9 @@ impl Client {
     fn url(&self, path: &str) -> Result<Url, Failure> {
         let mut url = self.base.clone();
         {
-            let mut segments =
-                url.path_segments_mut().map_err(|()| "not the address of a server")?;
+            let mut segments = url
+                .path_segments_mut()
+                .map_err(|()| "invalid server URL; write it as http://HOST:9093")?;
             segments.extend(path.trim_start_matches('/').split('/'));
         }
         Ok(url)
@@ -276,8 +282,8 @@ fn network(error: &SendError, url: &Url) -> String {
         let host = url.host_str().unwrap_or("");
         let port = url.port_or_known_default().unwrap_or(0);
         let hint = match url.port() {
-            None => "; Alertmanager's own port is 9093",
-            Some(9093) if host == "localhost" => "; name another server with --alertmanager.url",
+            None => "; the URL has no port, and the usual port is 9093",
+            Some(9093) if host == "localhost" => "; specify another server with --alertmanager.url",
             Some(_) => "",
         };
         return format!("dial tcp {host}:{port}: connect: connection refused{hint}");

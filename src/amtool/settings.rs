@@ -100,7 +100,7 @@ fn entries(document: &Document, name: &str) -> Result<Vec<Given>, String> {
         return Ok(Vec::new());
     };
     let Kind::Map(entries) = root.kind() else {
-        return Err(format!("{name}: not a map of flags and their values"));
+        return Err(format!("{name}: expected a YAML map of flag names to values"));
     };
     let mut settings: Vec<Given> = Vec::new();
     for entry in entries.iter() {
@@ -148,7 +148,7 @@ mod tests {
         check("author: null\noutput:", &[("author", ""), ("output", "")]);
         check("comment_required: true", &[("require-comment", "true")]);
         check("comment_required: true\nrequire-comment: false", &[("require-comment", "false")]);
-        assert!(read("[a]", "config.yml").unwrap_err().contains("not a map"));
+        assert!(read("[a]", "config.yml").unwrap_err().contains("expected a YAML map"));
         assert!(read("a: [b]", "config.yml").unwrap_err().contains("config.yml:1"));
     }
 

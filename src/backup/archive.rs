@@ -165,7 +165,7 @@ fn parse_manifest(json: &[u8]) -> io::Result<Manifest> {
     let manifest: serde_json::Value = serde_json::from_slice(json)?;
     if manifest["format"] != FORMAT {
         return Err(io::Error::other(format!(
-            "format {} needs a newer Tocsin",
+            "backup format {} needs a newer Tocsin",
             manifest["format"]
         )));
     }

@@ -38,7 +38,8 @@ pub(super) fn run(flags: &BackupFlags) -> Result<String> {
     File::open(directory).and_then(|directory| directory.sync_all()).map_err(at(directory))?;
 
     Ok(format!(
-        "{summary}Wrote and verified {}. It holds the receivers' secrets.\n",
+        "{summary}Wrote and verified {}. It contains the receivers' secrets, so store it \
+         securely.\n",
         path.display()
     ))
 }
@@ -69,7 +70,8 @@ fn write(site: &Site, out: &File) -> Result<String> {
     let storage = site.storage();
     let records = tocsin_node::backup::open(&storage).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => format!(
-            "{} holds no node's data; run this on a node, or give --storage.path and --config.file",
+            "{} contains no Tocsin data; run this command on a node, or specify --storage.path \
+             and --config.file",
             storage.display()
         ),
         io::ErrorKind::InvalidData => {
@@ -96,7 +98,10 @@ fn write(site: &Site, out: &File) -> Result<String> {
 fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
     let config = site.config_file();
     if !config.try_exists().map_err(at(&config))? {
-        return Err(format!("{} does not exist; give --config.file", config.display()));
+        return Err(format!(
+            "{} does not exist; specify the configuration with --config.file",
+            config.display()
+        ));
     }
 
     let mut omitted = NEVER_INCLUDED.map(str::to_owned).to_vec();
@@ -106,8 +111,8 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
     paths.extend(teams.all_files());
     for team in teams.differing_teams(&site.storage()) {
         omitted.push(format!(
-            "the version that team {team} runs: its file has changed or is missing, or \
-             --config.teams is not given"
+            "the running configuration of team {team}: the team's file has changed or is \
+             missing, or --config.teams is not given"
         ));
     }
 
@@ -116,8 +121,10 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
             |key: &str| key.ends_with("_file") || matches!(key, "templates" | "files");
         match site.named_in(&file, is_file_key) {
             Some(named) => paths.extend(named),
-            None => omitted
-                .push(format!("files named in {}: it cannot be read or parsed", file.display())),
+            None => omitted.push(format!(
+                "files referenced by {}, which cannot be read or parsed",
+                file.display()
+            )),
         }
         paths.insert(file);
     }
@@ -133,9 +140,12 @@ fn collect_files(site: &Site) -> Result<(Files, Vec<String>)> {
         }
 
         if is_misplaced(&path) || !path.try_exists().map_err(at(&path))? || !path.is_file() {
-            omitted.push(format!("{}: no such regular file", shown_path(&path)));
+            omitted.push(format!("{}: missing, or not a regular file", shown_path(&path)));
         } else if path.canonicalize().is_ok_and(|real| credentials.contains(&real)) {
-            omitted.push(format!("{}: also a credential of the cluster", path.display()));
+            omitted.push(format!(
+                "{}: also used as a cluster credential, and those are never backed up",
+                path.display()
+            ));
         } else {
             let content = File::open(&path).and_then(|file| archive::load(file, &mut room));
             files.insert(path.clone(), content.map_err(at(&path))?);

@@ -30,10 +30,10 @@ pub(crate) struct BackupFlags {
 pub(crate) struct RestoreFlags {
     /// The archive to read; - for standard input
     file: PathBuf,
-    /// Only verify the archive and print what it holds
+    /// Only verify the archive and list its contents
     #[arg(long)]
     check: bool,
-    /// Replace existing data and files without asking; they are kept in the storage directory
+    /// Replace existing data and files without asking; copies are kept in the storage directory
     #[arg(long)]
     force: bool,
     /// Leave configuration and templates as they are

@@ -37,7 +37,8 @@ pub(super) fn run(flags: &RestoreFlags) -> Result<String> {
     let owner = Owner::of_data(&site)?;
     let _lock = lock(&storage, owner).map_err(at(&storage))?.ok_or_else(|| {
         format!(
-            "a node is running on {}; stop it first (systemctl stop tocsin-node)",
+            "a node is running with the storage directory {}; stop it first (systemctl stop \
+             tocsin-node)",
             storage.display()
         )
     })?;
@@ -94,7 +95,7 @@ fn confirm(conflicts: &[String]) -> Result<()> {
             return Ok(());
         }
     }
-    Err("nothing was replaced; --force replaces them and keeps copies".into())
+    Err("nothing was replaced; use --force to replace the items above (copies are kept)".into())
 }
 
 fn stage(file: &File, plan: &Plan, site: &Site, owner: Owner, kept: &Path) -> Result<Vec<Staged>> {
@@ -140,22 +141,25 @@ fn report(backup: &Backup, plan: &Plan, site: &Site, kept: &Path) -> String {
 
     let mut report = backup.summary()
         + &section("Restored", [data].into_iter().chain(installed))
-        + &section("Already the same", plan.unchanged.iter().map(|path| path.display()))
+        + &section("Already up to date", plan.unchanged.iter().map(|path| path.display()))
         + &section(
             "Not installed; compare these with this host's files and copy what you need",
             set_aside.map(|path| path.display().to_string()),
         );
     if kept.join(REPLACED).exists() {
-        report += &format!("What was replaced is in {}.\n", kept.join(REPLACED).display());
+        report +=
+            &format!("Copies of the replaced files are in {}.\n", kept.join(REPLACED).display());
     }
     if !plan.install.is_empty()
         && backup.manifest.config_file.parent() != site.config_file().parent()
     {
-        report += "The configuration is in another directory now: check absolute paths in it.\n";
+        report += "The configuration was restored to a different directory; check any absolute \
+                   paths in it.\n";
     }
 
     let missing = plan.missing.iter().map(|path| path.display());
-    report += &section("The node needs these files, and this host lacks them", missing.clone());
+    report +=
+        &section("The node needs these files, but they are missing on this host", missing.clone());
     report += NEXT_STEPS;
     if !io::stdout().is_terminal() {
         report.extend(missing.map(|path| format!("missing={path}\n")));

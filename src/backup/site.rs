@@ -26,7 +26,7 @@ pub(super) struct SiteFlags {
     /// The node's storage directory
     #[arg(long = "storage.path", value_name = "DIRECTORY")]
     storage_path: Option<String>,
-    /// Further flags of the node, such as --web.config.file, whose files are then included
+    /// Additional node flags, such as --web.config.file, whose files are then included
     #[arg(last = true, value_name = "NODE_FLAGS")]
     node_flags: Vec<String>,
 }
@@ -67,12 +67,22 @@ impl Site {
         let flags = match cli::parse(words.into_iter().map(OsString::from)) {
             Ok(Mode::Node(flags)) => flags,
             Err(Refusal::Wrong(why)) => return Err(why.trim().replace("tocsin: error: ", "")),
-            _ => return Err("not a node's command; give --config.file and --storage.path".into()),
+            _ => {
+                return Err(
+                    "the command line does not start a Tocsin node; specify --config.file and \
+                     --storage.path"
+                        .into(),
+                );
+            }
         };
 
         let options = flags.options(flags.features().map_err(|error| error.to_string())?)?;
         if options.notify_dry_run {
-            return Err("the node is a dry run, whose state must not reach a live node".into());
+            return Err(
+                "backup and restore are not available with --notify.dry-run, because a dry run \
+                 records notifications that were never sent"
+                    .into(),
+            );
         }
         Ok(Self { options, working_directory, user: None, group: None, service_files: Vec::new() })
     }

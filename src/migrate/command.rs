@@ -54,7 +54,9 @@ impl Shell<'_> {
             matches!(base_name(word), "exec" | "env" | "nohup") || assignment(word).is_some()
         };
         let words = &words[words.iter().take_while(is_prefix).count()..];
-        let [program, arguments @ ..] = words else { return Err("it has no command".to_owned()) };
+        let [program, arguments @ ..] = words else {
+            return Err("the unit has no start command".to_owned());
+        };
 
         let is_shell = SHELLS.contains(&base_name(program));
         let (script, passed) = match arguments {
@@ -72,7 +74,9 @@ impl Shell<'_> {
                 arguments: arguments.to_vec(),
                 directory: self.directory.clone(),
             }),
-            _ => Err(format!("it runs {}", base_name(program))),
+            _ => {
+                Err(format!("the unit runs {} rather than Alertmanager itself", base_name(program)))
+            }
         }
     }
 
@@ -103,7 +107,7 @@ impl Shell<'_> {
 
             match &words[..] {
                 [first, ..] if CONTROL_WORDS.contains(&first.as_str()) => {
-                    return Err(format!("its script uses `{first}`"));
+                    return Err(format!("the unit's wrapper script uses `{first}`"));
                 }
                 [first, path] if first == "cd" => self.directory = resolve(&self.directory, path),
                 words if words.iter().all(|word| assignment(word).is_some()) => {
@@ -117,7 +121,7 @@ impl Shell<'_> {
                 },
             }
         }
-        Err("its script does not start Alertmanager directly".to_owned())
+        Err("the unit's wrapper script does not start Alertmanager directly".to_owned())
     }
 
     /// The words of a command before any redirection, with the values of their variables.
@@ -139,7 +143,7 @@ impl Shell<'_> {
     }
 
     fn expand(&self, word: &str) -> Result<String, String> {
-        let unknown = || "its script computes a value".to_owned();
+        let unknown = || "the unit's wrapper script computes a value at run time".to_owned();
         if word.contains('`') {
             return Err(unknown());
         }
@@ -244,15 +248,27 @@ mod tests {
     fn anything_else_is_not_guessed() {
         let start = "ExecStart=/opt/start";
 
-        check("ExecStart=/bin/docker run prom/alertmanager --a", "", Err("it runs docker"));
-        check(start, "alertmanager --a=$(hostname)", Err("its script computes a value"));
-        check(start, "alertmanager --a=$UNSET", Err("its script computes a value"));
-        check(start, ". /etc/am.env\nalertmanager", Err("its script uses `.`"));
-        check(start, "exec /opt/start", Err("it runs start"));
+        check(
+            "ExecStart=/bin/docker run prom/alertmanager --a",
+            "",
+            Err("the unit runs docker rather than Alertmanager itself"),
+        );
+        check(
+            start,
+            "alertmanager --a=$(hostname)",
+            Err("the unit's wrapper script computes a value at run time"),
+        );
+        check(
+            start,
+            "alertmanager --a=$UNSET",
+            Err("the unit's wrapper script computes a value at run time"),
+        );
+        check(start, ". /etc/am.env\nalertmanager", Err("the unit's wrapper script uses `.`"));
+        check(start, "exec /opt/start", Err("the unit runs start rather than Alertmanager itself"));
         check(
             start,
             "su am -c alertmanager",
-            Err("its script does not start Alertmanager directly"),
+            Err("the unit's wrapper script does not start Alertmanager directly"),
         );
     }
 }

@@ -139,7 +139,8 @@ fn take(file: &Named, target: &Target) -> Result<(), String> {
     }
     if !to.starts_with("/etc/tocsin") {
         return Err(format!(
-            "{} would be {} for Tocsin; write the absolute path in the configuration",
+            "the relative path to {} would resolve to {} after the migration; use an absolute \
+             path in the configuration",
             shown_path(&file.path),
             to.display()
         ));
@@ -153,8 +154,8 @@ fn take(file: &Named, target: &Target) -> Result<(), String> {
 fn leave_in_place(path: &Path, target: &Target) -> Result<(), String> {
     if !normalized(path).starts_with(target.below_root("/etc/tocsin")) {
         say(&format!(
-            "  warning: {} is outside /etc/tocsin, so a new or restored host will lack it; \
-             move it there after the switch",
+            "  warning: {} is outside /etc/tocsin, so it will be missing on a new or restored \
+             host; move it into /etc/tocsin after the switch",
             shown_path(path)
         ));
     }
@@ -182,7 +183,9 @@ fn check_readable(path: &Path, target: &Target) -> Result<(), String> {
     if path.exists() && HIDDEN_DIRECTORIES.iter().any(|at| path.starts_with(target.below_root(at)))
     {
         return Err(format!(
-            "the service cannot see {shown}; copy the file to a place such as /etc, and name the copy"
+            "the service cannot see {shown}, because systemd hides home and temporary \
+             directories from it; copy the file to a directory such as /etc, and update the path \
+             in the configuration"
         ));
     }
 

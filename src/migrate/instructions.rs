@@ -15,8 +15,8 @@ pub(super) fn text(found: &Found) -> String {
         let is_alone = is_alone.is_some_and(|flag| flag.ends_with('='));
         if !is_alone && found.flag("--cluster.tls-config").is_none() {
             switch.push(
-                "In a cluster, make one secret with `tocsin secret new > FILE`, and on all nodes run: \
-                 tocsin-setup node --cluster-secret-file FILE --no-start"
+                "In a cluster, generate one secret with `tocsin secret new > FILE`, and on all \
+                 nodes run: tocsin-setup node --cluster-secret-file FILE --no-start"
                     .to_owned(),
             );
         }
@@ -30,7 +30,9 @@ pub(super) fn text(found: &Found) -> String {
             format!("On all nodes, stop Alertmanager: systemctl disable --now {unit}"),
             "On all nodes, import its latest state: tocsin migrate".to_owned(),
             "Only then start the nodes: systemctl enable --now tocsin-node".to_owned(),
-            "In prometheus.yml, name the job that scrapes the nodes tocsin, as the packaged rules expect".to_owned(),
+            "In prometheus.yml, set `job_name: tocsin` on the job that scrapes the nodes; the \
+             packaged alerting rules expect this name"
+                .to_owned(),
         ]);
 
         let state = shell_word(state);
@@ -49,7 +51,8 @@ pub(super) fn text(found: &Found) -> String {
     if !found.haproxy.is_empty() {
         if switch.is_empty() {
             switch.push(
-                "First migrate and start the nodes: tocsin migrate prints their steps there"
+                "First migrate and start the nodes: run tocsin migrate on each node for \
+                 instructions"
                     .to_owned(),
             );
         }
@@ -57,14 +60,16 @@ pub(super) fn text(found: &Found) -> String {
         let swap =
             |old, new| format!("systemctl disable --now {old}; systemctl enable --now {new}");
         switch.push(format!("Balancer: {}", swap("haproxy", "tocsin-lb")));
-        switch
-            .push("In prometheus.yml, name the job that scrapes the balancer tocsin-lb".to_owned());
+        switch.push(
+            "In prometheus.yml, set `job_name: tocsin-lb` on the job that scrapes the balancer"
+                .to_owned(),
+        );
         back.push(format!("Balancer: {}", swap("tocsin-lb", "haproxy")));
     }
 
     switch.push("Check the result: tocsin doctor".to_owned());
     format!(
-        "Then, in this order:\n{}To roll back:\n{}",
+        "To switch to Tocsin, follow these steps in order:\n{}To roll back:\n{}",
         numbered(&switch),
         numbered(&back).trim_end()
     )

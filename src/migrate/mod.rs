@@ -37,7 +37,7 @@ pub(crate) struct Flags {
     /// --check also config=FILE and url=URL
     #[arg(long)]
     describe: bool,
-    /// Name flags and lines of haproxy.cfg without their values
+    /// Hide values when printing flags and lines of haproxy.cfg
     #[arg(long = "hide-values")]
     hide_values: bool,
     /// Undo the last migration
@@ -168,9 +168,8 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
     }
     let mut outcome = Outcome::default();
     if found.config.is_none() && found.haproxy.is_empty() {
-        say(
-            "No Alertmanager and no HAProxy found here; --config, --state and --haproxy name their files.",
-        );
+        say("No Alertmanager or HAProxy was found on this host. Specify their files with \
+             --config, --state and --haproxy.");
         outcome.failed = true;
         return outcome;
     }
@@ -181,8 +180,8 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
     if let Some(why) = &found.unknown_flags {
         let unit = found.unit.unwrap_or_default();
         say(&format!(
-            "error: the flags in {unit} are not understood, because {why}. \
-             Pass them with --flags='...', with the paths as they are on this host."
+            "error: cannot read Alertmanager's flags from {unit}, because {why}. Pass them with \
+             --flags='...', using paths that are valid on this host."
         ));
         outcome.failed = true;
         return outcome;
@@ -213,7 +212,7 @@ fn migrate(flags: &Flags, target: &Target) -> Outcome {
     if outcome.failed || outcome.unsupported {
         say("Do not switch yet. Correct the problems above, and run this again.");
     } else if flags.check {
-        say("Nothing was written: --check.");
+        say("Nothing was written. To import the files, run the command without --check.");
     } else {
         say(&instructions::text(&found));
     }
@@ -239,12 +238,13 @@ fn old_programs(found: &Found) -> Vec<&'static str> {
 fn tracked(flags: &Flags, programs: &[&'static str]) -> Option<&'static str> {
     let watchers::Search { watchers, errors } = keepalived::find(&flags.root, programs);
     for error in &errors {
-        say(&format!("warning: the checks of keepalived are unknown: {error}"));
+        say(&format!("warning: cannot tell whether keepalived tracks the old services: {error}"));
     }
     for watchers::Watcher { file, line, program } in &watchers {
         say(&format!(
-            "warning: {}:{line}: keepalived tracks {program}, and may withdraw its address when \
-             that program stops; check a URL such as http://127.0.0.1:9093/-/healthy instead",
+            "warning: {}:{line}: keepalived tracks {program}, and may withdraw the virtual IP \
+             address when that program stops; make keepalived check a URL such as \
+             http://127.0.0.1:9093/-/healthy instead",
             file.display()
         ));
     }
@@ -261,7 +261,8 @@ fn watched(flags: &Flags, programs: &[&'static str]) {
     if let Some(first) = errors.first().filter(|_| !programs.is_empty()) {
         let count = errors.len();
         say(&format!(
-            "note: {count} path(s) were not searched for checks of the old services: {first}"
+            "note: {count} path(s) could not be searched for checks that monitor the old \
+             services; first error: {first}"
         ));
     }
     if watchers.is_empty() {
@@ -269,7 +270,7 @@ fn watched(flags: &Flags, programs: &[&'static str]) {
     }
     say("Checks that monitor the old services");
     for watchers::Watcher { file, line, program } in &watchers {
-        say(&format!("  {}: line {line} names {program}", file.display()));
+        say(&format!("  {}: line {line} mentions {program}", file.display()));
     }
     say(
         "  Update these checks before stopping the old services: use /-/ready on the node, and on the balancer's stats port",
@@ -285,10 +286,10 @@ fn configuration(_: &Flags, found: &Found, target: &Target, _: &mut Outcome) -> 
         return Ok(());
     };
     let mut config = tocsin_node::config::load_unshown(path, Features::default())
-        .map_err(|mistakes| format!("{} is refused:\n{mistakes}", path.display()))?;
+        .map_err(|mistakes| format!("{} cannot be loaded:\n{mistakes}", path.display()))?;
     config.templates = config.templates.iter().map(|glob| found.once_below(glob)).collect();
     let templates = Templates::load(&config.templates)
-        .map_err(|error| format!("its templates are refused:\n{error}"))?;
+        .map_err(|error| format!("cannot load the templates:\n{error}"))?;
     let tried = [config.try_out(&templates), config.rehearse(&templates)];
     for warning in config.warnings.iter().chain(tried.iter().flatten()) {
         say(&format!("  note: {warning}"));
@@ -345,7 +346,7 @@ fn service_flags(
     let was_dry_run =
         present.extract_if(.., |flag| flag.starts_with("--notify.dry-run")).count() > 0;
     if was_dry_run {
-        say("  --notify.dry-run is removed: the node will notify");
+        say("  --notify.dry-run is removed: the node will send real notifications");
     }
 
     let is_named = kept.iter().chain(&present).any(|flag| flag.starts_with("--cluster.peer-name"));
@@ -362,7 +363,7 @@ fn service_flags(
 
     kept.extend(added);
     if kept.is_empty() && !was_dry_run {
-        say("  none to import");
+        say("  no flags to import");
         return Ok(());
     }
 
@@ -435,9 +436,8 @@ fn balancer(
         say(&format!("  {}", joined.locate(&left)));
     }
     if converted.changes_traffic() && !flags.accept_unsupported {
-        say(
-            "  lb.yml not written: lines above change traffic; --accept-unsupported leaves them out",
-        );
+        say("  lb.yml not written: unsupported lines of haproxy.cfg affect traffic (see above); \
+             review them, then use --accept-unsupported to convert without them");
         outcome.unsupported = true;
         return Ok(());
     }

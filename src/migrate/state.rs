@@ -57,15 +57,15 @@ pub(super) fn import(found: &Found, target: &Target) -> Result<(), String> {
     let Some(directory) = &found.state else {
         if found.config.is_some() {
             return Err(
-                "Alertmanager's storage directory was not found; name it with --state".into()
+                "Alertmanager's storage directory was not found; specify it with --state".into()
             );
         }
         say("  no storage directory found");
         return Ok(());
     };
     if target.has_running_node()? {
-        return Err("a node is running here and would overwrite these files: \
-                    stop it, run this again, start it"
+        return Err("a node is running on this host and would overwrite the imported state; stop \
+                    tocsin-node, run tocsin migrate again, then start the node"
             .to_owned());
     }
 
@@ -73,13 +73,14 @@ pub(super) fn import(found: &Found, target: &Target) -> Result<(), String> {
         OwnState::None => {}
         OwnState::Stale => set_aside(target)?,
         OwnState::Current => {
-            say("  the node's own state is newer than Alertmanager's, and stays");
+            say("  not imported: the node's own state is newer than Alertmanager's");
             return Ok(());
         }
     }
 
     copy(directory, target)?;
-    say("  Alertmanager writes them every 15 minutes and when it stops: run this again then");
+    say("  Alertmanager saves these files only every 15 minutes and at shutdown, so run tocsin \
+         migrate again after you stop it");
     Ok(())
 }
 
@@ -97,8 +98,12 @@ fn set_aside(target: &Target) -> Result<(), String> {
     }
 
     std::fs::rename(&from, &to).map_err(|error| format!("{}: {error}", from.display()))?;
-    say(&format!("  the node's state is older than Alertmanager's: set aside as {}", to.display()));
-    say("  Run this on all nodes before you start any, or a peer brings the old state back");
+    say(&format!(
+        "  the node's state is older than Alertmanager's, and was set aside as {}",
+        to.display()
+    ));
+    say("  Run tocsin migrate on all nodes before you start any of them; otherwise a peer will \
+         replicate the old state back");
     Ok(())
 }
 
@@ -116,12 +121,14 @@ fn copy(directory: &Path, target: &Target) -> Result<(), String> {
         let bytes = std::fs::read(directory.join(name)).map_err(unreadable)?;
         target.write_state(&format!("{STORAGE}/{name}"), &bytes)?;
         let kept = count.entries - count.expired;
-        say(&format!("  {name}: {} entries, {kept} within the retention", count.entries));
+        say(&format!("  {name}: {} entries, {kept} within the retention period", count.entries));
 
         if !target.only_looks() {
             let copies = counted(&target.below_root(STORAGE), now).map_err(unreadable)?;
             if copies[index] != Some(count) {
-                return Err(format!("{name} has changed while it was copied; run this again"));
+                return Err(format!(
+                    "{name} changed while it was being copied; run tocsin migrate again"
+                ));
             }
         }
     }

@@ -87,7 +87,7 @@ impl Target {
 
         let place = self.below_root(path);
         std::fs::write(&place, text).map_err(|error| format!("{}: {error}", place.display()))?;
-        say(&format!("  {path} changed; your other edits stay"));
+        say(&format!("  {path} updated; your other edits were kept"));
         Ok(())
     }
 
@@ -119,7 +119,8 @@ impl Target {
         // State is fetched anew each time.
         if path.starts_with("/etc/") && self.was_edited(path)? {
             say(&format!(
-                "  {path} stays: it was changed after migrate wrote it (move it away to have it written again)"
+                "  {path} was not overwritten, because it was edited after the last migration; \
+                 to import it again, rename it first"
             ));
             return Ok(());
         }
@@ -161,7 +162,7 @@ impl Target {
         self.note_once("conflict", path, &format!("{sum}\t{present}"))?;
         Err(format!(
             "{path} was edited after the last migration, and {name} has changed since. Copy \
-             those changes into {path}, or move {path} away to have it written again"
+             those changes into {path}, or rename {path} to import it again"
         ))
     }
 
@@ -253,7 +254,7 @@ impl Target {
         }
         let kept = format!("{path}.undone-{}", jiff::Timestamp::now().strftime("%Y%m%d%H%M%S"));
         std::fs::rename(self.below_root(path), self.below_root(&kept))?;
-        say(&format!("{path} was changed after migrate wrote it: kept as {kept}"));
+        say(&format!("{path} was edited after the migration; the edited file is kept as {kept}"));
         Ok(())
     }
 
@@ -262,7 +263,11 @@ impl Target {
     /// What cannot be taken back; it can be tried again.
     pub(super) fn undo(&self) -> Result<usize, String> {
         if self.has_running_node()? {
-            return Err("a node is running here; first follow the steps to roll back".to_owned());
+            return Err(
+                "a node is running on this host; before --undo, follow the rollback steps in \
+                 /usr/share/doc/tocsin/manual/getting-started/migrate.md"
+                    .to_owned(),
+            );
         }
 
         let journal = self.below_root(JOURNAL);
@@ -279,7 +284,9 @@ impl Target {
                     if !path.starts_with("/etc/") && self.differs(path, mark) =>
                 {
                     if staying.insert(path) {
-                        say(&format!("{path} stays: Tocsin has written it since"));
+                        say(&format!(
+                            "{path} was kept, because Tocsin has updated it since the migration"
+                        ));
                     }
                     continue;
                 }
@@ -291,7 +298,7 @@ impl Target {
                     .keep_edited(path, mark)
                     .and_then(|()| std::fs::rename(self.below_root(kept), self.below_root(path))),
                 ["file", ..] => Ok(()),
-                _ => Err(std::io::Error::other("not understood")),
+                _ => Err(std::io::Error::other("invalid entry in the migration journal")),
             };
             done.map_err(|error| format!("{line:?}: {error}"))?;
             restored.extend(words.get(1).copied());

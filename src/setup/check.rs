@@ -51,14 +51,15 @@ impl Check {
             && let Some(path) = self.missing_flags(&start)
         {
             warn(&format!(
-                "nothing is checked, because the flags in {} are missing",
+                "the configuration was not checked, because the flags file {} is missing",
                 path.display()
             ));
             return print("warning=file_missing\n");
         }
 
         let output = self.command(&start)?.output();
-        let output = output.map_err(|error| format!("cannot start the check: {error}"))?;
+        let output =
+            output.map_err(|error| format!("cannot start the configuration check: {error}"))?;
 
         let stdout = String::from_utf8_lossy(&output.stdout);
         let is_code = |line: &&str| line.starts_with("error=") || line.starts_with("warning=");
@@ -71,7 +72,7 @@ impl Check {
         }
 
         if has_failed && !codes.iter().any(|code| code.starts_with("error=")) {
-            return Err(format!("the check has failed ({})", output.status));
+            return Err(format!("the configuration check failed ({})", output.status));
         }
         let lacks_files = codes.iter().any(|code| code.ends_with("=file_missing"));
         if let Some(why) = codes.iter().find_map(|code| self.objection(code, lacks_files)) {
@@ -79,7 +80,10 @@ impl Check {
         }
 
         if has_failed || lacks_files {
-            warn("the files are incomplete; install the rest, or notifications may fail");
+            warn(
+                "some files that the configuration needs are missing; install them, or \
+                 notifications may fail",
+            );
         }
         Ok(())
     }
@@ -100,16 +104,21 @@ impl Check {
         let is_complete = !self.allow_missing || (is_staged && !lacks_files);
 
         match code {
-            "warning=cluster_certificate" => Some("the peers would refuse the cluster certificate"),
-            "warning=file_unreadable" => Some("a file is not readable by the user tocsin"),
+            "warning=cluster_certificate" => {
+                Some("the peers would refuse the cluster certificate; see the warning above")
+            }
+            "warning=file_unreadable" => Some(
+                "a file listed above is not readable by the user tocsin; correct its permissions",
+            ),
             // The node starts without a receiver's file, so only a new configuration is refused.
             "warning=file_missing" | "warning=file_unusable" if !is_staged => None,
-            "error=file_missing" | "warning=file_missing" | "warning=file_unusable" => {
-                (!self.allow_missing).then_some("a file is missing or unusable; install it first")
-            }
-            "warning=template_fails" => (is_staged && is_complete).then_some("a template fails"),
+            "error=file_missing" | "warning=file_missing" | "warning=file_unusable" => (!self
+                .allow_missing)
+                .then_some("a file listed above is missing or unusable; install it first"),
+            "warning=template_fails" => (is_staged && is_complete)
+                .then_some("a template fails to render; see the warning above"),
             "error=flag_receiver" if !is_complete => None,
-            _ => code.starts_with("error=").then_some("the check has found errors"),
+            _ => code.starts_with("error=").then_some("the configuration check found errors"),
         }
     }
 
@@ -157,7 +166,10 @@ impl Check {
         words.extend(flags.into_iter().flat_map(|flag| flag.words));
 
         match cli::parse(["tocsin".into()].into_iter().chain(words.iter().map(OsString::from))) {
-            Err(Refusal::Text(_)) => Err("a flag such as --help would end the service".into()),
+            Err(Refusal::Text(_)) => Err(
+                "a flag such as --help would make the service exit immediately; remove that flag"
+                    .into(),
+            ),
             _ => Ok(words),
         }
     }

@@ -25,7 +25,7 @@ pub(crate) struct Query {
     /// firewalld's zone of the interface that leads to the peers
     #[arg(long, default_value = "public")]
     zone: String,
-    /// The networks to admit, separated by spaces
+    /// The networks to allow, separated by spaces
     #[arg(long, value_name = "CIDRS", default_value = "")]
     allow_from: String,
 }
@@ -57,7 +57,8 @@ impl Query {
             // The rule may be the operator's own, so it is not removed.
             if is_open {
                 warn(&format!(
-                    "an earlier rule keeps port {port} open to everybody; remove it, as in: {}",
+                    "an existing firewall rule keeps port {port} open to everybody; remove it, \
+                     for example with: {}",
                     self.command_to_close()
                 ));
             }
@@ -66,9 +67,12 @@ impl Query {
         }
 
         if is_open || rules.is_empty() {
-            warn(&format!("port {port} is open to everybody; --allow-from limits it"));
+            warn(&format!("port {port} is open to everybody; use --allow-from to restrict access"));
         } else {
-            warn(&format!("port {port} keeps its rules; --allow-from admits further clients"));
+            warn(&format!(
+                "port {port} already has firewall rules, which were left unchanged; use \
+                 --allow-from to allow more clients"
+            ));
         }
         if rules.is_empty() {
             return vec![EVERYBODY];
@@ -76,7 +80,9 @@ impl Query {
 
         for peer in self.peers.iter().filter(|peer| !admit(rules, peer)) {
             let command = self.command_to_admit(peer);
-            warn(&format!("no rule is known to admit the peer {peer}; to admit it: {command}"));
+            warn(&format!(
+                "found no firewall rule that allows the peer {peer}; to allow it, run: {command}"
+            ));
         }
         Vec::new()
     }

@@ -95,7 +95,8 @@ fn first_mistake(text: &str) -> Option<(usize, &'static str)> {
 
         let mistake = match &assignment {
             Some(_) if continues_comment => Some(
-                "systemd before 254 takes this line for a comment; remove the backslash above it",
+                "systemd before version 254 treats this line as part of the comment above; \
+                 remove the backslash at the end of that comment",
             ),
             Some(set) => mistake_in(set, &text[set.place.clone()]),
             None if content.is_empty() || content.starts_with(['#', ';']) => None,
@@ -123,11 +124,13 @@ fn mistake_in(set: &Assignment, written: &str) -> Option<&'static str> {
     } else if set.has_open_quote {
         Some("a quote is never closed; add the closing quote")
     } else if set.name != ARGS {
-        set.name.eq_ignore_ascii_case(ARGS).then_some("write ARGS in capitals")
+        set.name
+            .eq_ignore_ascii_case(ARGS)
+            .then_some("variable names are case-sensitive; write ARGS in capitals")
     } else if set.value.split(is_unicode_space).skip(1).any(|rest| rest.starts_with("--")) {
         Some("systemd does not split flags at a non-breaking space; use a plain space")
     } else if set.has_comment {
-        Some("systemd takes the comment for a part of the flags; move it to a line of its own")
+        Some("systemd treats the comment as part of the flags; move it to a line of its own")
     } else if unit::words(&format!("{} end", set.value)).pop().is_none_or(|last| last != "end") {
         Some("a quote inside ARGS is never closed; add the closing quote")
     } else if Flag::list(unit::words(&set.value)).iter().any(Flag::is_stray) {

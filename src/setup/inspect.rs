@@ -99,7 +99,7 @@ pub(super) fn with_backends(file: &Path) -> Result<String> {
     let mut editor = Editor { text };
     editor
         .set("backends", &format!("  {backends}"))
-        .ok_or(format!("{name}: cannot replace the backends; write them without an alias"))?;
+        .ok_or(format!("{name}: cannot replace the backends; write them without a YAML alias"))?;
 
     tocsin_lb::config::parse(&editor.text, &name).map_err(|mistakes| mistakes.to_string())?;
     Ok(editor.text)

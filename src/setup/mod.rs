@@ -27,7 +27,7 @@ pub(crate) enum Command {
     Describe(Service),
     /// Print a service's flags, variables and web settings as JSON, secrets included
     Inspect(inspect::Inspection),
-    /// Print lb.yml with the backends that standard input has as JSON
+    /// Print lb.yml with its backends replaced by the JSON on standard input
     Backends {
         /// The balancer's configuration
         file: std::path::PathBuf,
@@ -75,7 +75,8 @@ fn warn(text: &str) {
 }
 
 fn own_program() -> Result<std::path::PathBuf> {
-    std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))
+    std::env::current_exe()
+        .map_err(|error| format!("cannot find the path of the tocsin binary: {error}"))
 }
 
 #[expect(clippy::disallowed_methods, reason = "polls other processes, and has no event loop")]
@@ -92,7 +93,7 @@ fn wait_until(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
 
 /// Runs another program in the C locale.
 fn output(program: &str, words: &[&str]) -> Result<String> {
-    let failure = |why: &str| format!("`{program} {}` has failed: {}", words.join(" "), why.trim());
+    let failure = |why: &str| format!("`{program} {}` failed: {}", words.join(" "), why.trim());
     let output = std::process::Command::new(program)
         .args(words)
         .env("LC_ALL", "C")

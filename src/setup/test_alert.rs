@@ -17,7 +17,7 @@ pub(super) fn run(urls: &[&str]) {
     let comment = "--comment=tocsin-setup checks whether alerts arrive";
     let add = ["silence", "add", &label, comment, "--author=tocsin-setup", "--duration=10m"];
     let Some(silence) = amtool(url, &add) else {
-        warn("no test alert was sent: its silence could not be created");
+        warn("no test alert was sent, because the silence that mutes it could not be created");
         return;
     };
 
@@ -29,13 +29,16 @@ pub(super) fn run(urls: &[&str]) {
 
 fn send(urls: &[&str], label: &str) {
     if !is_everywhere(urls, "silence", &[label]) {
-        warn("no test alert was sent: a node without the silence would notify it");
+        warn(
+            "no test alert was sent, because its silence did not reach every node and someone \
+             could have been notified",
+        );
         return;
     }
 
     let add = ["alert", "add", "alertname=TocsinSetup", label];
     if amtool(urls[0], &add).is_none() {
-        warn("the test alert was refused");
+        warn("the test alert could not be posted; run `tocsin doctor` to find the cause");
         return;
     }
     is_everywhere(urls, "alert", &["--silenced", label]);
@@ -53,11 +56,13 @@ fn is_everywhere(urls: &[&str], noun: &str, filter: &[&str]) -> bool {
         if wait_until(REPLICATION_WAIT_MAX, || has_results(url, &query)) {
             count += 1;
         } else {
-            warn(&format!("the test {noun} is not seen at {url}"));
+            warn(&format!(
+                "the test {noun} did not reach {url}; run `tocsin doctor` to find the cause"
+            ));
         }
     }
 
-    note(&format!("the test {noun} is seen at {count} places"));
+    note(&format!("the test {noun} is visible on {count} of {} hosts", urls.len()));
     count == urls.len()
 }
 

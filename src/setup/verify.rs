@@ -42,7 +42,10 @@ impl Running {
         }
 
         if self.test_alert && self.url.starts_with("https:") {
-            note("no test alert was sent: this host's name is not known to fit the certificate");
+            note(
+                "no test alert was sent, because the service uses TLS and its certificate may \
+                 not be valid for the local address",
+            );
         } else if self.test_alert {
             test_alert::run(&self.answering());
         }
@@ -51,7 +54,7 @@ impl Running {
 
     fn verify_node(&self, timeout: Duration) -> Result<()> {
         if wait_until(timeout, || fetch(&format!("{}/-/ready", self.url)).is_some()) {
-            note("answers /-/ready");
+            note("the node is ready");
         } else if self.nodes.is_empty() {
             return Err(format!("the node is not ready after {} seconds", self.timeout));
         }
@@ -61,10 +64,11 @@ impl Running {
         let members = status["cluster"]["peers"].as_array().cloned().unwrap_or_default();
         for peer in &self.peers {
             if members.iter().any(|member| member["address"] == *peer) {
-                note(&format!("sees {peer}"));
+                note(&format!("connected to peer {peer}"));
             } else {
                 warn(&format!(
-                    "does not see {peer}; if that node is set up, `tocsin doctor` names the cause"
+                    "no connection to peer {peer}; if that node is already set up, run `tocsin \
+                     doctor` to find the cause"
                 ));
             }
         }
@@ -95,11 +99,14 @@ fn verify_servers(page: &str, timeout: Duration) {
     if are_all_up {
         note("all nodes are up");
     } else if table.is_empty() {
-        warn(&format!("the stats dashboard does not answer: {page}"));
+        warn(&format!(
+            "the stats dashboard does not respond at {page}, so the nodes were not checked"
+        ));
     }
     for name in servers_down(&table) {
         warn(&format!(
-            "{name} is down: is the node there, and does its firewall let this host in?"
+            "{name} is down; check that the node is running and that its firewall allows \
+             connections from this host"
         ));
     }
 }

@@ -47,14 +47,17 @@ pub(in crate::amtool) async fn run(
     let targets = match &flags.owner {
         None => firing(&client, &words, acknowledged).await?,
         Some(owner) if acknowledged.is_empty() => {
-            return Err(format!("{owner} has acknowledged no alert that matches").into());
+            return Err(format!("no matching alert is acknowledged by {owner}").into());
         }
         Some(_) => acknowledged.into_iter().map(|one| (one.labels, Some(one.silence))).collect(),
     };
 
     let mut current = targets.iter().filter_map(|(_, current)| current.as_ref());
     if !request.take_over && current.any(|silence| silence.terms.created_by != request.by) {
-        context.console.note("alerts of other owners stay unchanged without --take-over");
+        context.console.note(
+            "alerts acknowledged by someone else are left unchanged; use --take-over to take \
+             them over",
+        );
     }
 
     let mut done = HashMap::new();

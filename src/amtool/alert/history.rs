@@ -60,8 +60,8 @@ impl Histories {
             let lines = |part: &[Attempt]| -> Vec<_> {
                 part.chunk_by(is_alike).map(|alike| line(alike, context)).collect()
             };
-            let dropped =
-                (gap != 0).then(|| format!("{} more attempts that are not kept", history.dropped));
+            let dropped = (gap != 0)
+                .then(|| format!("{} more attempts (details not stored)", history.dropped));
             let failing = history
                 .failing_since
                 .as_ref()
@@ -99,7 +99,7 @@ fn line(alike: &[Attempt], context: &Context<'_>) -> String {
             );
         }
         "retried" => "will retry",
-        _ => "not retried until the next flush",
+        _ => "not retried until the next group_interval",
     };
     format!("failed{times} at {at} on node {node}, {end}: {text}")
 }

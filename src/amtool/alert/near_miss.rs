@@ -14,7 +14,10 @@ pub(super) fn near_misses(rules: &[Rule], alert: &Labels, all: &[Labels]) -> Vec
 
         let name = if rule.name.is_empty() { number.to_string() } else { rule.name.to_string() };
         (!misses.is_empty()).then(|| {
-            format!("inhibition rule {name} has missed with source {source}: {}", misses.join("; "))
+            format!(
+                "inhibition rule {name} almost matches with the source alert {source}: {}",
+                misses.join("; ")
+            )
         })
     };
     (1..).zip(rules).filter_map(explain).collect()
@@ -52,7 +55,7 @@ fn misses(rule: &Rule, source: &Labels, target: &Labels, all: &[Labels]) -> Opti
     };
     let differs = |name: &&str| {
         format!(
-            "{name} must be equal, but is {:?} there and {:?} here",
+            "{name} must be equal, but is {:?} on the source alert and {:?} on this alert",
             source.get(name),
             target.get(name)
         )

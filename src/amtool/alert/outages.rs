@@ -49,7 +49,10 @@ pub(in crate::amtool) async fn run(
 
     let next = flags.offset + outages.len();
     if next < total {
-        context.console.note(&format!("{} older outages: add --offset={next}", total - next));
+        context.console.note(&format!(
+            "{} older outages are not shown; to see them, add --offset={next}",
+            total - next
+        ));
     }
     gaps.iter().for_each(|gap| context.console.note(gap));
     Ok(())

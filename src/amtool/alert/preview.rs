@@ -160,7 +160,10 @@ fn text(preview: &NotificationPreview) -> String {
         }
     }
     if preview.omitted_groups > 0 {
-        lines.push(format!("and {} more groups: add matchers", preview.omitted_groups));
+        lines.push(format!(
+            "and {} more groups; add matchers to narrow the list",
+            preview.omitted_groups
+        ));
     }
 
     lines.into_iter().map(|line| line + "\n").collect()

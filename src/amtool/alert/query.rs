@@ -93,7 +93,8 @@ async fn note_suppressed(client: &Client, query: &[(&str, &str)], context: &Cont
     let all: Vec<Box<RawValue>> = client.read("/alerts", &query).await.unwrap_or_default();
     if !all.is_empty() {
         context.console.note(&format!(
-            "{} in other states: -a -s -i shows all, `alert explain` says why",
+            "{} matching alert(s) in other states; use -a -s -i to list them, or `alert explain` \
+             for details",
             all.len()
         ));
     }

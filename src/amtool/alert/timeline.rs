@@ -69,7 +69,7 @@ impl Timelines {
             before = &timeline.fingerprint;
         }
         if SHOWN_MAX < others.len() {
-            let _ = writeln!(text, "and others: add matchers");
+            let _ = writeln!(text, "more alerts match; add matchers to narrow the list");
         }
         text
     }
@@ -104,7 +104,7 @@ fn pending_resolution(
     let is_wanted = receiver.integrations.iter().any(|one| one.send_resolved);
     (was_notified && is_wanted && !left.is_zero()).then(|| {
         format!(
-            "    the next flush notifies of that, within {} (group_interval)\n",
+            "    the resolved notification is due within {} (group_interval)\n",
             time::span(left)
         )
     })
@@ -118,7 +118,10 @@ fn unwanted_resolution(timeline: &Timeline, config: &Config) -> Option<String> {
     let silent = receiver.integrations.iter().filter(|one| !one.send_resolved);
     let names = Vec::from_iter(silent.map(|one| format!("{}[{}]", one.kind, one.index)));
     (has("ended") && has("notified ") && !names.is_empty()).then(|| {
-        format!("    no resolved notification by {}: send_resolved: false\n", names.join(", "))
+        format!(
+            "    no resolved notification is sent by {}, because of send_resolved: false\n",
+            names.join(", ")
+        )
     })
 }
 

@@ -30,7 +30,7 @@ pub(in crate::amtool) async fn run(
     // An alert that is over stays acknowledged for a while, and the API no longer shows it.
     let acknowledged = Acknowledged::find(&client, &matchers, flags.owner.as_deref()).await?;
     if acknowledged.is_empty() {
-        return Err("nobody has acknowledged an alert that matches".into());
+        return Err("no matching alert is acknowledged".into());
     }
     let mut others: Vec<Alert> = client.read("/alerts", &States::ALL.query(&words)).await?;
     let known: HashSet<_> = acknowledged.iter().map(|one| &one.labels).collect();
@@ -48,7 +48,7 @@ pub(in crate::amtool) async fn run(
     let other =
         |alert: Alert| Ok(Row { labels: alert.labels, result: "not acknowledged", by: None });
     rows.extend(others.into_iter().map(other));
-    report(rows, "withdraw from", context)
+    report(rows, "unacknowledge", context)
 }
 
 async fn withdraw(

@@ -50,7 +50,10 @@ fn case(section: &Section<'_>) -> Case {
         groups: section.field("expected_groups").map(groups),
     };
     if case.groups.is_none() && case.alerts.iter().all(|alert| alert.is_inhibited.is_none()) {
-        section.mistake("nothing is expected; add expected_receivers or expected_inhibited to an alert, or expected_groups");
+        section.mistake(
+            "the test has no expectations; add expected_receivers or expected_inhibited to an \
+             alert, or expected_groups",
+        );
     }
     case
 }

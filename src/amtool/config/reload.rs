@@ -66,26 +66,35 @@ pub(in crate::amtool) async fn run(context: &Context<'_>) -> Result<(), Failure>
     }
     if unreached != 0 {
         context.console.tell(&format!(
-            "Warning: {unreached} of the configured peers were never reached, and so not reloaded."
+            "Warning: {unreached} of the configured peers have never been reachable and were not \
+             reloaded."
         ));
     }
     match (checked, reloaded) {
         (_, true) if failed_teams.is_empty() => Ok(()),
         (_, true) => Err(Failure::Why(format!(
-            "all other files are loaded, but not those of these teams: {}",
+            "the configuration was reloaded, but the files of these teams failed to load: {}",
             failed_teams.join(", ")
         ))),
-        (true, false) => Err("all nodes had passed the check, but not all have reloaded".into()),
-        (false, false) => Err("no node was reloaded: not all have passed the check".into()),
+        (true, false) => Err(
+            "all nodes passed the configuration check, but some did not reload; see the results \
+             above"
+                .into(),
+        ),
+        (false, false) => Err(
+            "no node was reloaded, because at least one node did not pass the configuration check"
+                .into(),
+        ),
     }
 }
 
 fn lines(node: &Node) -> String {
     let result = match &*node.result {
         "good" => "its files are valid",
-        "silent" => "no response in time; an older release must be reloaded separately",
+        "silent" => "no response in time; if the node runs an older release, reload it separately",
         "down" => {
-            "down; it reads its files when it starts, and must be reloaded if it is only cut off"
+            "down; the node will load its files when it starts; if it is running but \
+             unreachable, reload it separately"
         }
         other => other,
     };

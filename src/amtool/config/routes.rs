@@ -38,7 +38,11 @@ pub(in crate::amtool) async fn test(
 
     if let Some(tests) = &flags.test_file {
         if flags.tree || !flags.labels.is_empty() || !flags.verify_receivers.is_empty() {
-            return Err("--test-file excludes labels, --tree and --verify.receivers: its tests name alerts and receivers".into());
+            return Err(
+                "--test-file cannot be combined with labels, --tree or --verify.receivers; put \
+                 the alerts and expected receivers in the file"
+                    .into(),
+            );
         }
         return test_file(tests, &load(file, context).await?, context);
     }

@@ -200,7 +200,9 @@ impl Miss {
             Self::Status(401 | 403) => {
                 "Give a viewer's credentials with `--http.config.file`, or in the URL."
             }
-            Self::Status(300..=399) => "Give the final URL: redirects are not followed.",
+            Self::Status(300..=399) => {
+                "Redirects are not followed. Use the URL that the server redirects to."
+            }
             Self::Status(421) => "Use a host name from the node's `--web.allowed-hosts`.",
             Self::Status(_) => "If this is a balancer, give the URL of its stats port (8404).",
             Self::NoReport => "Upgrade the server, or add its `--web.route-prefix` to the URL.",

@@ -30,7 +30,7 @@ pub(in crate::amtool) async fn run(
         return context.console.print_table(&alerts);
     }
     if terms.comment.is_empty() && !flags.no_require_comment {
-        return Err("comment required by config: say why with -c".into());
+        return Err("comment required by config: add one with -c".into());
     }
     let answer = client.post("/silences", &PostedSilence { id: "", terms: &terms }).await?;
     let stored: Stored = client.parse("/silences", &answer)?;

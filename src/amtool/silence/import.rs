@@ -101,14 +101,18 @@ fn read_export<'a>(rest: &mut &'a str, found: &mut Vec<&'a str>) -> Result<(), S
         return Ok(());
     }
     if !skip(rest, "[") {
-        return Err("not an array of silences, as `silence query -o json` writes it".to_owned());
+        return Err(
+            "expected a JSON array of silences, as written by `silence query -o json`".to_owned()
+        );
     }
 
     while !skip(rest, "]") {
         let mut values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
         let value = values.next().ok_or("the array is not closed")?;
         found.push(
-            value.map_err(|error| format!("{error} of the silence that begins there"))?.get(),
+            value
+                .map_err(|error| format!("{error} (counted from the start of this silence)"))?
+                .get(),
         );
 
         *rest = &rest[values.byte_offset()..];
@@ -229,6 +233,6 @@ mod tests {
     fn exports_may_be_concatenated_and_have_byte_order_marks() {
         check("\u{feff}[1]\r\n\u{feff}[2,3]null\n[][4]\n", &["1", "2", "3", "4"], true);
         check("\u{feff}", &[], false);
-        assert!(elements("[1]\n\n,[2]").1.unwrap().starts_with("line 3: not an array"));
+        assert!(elements("[1]\n\n,[2]").1.unwrap().starts_with("line 3: expected a JSON array"));
     }
 }

@@ -208,10 +208,15 @@ impl Comparison {
     pub(super) fn finish(mut self) -> Verdict {
         let recent = self.pending.values().flatten().count();
         let mut gaps = vec![match (&self.log_file, self.log_written_at) {
-            (None, _) => "notifications, and so time intervals; pass --state DIR".to_owned(),
-            (Some(_), None) => "notifications, because Alertmanager has not written its nflog \
-                                meanwhile; it does so every 15 minutes"
-                .to_owned(),
+            (None, _) => {
+                "notifications and the effect of time intervals; to compare them, pass --state DIR"
+                    .to_owned()
+            }
+            (Some(_), None) => {
+                "notifications, because Alertmanager has not written its nflog during the \
+                 comparison; it does so every 15 minutes"
+                    .to_owned()
+            }
             (Some(_), Some(at)) => format!(
                 "notifications after {at:.0}, those that Alertmanager has overwritten in its nflog, \
                  repeats, and alerts that were active for less than group_wait plus group_interval"
@@ -219,17 +224,27 @@ impl Comparison {
         }];
 
         gaps.push(match self.is_live {
-            true => "the texts of messages; note that the node is no dry run, and notifies".into(),
-            false => "the texts of messages, and credentials and addresses; use Send test".into(),
+            true => {
+                "message texts; note that the node runs without --notify.dry-run and sends real \
+                 notifications"
+                    .into()
+            }
+            false => {
+                "message texts, credentials and addresses; check them with Send test in the web UI"
+                    .into()
+            }
         });
         gaps.extend(
             (recent > 0).then(|| format!("{recent} differences that are too recent to count")),
         );
         gaps.extend((self.failed_polls > 0).then(|| {
-            format!("{} polls that failed; the last: {}", self.failed_polls, self.last_error)
+            format!("{} polls that failed; last error: {}", self.failed_polls, self.last_error)
         }));
         gaps.extend(self.failed_earlier.iter().map(|name| {
-            format!("{name}, which failed before the last reload for a group that has had no message since")
+            format!(
+                "{name}, which failed before the last reload and has not been tried for the same \
+                 group since"
+            )
         }));
 
         let unread = self.configurations.iter().filter_map(|one| one.required().err());

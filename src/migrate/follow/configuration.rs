@@ -39,7 +39,8 @@ impl Configuration {
     }
 
     pub(super) fn required(&self) -> Result<&Config, String> {
-        let (_, config) = self.read.as_ref().ok_or("a configuration was never received")?;
+        let (_, config) =
+            self.read.as_ref().ok_or("the server's configuration could not be fetched")?;
         config.as_ref().map_err(Clone::clone)
     }
 }

@@ -154,7 +154,12 @@ pub(super) fn compare(old: &Alerts, new: &Alerts) -> Vec<(Difference, Duration)>
 
     for ours in new.iter().filter(|(hash, _)| !old.contains_key(hash)).map(|(_, alert)| alert) {
         if ours.is_expired {
-            add(Class::Documented, "Tocsin holds an expiry", ours, None);
+            add(
+                Class::Documented,
+                "Tocsin is holding back the resolution of an expired alert",
+                ours,
+                None,
+            );
         } else if ours.labels.get("alertname") == LOST {
             add(Class::Documented, "Tocsin reports a lost heartbeat", ours, None);
         } else {

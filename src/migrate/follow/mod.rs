@@ -36,10 +36,10 @@ pub(super) struct Flags {
     /// The Tocsin node that --follow copies silences to
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9093")]
     to: String,
-    /// With --follow: also report where the two differ; with --state, also in their notifications
+    /// With --follow: also report differences between the two; add --state to compare notifications
     #[arg(long, requires = "follow")]
     compare: bool,
-    /// With --follow: end after this time
+    /// With --follow: stop after this time
     #[arg(long = "for", value_name = "DURATION", requires = "follow", value_parser = flag_duration)]
     duration: Option<Duration>,
     /// With --follow: the time between two polls
@@ -72,11 +72,12 @@ async fn follow(flags: &Flags, state: Option<&Path>) -> Result<ExitCode, String>
     let every = flags.every.max(INTERVAL_MIN);
     let mut comparison = flags.compare.then(|| Comparison::new(every, state)).transpose()?;
 
-    let listen = |kind| signal(kind).map_err(|error| format!("cannot watch signals: {error}"));
+    let listen =
+        |kind| signal(kind).map_err(|error| format!("cannot install signal handlers: {error}"));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
     follower.say(&format!(
-        "following silences of {} to {}, every {}; press Ctrl-C to stop",
+        "copying silences from {} to {} every {}; press Ctrl-C to stop",
         follower.old.name(),
         follower.new.name(),
         format_duration(every)
@@ -112,7 +113,7 @@ impl Follower {
         let version = status["versionInfo"]["version"].as_str().unwrap_or("");
         if !version.contains("+tocsin.") {
             return Err(format!(
-                "--to must be a Tocsin node, {} has version {version}",
+                "--to must be a Tocsin node, but {} reports version {version}",
                 new.name()
             ));
         }

@@ -177,9 +177,10 @@ impl Observations {
                 Class::Unexplained,
                 "Alertmanager has sent a resolution, but Tocsin would not",
             )),
-            None => {
-                Some((Class::Documented, "Tocsin does not resolve an alert that it never notified"))
-            }
+            None => Some((
+                Class::Documented,
+                "Tocsin sends no resolution for an alert that it never notified as firing",
+            )),
             Some(_) => None,
         }
     }

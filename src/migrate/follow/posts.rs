@@ -53,12 +53,13 @@ impl Posts {
         let Self { seen, missed, .. } = self;
         (self.polls_with_misses >= POLLS_WITH_MISSES_MIN && missed * 5 >= *seen).then(|| {
             format!(
-                "This Alertmanager has missed {missed} of {seen} posted alerts, so Prometheus seems to \
-                 reach it through a load balancer. That is a fault of today's setup: Alertmanagers \
-                 share no alerts, so they send false resolutions, page again, and page for inhibited \
-                 alerts. Tocsin's nodes share their alerts. For a full comparison, list every \
-                 Alertmanager in place of the balancer in prometheus.yml, and reload Prometheus:\n  \
-                 alertmanagers: [{{static_configs: [{{targets: [AM1:9093, AM2:9093, AM3:9093]}}]}}]"
+                "This Alertmanager has missed {missed} of {seen} posted alerts, so Prometheus \
+                 seems to reach it through a load balancer. This is a problem in the existing \
+                 setup: Alertmanagers do not share alerts, so they send false resolutions, page \
+                 again, and page for inhibited alerts. Tocsin's nodes share their alerts. For a \
+                 full comparison, list every Alertmanager in place of the balancer in \
+                 prometheus.yml, and reload Prometheus:\n  alertmanagers: [{{static_configs: \
+                 [{{targets: [AM1:9093, AM2:9093, AM3:9093]}}]}}]"
             )
         })
     }

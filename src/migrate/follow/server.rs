@@ -80,7 +80,7 @@ impl Server {
         };
 
         let response = tokio::time::timeout(TIMEOUT, self.http.fetch(request)).await;
-        let response = response.map_err(|_| failed("no response in time".to_owned()))?;
+        let response = response.map_err(|_| failed("the request timed out".to_owned()))?;
         let response = response.map_err(|error| failed(report(&error)))?;
         if !response.success() {
             let reason = serde_json::from_slice(&response.body)

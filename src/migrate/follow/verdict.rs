@@ -32,7 +32,7 @@ impl Class {
             Self::Problem => "problem",
             Self::Documented => "documented difference",
             Self::Note => "note",
-            Self::MissedPosts => "caused by Alertmanager's missed posts",
+            Self::MissedPosts => "caused by alerts that Alertmanager did not receive",
         }
     }
 }
@@ -135,12 +135,14 @@ impl Verdict {
         lines.extend(self.missed_posts.iter().map(|text| format!("\n{text}")));
 
         let headline = match self.outcome() {
-            (_, 0) => "Tocsin has behaved as Alertmanager has",
-            (_, 1) if self.is_interrupted => "No verdict, because polls have failed",
-            (_, 1) if self.missed_posts.is_some() => {
-                "No verdict, because Alertmanager misses posts"
+            (_, 0) => "Tocsin behaved the same as Alertmanager",
+            (_, 1) if self.is_interrupted => {
+                "No verdict, because requests to Alertmanager or Tocsin failed"
             }
-            (_, 1) => "No verdict, because no alert has reached both sides",
+            (_, 1) if self.missed_posts.is_some() => {
+                "No verdict, because Alertmanager receives only some of the posted alerts"
+            }
+            (_, 1) => "No verdict, because no alert has reached both Alertmanager and Tocsin",
             _ => "Do not switch yet",
         };
         lines.push(format!(

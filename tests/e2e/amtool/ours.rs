@@ -375,7 +375,7 @@ fn mistakes_are_one_clear_line() {
     check_refused(&server, &["alert", "ack", "Nosuch"], "no firing alert matches");
     check_refused(&server, &["alert", "ack"], "no matchers specified");
     check_refused(&server, &["alert", "ack", "a=b", "--for=soon"], "soon");
-    check_refused(&server, &["alert", "unack", "Nosuch"], "nobody has acknowledged an alert");
+    check_refused(&server, &["alert", "unack", "Nosuch"], "no matching alert is acknowledged");
     check_refused(&server, &["check-config", "nosuch.yml"], "path 'nosuch.yml' does not exist");
     check_refused(&server, &["check-config", "t"], "'t' is a directory");
     check_refused(&server, &["--enable-feature=nosuch", "alert"], "unknown option 'nosuch'");
@@ -410,7 +410,7 @@ fn server_that_is_none_is_one_clear_line() {
     check_unreachable("http://me:secret@127.0.0.1:1", "connect: connection refused");
     check_unreachable(&format!("https://127.0.0.1:{port}"), "the server does not speak TLS");
     check_unreachable(&format!("http://127.0.0.1:{port}/elsewhere"), "HTTP 404");
-    check_unreachable("ftp://a", "not the address of a server");
+    check_unreachable("ftp://a", "invalid server URL");
     let silent = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
     let address = silent.local_addr().expect("bound");
     check_unreachable(&format!("http://{address}"), "context deadline exceeded");

@@ -75,12 +75,17 @@ fn each_edit_is_named_with_its_effect() {
         ("hunter2", "hunter3", 0, "No differences."),
         ("matchers: [area=db]", "match: {area: db}", 0, "reaches 1 of 4 routes: new.yml:8."),
         ("\ntime_intervals", "\nmute_time_intervals", 0, "No differences."),
-        ("receiver: chat", "receiver: nobody", 1, "Nobody is notified any more; lost: chat"),
+        (
+            "receiver: chat",
+            "receiver: nobody",
+            1,
+            "Nobody is notified any more; previously notified: chat",
+        ),
         (chat, "", 1, "after: chat [no integration] (new.yml:2)"),
         (", continue: true", "", 1, "No longer notified: db\n  Lag{area=\"db\", severity="),
         ("receiver: db", "receiver: chat", 1, "Newly notified: chat"),
         ("[weekend]", "[]", 1, "for db: mute_time_intervals [weekend] -> []"),
-        ("sunday", "monday", 1, "for db: weekend has other times"),
+        ("sunday", "monday", 1, "for db: the definition of weekend changed"),
         ("[alertname]", "[host]", 1, "for pager: group_by [alertname] -> [host]"),
         ("receiver: db", "receiver: db, group_by: []", 1, "group_by [alertname] -> []"),
         ("1h", "2h", 1, "Changed timers for chat: group_wait 1h -> 2h"),
@@ -133,7 +138,7 @@ fn trouble_is_never_a_difference() {
     check(&node, &closed, 2, "connection refused");
 
     node.write("new.yml", &CONFIG.replace("1h", "2h"));
-    check(&node, OFFLINE, 2, "no alert is known");
+    check(&node, OFFLINE, 2, "no alerts to test it with");
 
     node.write("alerts.json", "{\"outages\": []}");
     check(&node, OFFLINE, 2, "export-alerts");
@@ -190,8 +195,13 @@ fn checkout_with_teams_and_dummy_variables_equals_the_running_files() {
     check(&node, diff, 1, "after: web/none [no integration] (git/teams/web.yml:4)");
 
     let files = format!("{diff} --config.file=alertmanager.yml");
-    check(&node, &files, 0, "Both sides use the same team files");
-    check(&node, &format!("{files} --before.teams=teams/*.yml"), 1, "lost: web/hook");
+    check(&node, &files, 0, "configurations use the same team files");
+    check(
+        &node,
+        &format!("{files} --before.teams=teams/*.yml"),
+        1,
+        "previously notified: web/hook",
+    );
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn a_broken_file_harms_only_its_team() {
     nodes[1].write("teams/db.yml", "route:\n  reciever: chat\n");
     write(&nodes, "teams/web.yml", &team_file(&new_web));
     let output = reload(&nodes, 1);
-    assert!(output.contains("not those of these teams: db"), "{output}");
+    assert!(output.contains("these teams failed to load: db"), "{output}");
     deliver(&nodes, "First", "db", &db);
     deliver(&nodes, "First", "web", &new_web);
 

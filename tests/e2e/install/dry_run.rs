@@ -174,11 +174,11 @@ fn a_side_that_has_died_gives_no_verdict() {
     [old.port, node.port].into_iter().for_each(|port| post(port, &["Host"], 600));
 
     let mut comparison = old.compare(&node, &["--for=5s"]);
-    comparison.wait_line("it runs", |line| line.starts_with("following").then_some(()));
+    comparison.wait_line("it runs", |line| line.starts_with("copying").then_some(()));
     node.kill();
 
     assert_eq!(comparison.wait_end(LIMIT).code(), Some(1));
-    comparison.wait_line("why", |line| line.contains("polls have failed").then_some(()));
+    comparison.wait_line("why", |line| line.contains("or Tocsin failed").then_some(()));
 }
 
 #[test]

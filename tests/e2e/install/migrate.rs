@@ -178,7 +178,7 @@ fn debian_installation_is_taken_over_and_given_back() {
 
     let back = host.migrate(&["--undo"]);
     assert!(back.status.success(), "{}", said(&back));
-    assert!(said(&back).contains("/var/lib/tocsin/silences stays"), "{}", said(&back));
+    assert!(said(&back).contains("/var/lib/tocsin/silences was kept"), "{}", said(&back));
     assert!(copy.join("silences").exists(), "who goes back needs it");
     std::fs::remove_dir_all(&copy).expect("the node's own files go");
     assert_eq!(host.files(), before, "--undo leaves what was there");
@@ -196,7 +196,7 @@ fn undo_names_and_counts_each_file_once() {
     );
 
     let undone = said(&host.migrate(&["--undo"]));
-    assert_eq!(undone.matches("silences stays").count(), 1, "{undone}");
+    assert_eq!(undone.matches("silences was kept").count(), 1, "{undone}");
     assert!(undone.contains("1 file was restored"), "{undone}");
 }
 
@@ -219,7 +219,7 @@ fn second_run_keeps_what_was_changed_since_the_first() {
     let again = said(&host.migrate(&[]));
     for (path, text) in &edited {
         assert_eq!(host.read(path), *text, "{again}");
-        assert!(again.contains(&format!("/{path} stays: it was changed")), "{again}");
+        assert!(again.contains(&format!("/{path} was not overwritten")), "{again}");
     }
     assert!(host.read("etc/tocsin/alertmanager.yml").starts_with("# Newer."), "{again}");
 
@@ -403,7 +403,7 @@ fn a_file_that_the_service_cannot_read_fails_until_the_printed_remedy_is_applied
 
     let refused = host.migrate(&[]);
     let text = said(&refused);
-    assert!(!refused.status.success() && !text.contains("Then, in this order"), "{text}");
+    assert!(!refused.status.success() && !text.contains("To switch to Tocsin"), "{text}");
 
     let remedy = text.lines().find_map(|line| line.split_once("allow it with: "));
     // The user exists only below the root.

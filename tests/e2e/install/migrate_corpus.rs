@@ -14,12 +14,13 @@ const BARE: [&str; 11] = [
     "Silences and notification log",
     "Balancer",
     "  no alertmanager.yml found",
-    "  none to import",
+    "  no flags to import",
     "  no storage directory found",
     "  no haproxy.cfg found",
     "  no silences in /var/lib/alertmanager",
     "  no nflog in /var/lib/alertmanager",
-    "  Alertmanager writes them every 15 minutes and when it stops: run this again then",
+    "  Alertmanager saves these files only every 15 minutes and at shutdown, so run tocsin \
+     migrate again after you stop it",
 ];
 
 /// An installation, and what is to become of it.
@@ -55,7 +56,7 @@ fn outcome(case: &Case<'_>) -> String {
     let said =
         String::from_utf8_lossy(&output.stdout).replace(&root.path().display().to_string(), "");
     let mut text = format!("exit {}\n", output.status.code().expect("it was not killed"));
-    let said = said.split("Then, in this order:").next().unwrap_or_default();
+    let said = said.split("To switch to Tocsin").next().unwrap_or_default();
     for line in said.lines().filter(|line| !BARE.contains(line)) {
         let _ = writeln!(text, "{}", line.strip_prefix("  ").unwrap_or(line));
     }

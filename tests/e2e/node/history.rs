@@ -187,8 +187,7 @@ fn the_history_is_true_before_the_next_flush() {
 
     let explained = node.amtool("alert explain Disk").1;
     let mut rest = explained.as_str();
-    for event in ["by ann", "by bob", "withdrawn by cy", "  resolved\n", "the next flush notifies"]
-    {
+    for event in ["by ann", "by bob", "withdrawn by cy", "  resolved\n", "notification is due"] {
         rest = rest.split_once(event).unwrap_or_else(|| panic!("{event}: {explained}")).1;
     }
 

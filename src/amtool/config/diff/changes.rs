@@ -114,7 +114,10 @@ fn details(
 
     let used = after.iter().flat_map(|route| route.mute.iter().chain(&route.active));
     for name in BTreeSet::from_iter(used.map(String::as_str)).intersection(redefined) {
-        found.entry(Kind::TimeIntervals).or_default().push(format!("{name} has other times"));
+        found
+            .entry(Kind::TimeIntervals)
+            .or_default()
+            .push(format!("the definition of {name} changed"));
     }
     found
 }

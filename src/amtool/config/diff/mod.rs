@@ -50,7 +50,7 @@ pub(in crate::amtool) async fn run(
         None => limits.push("The server does not show `group_by: []`, so it was ignored.".into()),
     }
     if before.has_team_receivers() && !after.has_team_receivers() {
-        limits.push("No team file was read; name the team files with --config.teams.".into());
+        limits.push("No team file was read; specify the team files with --config.teams.".into());
     }
     if context.features.expand_env {
         limits.push("Receiver settings that contain a variable were not compared.".into());
@@ -70,9 +70,11 @@ pub(in crate::amtool) async fn run(
     match (report.different, known.alerts.is_empty()) {
         (false, _) => Ok(ExitCode::SUCCESS),
         (true, false) => Ok(ExitCode::FAILURE),
-        (true, true) => Err("the configuration has changed, but no alert is known to show the \
-            effect; name a file of alerts with --alerts, or use `config routes test`"
-            .into()),
+        (true, true) => Err(
+            "the configuration has changed, but there are no alerts to test it with; specify a \
+             file of alerts with --alerts, or use `config routes test`"
+                .into(),
+        ),
     }
 }
 
@@ -113,7 +115,9 @@ fn earlier_file(
         teams.patterns.clone_from(&flags.before_teams);
     } else if !teams.patterns.is_empty() {
         limits.push(
-            "Both sides use the same team files; name the earlier ones with --before.teams.".into(),
+            "The old and new configurations use the same team files; specify the old files with \
+             --before.teams."
+                .into(),
         );
     }
 

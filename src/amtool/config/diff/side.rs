@@ -115,5 +115,9 @@ fn tree(shown: &str) -> Result<Value, Failure> {
 }
 
 fn unreadable(errors: &config::Mistakes) -> Failure {
-    format!("cannot read the configuration as a server shows it: {}", errors.summary()).into()
+    format!(
+        "cannot parse the configuration in the form that the status API returns: {}",
+        errors.summary()
+    )
+    .into()
 }

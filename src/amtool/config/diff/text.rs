@@ -56,7 +56,9 @@ fn heading(Change { kind, receivers, details }: &Change) -> String {
     let changed = |what| format!("Changed {what} for {receivers}: {}", details.join("; "));
 
     match kind {
-        Kind::NoIntegration => format!("Nobody is notified any more; lost: {receivers}"),
+        Kind::NoIntegration => {
+            format!("Nobody is notified any more; previously notified: {receivers}")
+        }
         Kind::ReceiverLost => format!("No longer notified: {receivers}"),
         Kind::ReceiverGained => format!("Newly notified: {receivers}"),
         Kind::TimeIntervals => changed("time intervals"),

@@ -20,7 +20,7 @@ fn a_host_without_this_release_can_be_inspected_and_upgraded() {
         if has_program {
             write_script(&program, "#!/bin/sh\n[ $1 != setup ]\n");
             host.ends_with(&["--dry-run"], 0, "result=unchecked");
-            host.ends_with(&["--no-start"], 1, "give a newer --package");
+            host.ends_with(&["--no-start"], 1, "pass a newer --package");
         }
         host.succeeds(&["--uninstall"]);
 

@@ -300,7 +300,7 @@ fn guide_options_set_up_a_node_in_eight_steps() {
 #[test]
 fn a_later_allow_from_names_the_rule_that_keeps_the_port_open() {
     let narrowed = [&GUIDE[..], &["--allow-from", "198.51.100.0/24"]].concat();
-    let warning = "an earlier rule keeps port 9093 open to everybody";
+    let warning = "an existing firewall rule keeps port 9093 open to everybody";
     for host in
         [Host::debian, || Host::new("ID=rocky\nVERSION_ID=\"9.4\"\n", "dnf", "firewall-cmd")]
     {
@@ -359,7 +359,7 @@ fn run_ended_while_it_verifies_stands() {
     assert!(!host.run(&GUIDE).status.success());
     host.stub("curl", "#!/bin/sh\n");
     let said = host.succeeds(&GUIDE);
-    assert!(said.contains("Nothing to change") && !said.contains("Undoing"), "{said}");
+    assert!(said.contains("Nothing to change") && !said.contains("Rolling back"), "{said}");
 }
 
 #[test]
@@ -503,7 +503,7 @@ fn password_of_the_stats_page_is_read_once_and_kept_as_a_hash() {
     host.succeeds(&["lb", "--peers", "203.0.113.10,203.0.113.11", "--timeout", "1"]);
     let wider = host.read("etc/tocsin/lb.yml");
     assert!(wider.contains("203.0.113.11") && wider.contains("{\"ann\": \"$2b$"), "{wider}");
-    host.ends_with(&["--stats-user", "ann"], 2, "belongs to lb");
+    host.ends_with(&["--stats-user", "ann"], 2, "only valid for a balancer");
 }
 
 /// Flags that stay may change where a node answers, and whom. The node here is a real one, beside the host.
@@ -515,14 +515,14 @@ fn guarded_node_is_found_alive() {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
     let below = "--web.external-url=http://x.example/alertmanager/";
     let cases = [
-        (USERS.to_owned(), "", "asks for a password"),
-        (String::new(), below, "the test silence is seen"),
+        (USERS.to_owned(), "", "requires a password"),
+        (String::new(), below, "the test silence is visible"),
         (format!("tls_server_config: {{{TLS}}}\n"), below, "no test alert"),
-        (format!("tls_server_config: {{{TLS}}}\n{USERS}"), "", "asks for a password"),
+        (format!("tls_server_config: {{{TLS}}}\n{USERS}"), "", "requires a password"),
         (
             format!("tls_server_config: {{{TLS}, client_auth_type: RequireAnyClientCert}}\n"),
             "",
-            "or certificate",
+            "client certificate",
         ),
     ];
     for (web, flag, says) in cases {
@@ -607,7 +607,8 @@ fn only_a_file_that_has_changed_since_the_last_run_gets_a_warning() {
 
     write(&installed, "edited");
     let said = host.succeeds(&arguments);
-    let backup = said.split("the changed file is ").nth(1).and_then(|rest| rest.lines().next());
+    let backup =
+        said.split("your version is saved as ").nth(1).and_then(|rest| rest.lines().next());
     assert!(std::fs::read_to_string(backup.expect(&said)).expect("kept").contains("edited"));
     assert!(host.read("etc/tocsin/alertmanager.yml").contains("second"));
 }
@@ -654,7 +655,7 @@ fn wrong_configuration_changes_nothing() {
     let file = host.path("bad.yml");
     std::fs::write(&file, "route: {receiver: nobody}\n").expect("writable");
     let arguments = ["--config", file.to_str().expect("text")];
-    host.ends_with(&arguments, 1, "not a good configuration");
+    host.ends_with(&arguments, 1, "and the service's flags failed");
     let named = "templates: [mine.tmpl]\nroute: {receiver: a}\nreceivers: [{name: a}]\n";
     std::fs::write(&file, named).expect("writable");
     std::fs::write(host.path("mine.tmpl"), "").expect("writable");
@@ -683,7 +684,7 @@ fn further_flags_are_checked_kept_and_replaced() {
     assert!(settings.ends_with(&format!("{stored} --no-notify.dry-run\"\n")), "{settings}");
 
     host.ends_with(&["--", "--web.access-file=absent.yml"], 1, "absent.yml");
-    host.ends_with(&["--", "--cluster.peer-name=a"], 2, "use its own options");
+    host.ends_with(&["--", "--cluster.peer-name=a"], 2, "use the options of tocsin-setup");
     assert_eq!(host.read("etc/default/tocsin-node"), settings);
 
     host.succeeds(&["--", "--alerts.heartbeat=a=b"]);
@@ -790,8 +791,8 @@ fn no_test_alert_is_sent_while_a_node_lacks_the_test_silence() {
     });
 
     let said = host.succeeds(&["--listen-port", &port, "--cluster-peers", "127.0.0.2"]);
-    assert!(said.contains("no test alert was sent: a node without the silence"), "{said}");
-    assert!(!said.contains("the test alert is seen"), "{said}");
+    assert!(said.contains("no test alert was sent, because its silence did not"), "{said}");
+    assert!(!said.contains("the test alert is visible"), "{said}");
 }
 
 #[test]
