@@ -14,7 +14,7 @@
     - name: Make sure that every node takes part
       ansible.builtin.assert:
         that: tocsin_playing_nodes | length == tocsin_all_nodes | length
-        fail_msg: Alertmanager and Tocsin form no common cluster, so --limit must include all nodes.
+        fail_msg: Alertmanager and Tocsin cannot share a cluster, so --limit must include all nodes.
         quiet: true
 
     - name: Prepare the host
@@ -24,7 +24,7 @@
       ansible.builtin.import_tasks: tasks/install.yml
       when: not ansible_check_mode
 
-    - name: Provide the package's binary
+    - name: Get the tocsin binary from the package
       tocsin.cluster.program:
         package: "{{ tocsin_staged_package }}"
       register: tocsin_binary
@@ -50,7 +50,7 @@
       ansible.builtin.import_tasks: tasks/find_alertmanager.yml
       when: tocsin_is_node
 
-    - name: Show the switch
+    - name: Show the planned migration
       ansible.builtin.include_tasks: tasks/show_switch.yml
       when: tocsin_shows_changes
 
@@ -60,12 +60,12 @@
           tocsin_check.stdout_lines | select('match', 'warning=keepalived_') | list | length == 0
           or tocsin_accept_keepalived | default(false) | bool
         fail_msg: >-
-          keepalived may withdraw its address when the old programs stop; the check above names the
-          line. No service was touched. Change that line and reload keepalived, or accept the risk
+          keepalived may withdraw its virtual IP when the old services stop; the check above shows
+          the line. No service was touched. Change that line and reload keepalived, or accept the risk
           with -e tocsin_accept_keepalived=true.
         quiet: true
 
-    - name: End a run with --check
+    - name: Stop here in check mode
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
@@ -92,7 +92,7 @@
   strategy: linear
   vars_files: [vars/main.yml]
   tasks:
-    - name: End a run with --check
+    - name: Stop here in check mode
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
@@ -110,7 +110,7 @@
             {% endif %}
           changed_when: true
       rescue: &note_failure
-        - name: Note the failure
+        - name: Record the failure
           ansible.builtin.set_fact:
             tocsin_failure: "{{ ansible_failed_task.name }}"
 
@@ -137,7 +137,7 @@
           when: tocsin_is_node
       rescue: *note_failure
 
-    - name: Note the result before the hosts go back
+    - name: Record whether the switch succeeded
       ansible.builtin.set_fact:
         tocsin_has_switched: "{{ not tocsin_any_failure }}"
 
@@ -149,10 +149,10 @@
       ansible.builtin.fail:
         msg: >-
           {{ 'Failed: ' ~ tocsin_failure if tocsin_failure is defined else 'Another host has failed' }}.
-          This host runs its old services again.
+          This host was rolled back to its old services.
       when: not tocsin_has_switched
 
-- name: Fetch the configuration for the playbook site
+- name: Fetch the configuration for the site playbook
   hosts: tocsin_nodes:tocsin_balancers
   become: true
   gather_facts: false
@@ -160,11 +160,11 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   tasks:
-    - name: End a run with --check
+    - name: Stop here in check mode
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
-    - name: Create the directory, and set an earlier one aside
+    - name: Create the local configuration directory, and rename any existing one
       ansible.builtin.shell: |
         set -e
         directory={{ tocsin_source.rstrip('/') | quote }}
@@ -189,7 +189,7 @@
         tocsin_foreign: alertmanager.yml
       when: tocsin_is_balancer
 
-    - name: Sum up the flags, except for those that tocsin-setup gives each node
+    - name: Compute a checksum of the flags that are not specific to the node
       ansible.builtin.shell:
         cmd: |
           set -o pipefail
@@ -224,5 +224,5 @@
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
 
-    - name: Judge the health
+    - name: Fail if the cluster is unhealthy
       ansible.builtin.import_tasks: tasks/require_health.yml

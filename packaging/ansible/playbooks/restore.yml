@@ -9,7 +9,7 @@
   vars:
     tocsin_unpacked: "{{ tocsin_stage }}/restore"
   tasks:
-    - name: Refuse a preview
+    - name: Fail in check mode
       ansible.builtin.import_tasks: tasks/refuse_check.yml
 
     - name: Require a confirmation
@@ -25,7 +25,7 @@
     - name: Prepare the host
       ansible.builtin.import_tasks: tasks/prepare.yml
 
-    - name: Check the system, and that no other program has the ports
+    - name: Check the system, and that the ports are free
       tocsin.cluster.step:
         name: check_host
         service: "{{ tocsin_bare_node if item == 'tocsin_nodes' else tocsin_lb_service }}"
@@ -98,7 +98,7 @@
           ansible.builtin.debug:
             msg: "{{ tocsin_restored.stdout_lines }}"
 
-        - name: Install those of the host's own files that the restore has replaced
+        - name: Reinstall host-specific files that the restore overwrote
           tocsin.cluster.step: *own_files
 
         - name: Start the node
@@ -131,11 +131,12 @@
             plan: "{{ tocsin_lb_plan }}"
 
     # Only now, because an incomplete cluster is better than none.
-    - name: Require the files outside /etc/tocsin
+    - name: Check for missing files outside /etc/tocsin
       ansible.builtin.assert:
         that: tocsin_missing | length == 0
         fail_msg: >-
-          The cluster is restored and runs, but this node lacks {{ tocsin_missing | join(', ') }}.
+          The cluster is restored and running, but this node lacks
+          {{ tocsin_missing | join(', ') }}.
           Install the copies that are listed under "Not installed" above, and run:
           systemctl reload tocsin-node
         quiet: true
@@ -143,7 +144,7 @@
         tocsin_missing: "{{ tocsin_restored.stdout | regex_findall('(?m)^missing=(.*)$') }}"
       when: tocsin_is_node
 
-    - name: Require the files that the backup does not have
+    - name: Check for required files that are not in the backup
       tocsin.cluster.step:
         name: check_files
         service: "{{ tocsin_bare_node }}"
@@ -154,5 +155,5 @@
       ansible.builtin.import_tasks: tasks/doctor.yml
       vars: {tocsin_expected_findings: [posts_refused]}
 
-    - name: Judge the health
+    - name: Fail if the cluster is unhealthy
       ansible.builtin.import_tasks: tasks/require_health.yml

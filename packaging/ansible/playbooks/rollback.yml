@@ -1,5 +1,5 @@
 ---
-- name: Find the way back
+- name: Check that a rollback is possible
   hosts: tocsin_nodes:tocsin_balancers
   become: true
   gather_facts: false
@@ -7,7 +7,7 @@
   any_errors_fatal: true
   vars_files: [vars/main.yml]
   tasks:
-    - name: Begin
+    - name: Fail in check mode
       ansible.builtin.import_tasks: tasks/refuse_check.yml
 
     - name: Find Alertmanager
@@ -21,7 +21,7 @@
       failed_when: tocsin_haproxy.status.LoadState != 'loaded'
       when: tocsin_is_balancer
 
-- name: Go back to Alertmanager and HAProxy
+- name: Roll back to Alertmanager and HAProxy
   hosts: tocsin_nodes:tocsin_balancers
   become: true
   gather_facts: false
@@ -31,11 +31,11 @@
     - name: Switch the services
       ansible.builtin.import_tasks: tasks/go_back.yml
 
-    - name: Name the remaining steps
+    - name: Show the remaining steps
       ansible.builtin.debug:
         msg:
           - List every Alertmanager as a target in Prometheus, instead of the balancer.
-          - Alertmanager has its own configuration. Copy any changes since the migration.
+          - Alertmanager uses its old configuration. Copy over any changes made since the migration.
           - >-
             Acknowledgements are now plain silences. Expire those whose comment begins with
             "I'm on it", or they also mute the next outage.

@@ -12,13 +12,13 @@
       {{ (tocsin_old_file.content | b64decode).splitlines() | map('trim') | select
       | reject('match', '#|; |// ') | list }}
   tasks:
-    - name: Refuse a preview
+    - name: Fail in check mode
       ansible.builtin.import_tasks: tasks/refuse_check.yml
 
-    - name: Begin
+    - name: Copy the installer
       ansible.builtin.import_tasks: tasks/begin.yml
 
-    - name: Ask for the present credentials
+    - name: Query the current cluster credentials
       tocsin.cluster.credentials:
         address: "{{ tocsin_own_address }}"
       register: tocsin_before
@@ -30,24 +30,24 @@
           - ansible_play_hosts | length == tocsin_all_nodes | length == tocsin_before.members | length
           - tocsin_before.members | rejectattr('state', 'eq', 'loaded') | list | length == 0
         fail_msg: >-
-          A rotation needs every member of the cluster: connected, in the inventory and within
+          To rotate the secret, every cluster member must be connected, in the inventory and within
           --limit. See tocsin amtool cluster credentials.
         quiet: true
       run_once: true
 
-    - name: Read the present secrets
+    - name: Read the current secrets
       ansible.builtin.slurp:
         src: "{{ tocsin_secret_path }}"
       register: tocsin_old_file
       no_log: true
 
-    - name: Note them
+    - name: Record this node's secrets
       ansible.builtin.set_fact:
         tocsin_own_secrets: "{{ tocsin_own_lines }}"
       no_log: true
 
     # They differ after an interrupted run.
-    - name: Add those of the other nodes
+    - name: Add the secrets of the other nodes
       ansible.builtin.set_fact:
         tocsin_old_lines: >-
           {{ (tocsin_own_secrets + tocsin_all_nodes | map('extract', hostvars, 'tocsin_own_secrets') | flatten)
@@ -66,7 +66,7 @@
       vars:
         tocsin_phase: {number: 1, lines: "{{ tocsin_old_lines + [tocsin_new.stdout] }}"}
 
-    - name: Note which secrets are still in use
+    - name: Record which secrets are still in use
       ansible.builtin.set_fact:
         tocsin_old_uses: "{{ tocsin_credentials.members | map(attribute='uses') | list }}"
 
@@ -75,7 +75,7 @@
       vars:
         tocsin_phase: {number: 2, lines: "{{ [tocsin_new.stdout] + tocsin_old_lines }}"}
 
-    - name: Refuse the old secrets
+    - name: Remove the old secrets
       ansible.builtin.import_tasks: tasks/rotation_phase.yml
       vars:
         tocsin_phase: {number: 3, lines: ["{{ tocsin_new.stdout }}"]}
@@ -83,5 +83,5 @@
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
 
-    - name: Judge the health
+    - name: Fail if the cluster is unhealthy
       ansible.builtin.import_tasks: tasks/require_health.yml

@@ -10,7 +10,8 @@
     - name: Check the configuration directory
       ansible.builtin.assert:
         that: (tocsin_source ~ '/node/alertmanager.yml') is file
-        fail_msg: "{{ tocsin_source }}/node needs alertmanager.yml."
+        fail_msg: >-
+          {{ tocsin_source }}/node/alertmanager.yml is missing. Create it, or set tocsin_config_dir.
         quiet: true
 
     - name: Check the files to delete
@@ -20,8 +21,8 @@
           - (tocsin_source ~ '/node/' ~ item) is not exists
           - (tocsin_source ~ '/hosts/' ~ inventory_hostname ~ '/' ~ item) is not exists
         fail_msg: >-
-          tocsin_delete takes paths below /etc/tocsin, such as teams/db.yml, that
-          {{ tocsin_source }} no longer has.
+          tocsin_delete takes paths relative to /etc/tocsin, such as teams/db.yml, but not
+          cluster.secret. Remove each file from {{ tocsin_source }} first.
         quiet: true
       loop: "{{ tocsin_deletions }}"
 
@@ -35,10 +36,10 @@
       ansible.builtin.import_tasks: tasks/show_plan.yml
       when: tocsin_shows_changes
 
-    - name: Protect the balancers
+    - name: Check that the balancers will still reach the nodes
       ansible.builtin.import_tasks: tasks/guard_balancers.yml
 
-    - name: Note what senders must change, and which balancers need a bridge
+    - name: Determine what senders must change, and which balancers need a temporary configuration
       ansible.builtin.set_fact:
         tocsin_sender_notice: >-
           {{ [tocsin_node_plans, tocsin_lb_plans] | tocsin.cluster.sender_notice }}
@@ -49,11 +50,11 @@
     - name: Warn before any change
       ansible.builtin.import_tasks: tasks/show_senders.yml
 
-    - name: End a run with --check
+    - name: Stop here in check mode
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
-    - name: Install the package, and check with the package
+    - name: Install the package, and repeat the checks
       ansible.builtin.include_tasks: tasks/{{ tocsin_step }}.yml
       loop: [install, plan]
       loop_control:
@@ -64,7 +65,7 @@
       ansible.builtin.include_tasks: tasks/secret.yml
       when: tocsin_node_plans | map(attribute='has_secret') is not all
 
-    - name: Let the balancers use both the present and the future settings of the nodes
+    - name: Let the balancers use both the old and the new node settings during the change
       tocsin.cluster.open_bridge:
         service: "{{ tocsin_lb_service }}"
       when: tocsin_is_bridged
@@ -116,7 +117,7 @@
   strategy: linear
   vars_files: [vars/main.yml]
   tasks:
-    - name: End a run with --check
+    - name: Stop here in check mode
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
@@ -129,16 +130,16 @@
           + (tocsin_links | map(attribute='serving') | list if tocsin_is_balancer else [])) | flatten
           if tocsin_left_out | intersect(tocsin_all_nodes) else [] }}
 
-    - name: Name the hosts that were left out
+    - name: List the hosts that were skipped
       ansible.builtin.debug:
         msg: >-
-          The changes are applied, except on {{ tocsin_left_out | join(', ') }}. Run site without
-          --limit when all hosts are back.
+          The changes are applied, except on {{ tocsin_left_out | join(', ') }}. Run the playbook
+          without --limit when all hosts are back.
       when: tocsin_left_out | length > 0
       run_once: true
 
-    - name: Warn again
+    - name: Repeat the warning about senders
       ansible.builtin.import_tasks: tasks/show_senders.yml
 
-    - name: Judge the health
+    - name: Fail if the cluster is unhealthy
       ansible.builtin.import_tasks: tasks/require_health.yml

@@ -8,7 +8,7 @@
     get_checksum: true
   register: tocsin_listed
 
-- name: Note their checksums
+- name: Record the checksums of the files
   ansible.builtin.set_fact:
     tocsin_checksums: "{{ tocsin_listed.files | items2dict(key_name='path', value_name='checksum') }}"
 

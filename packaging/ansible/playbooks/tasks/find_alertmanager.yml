@@ -1,6 +1,6 @@
 ---
 # Release 1.0.0 has no --describe, and names both in a sentence of its check, even if that fails.
-- name: Ask tocsin migrate
+- name: Detect the Alertmanager installation
   ansible.builtin.command:
     argv: "{{ ['sh', '-c', tocsin_describe, 'sh'] + tocsin_migrate_command }}"
   vars:
@@ -11,7 +11,7 @@
   changed_when: false
   check_mode: false
 
-- name: Note Alertmanager's unit and directory
+- name: Record Alertmanager's unit and directory
   ansible.builtin.set_fact:
     tocsin_old_unit: "{{ tocsin_alertmanager_unit | default(tocsin_found[0]) }}"
     tocsin_old_state: "{{ tocsin_alertmanager_state | default(tocsin_found[1]) }}"
@@ -19,7 +19,7 @@
     tocsin_lines: unit=(.*)\nstate=(.*)
     tocsin_found: "{{ tocsin_description.stdout | regex_search(tocsin_lines, '\\1', '\\2') or ['', ''] }}"
 
-- name: Make sure that the way back is known
+- name: Make sure that a rollback is possible
   ansible.builtin.assert:
     that: tocsin_old_unit | length > 0 and tocsin_old_state.startswith('/')
     fail_msg: >-

@@ -5,7 +5,7 @@
   when: tocsin_is_node
 
 # Only newer files: the nodes may never have run, or Alertmanager may have run since.
-- name: Give the silences and the notification log to Alertmanager
+- name: Copy the silences and the notification log to Alertmanager
   ansible.builtin.shell: |
     set -e
     for name in silences nflog; do

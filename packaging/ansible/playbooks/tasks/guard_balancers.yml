@@ -15,7 +15,7 @@
   run_once: true
   when: tocsin_node_plans | map(attribute='changes_endpoint') is any
   block:
-    - name: Ask the balancers that --limit leaves out
+    - name: Query the balancers that --limit excludes
       ansible.builtin.systemd:
         name: tocsin-lb
       delegate_to: "{{ item }}"
@@ -24,12 +24,12 @@
       ignore_unreachable: true
       no_log: true
 
-    - name: Refuse to cut a balancer off
+    - name: Make sure that no excluded balancer is running
       ansible.builtin.assert:
         that: >-
           'active' not in tocsin_other_balancers.results | selectattr('status', 'defined')
           | map(attribute='status.ActiveState') | list
         fail_msg: >-
-          The nodes change their TLS, port or login, so --limit must include all running
+          This run changes the nodes' TLS, port or login, so --limit must include all running
           balancers.
         quiet: true

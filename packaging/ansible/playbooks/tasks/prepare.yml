@@ -21,7 +21,7 @@
   when: (tocsin_source | realpath).startswith(item ~ '/')
   run_once: true
 
-- name: Begin
+- name: Copy the installer
   ansible.builtin.import_tasks: begin.yml
 
 - name: Copy the package

@@ -20,7 +20,9 @@
     - name: Make sure that no node has a secret
       ansible.builtin.assert:
         that: tocsin_secrets.results | map(attribute='rc', default=1) | select | list | length == 0
-        fail_msg: A node could not be asked for {{ tocsin_secret_path }}, and no other node has it.
+        fail_msg: >-
+          Cannot read {{ tocsin_secret_path }} on at least one node, and no other node has the
+          secret. Make sure that all nodes are reachable, and run the playbook again.
         quiet: true
 
     - name: Generate the secret

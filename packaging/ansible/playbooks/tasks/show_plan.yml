@@ -20,5 +20,5 @@
   ansible.builtin.debug:
     msg: >-
       {{ tocsin_node_plans | map(attribute='routes') | select | first
-      | default('The routes could not be compared, because no running node could be asked.') }}
+      | default('The routes could not be compared, because no running node responded.') }}
   run_once: true

@@ -3,7 +3,7 @@
   when: tocsin_node_plan.action == 'restart' and tocsin_all_nodes | length > 1
   block:
     # Nodes outside --limit come last, because they may be down.
-    - name: Ask the other nodes until one is ready
+    - name: Look for another node that is ready
       tocsin.cluster.ready:
         address: "{{ hostvars[item].tocsin_address | default(hostvars[item].ansible_host) | default(item) }}"
         seconds: 0

@@ -45,7 +45,7 @@ def section(who: str, before: List[Json], after: List[Json]) -> Iterator[str]:
 
     for index, entrance in enumerate([] if is_kept else after):
         if entrance not in after[:index]:
-            yield f"{who} need for port {entrance['port']} in prometheus.yml:"
+            yield f"{who} need these settings for port {entrance['port']} in prometheus.yml:"
             yield from (f"    {line}" for line in settings(entrance))
 
 

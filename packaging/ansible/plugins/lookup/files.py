@@ -26,7 +26,7 @@ class LookupModule(LookupBase):  # type: ignore[misc]
         own.pop("alertmanager.yml" if role == "lb" else "lb.yml", None)
         files = {**({} if role == "host" else self.files(root / role)), **own}
         if "cluster.secret" in files:
-            raise AnsibleError(f"{root} must not have cluster.secret, which stays on the nodes")
+            raise AnsibleError(f"remove cluster.secret from {root}; it is stored only on the nodes")
 
         packed: Dict[str, object] = {"files": files}
         if role == "node" and (root / "tocsin-node").exists():

@@ -65,10 +65,10 @@ class Endpoint:
         """Why a server of `balancer.describe` cannot use this node."""
         has_tls = self.entrance["scheme"] == "https"
         if has_tls != server["tls"]:
-            advice = "give the server `tls`" if has_tls else "remove the server's `tls`"
+            advice = "add `tls` to the server" if has_tls else "remove the server's `tls`"
             return f"the node speaks {self.entrance['scheme']}; {advice} in lb/lb.yml"
         if self.entrance["certificate"] and not server["has_certificate"]:
-            return "the node requires a client certificate; give the server's `tls` a `cert_file`"
+            return "the node requires a client certificate; set the server's `tls.cert_file`"
 
         if server["statuses"]:
             if self.check_status not in server["statuses"] and server["prefix"] is not None:

@@ -21,7 +21,7 @@ def firewall_options(service: Service, setup: SetupRun, present: Json, future: J
     if opened.isdisjoint(before) and all(map(is_open_to_all, before)):
         return []
 
-    hint = "add a firewall rule, or --allow-from to tocsin_setup_options"
+    hint = "add a firewall rule, or add --allow-from to tocsin_setup_options"
     new = sorted(opened.difference(before))
     if new and not set(before) <= set(ports(service.role, future)):
         raise Failure(f"the firewall is restricted, and blocks the new port {new[0]}; {hint}")

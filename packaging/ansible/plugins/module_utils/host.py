@@ -60,13 +60,13 @@ def run(
             timeout=timeout,
         )
     except subprocess.TimeoutExpired:
-        raise Failure(f"{words[0]} has not ended within {timeout} s") from None
+        raise Failure(f"{words[0]} timed out after {timeout} s") from None
 
 
 def output(words: Sequence[object], stdin: str = "") -> str:
     result = run(words, stdin)
     if result.returncode != 0:
-        raise Failure(f"{words[0]} has failed: {result.stderr.strip()}")
+        raise Failure(f"{words[0]} failed: {result.stderr.strip()}")
     return result.stdout
 
 

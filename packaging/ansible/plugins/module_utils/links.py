@@ -28,7 +28,7 @@ def check(present: Endpoint, future: Endpoint, name: str, described: Json, addre
     if servers("future", future) and not serving:
         server = servers("future", future)[0]
         why = future.objection(server, described["authorities"])
-        message = f"{name} could not use this node as {server['name']}: {why}"
+        message = f"{name} would be unable to use this node as server {server['name']}: {why}"
 
         # A fault that exists already must not block other changes.
         if server not in servers("present", present) or working("present", present):

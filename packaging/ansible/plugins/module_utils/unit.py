@@ -39,4 +39,4 @@ def has_unloaded_files(role: str) -> bool:
 def reload(role: str) -> None:
     if run(["systemctl", "reload", f"tocsin-{role}"]).returncode != 0:
         log = run(["journalctl", f"--unit=tocsin-{role}", "--lines=10"]).stdout
-        raise Failure(f"tocsin-{role} has refused the reload:\n{log}")
+        raise Failure(f"tocsin-{role} failed to reload:\n{log}")

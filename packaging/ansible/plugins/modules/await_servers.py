@@ -34,8 +34,8 @@ def await_servers(names: List[str]) -> Json:
     if not wait_until(SECONDS, stay_up):
         raise Failure(
             f"The balancer cannot use {', '.join(awaited)} with the new settings, so no further "
-            "node is changed. `tocsin doctor` on the balancer names the cause. Correct or revert "
-            "the change, and run site again."
+            "node is changed. Run `tocsin doctor` on the balancer to find the cause. Correct or "
+            "revert the change, and run the playbook again."
         )
     return {}
 

@@ -8,7 +8,7 @@ from ..module_utils.host import Json, serve, wait_until
 SECONDS = 60
 ABSENCE_CODES = ("peer_down", "peer_unreachable", "peer_not_joined", "server_down")
 UNCHECKED = (
-    "Not checked: tocsin-{} shows its health only with a login. Name a viewer's login as "
+    "Not checked: tocsin-{} requires a login for its health report. Set a viewer's login with "
     "http.config.file in /etc/amtool/config.yml."
 )
 

@@ -120,7 +120,7 @@ def action_of(role: str, setup: SetupRun, has_new_files: bool) -> str:
 
 def file_lines(files: Dict[str, str]) -> Iterator[str]:
     for name, change in sorted(files.items()):
-        note = " (edited on the host; gets a backup)" if tree.is_edited(CONFIG / name) else ""
+        note = " (edited on the host; will be backed up)" if tree.is_edited(CONFIG / name) else ""
         yield f"{change} {CONFIG}/{name}{note}"
 
 
