@@ -2,6 +2,7 @@
 
 mod demo;
 mod dry_run;
+mod examples;
 mod kubernetes;
 mod migrate;
 mod migrate_corpus;
