@@ -112,7 +112,7 @@ impl ClusterClock {
         }
         self.stepped_until_ms.store(self.passed_ms() + REMEASURE_MS, Ordering::Relaxed);
         self.correction_ms.fetch_sub(step, Ordering::Relaxed);
-        warn!(step_ms = step, "clock was set, going by the cluster's time");
+        warn!(step_ms = step, "the system clock jumped; using the cluster's time instead");
     }
 
     /// Corrects the clock by the median of the cluster, as long as the cluster runs.
@@ -133,7 +133,8 @@ impl ClusterClock {
             if LARGE_STEP_MS <= moves {
                 warn!(
                     step_ms = moves,
-                    "clock was set forward, alerts are given time to be sent again"
+                    "the clock jumped forward; delaying the expiry of alerts so that their sources \
+                     can resend them"
                 );
                 cluster.clock_leaps(by);
             }
@@ -153,9 +154,13 @@ impl ClusterClock {
         let before = self.correction_ms.fetch_add(by_ms, Ordering::Relaxed);
         let correction_ms = before + by_ms;
         if before == 0 && correction_ms != 0 {
-            warn!(offset_ms = -correction_ms, "clock is wrong, going by the cluster's time");
+            warn!(
+                offset_ms = -correction_ms,
+                "the system clock differs from the cluster's time; using the cluster's time \
+                 instead; check NTP"
+            );
         } else if before != 0 && correction_ms == 0 {
-            info!("clock is right, going by it again");
+            info!("using the system clock again; it no longer needs a correction");
         }
     }
 }

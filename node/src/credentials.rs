@@ -24,8 +24,8 @@ impl Reading {
     fn warn_of_comments(&self) {
         if self.has_comments {
             warn!(
-                "--cluster.secret-file has comment lines, which are skipped; \
-                 remove them, because older releases take them for secrets"
+                "--cluster.secret-file has comment lines, which are skipped; remove them, because \
+                 older releases treat them as secrets"
             );
         }
     }
@@ -84,8 +84,8 @@ pub(crate) fn headlines(mistakes: &Mistakes) -> String {
 fn read(flags: &Options) -> Result<Reading, Mistakes> {
     let trust = match (&flags.secret_file, &flags.tls_config) {
         (Some(_), Some(_)) => {
-            let text = "--cluster.secret-file and --cluster.tls-config exclude each other: \
-                        nodes trust either a secret or certificates";
+            let text = "--cluster.secret-file and --cluster.tls-config cannot be used together; \
+                remove one of them";
             return Err(Mistake::of_file("", text).into());
         }
         (Some(path), None) => return read_secrets(path),

@@ -16,7 +16,7 @@ use crate::engine::ReloadError;
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// The directory of `--storage.path`.
-    #[error("storage directory {path:?} cannot be made")]
+    #[error("cannot create the storage directory {path:?}")]
     Storage {
         /// The directory.
         path: PathBuf,
@@ -28,7 +28,8 @@ pub enum NodeError {
     Config(ReloadError),
     /// `--web.external-url`.
     #[error(
-        "--web.external-url={0} is no address: it begins with http:// or https://, such as http://am.example:9093"
+        "--web.external-url={0} is not a valid URL: it must begin with http:// or https://, as in \
+         http://am.example:9093"
     )]
     ExternalUrl(String),
     /// Flags that name receivers; only [`crate::check`] fails for them.
@@ -44,19 +45,19 @@ pub enum NodeError {
     #[error("{}", credentials::headlines(.0))]
     Trust(Mistakes),
     /// The web configuration or a listener.
-    #[error("HTTP cannot be served")]
+    #[error("cannot start the web server")]
     Web(#[source] Box<dyn Error + Send + Sync>),
     /// `--web.access-file`.
     #[error("--web.access-file: {0}")]
     Access(Mistakes),
     /// A thread.
-    #[error("a thread cannot be started")]
+    #[error("cannot start a thread")]
     Thread(#[source] io::Error),
     /// A thread that the node cannot work without; the log has its panic.
-    #[error("the {0} thread has ended")]
+    #[error("the {0} thread exited unexpectedly")]
     LoopEnded(&'static str),
     /// A handler for a signal.
-    #[error("signals cannot be heard")]
+    #[error("cannot install the signal handlers")]
     Signal(#[source] io::Error),
 }
 

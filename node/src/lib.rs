@@ -113,8 +113,8 @@ pub async fn run(
 
     if options.notify_dry_run {
         warn!(
-            "dry run: nobody is notified, and this node joins only other dry-run nodes, because a \
-             live node would take its records for sent notifications"
+            "dry run: nobody is notified, and this node joins only other dry-run nodes; remove \
+             --notify.dry-run to send notifications"
         );
     }
     let tables = Tables::new(&clock);
@@ -188,7 +188,10 @@ async fn exit_once_stopped(stop: CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(START_STOP_GRACE).await;
 
-    warn!("stopped while the start waits for a file");
+    warn!(
+        "exiting on a stop signal while startup was still waiting for a file; check for a hung \
+         disk or mount"
+    );
     log::STDERR.flush(log::EXIT_WAIT_MAX);
     std::process::exit(0);
 }
@@ -243,7 +246,7 @@ async fn show_status(system: &Notifier, cluster: &Cluster, external_url: &str) {
             let seen = view.borrow_and_update();
             (seen.live, seen.known)
         };
-        let status = format!("node, its pages are at {external_url}, {live} of {known} nodes live");
+        let status = format!("node, web UI at {external_url}, {live} of {known} nodes live");
         if status != sent {
             system.status(&status);
             sent = status;

@@ -284,10 +284,12 @@ fn heartbeat(text: &str) -> Result<Matchers, String> {
     let matchers =
         parse_matchers(text, Mode::Fallback).map_err(|error| wrong(&error.to_string()))?.value;
     if matchers.matches(&Labels::default()) {
-        return Err(wrong("alerts without these labels would be heartbeats too"));
+        return Err(wrong("alerts without these labels would also count as heartbeats"));
     }
     if matchers.0.contains(&Matcher::equal("alertname", LOST)) {
-        return Err(wrong("this is the alert about a heartbeat, not the heartbeat"));
+        return Err(wrong(
+            "this matches the alert that reports a lost heartbeat, not the heartbeat itself",
+        ));
     }
     Ok(matchers)
 }

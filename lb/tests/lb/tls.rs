@@ -205,7 +205,7 @@ fn why_a_certificate_is_not_believed_is_told_in_words() {
     let inner = inner(&fake, &own, None);
     let outer = outer(&inner, believing(&other, "node.example"));
     eventually("it is down", || (outer.field("n1", "status") == "DOWN").then_some(()));
-    assert!(outer.page("/stats").body.contains("is signed by no authority known here"));
+    assert!(outer.page("/stats").body.contains("is signed by an unknown authority"));
 }
 
 #[test]

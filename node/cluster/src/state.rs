@@ -387,7 +387,11 @@ impl Slots {
             return Merged::Expired;
         }
         if from_ms(now_ms.saturating_add(REFUSED_AHEAD_MS)) < record.stamp.hlc {
-            count_malformed(record, &Malformed("stamp is years ahead".into()), counts);
+            count_malformed(
+                record,
+                &Malformed("its timestamp is years in the future".into()),
+                counts,
+            );
             return Merged::Refused;
         }
         if from_ms(now_ms.saturating_add(AHEAD_MS)) < record.stamp.hlc {
@@ -436,7 +440,11 @@ fn raise_expiry(record: &mut Record, replaced_ms: i64) {
 fn count_malformed(record: &Record, error: &Malformed, counts: &StateCounts) {
     counts.malformed.inc();
     if counts.malformed.get().is_power_of_two() {
-        warn!(kind = record.kind, error = %error, "record refused");
+        warn!(
+            kind = record.kind,
+            error = %error,
+            "ignored a malformed record from a peer or from storage"
+        );
     }
 }
 

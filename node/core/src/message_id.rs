@@ -52,7 +52,7 @@ impl fmt::Display for MessageId {
 
 /// A text that identifies no message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not the identity of a message")]
+#[error("not a valid message ID")]
 pub struct BadMessageId;
 
 impl FromStr for MessageId {

@@ -56,7 +56,9 @@ impl AckRequest {
             return Err("the name of the new owner is missing".to_owned());
         }
         if self.by.len() + self.reason.len() > TEXT_MAX_BYTES {
-            return Err(format!("name and comment may have {TEXT_MAX_BYTES} bytes together"));
+            return Err(format!(
+                "name and comment together must not exceed {TEXT_MAX_BYTES} bytes"
+            ));
         }
         if self.ends_at <= now {
             return Err("the duration must be greater than 0, such as 30m or 8h".to_owned());

@@ -175,7 +175,11 @@ impl LogQueue {
             let dropped = state.dropped;
             drop(state);
             if result.is_ok() && dropped > reported {
-                tracing::warn!(lines = dropped - reported, "log lines were dropped");
+                tracing::warn!(
+                    lines = dropped - reported,
+                    "log lines were dropped because standard error was blocked or failed; check \
+                     journald or the log driver"
+                );
                 reported = dropped;
             }
             self.written.notify_all();

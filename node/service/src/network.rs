@@ -12,7 +12,7 @@ pub struct Network(IpNet);
 
 /// The text is no network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not an address or a block such as 10.0.0.0/8")]
+#[error("not an IP address or a CIDR block such as 10.0.0.0/8")]
 pub struct BadNetwork;
 
 impl Network {

@@ -49,7 +49,7 @@ pub enum PemError {
     )]
     Encrypted(String),
     /// There is no certificate in the text.
-    #[error("{0}: holds no certificate")]
+    #[error("{0}: contains no certificate in PEM format")]
     Empty(String),
     /// A certificate cannot be presented with a key.
     #[error("certificate {certificate} and key {key} cannot be used together: {reason}")]
@@ -62,7 +62,7 @@ pub enum PemError {
         reason: String,
     },
     /// A certificate cannot be used as an authority.
-    #[error("{place}: holds a certificate that cannot sign others")]
+    #[error("{place}: contains a certificate that cannot be used as a CA")]
     Authority {
         /// The file or the setting.
         place: String,

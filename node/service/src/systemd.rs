@@ -141,7 +141,7 @@ fn take_listener(descriptor: i32) -> io::Result<std::net::TcpListener> {
     listener.set_nonblocking(true)?;
     rustix::io::fcntl_setfd(&listener, rustix::io::FdFlags::CLOEXEC)?;
     listener.local_addr().map_err(|error| {
-        let text = format!("it is no TCP socket ({error}); Unix sockets are not supported");
+        let text = format!("not a TCP socket ({error}); Unix sockets are not supported");
         io::Error::new(error.kind(), text)
     })?;
     Ok(listener)

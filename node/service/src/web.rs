@@ -181,7 +181,7 @@ async fn accept_all<H: Handler>(
             Ok((socket, address)) => {
                 let activity = server.activity();
                 let Some(permit) = open.admit(Arc::clone(&activity), address.ip()) else {
-                    debug!(peer = %address, "connection refused, too many are open");
+                    debug!(peer = %address, "connection rejected: too many open connections");
                     continue;
                 };
                 let server = server.clone();
@@ -196,7 +196,7 @@ async fn accept_all<H: Handler>(
     drop(listener);
     let all_ended = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(server.settings.limits.stop_grace, all_ended).await.is_err() {
-        debug!("requests cut off, the server stops");
+        debug!("aborted unfinished requests at shutdown");
     }
 }
 

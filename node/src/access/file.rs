@@ -86,7 +86,11 @@ impl AccessFile {
                 loaded.policy = Arc::new(policy);
             }
             Err(error) if has_changed => {
-                error!(%file, %error, "access file is invalid, the last good one stays in effect");
+                error!(
+                    %file,
+                    %error,
+                    "access file is invalid, keeping the last valid version; correct the file"
+                );
             }
             Err(_) => {}
         }

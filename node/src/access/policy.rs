@@ -149,7 +149,7 @@ impl AccessGrant {
         let anonymous = section.bool_or("anonymous", false);
         if !anonymous && !keys.iter().any(|key| section.has(key)) {
             section.mistake(format!(
-                "the grant is for nobody; add {} or anonymous: true",
+                "the grant applies to nobody; add {} or anonymous: true",
                 keys.join(", ")
             ));
         }
@@ -163,13 +163,13 @@ impl AccessGrant {
             users: names(section, "users", |_| None),
             tokens: names(section, "tokens", |name| {
                 (!tokens.contains(&name))
-                    .then_some("unknown token; use a name from the section tokens")
+                    .then_some("unknown token; use a name from the `tokens` section")
             }),
             proxy_users: names(section, "proxy_users", |_| {
-                proxy.is_none().then_some("needs the section proxy")
+                proxy.is_none().then_some("requires a `proxy` section")
             }),
             proxy_groups: names(section, "proxy_groups", |name| match name {
-                _ if !has_groups => Some("needs groups_header in the section proxy"),
+                _ if !has_groups => Some("requires groups_header in the `proxy` section"),
                 EVERY_USER => Some("for all users of the proxy, write proxy_users: [\"*\"]"),
                 _ => name.contains(',').then_some("commas separate groups; list each on its own"),
             }),
@@ -318,8 +318,8 @@ mod tests {
             ("roles: [sender], matchers: ['a=\"\"']", "equality matcher"),
             ("roles: [sender], matchers: [a=b, a=c]", "label is repeated"),
             ("roles: [sender], tokens: [PLAIN]", "unknown token"),
-            ("roles: [sender], proxy_users: [a]", "needs the section proxy"),
-            ("roles: [sender], proxy_groups: [a]", "needs groups_header"),
+            ("roles: [sender], proxy_users: [a]", "requires a `proxy` section"),
+            ("roles: [sender], proxy_groups: [a]", "requires groups_header"),
         ] {
             check_refused(&format!("grants: [{{users: [ann], {keys}}}]"), expected);
         }
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn incomplete_files_are_refused_without_showing_secrets() {
         check_refused("", "no grants");
-        check_refused("grants: [{roles: [admin]}]", "for nobody");
+        check_refused("grants: [{roles: [admin]}]", "applies to nobody");
         check_refused("tokens:\n  a: PLAIN", "hash-token");
         check_refused("tokens:\n  a: HASH\n  b: HASH", "same hash");
         check_refused("proxy: {user_header: a}", "\"secret_hash\" is missing");

@@ -115,7 +115,8 @@ impl AckSelection {
         fingerprints: impl Iterator<Item = &'a str>,
         owner: &str,
     ) -> Result<Self, ApiError> {
-        let parse = |text: &str| text.parse().map_err(|_| bad("not a fingerprint", text));
+        let parse =
+            |text: &str| text.parse().map_err(|_| bad("not a valid alert fingerprint", text));
         Ok(Self {
             matchers: matchers(filter, app.engine.matcher_mode()).map_err(ApiError::bad)?,
             fingerprints: fingerprints.map(parse).collect::<Result<_, _>>()?,

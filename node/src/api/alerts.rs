@@ -94,8 +94,11 @@ pub(super) async fn refuse_abandoned(app: &App, peer: &Peer) -> Result<(), ApiEr
     if !app.stalls.abandoned(cluster.stalls(), peer) {
         return Ok(());
     }
-    info!(peer = %peer.address, "post dropped: its sender went away while this process stood still");
-    let text = "the sender has gone\n".to_owned();
+    info!(
+        peer = %peer.address,
+        "ignored posted alerts because their sender disconnected while this process was stalled"
+    );
+    let text = "the sender closed the connection while this node was stalled\n".to_owned();
     Err(ApiError::Plain { status: StatusCode::SERVICE_UNAVAILABLE, text })
 }
 
@@ -118,8 +121,14 @@ pub(super) async fn take_outdated(app: &App, inputs: &mut Vec<AlertInput>) -> Re
     if dropped == 0 {
         return Ok(());
     }
-    info!(alerts = dropped, "alerts dropped: overtaken while this process stood still");
-    let text = "alerts overtaken while this node stood still are not taken\n".to_owned();
+    info!(
+        alerts = dropped,
+        "rejected alerts that may have become outdated while this process was stalled; the sender \
+         gets status 503 and can resend them"
+    );
+    let text =
+        "some alerts may have become outdated while this node was stalled; send them again\n"
+            .to_owned();
     Err(ApiError::Plain { status: StatusCode::SERVICE_UNAVAILABLE, text })
 }
 

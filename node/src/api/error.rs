@@ -76,7 +76,8 @@ impl ApiError {
 
     /// Too many alerts in one request.
     pub(super) fn too_many(most: usize) -> Self {
-        let text = format!("more than {most} alerts in one request: send them in several\n");
+        let text =
+            format!("more than {most} alerts in one request: split them across several requests\n");
         Self::Plain { status: StatusCode::PAYLOAD_TOO_LARGE, text }
     }
 

@@ -113,8 +113,9 @@ fn gzip(text: &[u8]) -> Option<Vec<u8>> {
 
 /// The page at the path of Go's profiler, for tools that look for it; there are no profiles.
 pub(super) fn pprof() -> Response<Body> {
-    const PAGE: &str = "<!doctype html><html lang=\"en\"><title>/debug/pprof/</title>\
-        <h1>/debug/pprof/</h1><p>Tocsin is no Go program: use perf on this process.</p></html>\n";
+    const PAGE: &str = "<!doctype html><html \
+        lang=\"en\"><title>/debug/pprof/</title><h1>/debug/pprof/</h1><p>Tocsin is not a Go \
+        program: use perf to profile this process.</p></html>\n";
     let mut answer = Response::new(Body::from(PAGE));
     let html = HeaderValue::from_static("text/html; charset=utf-8");
     answer.headers_mut().insert(header::CONTENT_TYPE, html);

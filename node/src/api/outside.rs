@@ -32,7 +32,7 @@ pub(crate) fn silence_input(text: &str) -> Result<SilenceInput, String> {
     wire::read_silence(text).map_err(|error| match error {
         ApiError::Framework { message, .. } => message,
         ApiError::Said { text, .. } => text,
-        _ => "it cannot be read".to_owned(),
+        _ => "the silence cannot be parsed".to_owned(),
     })
 }
 

@@ -249,7 +249,7 @@ impl Dial {
         }
 
         let found = self.deny.lookup(&self.resolver, host, port).await?;
-        Ok(found.first().ok_or("the name has no address")?.to_string())
+        Ok(found.first().ok_or("the host name has no address")?.to_string())
     }
 
     /// The name that the certificate must have.
@@ -263,7 +263,7 @@ impl Dial {
 
 /// Host and port of a server or a proxy.
 fn address(uri: &Uri) -> Result<(&str, u16), BoxError> {
-    let host = uri.host().ok_or("no host")?;
+    let host = uri.host().ok_or("the URL has no host")?;
     let usual = match uri.scheme_str() {
         Some("https") => 443,
         Some(scheme) if scheme.starts_with("socks") => 1080,

@@ -25,7 +25,7 @@ pub struct Deny {
 
 /// A text that is no network such as `10.0.0.0/8` or `fd00::/8`.
 #[derive(Debug, thiserror::Error)]
-#[error("{text:?} is no network: write an address, a slash and the number of leading bits")]
+#[error("{text:?} is not a valid network: use CIDR notation, such as 10.0.0.0/8")]
 pub struct BadNetwork {
     text: String,
 }
@@ -142,7 +142,7 @@ impl Deny {
 /// Connects to the first of these addresses that answers.
 async fn dial(addresses: &[SocketAddr], limit: Duration) -> std::io::Result<TcpStream> {
     let share = limit / u32::try_from(addresses.len().max(1)).unwrap_or(1);
-    let mut last = std::io::Error::other("the name has no address");
+    let mut last = std::io::Error::other("the host name has no address");
     for address in addresses {
         match tokio::time::timeout(share, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => {

@@ -101,7 +101,7 @@ pub enum SendError {
         is_login_refused: bool,
     },
     /// No request was made, because of a wait that the service has asked for; holds what is left of it.
-    #[error("too many requests: the service has asked to wait")]
+    #[error("too many requests: waiting until the service's rate limit ends")]
     Waiting(Duration),
     /// A refusal that a retry would not change, unless a file is at fault.
     #[error("{what}")]

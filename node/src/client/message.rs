@@ -139,7 +139,7 @@ impl Answer {
             unpack(&mut answer.body, WHOLE_MAX_BYTES)?;
             ends &= answer.body.len() < WHOLE_MAX_BYTES;
         }
-        if ends { Ok(answer) } else { Err("the answer is longer than 1 GiB".into()) }
+        if ends { Ok(answer) } else { Err("the response is larger than 1 GiB".into()) }
     }
 
     /// An answer without its body, and whether that is compressed: some servers do so unasked.

@@ -341,7 +341,10 @@ impl Client {
             }
         };
         let value = secret_header(&value).map_err(|_| {
-            let error = SendError::invalid("the credentials of http_config are no header");
+            let error = SendError::invalid(
+                "the credentials in http_config contain characters that are invalid in an HTTP \
+                 header",
+            );
             match &self.config.auth {
                 Auth::Header { credentials, .. } => error.of_secret(credentials),
                 _ => error,

@@ -184,7 +184,8 @@ impl Tokens {
                 break;
             }
         }
-        Err(failure.unwrap_or_else(|| SendError::invalid("oauth2: no way to authenticate")))
+        Err(failure
+            .unwrap_or_else(|| SendError::invalid("oauth2: no usable authentication method")))
     }
 
     fn secret_request(&self, secret: &str, in_body: bool) -> Result<Request, SendError> {
@@ -331,11 +332,11 @@ fn parse_token(answer: &Answer) -> Result<(HeaderValue, Option<Duration>), SendE
         parse(&answer.body).map(|(name, value)| (name.into_owned(), json!(value))).collect()
     } else {
         serde_json::from_slice(&answer.body)
-            .map_err(|_| refused("oauth2: the token answer is not JSON"))?
+            .map_err(|_| refused("oauth2: the token response is not JSON"))?
     };
     let text = |name: &str| fields.get(name).and_then(Value::as_str).unwrap_or("");
     if text("access_token").is_empty() {
-        return Err(refused("oauth2: the token answer has no access_token"));
+        return Err(refused("oauth2: the token response has no access_token"));
     }
     let seconds = match fields.get("expires_in") {
         Some(Value::String(text)) => text.parse().ok(),
@@ -347,7 +348,8 @@ fn parse_token(answer: &Answer) -> Result<(HeaderValue, Option<Duration>), SendE
         "basic" => "Basic".to_owned(),
         _ => text("token_type").to_owned(),
     };
-    let value = secret_header(&format!("{scheme} {}", text("access_token")))
-        .map_err(|_| refused("oauth2: the access_token is no header"))?;
+    let value = secret_header(&format!("{scheme} {}", text("access_token"))).map_err(|_| {
+        refused("oauth2: the access_token contains characters that are invalid in an HTTP header")
+    })?;
     Ok((value, seconds.filter(|&seconds| seconds > 0).map(Duration::from_secs)))
 }

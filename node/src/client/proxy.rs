@@ -177,7 +177,9 @@ impl Exception {
 fn connect_headers(config: &ProxyConfig) -> Result<HeaderMap, BuildError> {
     let mut headers = HeaderMap::new();
     for (name, values) in &config.connect_headers {
-        let bad = || BuildError::plain(format!("proxy_connect_header: {name} is no header"));
+        let bad = || {
+            BuildError::plain(format!("proxy_connect_header: {name} is not a valid HTTP header"))
+        };
         let key = HeaderName::from_bytes(name.as_bytes()).map_err(|_| bad())?;
         for value in values {
             headers.append(key.clone(), secret_header(value.reveal()).map_err(|_| bad())?);
@@ -273,6 +275,6 @@ mod tests {
         let headers = vec![("a b".to_owned(), vec!["x".into()])];
         let config = ProxyConfig { connect_headers: headers, ..ProxyConfig::default() };
         let error = Proxies::read(&config, &|_| None).err().unwrap().to_string();
-        assert_eq!(error, "proxy_connect_header: a b is no header");
+        assert_eq!(error, "proxy_connect_header: a b is not a valid HTTP header");
     }
 }

@@ -112,7 +112,7 @@ fn outputs<'a, T>(
 fn name(block: &mut Block<'_>, kind: &str, others: &RefCell<HashSet<String>>) -> Option<Arc<str>> {
     if !block.has("name") {
         if !block.rules.shown {
-            block.section().warn("Alertmanager wants a name for this output since 0.35");
+            block.section().warn("Alertmanager 0.35 and later require a name for this output");
         }
         return None;
     }
@@ -131,7 +131,7 @@ fn webhook(block: &mut Block<'_>) -> Webhook {
     if url.is_none() {
         block.missing("url");
     } else if url.is_hidden() && !block.rules.shown {
-        block.mistake_at("url", "must be an absolute URL of http or https");
+        block.mistake_at("url", "must be an absolute http or https URL");
     }
     let http = block.sub("http_config", |block| http::http(block, Some(&directory)));
     let timeout = or_default(block.duration("timeout", Duration::ZERO), Duration::from_secs(10));
@@ -205,7 +205,10 @@ pub(super) fn impossible(kafka: &Kafka) -> Option<&'static str> {
              or build it with `--features kafka`",
         )
     } else if kafka.tls.is_some() && kafka.brokers.iter().any(|broker| colons(broker) > 1) {
-        Some("with tls_config, a broker is given by name or IPv4 address")
+        Some(
+            "IPv6 broker addresses are not supported with tls_config; use a host name or an IPv4 \
+             address",
+        )
     } else {
         None
     }

@@ -30,25 +30,33 @@ fn warn_of_gaps(block: &Block<'_>, rule: &Rule) {
         // Alerts that are on both sides do not inhibit each other.
         (true, true) => warn_of_side(block, "source", &SOURCE, "the rule mutes nothing"),
         (true, false) if is_meant_for_all(&rule.target) => {}
-        (true, false) => warn_of_side(block, "source", &SOURCE, "alerts of every kind mute others"),
+        (true, false) => warn_of_side(
+            block,
+            "source",
+            &SOURCE,
+            "any alert can act as the source of this inhibition",
+        ),
         (false, true) => {
-            warn_of_side(block, "target", &TARGET, "the rule mutes alerts of every kind");
+            warn_of_side(block, "target", &TARGET, "the rule can mute any alert");
         }
         (false, false) => {}
     }
 
     if rule.equal.is_empty() {
-        block.warn_if_blank(&["equal"], "an alert of one host or cluster mutes those of all");
+        block.warn_if_blank(
+            &["equal"],
+            "an alert from one host or cluster mutes alerts from all the others too",
+        );
     }
 }
 
 /// An explicitly empty list is taken as meant.
 fn warn_of_side(block: &Block<'_>, side: &str, keys: &[&'static str], effect: &str) {
     let fields = Vec::from_iter(keys.iter().filter_map(|key| block.field(key)));
-    let if_meant = format!("write `{side}_matchers: []` if that is meant");
+    let if_meant = format!("write `{side}_matchers: []` if that is intended");
 
     if let Some(blank) = fields.iter().find(|field| field.is_blank()) {
-        blank.warn_with_hint(format!("nothing is written here, so {effect}"), if_meant);
+        blank.warn_with_hint(format!("the value is empty, so {effect}"), if_meant);
     } else if fields.is_empty() {
         block.section().warn_with_hint(
             format!("{side} matchers are missing, so {effect}"),

@@ -30,16 +30,17 @@ pub(crate) fn read(block: &mut Block<'_>, names: &RefCell<HashSet<String>>) -> N
         let mut inner = Block::new(field.section_or_empty(), block.rules);
         let times = interval(&mut inner);
         if field.is_null() {
-            let message = "nothing is written here, so the interval always holds";
-            field.warn_with_hint(message, "write {} if that is meant");
+            let message = "the entry is empty, so the interval matches at all times";
+            field.warn_with_hint(message, "write {} if that is intended");
         } else if times.is_unlimited() {
-            inner.warn_if_blank(&PARTS, "the interval always holds");
+            inner.warn_if_blank(&PARTS, "the interval matches at all times");
         }
         intervals.push(times);
         shown.push(inner.finish());
     }
     if intervals.is_empty() {
-        let effect = "the interval never holds: routes that are active only then notify nobody";
+        let effect =
+            "the interval never matches, so routes that are active only during it notify nobody";
         block.warn_if_blank(&["time_intervals"], effect);
     }
     block.show("time_intervals", Value::List(shown));
@@ -94,7 +95,8 @@ fn note(field: &Field<'_>, error: &BadInterval) {
             field.mistake_with_hint(error.to_string(), "write it as HH:MM, such as 09:00 or 24:00");
         }
         BadInterval::TimesReversed => {
-            let hint = "a range ends on the day on which it starts; for a night write two, to 24:00 and from 00:00";
+            let hint =
+                "a range cannot cross midnight; write two ranges, one to 24:00 and one from 00:00";
             field.mistake_with_hint(error.to_string(), hint);
         }
         BadInterval::Month(_) => {
@@ -102,7 +104,7 @@ fn note(field: &Field<'_>, error: &BadInterval) {
             field.mistake_with_hint(error.to_string(), hint);
         }
         BadInterval::MonthsReversed { .. } => {
-            let hint = "a year begins with january; write two ranges";
+            let hint = "a range cannot cross the end of the year; write two ranges";
             field.mistake_with_hint(error.to_string(), hint);
         }
         BadInterval::Weekday(_) => {
@@ -157,8 +159,7 @@ fn location(block: &mut Block<'_>) -> Option<TimeZone> {
             Some(zone)
         }
         Err(error) => {
-            let hint =
-                "names are those of the IANA database, such as Europe/Berlin, in exact letter case";
+            let hint = "use an IANA time zone name such as Europe/Berlin; names are case-sensitive";
             field.mistake_with_hint(error.to_string(), hint);
             None
         }

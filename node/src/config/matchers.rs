@@ -47,7 +47,7 @@ fn equal_matchers<'a>(
     for (name, field) in block.field(key).map(|field| field.entries()).unwrap_or_default() {
         check_classic(name, &field);
         if field.is_null() {
-            let hint = "write \"\" if that is meant";
+            let hint = "write \"\" if that is intended";
             field.warn_with_hint("no value, so only alerts without this label match", hint);
         }
         let Some(value) = field.text() else { continue };
@@ -80,7 +80,7 @@ fn regex_matchers<'a>(
 
 fn check_classic(name: &str, field: &Field<'_>) {
     if !NameRule::Classic.allows(name) {
-        let hint = "use `matchers`, which allow it in quotes";
+        let hint = "use `matchers`, where such a name can be quoted";
         field.mistake_with_hint(format!("invalid label name {name:?}"), hint);
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn read<'a>(
     read_tree(section, rules, receivers, &[], |block, root| {
         check_root(block);
         if !root.matchers.is_empty() {
-            let hint = "put them on a route below `routes`";
+            let hint = "move the matchers to a child route under `routes`";
             let given =
                 ["match", "match_re", "matchers"].into_iter().find_map(|key| block.given(key));
             if let Some(field) = given {
@@ -70,7 +70,10 @@ pub(super) fn read_team<'a>(
     read_tree(section, rules, receivers, std::slice::from_ref(scope), |block, top| {
         if top.matchers.0.contains(scope) {
             block.section().warn_with_hint(
-                format!("the team's file adds {scope} itself, so group keys have it twice"),
+                format!(
+                    "{scope} is added to a team's top route automatically, so group keys contain \
+                     it twice"
+                ),
                 "remove the matcher before the file is first loaded; removing it from a running \
                  file changes group keys, and notifies firing alerts again",
             );
@@ -188,19 +191,22 @@ fn children<'a>(
             field.warn_with_hint("this route notifies the receiver of its parent", QUOTE_NULL);
         }
         if spec.matchers.is_empty() {
-            let effect = "the route takes every alert that gets to it";
+            let effect = "the route matches every alert that reaches it";
             child.warn_if_blank(&["match", "match_re", "matchers"], effect);
         }
         if follows_bare_matchers && spec.matchers.is_empty() && spec.receiver.is_some() {
             field.warn_with_hint(
-                "this route has no matchers, and the previous route has nothing else",
-                "remove the dash between them, or name the previous route's receiver",
+                "this route has no matchers, and the previous route has only matchers",
+                "remove the dash between them if they are one route, or give the previous route a \
+                 receiver",
             );
         }
         follows_bare_matchers = !spec.matchers.is_empty() && field.entries().len() == 1;
         if let Some(earlier) = last.covering(&spec.matchers) {
-            let message = format!("no alert gets here: {earlier} takes every one of them");
-            let hint = "write `continue: true` there if both receivers are meant";
+            let message =
+                format!("this route is unreachable: {earlier} matches all of its alerts first");
+            let hint =
+                "add `continue: true` to the earlier route if both receivers should be notified";
             field.warn_with_hint(message, hint);
         }
         if !spec.continues {
@@ -238,7 +244,7 @@ fn warn_of_lost_intervals(
         if !child.has(key) && outer.iter().any(|name| !opposite.contains(name)) {
             place.warn_with_hint(
                 format!("the parent's {key} do not apply to this route"),
-                format!("repeat them here, or write `{key}: []` if that is meant"),
+                format!("repeat them here, or write `{key}: []` if that is intended"),
             );
         }
     }

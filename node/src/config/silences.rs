@@ -51,7 +51,7 @@ pub(crate) fn add_silences(config: &mut Config, options: &Options) -> Result<(),
     if ENTRIES_MAX < config.silences.len() {
         mistakes.push(Mistake::of_file(
             FLAG,
-            format!("more than {ENTRIES_MAX} silences; remove those that are over"),
+            format!("more than {ENTRIES_MAX} silences; remove those that have ended"),
         ));
     }
     if mistakes.is_empty() { Ok(()) } else { Err(Mistakes::new(mistakes)) }
@@ -113,12 +113,12 @@ fn schedule(block: &mut Block<'_>) -> Option<Schedule> {
 fn repetition(block: &mut Block<'_>) -> TimeInterval {
     let interval = interval::interval(block);
     if interval.is_unlimited() {
-        block
-            .section()
-            .mistake("the interval always holds; limit it, for example by times or weekdays");
+        block.section().mistake(
+            "the interval matches at all times; limit it, for example by times or weekdays",
+        );
     }
     for field in interval::PARTS.iter().filter_map(|key| block.field(key)).filter(Field::is_null) {
-        field.mistake_with_hint("nothing is written here", "leave the key out if it is no limit");
+        field.mistake_with_hint("the value is empty", "give a value, or remove the key");
     }
     interval
 }
@@ -163,12 +163,12 @@ mod tests {
         for (entry, old, new, expected) in [
             (WEEKLY, "a=b", "", "at least one matcher"),
             (WEEKLY, "a=b", "a=~.*", "at least one matcher"),
-            (WEEKLY, "weekdays: [monday]", "", "always holds"),
-            (WEEKLY, "weekdays", "times: ~, weekdays", "nothing is written"),
+            (WEEKLY, "weekdays: [monday]", "", "at all times"),
+            (WEEKLY, "weekdays", "times: ~, weekdays", "the value is empty"),
             (WEEKLY, "comment: x", "ends_at: 2030-01-01T10:00:00Z", "either starts_at"),
             (ONCE, "comment: x,", "", "\"comment\" is missing"),
             (ONCE, "02T", "01T", "after the start"),
-            (ONCE, "Z", "", "with an offset"),
+            (ONCE, "Z", "", "with a UTC offset"),
             (ONCE, "ends_at", "endsAt", "did you mean \"ends_at\""),
             (ONCE, "x", &"x".repeat(ENTRY_MAX_BYTES), "more than"),
         ] {

@@ -56,7 +56,8 @@ impl Config {
         let mut warnings = Vec::new();
         for text in texts {
             if deadline.is_some_and(|deadline| host::uptime() > deadline) {
-                let message = "the team's templates are slow, so they are not checked from here on";
+                let message = "the team's templates take too long to render, so the remaining ones \
+                    are not checked";
                 warnings.push(self.warning(&text.place, message, "simplify the templates above"));
                 break;
             }
@@ -100,7 +101,7 @@ impl Config {
             None => self.templates.iter().cloned().zip(self.template_places.clone()).collect(),
         };
         let hint = match team {
-            Some(_) => "correct the pattern: it starts in the team's directory",
+            Some(_) => "correct the pattern: it is relative to the team's directory",
             None => "correct the pattern: relative paths start in the directory of this file",
         };
 
@@ -122,7 +123,7 @@ impl Finding {
         let (effect, hint) = match kind {
             FlawKind::Undefined(_) => ("fail", "correct the name, or list its file in `templates`"),
             FlawKind::MissingDot(_) => {
-                ("lack its values", "add the dot: {{ template \"NAME\" . }}")
+                ("render empty values", "add the dot: {{ template \"NAME\" . }}")
             }
             FlawKind::TimeZone(_) => ("fail", "use an IANA name such as Europe/Berlin"),
             FlawKind::Regex(_) => ("fail", "use RE2 syntax, in which .* matches any text"),

@@ -256,7 +256,10 @@ fn triple(
     }
     if !reference.is_empty() {
         block.show(ref_key, reference.as_str());
-        block.mistake_at(ref_key, "no secret manager can resolve the reference");
+        block.mistake_at(
+            ref_key,
+            "secret manager references are not supported; give the value inline or in a file",
+        );
     }
     match (inline.as_str(), file.as_str()) {
         ("", "") => Source::None,
@@ -424,18 +427,18 @@ fn loose_url(text: &str) -> Result<Option<Url>, &'static str> {
         Some(0) if text.starts_with(':') => return Err("has no scheme before the colon"),
         Some(at) if starts_well && text[at..].starts_with(':') => &text[at + 1..],
         _ if text.split('/').next().unwrap_or("").contains(':') => {
-            return Err("has a colon in its first part; write it as http://host:port");
+            return Err("has a colon but no valid scheme; write it as http://host:port");
         }
         _ => text,
     };
     if let Some(after) = rest.strip_prefix("//") {
         let authority = after.split(['/', '?', '#']).next().unwrap_or("");
         if authority.contains([' ', '<', '>', '"']) {
-            return Err("must not have blanks, quotes or angle brackets in its host");
+            return Err("must not have spaces, quotes or angle brackets in its host");
         }
     }
     if bad_escape(rest) {
-        return Err("has a % that is followed by no two hexadecimal digits");
+        return Err("has a % that is not followed by two hexadecimal digits");
     }
     Ok(Url::parse(text).ok())
 }
@@ -587,7 +590,10 @@ fn choose(block: &Block<'_>, keys: [&'static str; 3], inline: String, file: Path
         block.both(first, second);
     }
     if !reference.is_empty() {
-        block.mistake_at(ref_key, "no secret manager can resolve the reference");
+        block.mistake_at(
+            ref_key,
+            "secret manager references are not supported; give the value inline or in a file",
+        );
     }
     if !inline.is_empty() {
         Source::Inline(inline.into())

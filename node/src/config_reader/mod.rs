@@ -176,8 +176,8 @@ impl<'a> Block<'a> {
     pub(crate) fn warn_if_blank(&self, keys: &[&'static str], effect: &str) {
         let mut fields = keys.iter().filter_map(|key| self.section.field(key));
         if let Some(field) = fields.find(Field::is_blank) {
-            let message = format!("nothing is written here, so {effect}");
-            field.warn_with_hint(message, "leave the key out if that is meant");
+            let message = format!("the value is empty, so {effect}");
+            field.warn_with_hint(message, "remove the key if that is intended");
         }
     }
 
@@ -366,7 +366,8 @@ impl<'a> Block<'a> {
         );
         if mixed && !self.rules.shown {
             self.section.warn(format!(
-                "{key} is given here and globally, once inline and once as a file: this one is used, Alertmanager before 0.35 may use the global one"
+                "{key} is set both here and globally, once inline and once as a file; Tocsin uses \
+                 this value, but Alertmanager before 0.35 may use the global one"
             ));
         }
         self.source(key, file_key, Form::Text, outer)

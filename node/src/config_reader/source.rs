@@ -103,10 +103,10 @@ fn check_link(text: &str) -> Result<(), &'static str> {
         return Err("must have a host");
     }
     if host.contains([' ', '"', '<', '>']) {
-        return Err("must not have blanks, quotes or angle brackets in its host");
+        return Err("must not have spaces, quotes or angle brackets in its host");
     }
     if bad_escape(rest) {
-        return Err("has a % that is followed by no two hexadecimal digits");
+        return Err("has a % that is not followed by two hexadecimal digits");
     }
     Ok(())
 }
@@ -149,12 +149,12 @@ impl HostPort {
         let host = if let Some(inner) = host.strip_prefix('[') {
             inner.strip_suffix(']').ok_or("has a bracket that is not closed, or no port")?
         } else if host.contains(':') {
-            return Err("has too many colons; an IPv6 address stands in brackets");
+            return Err("has too many colons; put an IPv6 address in brackets");
         } else {
             host
         };
         if host.contains(['[', ']']) || port.contains(['[', ']']) {
-            return Err("has a bracket in a wrong place");
+            return Err("has a misplaced bracket");
         }
         if port.is_empty() {
             return Err("has an empty port");

@@ -147,7 +147,10 @@ impl Engine {
             tokio::time::timeout(LAST_SNAPSHOT_MAX, shared.snapshot().run()).await,
             Ok(Ok(()))
         ) {
-            warn!("snapshot for Alertmanager is not written, the disk does not respond");
+            warn!(
+                "cannot write the Alertmanager-format snapshot at shutdown: the disk does not \
+                 respond"
+            );
         }
         shared.recorder.record(|| EventData::AlertmanagerShutdownEvent {});
         shared.recorder.close().await;
@@ -215,7 +218,10 @@ impl Engine {
 
         self.shared.dispatch.set_started();
         let groups = self.shared.dispatch.read(|groups| groups.len());
-        info!(alerts = self.shared.tables.alerts.len(), groups, "groups made");
+        info!(
+            alerts = self.shared.tables.alerts.len(),
+            groups, "built alert groups from the stored alerts"
+        );
         self.warn_of_long_waits();
     }
 
@@ -229,7 +235,8 @@ impl Engine {
             warn!(
                 ?wait,
                 ?interval,
-                "the peer timeout of all nodes together is no less than the smallest group_interval"
+                "failover to the last node can take longer than the smallest group_interval; lower \
+                 --cluster.peer-timeout or raise group_interval"
             );
         }
     }
@@ -457,8 +464,16 @@ impl Engine {
             // After a reload, the group's successor is due at once.
             Ok(_) => {}
             Err(_) => {
-                error!(group = group.0, "flush panicked, the group goes on at its next interval");
-                self.shared.note_loss(LossKind::Panic, "", "A flush has panicked.");
+                error!(
+                    group = group.0,
+                    "processing of an alert group panicked, will retry at the next group interval; \
+                     report this as a bug"
+                );
+                self.shared.note_loss(
+                    LossKind::Panic,
+                    "",
+                    "The processing of an alert group panicked.",
+                );
             }
         }
     }
@@ -477,7 +492,7 @@ impl Engine {
             self.shared.tasks.wait().await;
         };
         if tokio::time::timeout(STOP_GRACE, ended).await.is_err() {
-            debug!("requests under way were given up");
+            debug!("aborted unfinished notification requests at shutdown");
         }
     }
 }

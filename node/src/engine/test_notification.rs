@@ -61,13 +61,13 @@ async fn send(shared: &Shared, integration: &ActiveIntegration, alert: Alert) ->
     let sent = tokio::time::timeout(TIMEOUT, send).await;
     let error = match sent {
         Ok(Ok(sent)) if sent.missed || sent.postponed.is_some() => {
-            Some("some recipients have not got it; the log says why".to_owned())
+            Some("some recipients did not receive the test; see the node's log".to_owned())
         }
         Ok(Ok(sent)) => {
             sent.warnings.first().map(|one| format!("sent, but not as configured: {}", one.text))
         }
         Ok(Err(error)) => Some(report(&error)),
-        Err(_) => Some("no answer in time".to_owned()),
+        Err(_) => Some("no response in time".to_owned()),
     };
     if error.is_none() {
         record_success(shared, integration);

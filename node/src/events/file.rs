@@ -113,7 +113,7 @@ impl Destination {
                 event_type = event.kind,
                 output = %event.output,
                 %error,
-                "event cannot be written"
+                "cannot write an event to the event recorder's output"
             ),
         }
     }

@@ -64,7 +64,8 @@ impl KafkaOutput {
         counts: Arc<EventCounts>,
     ) -> Result<Self, BuildError> {
         if !parts.deny.is_empty() {
-            let why = "--receivers.deny-cidr cannot be kept with Kafka, whose brokers name others";
+            let why = "Kafka outputs cannot be used with --receivers.deny-cidr, because brokers \
+                can redirect the client to other addresses";
             return Err(BuildError::plain(why));
         }
         client_tls(config)?;
@@ -99,7 +100,11 @@ impl KafkaOutput {
         };
         if self.events.try_send(record).is_err() {
             self.counts.output_drops.with(&[&self.name]).inc();
-            warn!(component = "eventrecorder", output = %self.name, "queue for Kafka is full, event dropped");
+            warn!(
+                component = "eventrecorder",
+                output = %self.name,
+                "event dropped because the Kafka queue is full; check the brokers"
+            );
         }
         size
     }
@@ -150,7 +155,12 @@ impl KafkaWriter {
         let left = waiting.events.len() + self.queue.len();
         if left > 0 {
             self.counts.output_drops.with(&[&self.name]).add(left as u64);
-            warn!(component = "eventrecorder", output = %self.name, events = left, "events for Kafka given up");
+            warn!(
+                component = "eventrecorder",
+                output = %self.name,
+                events = left,
+                "dropped unsent events while closing the Kafka output"
+            );
         }
     }
 
@@ -271,14 +281,14 @@ impl Waiting {
 /// A failure to write events.
 #[derive(Debug, thiserror::Error)]
 enum KafkaError {
-    #[error("no answer in time")]
+    #[error("no response in time")]
     Slow,
     /// A text with the broker and the cause.
     #[error("{0}")]
     Network(String),
-    #[error("the broker says {0}")]
+    #[error("the broker returned {0}")]
     Refused(ProtocolError),
-    #[error("the topic does not exist, or this client may not see it")]
+    #[error("the topic does not exist, or this client is not authorized to access it")]
     NoTopic,
     #[error("tls_config cannot be used")]
     Tls(#[source] BuildError),

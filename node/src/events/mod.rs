@@ -83,7 +83,11 @@ impl Recorder {
         let ended = match writer.start() {
             Ok(ended) => Mutex::new(Some(ended)),
             Err(failure) => {
-                error!(component = "eventrecorder", error = %failure, "no thread for the event recorder, nothing is recorded");
+                error!(
+                    component = "eventrecorder",
+                    error = %failure,
+                    "cannot start the event recorder's thread; no events will be recorded"
+                );
                 return Self(None);
             }
         };
@@ -203,7 +207,10 @@ impl WriterThread {
         let built = host::compute(move || Outputs::build(&config, &parts, &counts)).await;
         let (outputs, failed) = built.unwrap_or_else(|_| (Outputs::default(), true));
         if failed && !self.outputs.is_empty() {
-            error!(component = "eventrecorder", "outputs cannot be replaced, the old ones stay");
+            error!(
+                component = "eventrecorder",
+                "cannot set up the new event recorder outputs; keeping the previous ones"
+            );
             outputs.discard();
             return;
         }

@@ -69,7 +69,12 @@ impl Outputs {
                 }
                 Err(failure) => {
                     failed = true;
-                    error!(component = "eventrecorder", output = output.name.as_deref(), error = %report(&failure), "event webhook cannot be used");
+                    error!(
+                        component = "eventrecorder",
+                        output = output.name.as_deref(),
+                        error = %report(&failure),
+                        "cannot set up the event recorder's webhook output"
+                    );
                 }
             }
         }
@@ -84,7 +89,12 @@ impl Outputs {
                 Ok(kafka) => outputs.push(Output::new(output, &name, OutputTarget::Kafka(kafka))),
                 Err(failure) => {
                     failed = true;
-                    error!(component = "eventrecorder", output = %name, error = %report(&failure), "Kafka cannot be used for events");
+                    error!(
+                        component = "eventrecorder",
+                        output = %name,
+                        error = %report(&failure),
+                        "cannot set up the event recorder's Kafka output"
+                    );
                 }
             }
         }

@@ -59,8 +59,8 @@ impl WebhookOutput {
             Source::Inline(url) => Ok(url.clone()),
             Source::File(path) => files::read_blocking(path),
         };
-        let url = url.map_err(|e| BuildError::new("URL of events", e))?;
-        let url = Url::parse(url.reveal()).map_err(|e| BuildError::new("URL of events", e))?;
+        let url = url.map_err(|e| BuildError::new("event webhook URL", e))?;
+        let url = Url::parse(url.reveal()).map_err(|e| BuildError::new("event webhook URL", e))?;
         // Without the path, which may hold a secret.
         let name = output.label(|| format!("webhook:{}", url.origin().ascii_serialization()));
         // Retries and tokens need real time, whatever clock the alerts have.
@@ -84,7 +84,11 @@ impl WebhookOutput {
     pub(super) fn queue(&self, event: Bytes) {
         if self.events.try_send(event).is_err() {
             self.counts.output_drops.with(&[&self.name]).inc();
-            warn!(component = "eventrecorder", output = %self.name, "queue of the webhook is full, event dropped");
+            warn!(
+                component = "eventrecorder",
+                output = %self.name,
+                "event dropped because the webhook's queue is full; check the webhook's server"
+            );
         }
     }
 
@@ -154,13 +158,24 @@ impl WebhookTarget {
         let mut backoff = self.backoff.min(BACKOFF_MAX);
         for attempt in 1..=self.attempts {
             let Err(failure) = self.try_once(&body).await else { return };
-            warn!(component = "eventrecorder", output = %self.name, attempt, error = failure, "events cannot be sent");
+            warn!(
+                component = "eventrecorder",
+                output = %self.name,
+                attempt,
+                error = failure,
+                "cannot send events to the webhook"
+            );
             if attempt < self.attempts {
                 tokio::time::sleep(backoff).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
             }
         }
-        error!(component = "eventrecorder", output = %self.name, attempts = self.attempts, "events given up");
+        error!(
+            component = "eventrecorder",
+            output = %self.name,
+            attempts = self.attempts,
+            "events dropped because all attempts to send them failed; check the webhook's server"
+        );
     }
 
     async fn try_once(&self, body: &Bytes) -> Result<(), String> {
@@ -174,7 +189,7 @@ impl WebhookTarget {
     async fn request(&self, body: &Bytes) -> Result<(), String> {
         let request = Request::json(Method::POST, self.url.clone(), body.to_vec());
         let answer = tokio::time::timeout(self.timeout, self.client.send(request)).await;
-        let answer = answer.map_err(|_| "no answer in time".to_owned())?;
+        let answer = answer.map_err(|_| "no response in time".to_owned())?;
         let answer = answer.map_err(|failure| report(&failure))?;
         answer.check().map_err(|failure| report(&failure))
     }

@@ -56,7 +56,7 @@ fn read<T>(
     if value.is_none() {
         warn!(
             component = "tracing",
-            variable, expected, "a variable of the environment is ignored"
+            variable, expected, "ignoring an environment variable with an unexpected value"
         );
     }
     value
@@ -65,7 +65,7 @@ fn read<T>(
 /// The URL for traces, if it is at the configured endpoint: that of another collector must not turn TLS off for this one.
 fn collector(endpoint: &str, env: Variables<'_>) -> Option<Url> {
     let is_base = env(&format!("{PREFIX}TRACES_ENDPOINT")).is_none();
-    read(env, "ENDPOINT", "a URL with host and port of tracing.endpoint", |text| {
+    read(env, "ENDPOINT", "a URL with the same host and port as tracing.endpoint", |text| {
         let mut url = Url::parse(text).ok()?;
         if is_base {
             url.set_path(&format!("{}{PATH}", url.path().trim_end_matches('/')));

@@ -64,7 +64,12 @@ async fn run(mut queue: Queue, exporter: Exporter) {
         }
         let lost = queue.dropped.swap(0, Ordering::Relaxed);
         if lost > 0 {
-            warn!(component = "tracing", spans = lost, "spans dropped, too many were waiting");
+            warn!(
+                component = "tracing",
+                spans = lost,
+                "trace spans dropped because the export queue was full; check the collector, or \
+                 lower sampling_fraction"
+            );
         }
         if let Some(flushed) = flushed {
             // The caller may have timed out.
@@ -88,9 +93,19 @@ async fn send(exporter: &Exporter, spans: Vec<otlp::SpanData>) {
         let left = deadline.saturating_duration_since(Instant::now());
         let pause = error.retry_after().map(|asked| asked.max(wait));
         let Some(pause) = pause.filter(|pause| *pause < left) else {
-            return warn!(component = "tracing", spans = count, error = %report(&error), "spans could not be delivered");
+            return warn!(
+                component = "tracing",
+                spans = count,
+                error = %report(&error),
+                "spans could not be delivered to the trace collector; check tracing.endpoint"
+            );
         };
-        debug!(component = "tracing", spans = count, error = %report(&error), "will retry");
+        debug!(
+            component = "tracing",
+            spans = count,
+            error = %report(&error),
+            "cannot export trace spans, will retry"
+        );
         tokio::time::sleep(pause).await;
         wait = wait.mul_f64(1.5);
     }

@@ -40,13 +40,13 @@ pub(super) struct Exporter {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ExportError {
     /// No connection, or it broke.
-    #[error("the receiver of spans cannot be reached")]
+    #[error("cannot reach the trace collector")]
     Network(#[source] BoxError),
     /// HTTP: status and `Retry-After`.
-    #[error("the receiver of spans answered {0}")]
+    #[error("the trace collector returned {0}")]
     Status(u16, Duration),
     /// gRPC: code and text.
-    #[error("the receiver of spans answered code {0}: {1}")]
+    #[error("the trace collector returned gRPC code {0}: {1}")]
     Code(u32, String),
 }
 
@@ -105,7 +105,7 @@ impl Exporter {
     /// One attempt.
     pub(super) async fn send(&self, message: Bytes) -> Result<(), ExportError> {
         let attempt = tokio::time::timeout(self.timeout, self.post(message));
-        let late = |_| format!("no answer within {:?}", self.timeout);
+        let late = |_| format!("no response within {:?}", self.timeout);
         attempt.await.map_err(|elapsed| ExportError::Network(late(elapsed).into()))?
     }
 
@@ -201,6 +201,6 @@ fn complain(answer: &[u8]) {
         otlp::ExportResponse::decode(answer).ok().and_then(|answer| answer.partial_success);
     if let Some(part) = partly.filter(|part| part.rejected_spans > 0) {
         let (spans, why) = (part.rejected_spans, part.error_message.as_str());
-        warn!(component = "tracing", spans, why, "the receiver refused some spans");
+        warn!(component = "tracing", spans, why, "the trace collector rejected some spans");
     }
 }

@@ -8,8 +8,8 @@ use tocsin_service::health::{Code, Finding};
 use super::members::called;
 
 const TRUST_REMEDY: &str = "Compare `--cluster.secret-file`, `--cluster.label` and \
-    `--cluster.tls-config`. A node with `--notify.dry-run` never joins live nodes, whose \
-    notifications it would swallow.";
+    `--cluster.tls-config` between the nodes. A node with `--notify.dry-run` can join only other \
+    dry-run nodes.";
 
 /// `refusals` are the hosts with which a TLS handshake has failed, and the errors.
 pub(super) fn findings(
@@ -139,7 +139,10 @@ fn untrusted(host: IpAddr, why: &str) -> Finding {
         Code::PeerUntrusted,
         &host.to_string(),
         &format!("A cluster secret or certificate was refused in a handshake with {host}."),
-        &format!("Last error: {why}. Nodes without mutual trust share nothing, and each notifies."),
+        &format!(
+            "Last error: {why}. Nodes that do not trust each other share no state, and send \
+             duplicate notifications."
+        ),
         TRUST_REMEDY,
     )
 }

@@ -35,7 +35,7 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
             Effect::RunsInPart => ("invalid", correct),
             Effect::KeepsVersion | Effect::IsLeftOut => ("not loaded", correct),
             Effect::IsRemoved => (
-                "deleted, so the start has removed the team",
+                "deleted, so the team was removed at startup",
                 "Run `tocsin amtool config reload` to confirm that. To keep the team, first \
                  restore its file; `teams.json` in the data directory still has the text.",
             ),
@@ -65,7 +65,8 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
             "",
             "The configuration notifies nobody.",
             "No route leads to a receiver with an integration.",
-            "Add one to alertmanager.yml, and run `tocsin amtool config reload`.",
+            "Add an integration to a receiver in alertmanager.yml, and run `tocsin amtool config \
+             reload`.",
         ));
     }
 
@@ -133,7 +134,7 @@ fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
             Code::FileUnreadable,
             node,
             &format!("Node {node} cannot list its templates, teams or silence files."),
-            &format!("{error}. A start leaves these files out."),
+            &format!("{error}. The node skips these files when it starts."),
             "Let the node's user read that path, then reload.",
         ));
     }
@@ -158,7 +159,7 @@ fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
             Code::ReceiverUnusable,
             receiver,
             &format!("No notification to {receiver} ({}) can be built.", objection.integration),
-            &format!("A rehearsal with sample alerts failed: {}.{more}", objection.cause),
+            &format!("A check with sample alerts failed: {}.{more}", objection.cause),
             "Correct that setting and reload. A corrected secret file needs no reload; it must \
              hold the value alone, without quotes or comments.",
         ));
@@ -170,7 +171,8 @@ fn file_findings(node: &str, files: &FileProblems) -> Vec<Finding> {
             node,
             &format!("The data disk of {node} is nearly full."),
             &format!("{} MiB are free at `--storage.path`.", free_bytes >> 20),
-            "Free space or enlarge the disk, before alerts and silences cannot be stored.",
+            "Free up space or enlarge the disk. Once it is full, alerts and silences cannot be \
+             stored.",
         ));
     }
     findings

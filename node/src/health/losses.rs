@@ -12,25 +12,29 @@ pub(super) fn finding(loss: &Loss) -> Finding {
             Code::NotificationsLost,
             format!("Notifications to {subject} lose their content in a redirect."),
             format!("The URL of {detail} has moved, and the redirected request has no body."),
-            "Configure the new URL, which often only begins with https, and reload.",
+            "Configure the new URL and reload. Often, only http:// must change to https://.",
         ),
         LossKind::Recipient => (
             Code::NotificationsLost,
             format!("Notifications to {subject} miss some recipients."),
-            format!("The service behind {detail} has refused a recipient. The log names which."),
+            format!(
+                "The service behind {detail} has refused a recipient. The node's log names the \
+                 recipient."
+            ),
             "Correct or remove that recipient, and reload.",
         ),
         LossKind::Dropped => (
             Code::NotificationsLost,
             format!("A notification to {subject} was dropped."),
             format!("Cause: {detail}."),
-            "See in History what was missed. The finding ends after an hour, or with a reload.",
+            "The History page shows what was missed. This finding clears after an hour, or with a \
+             reload.",
         ),
         LossKind::Panic => (
             Code::NotificationsLost,
-            "A defect in Tocsin has interrupted a notification.".to_owned(),
-            format!("{detail} The next flush tries again."),
-            "Report the defect, with the panic from the node's log.",
+            "A bug in Tocsin has interrupted a notification.".to_owned(),
+            format!("{detail} The node retries at the next group interval."),
+            "Report the bug, with the panic message from the node's log.",
         ),
         LossKind::NameLimit => (
             Code::LimitReached,
@@ -40,8 +44,11 @@ pub(super) fn finding(loss: &Loss) -> Finding {
         ),
         LossKind::Expired => (
             Code::AlertsExpired,
-            "Firing alerts have expired when they arrive, and notify nobody.".to_owned(),
-            format!("{detail} It advances with each post, so the sender's clock is behind."),
+            "Firing alerts have already expired when they arrive, so nobody is notified."
+                .to_owned(),
+            format!(
+                "{detail} The end time advances with each request, so the sender's clock is behind."
+            ),
             "Correct the clock of the host that runs Prometheus.",
         ),
     };

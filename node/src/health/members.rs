@@ -225,7 +225,7 @@ fn secret_files(nodes: &[&Node]) -> Option<Finding> {
     Some(Finding::new(
         Code::SecretFilesDiffer,
         "",
-        "The nodes name different files for a destination or a secret.",
+        "The nodes use different file paths for a destination or a secret.",
         &format!("A key such as `url_file` or `password_file` has one value on {names}."),
         COPY_FILES,
     ))
@@ -276,7 +276,7 @@ fn differing_flags(nodes: &[&Node]) -> Vec<Finding> {
             Code::FlagsDiffer,
             flag,
             &format!("The nodes differ in {flag}."),
-            &format!("It is {values}."),
+            &format!("The value is {values}."),
             "Give all nodes the same value, and restart them one at a time.",
         ))
     };

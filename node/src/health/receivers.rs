@@ -15,8 +15,8 @@ use crate::engine::{Backlog, Failing, Handle};
 const REPORTED_FOR: Duration = Duration::from_secs(3600);
 /// Failing integrations that get a finding each; more share one.
 const SEPARATE_MAX: usize = 3;
-const ENDING: &str = "The Routes page lists each receiver's last error. The finding ends with the \
-    next delivery, or with a successful test notification.";
+const ENDING: &str = "The Routes page lists each receiver's last error. This finding clears with \
+    the next delivery, or with a successful test notification.";
 
 /// By the names of receiver and integration.
 pub(super) type Failures = BTreeMap<(String, String), Failing>;

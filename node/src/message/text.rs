@@ -91,7 +91,12 @@ pub(crate) fn read_template(path: &Path) -> std::io::Result<String> {
     };
     let good = bytes.utf8_error().valid_up_to();
     let line = 1 + bytes.as_bytes()[..good].iter().filter(|byte| **byte == b'\n').count();
-    warn!(component = "configuration", file = %path.display(), line, "template is not UTF-8 here, what is wrong is shown as \u{fffd}");
+    warn!(
+        component = "configuration",
+        file = %path.display(),
+        line,
+        "template is not UTF-8; invalid bytes are shown as \u{fffd}; save the file as UTF-8"
+    );
     Ok(String::from_utf8_lossy(bytes.as_bytes()).into_owned())
 }
 

@@ -120,7 +120,7 @@ pub(crate) trait Notify: Sized {
         _call: Call<'_>,
         _line: String,
     ) -> impl Future<Output = Result<Sent, SendError>> + Send {
-        async { Err(SendError::invalid("the integration is no chat")) }
+        async { Err(SendError::invalid("the integration does not support chat messages")) }
     }
 }
 

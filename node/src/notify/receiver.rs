@@ -15,7 +15,8 @@ use crate::config_reader::global::Global;
 use crate::config_reader::{Block, Rules};
 
 /// The hint for an unquoted `null` as the name of a receiver.
-pub(crate) const QUOTE_NULL: &str = "write \"null\" in quotes: without them, YAML reads no name";
+pub(crate) const QUOTE_NULL: &str =
+    "write \"null\" in quotes: without them, YAML reads it as an empty value";
 
 /// A receiver.
 #[derive(Clone, Debug)]
@@ -207,8 +208,9 @@ fn warn_of_split_entry(integrations: &[Field<'_>]) {
 
     for alone in mappings.filter(has_flag).filter(|one| one.entries().len() == 1) {
         alone.warn_with_hint(
-            "this is an integration of its own, and its send_resolved applies to no other",
-            "if it belongs to its neighbour, remove the dash between them",
+            "this entry is a separate integration, so its send_resolved does not affect the other \
+             entries",
+            "if send_resolved belongs to the adjacent entry, remove the dash between them",
         );
     }
 }
@@ -250,7 +252,7 @@ fn entry<'a>(mapping: &Field<'a>, keys: &[&str]) -> Option<Field<'a>> {
 
 fn block_of<'a>(field: &Field<'a>, kind: &str) -> Option<Section<'a>> {
     if field.is_null() {
-        field.mistake_with_hint(format!("missing {kind} config"), "an empty one is written as {}");
+        field.mistake_with_hint(format!("missing {kind} config"), "write {} to use the defaults");
         return None;
     }
     field.section()

@@ -69,7 +69,7 @@ impl Sink {
             }
         };
         if tokio::time::timeout(limit, flushed).await.is_err() {
-            warn!(component = "tracing", "some spans were not delivered, the node stops");
+            warn!(component = "tracing", "some trace spans were not exported before shutdown");
         }
     }
 }

@@ -456,7 +456,8 @@ fn listen(
     if gate.is_none() && !has_roles && !address.ip().is_loopback() {
         warn!(
             %address,
-            "whoever reaches this address can read and change alerts and silences: use --web.config.file"
+            "no authentication is configured: anyone who can reach this address can read and \
+             change alerts and silences; use --web.config.file"
         );
     }
     match gate.filter(|gate| gate.tls().is_some()) {

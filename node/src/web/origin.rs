@@ -27,7 +27,8 @@ pub(super) fn refuse(web: &Web, head: &request::Parts) -> Option<Response<Body>>
         let origin = format!("{origin:.200}");
         warn!(
             component = "api",
-            origin, "request from another site refused, see --web.cors.origin"
+            origin,
+            "cross-origin request refused; to allow this origin, add it to --web.cors.origin"
         );
     }
 
@@ -36,9 +37,10 @@ pub(super) fn refuse(web: &Web, head: &request::Parts) -> Option<Response<Body>>
     }
     let writes = !matches!(head.method, Method::GET | Method::HEAD);
     (writes && is_foreign).then(|| {
-        let text = "requests from pages of other sites are refused, see --web.cors.origin\n\
-            If this is the node's own page behind a proxy, let the proxy pass the name on that the browser asks for \
-            (nginx: proxy_set_header Host $http_host;), or start the node with --web.external-url.\n";
+        let text =
+            "requests from pages of other sites are refused, see --web.cors.origin\nIf this is the \
+             node's own page behind a proxy, make the proxy forward the Host header (nginx: \
+             proxy_set_header Host $http_host;), or start the node with --web.external-url.\n";
         plain_response(StatusCode::FORBIDDEN, text)
     })
 }

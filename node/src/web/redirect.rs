@@ -59,7 +59,7 @@ pub(super) fn unknown(
                 .response()
         }
         ["debug", "pprof", ..] => {
-            plain_response(StatusCode::NOT_IMPLEMENTED, "this profile is not offered\n")
+            plain_response(StatusCode::NOT_IMPLEMENTED, "this profile is not supported\n")
         }
         _ => {
             let lower: Vec<String> = parts.iter().map(|part| part.to_ascii_lowercase()).collect();

@@ -201,7 +201,8 @@ async fn crash_by_input_is_unknown_to_every_endpoint() {
         let shown = String::from_utf8_lossy(&bytes);
         let status = answer.split(' ').nth(1).unwrap_or_else(|| panic!("no answer to {shown:?}"));
         // On a machine that stands still, a sender that closes its half counts as gone.
-        let gone = answer.ends_with("the sender has gone\n");
+        let gone =
+            answer.ends_with("the sender closed the connection while this node was stalled\n");
         let fine = !status.starts_with('5') || status == "501" || gone;
         assert!(fine, "{answer}\nto {shown:?}");
     }

@@ -444,7 +444,7 @@ fn certificate_that_is_not_trusted_is_one_clear_line() {
     let port = node.port;
     check_unreachable(
         &format!("https://me:secret@127.0.0.1:{port}"),
-        "the server's certificate \"rcgen self signed cert\" is signed by no authority known here: ",
+        "the server's certificate \"rcgen self signed cert\" is signed by an unknown authority: ",
     );
     let ask = |host: &str| {
         tocsin()
@@ -469,7 +469,7 @@ fn certificate_of_an_authority_is_named_as_such() {
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     let node = secured(params);
     let port = node.port;
-    check_unreachable(&format!("https://127.0.0.1:{port}"), "is that of an authority (CA:TRUE)");
+    check_unreachable(&format!("https://127.0.0.1:{port}"), "is a CA certificate (CA:TRUE)");
 }
 
 #[test]

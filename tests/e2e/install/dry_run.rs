@@ -126,7 +126,7 @@ fn a_dry_run_does_not_join_a_live_node() {
     dry.start();
 
     until(from_ref(&dry), "it is refused", |node| node.logged("and --notify.dry-run") > 0);
-    assert_eq!(dry.logged("would take its records for sent notifications"), 1);
+    assert_eq!(dry.logged("joins only other dry-run nodes"), 1);
     assert_eq!(live.json("/api/v2/status")["cluster"]["peers"].as_array().map(Vec::len), Some(1));
 }
 

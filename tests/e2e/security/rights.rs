@@ -141,9 +141,10 @@ fn an_open_cluster_and_an_open_port_are_warned_of_or_refused() {
     };
     let open = ["--web.listen-address=0.0.0.0:0", "--cluster.listen-address=127.0.0.1:0"];
     let mut node = Process::start("node", &mut command(&open));
-    for warning in
-        ["whoever reaches the cluster port can change", "whoever reaches this address can read"]
-    {
+    for warning in [
+        "anyone who can reach the cluster port can change",
+        "anyone who can reach this address can read",
+    ] {
         node.wait_line(warning, |line| {
             (line.contains("level=WARN") && line.contains(warning)).then_some(())
         });
@@ -155,7 +156,7 @@ fn an_open_cluster_and_an_open_port_are_warned_of_or_refused() {
     let both = ["--cluster.secret-file=secret", "--cluster.tls-config=tls.yml"];
     let refused = command(&open).args(both).output().expect("it runs");
     let said = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success() && said.contains("exclude each other"), "{said}");
+    assert!(!refused.status.success() && said.contains("cannot be used together"), "{said}");
 }
 
 #[test]

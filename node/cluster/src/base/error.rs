@@ -7,7 +7,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// The data directory.
-    #[error("storage cannot be used")]
+    #[error("cannot open storage")]
     Store(#[from] StoreError),
     /// The cluster port.
     #[error("cannot listen on {address} for the cluster (--cluster.listen-address{})", hint(.source))]
@@ -18,7 +18,7 @@ pub enum ClusterError {
         source: io::Error,
     },
     /// An address that is not `host:port`.
-    #[error("{flag}: {value:?} is no host:port")]
+    #[error("{flag}: {value:?} is not a valid address; write it as host:port")]
     Address {
         /// Its flag.
         flag: &'static str,
@@ -32,7 +32,10 @@ pub enum ClusterError {
     #[error("cannot start the cluster's thread")]
     Thread(#[source] io::Error),
     /// Another live node has this node's name.
-    #[error("the name {name:?} is in use by another live node of the cluster")]
+    #[error(
+        "the name {name:?} is in use by another live node of the cluster; give each node its own \
+         --cluster.peer-name"
+    )]
     NameInUse {
         /// The name.
         name: String,
@@ -51,7 +54,7 @@ pub enum StoreError {
         source: io::Error,
     },
     /// Another process uses the directory.
-    #[error("another process uses {}", path.display())]
+    #[error("another process uses {}; stop it, or change --storage.path", path.display())]
     Locked {
         /// The lock file.
         path: PathBuf,

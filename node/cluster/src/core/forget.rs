@@ -31,7 +31,7 @@ pub enum ForgetResult {
 #[derive(Debug, thiserror::Error)]
 pub enum ForgetError {
     /// No node that responded knows the name.
-    #[error("no node lists a member {name:?}; the members are {}", .members.join(", "))]
+    #[error("the cluster has no member named {name:?}; the members are {}", .members.join(", "))]
     Unknown {
         /// The requested name.
         name: String,
@@ -102,7 +102,7 @@ impl Core {
 
         // Has the stored peers written again, even if the view no longer counted the member.
         self.view.send_modify(|_| {});
-        info!(peer = name, "peer forgotten");
+        info!(peer = name, "peer removed from the member list");
         response
     }
 

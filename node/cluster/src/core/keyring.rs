@@ -57,7 +57,11 @@ impl Core {
         let error = loaded.err();
         let previous = std::mem::replace(&mut lock(&self.net.keyring).error, error.clone());
         if error.is_some() && (self.net.may_log("credentials") || previous.is_none()) {
-            error!(error, "changed cluster credentials are invalid, keeping the previous ones");
+            error!(
+                error,
+                "changed cluster credentials are invalid, keeping the previous ones; correct the \
+                 files before the next restart"
+            );
         }
 
         self.set_status(|status| {

@@ -122,19 +122,33 @@ fn log_rank_change(before: &View, after: &View) {
             let others = after.members.iter().filter(same).count();
             warn!(
                 others,
-                live, "other nodes run another configuration: this node lets them notify first"
+                live,
+                "other nodes run a different configuration, so they send notifications first; copy \
+                 the same files to all nodes and reload"
             );
         }
         Some(RankPenalty::Clock) => {
-            warn!(live, "the clock is far from the others': this node lets them notify first");
+            warn!(
+                live,
+                "this node's clock differs from the cluster's, so other nodes send notifications \
+                 first; check NTP"
+            );
         }
         Some(RankPenalty::Disk) => {
-            warn!(live, "storage failed: this node lets others notify first");
+            warn!(
+                live,
+                "storage failed on this node, so other nodes send notifications first; check the \
+                 disk"
+            );
         }
         Some(RankPenalty::Link) => {
-            warn!(live, "a peer reaches more members: this node lets that peer notify first");
+            warn!(
+                live,
+                "a peer reaches more cluster members than this node, so that peer sends \
+                 notifications first; check the network"
+            );
         }
-        None => info!(live, "this node notifies in its turn again"),
+        None => info!(live, "this node has recovered and sends its share of notifications again"),
     }
 }
 
@@ -149,7 +163,8 @@ fn log_rivals(before: &View, after: &View) {
                 address,
                 peer = name,
                 other = rival,
-                "two nodes advertise the same address, at which only one can be reached: check their --cluster.advertise-address"
+                "two nodes advertise the same address, so only one of them is reachable; check \
+                 their --cluster.advertise-address"
             );
         }
     }
@@ -298,10 +313,17 @@ impl Core {
             (None, MemberState::Live) => info!(peer, "peer joined"),
             (_, MemberState::Live) => info!(peer, "peer is back"),
             (_, MemberState::Left) => info!(peer, "peer left"),
-            (_, MemberState::Dead) => warn!(peer, "peer is dead, its address refuses connections"),
+            (_, MemberState::Dead) => warn!(
+                peer,
+                "peer is dead: its address refuses connections; check that the node is running"
+            ),
             // It has connected, and not answered yet.
-            (Some(MemberState::Left), MemberState::Unreachable) => info!(peer, "peer starts again"),
-            (_, MemberState::Unreachable) => warn!(peer, "peer is unreachable"),
+            (Some(MemberState::Left), MemberState::Unreachable) => {
+                info!(peer, "peer is restarting");
+            }
+            (_, MemberState::Unreachable) => {
+                warn!(peer, "peer is unreachable; check its host and the network");
+            }
         }
         if change.to != MemberState::Live {
             self.claims.wake_waiting();

@@ -38,7 +38,10 @@ pub(super) async fn supervise(core: &Core) {
                 while !core.net.rounds.due().is_empty() && rounds.changed().await.is_ok() {}
             };
             if tokio::time::timeout(CATCH_UP - spent, done).await.is_err() {
-                warn!("no digest sync with a peer in time, going on");
+                warn!(
+                    "timed out syncing state with a peer; continuing with the state that this node \
+                     has"
+                );
             }
             spent += mono::now().saturating_sub(now);
         }

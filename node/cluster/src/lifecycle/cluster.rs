@@ -80,7 +80,8 @@ impl Cluster {
         {
             warn!(
                 why = why.label(),
-                "what was posted is in memory, but not yet as safe as promised"
+                "change accepted, but the disk or the peers did not confirm it, so a crash could \
+                 lose it; run `tocsin doctor`"
             );
         }
         (value, outcome)
@@ -247,7 +248,10 @@ impl Cluster {
 
         // The log's thread writes what is queued and ends.
         if let Err(error) = Job::new(subject, CLOSE_MAX, move || store.close()).run().await {
-            error!(%error, "storage is not closed, the last changes may be missing on disk");
+            error!(
+                %error,
+                "cannot close storage cleanly; the latest changes may be missing on disk"
+            );
         }
     }
 

@@ -37,14 +37,21 @@ pub(super) async fn bind(core: &Arc<Core>) -> Result<Box<dyn Listener>, ClusterE
         }
     });
     warn_of_trust(core);
-    info!(address = %bound, advertise = %mine, name = core.identity.id, "cluster listens");
+    info!(
+        address = %bound,
+        advertise = %mine,
+        name = core.identity.id,
+        "listening for cluster peers"
+    );
     Ok(listener)
 }
 
 pub(super) fn warn_of_trust(core: &Core) {
     if matches!(core.options.trust, Trust::Anyone) {
         warn!(
-            "cluster connections are encrypted but not authenticated: whoever reaches the cluster port can change alerts and silences; use --cluster.secret-file or --cluster.tls-config"
+            "cluster connections are encrypted but not authenticated: anyone who can reach the \
+             cluster port can change alerts and silences; use --cluster.secret-file or \
+             --cluster.tls-config"
         );
     }
 }

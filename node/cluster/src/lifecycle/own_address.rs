@@ -39,7 +39,11 @@ pub(super) async fn follow(core: &Core) {
         let Ok(before) = lock(&core.members).me.address.parse::<SocketAddr>() else { continue };
         let found = lookup(core, host, before.port()).await;
         let Some(advertise) = found.first().filter(|_| !found.contains(&before)) else { continue };
-        info!(%advertise, %before, "the name of this node leads to another address now");
+        info!(
+            %advertise,
+            %before,
+            "this node's host name resolves to a new address; advertising that address to peers"
+        );
         core.with_members(|members, _| members.me.address = advertise.to_string());
         core.net.moved.notify_one();
     }
@@ -57,7 +61,7 @@ async fn lookup(core: &Core, host: &str, port: u16) -> Vec<SocketAddr> {
     let found = address::resolve_host(host, port, core.options.resolve_timeout).await;
     found.unwrap_or_else(|error| {
         if core.net.may_log("own name") {
-            warn!(host, error = %error, "the name in {FLAG} leads nowhere yet, will look again");
+            warn!(host, error = %error, "cannot resolve the host name in {FLAG}, will retry");
         }
         Vec::new()
     })
@@ -81,7 +85,9 @@ async fn find_out(core: &Core, bound: SocketAddr) -> IpAddr {
     if address::is_public(found) && !core.options.allow_public_advertise {
         warn!(
             advertise = %found,
-            "the address found for the other nodes is a public one: give another with {FLAG}, or allow it with --cluster.allow-insecure-public-advertise-address-discovery"
+            "the automatically detected advertise address is public; set a private address with \
+             {FLAG}, or allow the public one with \
+             --cluster.allow-insecure-public-advertise-address-discovery"
         );
     }
     found

@@ -56,7 +56,10 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
     if settle <= elapsed {
         if !settle.is_zero() {
             core.counts.unsettled.inc();
-            warn!("not settled within the settle timeout, going on");
+            warn!(
+                "the cluster did not settle within --cluster.settle-timeout; starting to send \
+                 notifications anyway"
+            );
         }
         return None;
     }
@@ -76,13 +79,13 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         let first = elapsed < JOIN_ALL;
         let expected = live.iter().map(|(_, peer)| peer.status.ready_members).max();
         if elapsed < DISCOVER && Some(live.len() as u64) < expected {
-            return Some("joining members that a peer knows".into());
+            return Some("connecting to members discovered through a peer".into());
         }
 
         // The synced peer may have been starting too, and have lacked records during the sync.
         let unsynced = live.iter().find(|(id, peer)| peer.status.ready && !synced(id));
         if let Some((id, _)) = unsynced.filter(|_| elapsed < SYNC_ALL) {
-            return Some(format!("first digest sync with {id}"));
+            return Some(format!("waiting for the initial state sync with {id}"));
         }
 
         return match (untried, connecting) {
@@ -92,7 +95,7 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         };
     }
     if let Some((id, _)) = live.iter().find(|(id, peer)| peer.status.ready && !synced(id)) {
-        return Some(format!("first digest sync with {id}"));
+        return Some(format!("waiting for the initial state sync with {id}"));
     }
     if is_early && let Some(address) = untried {
         return Some(format!("joining {address}"));
@@ -101,16 +104,18 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
         return Some(format!("joining {id}"));
     }
     if let Some((id, _)) = live.iter().find(|(id, _)| !synced(id)) {
-        return Some(format!("first digest sync with {id}, which is starting too"));
+        return Some(format!(
+            "waiting for the initial state sync with {id}, which is also starting"
+        ));
     }
     if live.is_empty() && is_early && !unreached.is_empty() {
-        return Some("no configured peer answers yet".into());
+        return Some("no configured peer has responded yet".into());
     }
     if live.is_empty()
         && is_early
         && let Some(name) = members.unresolved()
     {
-        return Some(format!("{name} leads to no address yet"));
+        return Some(format!("{name} does not resolve to an address yet"));
     }
     None
 }

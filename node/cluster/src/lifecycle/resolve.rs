@@ -63,7 +63,11 @@ pub(super) async fn once(core: &Arc<Core>) {
             Err(error) => {
                 core.counts.refresh_joins_failed.inc();
                 if *may_log.get_or_insert_with(|| core.net.may_log("resolve")) {
-                    warn!(peer, error = %error, "cannot resolve the address of a peer");
+                    warn!(
+                        peer,
+                        error = %error,
+                        "cannot resolve the address of a peer; check --cluster.peer and DNS"
+                    );
                 }
             }
         }

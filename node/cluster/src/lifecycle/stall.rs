@@ -24,7 +24,11 @@ pub(super) async fn watch(core: &Core) {
             live.map(|(id, _)| id.clone()).collect()
         });
         if let Some(length) = stalled {
-            warn!(?length, "process stood still, catching up");
+            warn!(
+                ?length,
+                "this process was stalled (suspended or starved of CPU) and is catching up; check \
+                 the host's load if this repeats"
+            );
             if LONG_STALL <= length {
                 // Before others see that the stall is over.
                 core.note_ingest_gap(Duration::ZERO);

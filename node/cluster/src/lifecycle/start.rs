@@ -59,7 +59,10 @@ fn open_store(
     let log = load(state, now_ms, |load| Log::open(dir, options.sync, load, source, counts))?;
     let files = log.corrupt_files();
     if files > 0 {
-        warn!(files, "part of the storage is damaged, what peers have is fetched again");
+        warn!(
+            files,
+            "some storage files are damaged; lost data will be restored from peers that have a copy"
+        );
     }
     Ok(Arc::new(log))
 }
@@ -188,7 +191,8 @@ impl Core {
                 }
             })
             .map_err(ClusterError::Thread)?;
-        let ended = || ClusterError::Thread(std::io::Error::other("it ended at once"));
+        let ended =
+            || ClusterError::Thread(std::io::Error::other("the thread exited during startup"));
         start.await.map_err(|_| ended())?
     }
 }
@@ -247,8 +251,8 @@ mod tests {
         assert_eq!(warnings_of_a_start(empty.path()), "");
         std::fs::write(damaged.path().join("snap-000000000001"), "no snapshot").unwrap();
         let warnings = warnings_of_a_start(damaged.path());
-        let expected =
-            "part of the storage is damaged, what peers have is fetched again\nfiles=1\n";
+        let expected = "some storage files are damaged; lost data will be restored from peers that \
+            have a copy\nfiles=1\n";
         assert!(warnings.contains(expected), "{warnings}");
     }
 

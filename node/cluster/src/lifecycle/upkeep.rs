@@ -66,7 +66,10 @@ fn warn_of_clocks(core: &Core) {
         let doubt = facts.round_trip.unwrap_or_default() / 2;
         let apart = Duration::from_millis(offset_ms.unsigned_abs()).saturating_sub(doubt);
         if CLOCKS_APART < apart && core.net.may_log("clock") {
-            warn!(peer, offset_ms, "the clock of a peer differs from this node's, check both");
+            warn!(
+                peer,
+                offset_ms, "the clock of a peer differs from this node's; check NTP on both hosts"
+            );
         }
     }
 }

@@ -50,16 +50,27 @@ pub(crate) async fn accept(core: Arc<Core>, mut listener: Box<dyn Listener>) {
                         Ok(Ok(Some(session))) => session.run(core).await,
                         Ok(Ok(None)) => {}
                         Ok(Err(error)) if core.net.may_log("handshake") => {
-                            warn!(%from, error = %error, "handshake failed");
+                            warn!(
+                                %from,
+                                error = %error,
+                                "handshake failed on an incoming cluster connection"
+                            );
                         }
-                        Ok(Err(error)) => debug!(%from, error = %error, "handshake failed"),
-                        Err(_) => debug!(%from, "handshake timed out"),
+                        Ok(Err(error)) => debug!(
+                            %from,
+                            error = %error,
+                            "handshake failed on an incoming cluster connection"
+                        ),
+                        Err(_) => debug!(
+                            %from,
+                            "handshake timed out on an incoming cluster connection"
+                        ),
                     }
                 });
             }
             Err(error) => {
                 // Out of descriptors, for example: some may soon be closed.
-                warn!(error = %error, "cannot accept on the cluster port");
+                warn!(error = %error, "cannot accept a connection on the cluster port, will retry");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
@@ -112,7 +123,7 @@ async fn handshake(core: &Arc<Core>, io: Io, from: SocketAddr) -> io::Result<Opt
         report_refusal(
             core,
             from,
-            "the other side's certificate has no name of client_allowed_sans",
+            "the peer's certificate has no name that is listed in client_allowed_sans",
         );
         return Ok(None);
     };
@@ -159,26 +170,33 @@ fn peer(hello: &Hello, from: SocketAddr) -> member::PeerInfo {
 
 fn objection(core: &Core, hello: &Hello, peer: &member::PeerInfo) -> Option<(RejectCode, String)> {
     if hello.label_hash != key_hash(core.options.label.as_bytes()) {
-        let why = "the cluster label differs, or only one side is a dry run, which would swallow \
-                   the notifications of live nodes";
+        let why = "the cluster label differs, or only one of the two nodes is a dry run; compare \
+            --cluster.label and --notify.dry-run";
         return Some((RejectCode::Label, why.into()));
     }
     if hello.proto_max < PROTO_MIN || PROTO_MAX < hello.proto_min {
-        let text = format!("this node speaks protocol {PROTO_MIN} to {PROTO_MAX}");
+        let text = format!(
+            "incompatible releases: only cluster protocol versions {PROTO_MIN} to {PROTO_MAX} are \
+             supported"
+        );
         return Some((RejectCode::Protocol, text));
     }
     if peer.id == core.identity.id {
         let same = peer.incarnation == core.identity.generation;
-        return (!same).then(|| (RejectCode::NameInUse, "this node has that name".into()));
+        return (!same).then(|| {
+            (RejectCode::NameInUse, "both nodes have the same --cluster.peer-name".into())
+        });
     }
     let conflict = core.with_members(|members, now| members.conflicts(peer, now));
-    conflict.then(|| (RejectCode::NameInUse, "a live node has that name".into()))
+    conflict.then(|| {
+        (RejectCode::NameInUse, "another live node has the same --cluster.peer-name".into())
+    })
 }
 
 fn reject(core: &Core, code: RejectCode, peer: &str) {
     count_reject(core, code);
     if core.net.may_log(code.label()) {
-        warn!(peer, code = code.label(), "connection of a peer refused");
+        warn!(peer, code = code.label(), "rejected an incoming cluster connection");
     }
 }
 
@@ -220,7 +238,7 @@ impl Session {
         drop(tx);
         core.counts.read_ended(&ended);
         if let Err(error) = ended {
-            debug!(peer = peer.id, error = %error, "connection of a peer ended");
+            debug!(peer = peer.id, error = %error, "incoming cluster connection closed");
         }
         let current = core.with_members(|members, _| members.closed(&peer.id, line, number));
         if data && current {

@@ -108,7 +108,7 @@ async fn sync_when_due(
                         peer = peer.id,
                         repaired = round.repaired,
                         given = round.given,
-                        "digest sync done"
+                        "state sync with a peer completed"
                     );
                     link.synced(&round.missing);
                     core.counts.sync_runs.inc();

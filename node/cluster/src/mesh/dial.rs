@@ -42,7 +42,7 @@ enum DialError {
     Io(#[from] io::Error),
     #[error("timed out")]
     Timeout,
-    #[error("the peer refused: {}", .0.text)]
+    #[error("the peer rejected the connection: {}", .0.text)]
     Rejected(Reject),
 }
 
@@ -122,7 +122,11 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
             return;
         }
         if failures > 1 && is_only_incoming(core, address) && core.net.may_log("one way") {
-            warn!(%address, "a peer reaches this node but cannot be reached at the address that it advertises");
+            warn!(
+                %address,
+                "a peer connects to this node but is unreachable at its advertised address; check \
+                 the firewall and the peer's --cluster.advertise-address"
+            );
         }
         let rest = pause(core, failures, known.as_ref());
         tokio::select! {
@@ -194,14 +198,18 @@ fn rejected(core: &Core, address: SocketAddr, reject: &Reject) {
     count_reject(core, reject.code());
     if reject.code() != RejectCode::NameInUse {
         if core.net.may_log("rejected") {
-            warn!(%address, reason = reject.text, "a peer refuses this node");
+            warn!(%address, reason = reject.text, "a peer rejected this node's connection");
         }
         return;
     }
     let since = *lock(&core.net.name_in_use).get_or_insert_with(mono::now);
     if 2 * core.options.unreachable_after() < mono::now().saturating_sub(since) {
         if core.net.may_log("name") {
-            error!(%address, name = core.identity.id, "another live node has this node's name");
+            error!(
+                %address,
+                name = core.identity.id,
+                "another live node has this node's name; give each node its own --cluster.peer-name"
+            );
         }
         core.net.fatal.send_replace(true);
     }
@@ -290,7 +298,7 @@ async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Optio
     let replaced = tokio::select! {
         ended = control::run_outgoing(core, &mut reader, &tx, &peer) => {
             core.counts.read_ended(&ended);
-            debug!(peer = peer.id, error = ?ended.err(), "control connection ended");
+            debug!(peer = peer.id, error = ?ended.err(), "control connection to a peer closed");
             None
         }
         opened = replacement(core, address, &peer) => Some(opened),
@@ -374,7 +382,7 @@ async fn data_session(
     let _closes = Closes { core, peer, number, writing };
     let ended = data::run_outgoing(core, &mut reader, &tx, peer, &link).await;
     core.counts.read_ended(&ended);
-    debug!(peer = peer.id, error = ?ended.err(), "data connection ended");
+    debug!(peer = peer.id, error = ?ended.err(), "data connection to a peer closed");
     Some(())
 }
 

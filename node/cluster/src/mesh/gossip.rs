@@ -43,14 +43,16 @@ pub(crate) async fn run(core: &Arc<Core>, bridge: &Arc<Bridge>) {
             Ok(chitchat) => {
                 let ended = chitchat.termination_watcher();
                 tokio::select! {
-                    _ = ended => warn!("gossip task ended, starting it again"),
+                    _ = ended => warn!(
+                        "the gossip task for peer discovery stopped unexpectedly; restarting it"
+                    ),
                     () = core.net.moved.notified() => {}
                     () = connect_members(core, bridge, &chitchat) => {}
                 }
                 // An error says that it has ended already.
                 let _ = chitchat.shutdown().await;
             }
-            Err(error) => warn!(error = %error, "gossip cannot start"),
+            Err(error) => warn!(error = %error, "cannot start the gossip task for peer discovery"),
         }
         core.counts.gossip_restarts.inc();
         generation += 1;

@@ -43,6 +43,12 @@ fn note_untrusted(core: &Core, other: SocketAddr, error: &std::io::Error) {
 fn report_refusal(core: &Core, other: SocketAddr, why: &str) {
     lock(&core.net.refusals).note(other.ip(), why, mono::now());
     if core.net.may_log("certificate") {
-        error!(peer = %other.ip(), error = why, "certificate refused: nodes that do not trust each other share nothing and each notifies; compare --cluster.secret-file, --cluster.label, --cluster.tls-config and --notify.dry-run");
+        error!(
+            peer = %other.ip(),
+            error = why,
+            "certificate refused in a cluster handshake, so the two nodes share no state and may \
+             send duplicate notifications; compare --cluster.secret-file, --cluster.label, \
+             --cluster.tls-config and --notify.dry-run"
+        );
     }
 }

@@ -130,7 +130,10 @@ fn put(core: &Core, message: &Message, frame_max: usize, buffer: &mut BytesMut) 
     let (kind, payload) = message.encode();
     if frame_max < payload.len() {
         if core.net.may_log("frame") {
-            error!(bytes = payload.len(), "record is too large to be replicated");
+            error!(
+                bytes = payload.len(),
+                "a record exceeds the cluster's message size limit and was not sent to a peer"
+            );
         }
         return;
     }

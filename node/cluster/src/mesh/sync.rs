@@ -20,10 +20,10 @@ const RECORDS_PER_STEP: usize = 512;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SyncError {
     /// The connection is gone.
-    #[error("connection closed during a digest sync")]
+    #[error("connection closed during a state sync")]
     Closed,
     /// The peer sent a message of another sort.
-    #[error("unexpected message during a digest sync")]
+    #[error("unexpected message during a state sync")]
     Unexpected,
 }
 

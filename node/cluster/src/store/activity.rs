@@ -34,7 +34,7 @@ impl DiskActivity {
         let before =
             std::mem::replace(&mut *lock(&self.0), State { busy_since, is_reported: false });
         if before.is_reported {
-            info!("storage responds again");
+            info!("storage is responding again");
         }
     }
 
@@ -43,7 +43,10 @@ impl DiskActivity {
         let is_hung = state.busy_since.is_some_and(|since| real_uptime() >= since + HUNG_AFTER);
 
         if is_hung && !std::mem::replace(&mut state.is_reported, true) {
-            error!("storage does not respond, going on in memory until it does");
+            error!(
+                "storage does not respond; keeping changes in memory until it recovers; check the \
+                 disk"
+            );
         }
         is_hung
     }

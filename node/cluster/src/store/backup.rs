@@ -86,7 +86,7 @@ fn open_current(dir: &Path) -> io::Result<Vec<RecordFile>> {
             return files;
         }
     }
-    Err(io::Error::other("the files keep changing; try again"))
+    Err(io::Error::other("the storage files kept changing during the backup; try again"))
 }
 
 /// The newest snapshot and the segments that follow it.

@@ -58,7 +58,11 @@ pub(crate) struct Identity {
 
 /// Reads a file without which a node can start, and logs why it is unusable.
 pub(crate) fn read_small(path: &Path) -> Option<String> {
-    optional::read(path).map_err(|error| warn!(error, "starting without a stored file")).ok()?
+    optional::read(path)
+        .map_err(|error| {
+            warn!(error, "cannot read an optional file in the data directory; starting without it");
+        })
+        .ok()?
 }
 
 impl Identity {
@@ -80,7 +84,10 @@ impl Identity {
 
         // Before the new name is stored, or the start after a crash would adopt the peers.
         if identity.is_renamed && fs::remove_file(dir.join(PEERS_FILE)).is_ok() {
-            warn!(stored = id, name, "the peer name has changed, discarding the stored peers");
+            warn!(
+                stored = id,
+                name, "this node's peer name has changed; discarding the stored list of peers"
+            );
         }
 
         let text = format!("{}\n{}\n", identity.id, identity.generation);
@@ -93,7 +100,12 @@ impl Identity {
         });
         match stored {
             Err(error) if cannot_grow(&error) => {
-                warn!(file = %path.display(), %error, "cannot store who this node is, going on");
+                warn!(
+                    file = %path.display(),
+                    %error,
+                    "cannot save this node's identity to disk, starting anyway; check the free \
+                     space"
+                );
             }
             stored => stored.map_err(StoreError::io(&path))?,
         }

@@ -61,7 +61,11 @@ fn load_snapshot(path: &Path, found: &mut Found, visit: &mut dyn FnMut(Record)) 
     if !whole {
         found.loaded.corrupt_files += 1;
         let error = end.err().map(|error| error.to_string());
-        warn!(file = %path.display(), error, "snapshot is damaged, set aside");
+        warn!(
+            file = %path.display(),
+            error,
+            "storage snapshot is damaged; renaming the file and starting with the readable data"
+        );
         dir::set_aside(path);
     }
     whole
@@ -79,7 +83,10 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
     });
     if !load_short(path, short, visit) {
         found.loaded.corrupt_files += 1;
-        warn!(file = %path.display(), "log segment is damaged, the last times of some alerts are lost");
+        warn!(
+            file = %path.display(),
+            "write-ahead log segment is damaged; the latest timestamps of some alerts are lost"
+        );
     }
     found.sizes.log_bytes += length;
     found.sizes.segments += 1;
@@ -91,13 +98,22 @@ fn load_segment(path: &Path, last: bool, found: &mut Found, visit: &mut dyn FnMu
         }
         Ok(End::Broken { valid }) => {
             found.loaded.corrupt_files += 1;
-            warn!(file = %path.display(), offset = valid, "log segment is damaged, its rest is skipped");
+            warn!(
+                file = %path.display(),
+                offset = valid,
+                "write-ahead log segment is damaged; skipping the records after the offset"
+            );
             keep_damaged(path, valid);
         }
         end @ (Ok(End::Foreign) | Err(_)) => {
             found.loaded.corrupt_files += 1;
             let error = end.err().map(|error| error.to_string());
-            warn!(file = %path.display(), error, "log segment cannot be read, set aside");
+            warn!(
+                file = %path.display(),
+                error,
+                "cannot read a write-ahead log segment; renaming the file and starting with the \
+                 readable data"
+            );
             dir::set_aside(path);
         }
     }
@@ -142,6 +158,10 @@ fn cut(path: &Path, valid: u64) {
         file.sync_all()
     });
     if let Err(error) = cut {
-        warn!(file = %path.display(), error = %error, "cannot cut the torn end of a log segment");
+        warn!(
+            file = %path.display(),
+            error = %error,
+            "cannot remove an incomplete record from the end of the write-ahead log; check the disk"
+        );
     }
 }

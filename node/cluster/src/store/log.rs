@@ -474,7 +474,10 @@ impl LogWriter {
             segment.file.sync_data()?;
             self.shared.activity.begin();
             if segment.is_removed()? {
-                return Err(io::Error::new(io::ErrorKind::NotFound, "its files were removed"));
+                return Err(io::Error::new(
+                    io::ErrorKind::NotFound,
+                    "the storage files were deleted while the node was running",
+                ));
             }
         }
         self.sync_time = mono::now().saturating_sub(begun);
@@ -486,9 +489,13 @@ impl LogWriter {
     fn failed(&mut self, failure: &io::Error) {
         // Further failures are expected until a segment can be made; metrics show how long that takes.
         if lock(&self.shared.facts).healthy {
-            error!(error = %failure, "storage failed, going on in memory until a new segment and snapshot are written");
+            error!(
+                error = %failure,
+                "storage failed; keeping changes in memory until the disk accepts writes again; \
+                 check the disk and its free space"
+            );
         } else {
-            debug!(error = %failure, "storage fails still");
+            debug!(error = %failure, "storage is still failing");
         }
         if dir::cannot_grow(failure) {
             release_spare(&self.shared.dir);
@@ -568,7 +575,7 @@ impl LogWriter {
                 facts.log_bytes = log_bytes;
             }
             Err(error) => {
-                warn!(error = %error, "snapshot failed, will retry");
+                warn!(error = %error, "cannot write a storage snapshot, will retry");
                 if dir::cannot_grow(&error) {
                     release_spare(&self.shared.dir);
                 }

@@ -51,7 +51,10 @@ fn write(path: &Path, source: &Source) -> io::Result<u64> {
     source(&mut |record| {
         if segment::ENTRY_MAX < record.size() {
             // Its entry would be read as damage, and all after it lost.
-            return error!(bytes = record.size(), "record is too large to be stored");
+            return error!(
+                bytes = record.size(),
+                "a record exceeds the size limit and was omitted from the storage snapshot"
+            );
         }
         count += 1;
         pending_bytes += record.size();

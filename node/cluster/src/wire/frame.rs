@@ -39,7 +39,7 @@ pub(crate) struct Frame {
 
 /// A frame above the size limit.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("frame of {0} bytes is too long")]
+#[error("cluster message of {0} bytes exceeds the size limit")]
 pub(crate) struct TooLong(usize);
 
 /// Takes one frame from the front of `buffer`, if it is whole.

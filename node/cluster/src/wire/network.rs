@@ -15,6 +15,10 @@ use super::tls::Tls;
 /// TCP ends a connection whose bytes stay unacknowledged for this long.
 const USER_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// Explains plain text in a handshake, to the side that dials and to the side that accepts.
+const NOT_TLS: &str = "the other side does not speak the cluster protocol; use the cluster port \
+    (default 9094) for --cluster.peer, and the web port for HTTP clients";
+
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
@@ -111,19 +115,24 @@ pub(crate) struct Untrusted(pub(crate) String);
 
 /// Marks errors about certificates as [`Untrusted`], with the likely cause: they are signed with the cluster's secret and label.
 pub(crate) fn explained(error: io::Error) -> io::Error {
+    use rustls::InvalidMessage::InvalidContentType;
     use rustls::{AlertDescription as Alert, CertificateError as Certificate, Error};
+
     let why = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(
             Error::InvalidCertificate(Certificate::BadSignature | Certificate::UnknownIssuer)
             | Error::AlertReceived(Alert::DecryptError | Alert::UnknownCA),
-        ) => "the other side has another secret, label or authority",
-        Some(Error::InvalidCertificate(_)) => "this node refuses the other side's certificate",
+        ) => "the peer uses another secret, cluster label or CA",
+        Some(Error::InvalidCertificate(_)) => "this node rejected the peer's certificate",
         Some(Error::AlertReceived(
             Alert::BadCertificate
             | Alert::CertificateExpired
             | Alert::CertificateUnknown
             | Alert::UnsupportedCertificate,
-        )) => "the other side refuses this node's certificate",
+        )) => "the peer rejected this node's certificate",
+        Some(Error::InvalidMessage(InvalidContentType)) => {
+            return io::Error::new(error.kind(), NOT_TLS);
+        }
         _ => return error,
     };
     // The error may list all names in a stranger's certificate.
@@ -165,7 +174,22 @@ mod tests {
         );
         for error in [dialled.err(), accepted.err()] {
             let text = error.expect("refused").to_string();
-            assert!(text.contains("another secret, label or authority"), "{text}");
+            assert!(text.contains("another secret, cluster label or CA"), "{text}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_web_port_given_as_peer_is_explained() {
+        use tokio::io::AsyncWriteExt as _;
+
+        let tls = Tls::new(&Trust::Secrets(vec!["a".repeat(32)]), "").unwrap();
+        let (near, mut far) = tokio::io::duplex(64 * 1024);
+        far.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
+
+        let address = ([127, 0, 0, 1], 9093).into();
+        let error = secure_outgoing(Some(&tls), Box::new(near), address).await.err().unwrap();
+
+        assert_eq!(error.to_string(), NOT_TLS);
+        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 }

@@ -63,7 +63,8 @@ impl Tls {
                 let short = |secret: &String| secret.trim().len() < SECRET_BYTES_MIN;
                 if secrets.is_empty() || secrets.iter().any(short) {
                     return Err(trust_error(
-                        "a secret needs at least 32 bytes: each line of --cluster.secret-file must hold one, from `tocsin secret new`",
+                        "a secret needs at least 32 bytes; generate each line of \
+                         --cluster.secret-file with `tocsin secret new`",
                     ));
                 }
                 let secrets: Vec<_> = secrets.iter().map(|text| text.trim().as_bytes()).collect();
@@ -87,7 +88,9 @@ impl Tls {
             public_keys.push(keys[0].public_key_raw().to_vec());
         }
 
-        let first = secrets.first().ok_or_else(|| trust_error("no secret"))?;
+        let first = secrets
+            .first()
+            .ok_or_else(|| trust_error("--cluster.secret-file contains no secret"))?;
         let issuer = Issuer::new(ca_params(), ca_key(first, label)?);
         let key = KeyPair::generate_for(&PKCS_ED25519).map_err(trust_error)?;
         let leaf = CertificateParams::new(vec![NODE_NAME.to_owned()]).map_err(trust_error)?;
@@ -123,7 +126,8 @@ impl Tls {
                 signed_by(pem(&given.client_ca).certificates().map_err(trust_error)?)?
             }
             (false, true) if !trust::system::load() => {
-                let why = "tls_client_config has no ca and the system has none either";
+                let why = "tls_client_config has no CA, and the system's trust store is empty; set \
+                    ca_file";
                 return Err(trust_error(why));
             }
             (false, true) => Servers::known_to_system(provider()),

@@ -55,10 +55,19 @@ impl DropCause {
     #[must_use]
     pub fn text(self) -> &'static str {
         match self {
-            Self::Muted => "resolved and muted before firing was delivered",
-            Self::MaxDelay => "firing not delivered within --notify.max-delay of the resolution",
-            Self::Removed => "integration removed before firing was delivered",
-            Self::Retention => "resolution not delivered within --data.retention",
+            Self::Muted => {
+                "the alert resolved and was muted before its firing notification was delivered"
+            }
+            Self::MaxDelay => {
+                "the firing notification was not delivered within --notify.max-delay after the \
+                 alert resolved"
+            }
+            Self::Removed => {
+                "the integration was removed before the firing notification was delivered"
+            }
+            Self::Retention => {
+                "the resolved notification was not delivered within --data.retention"
+            }
         }
     }
 }

@@ -48,7 +48,7 @@ pub fn lint(matchers: &[Matcher], inherited: &[Matcher]) -> Vec<MatcherLint> {
         let (whose, hint) = if contradict(&own) {
             (
                 "these matchers",
-                format!("all matchers must hold; for alternatives use {name}=~\"a|b\""),
+                format!("an alert must satisfy all matchers; for alternatives use {name}=~\"a|b\""),
             )
         } else if contradict(&all) {
             ("this route and its parents", "move the route, or widen its parent".to_owned())

@@ -65,13 +65,13 @@ codes! {
     ConfigDiffers = "config_differs", Warning, "Nodes run different configurations.";
     SecretsDiffer = "secrets_differ", Warning, "The secrets in the nodes' configurations differ.";
     SecretFilesDiffer = "secret_files_differ", Warning,
-        "The nodes name different files for a destination or a secret.";
+        "The nodes use different file paths for a destination or a secret.";
     FlagsDiffer = "flags_differ", Warning, "A flag that must match differs between nodes.";
     SilenceFilesDiffer = "silence_files_differ", Warning, "The nodes' silence files differ.";
     ReloadFailed = "reload_failed", Error, "The last reload failed.";
-    TeamFileInvalid = "team_file_invalid", Warning, "A team does not run its file on disk.";
+    TeamFileInvalid = "team_file_invalid", Warning, "A team's file on disk is not in effect.";
     ConfigInvalid = "config_invalid", Error, "The configuration on disk would not load.";
-    FileUnreadable = "file_unreadable", Warning, "The files of a pattern cannot be listed.";
+    FileUnreadable = "file_unreadable", Warning, "The files that match a pattern cannot be listed.";
     FlagIneffective = "flag_ineffective", Error, "A flag names a receiver that cannot be used.";
     AccessFileInvalid = "access_file_invalid", Error, "The access file is invalid.";
     CredentialsInvalid = "credentials_invalid", Error,
@@ -82,22 +82,22 @@ codes! {
     PostsRefused = "posts_refused", Error, "Posts of alerts keep being refused.";
     ReceiverFileUnusable = "receiver_file_unusable", Error,
         "A file that a receiver needs cannot be used.";
-    ReceiverUnusable = "receiver_unusable", Error, "An integration can build no notification.";
+    ReceiverUnusable = "receiver_unusable", Error, "An integration cannot build its notifications.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
-    NotificationsLost = "notifications_lost", Error, "A notification has missed its recipient.";
-    NoIntegration = "no_integration", Note, "The configuration can notify nobody.";
-    AlertsExpired = "alerts_expired", Error, "Firing alerts have expired when they arrive.";
+    NotificationsLost = "notifications_lost", Error, "A notification did not reach its recipient.";
+    NoIntegration = "no_integration", Note, "The configuration does not notify anybody.";
+    AlertsExpired = "alerts_expired", Error, "Firing alerts have already expired when they arrive.";
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
     DiskNearlyFull = "disk_nearly_full", Warning, "A node's data disk is nearly full.";
     StorageFailed = "storage_failed", Error, "A node cannot write to its disk.";
-    FileHangs = "file_hangs", Warning, "Access to a file does not return.";
+    FileHangs = "file_hangs", Warning, "Access to a file hangs.";
     LogStalled = "log_stalled", Warning, "Log lines cannot be written.";
-    ThreadsRefused = "threads_refused", Warning, "The host refuses further threads.";
+    ThreadsRefused = "threads_refused", Warning, "The process cannot start more threads.";
     ConnectionsRefused = "connections_refused", Error,
         "Connections cannot be accepted for lack of file descriptors.";
     LoopStuck = "loop_stuck", Error, "An event loop of a node or balancer makes no progress.";
-    StatusUnknown = "status_unknown", Unknown, "A report is missing.";
+    StatusUnknown = "status_unknown", Unknown, "A health report is missing.";
 }
 
 /// The most severe sorts first.
@@ -176,7 +176,8 @@ impl Finding {
                 file,
                 &format!("A certificate of {user} {state}."),
                 &format!("The certificate in use, loaded from {file}, is valid until {end}."),
-                "Replace the certificate and its key. Nodes load them; a balancer needs a reload.",
+                "Replace the certificate and its key. Nodes load the new files automatically; a \
+                 balancer needs a reload.",
             )
         })
     }

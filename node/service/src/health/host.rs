@@ -50,7 +50,7 @@ impl HostState {
                 process,
                 &format!("A file system does not respond on {process}."),
                 &format!(
-                    "Access to {}{more}, or to a file named there, does not return. The last good \
+                    "Access to {}{more}, or to a file referenced there, hangs. The last valid \
                      contents stay in use, and changes have no effect.",
                     listed.join(", ")
                 ),
@@ -72,9 +72,9 @@ impl HostState {
             Finding::new(
                 Code::ThreadsRefused,
                 process,
-                &format!("The host refuses threads to {process}."),
-                "Within the last minute, a file was not read or a name was not looked up for lack \
-                 of a thread. A changed secret may have no effect.",
+                &format!("No more threads can be started on {process}."),
+                "Within the last minute, a file read or DNS lookup failed because no thread could \
+                 be started. A changed secret may not have been loaded.",
                 "Raise `TasksMax` of the service, the container's limit of processes, or `ulimit -u`.",
             )
         });
@@ -84,7 +84,8 @@ impl HostState {
                 Code::ConnectionsRefused,
                 process,
                 &format!("Connections to {process} cannot be accepted."),
-                "Within the last minute, file descriptors or memory ran out. Posts of alerts wait.",
+                "Within the last minute, file descriptors or memory ran out. Incoming alerts are \
+                 delayed.",
                 "Raise `LimitNOFILE` of the service, or find the clients that hold connections.",
             )
         });
@@ -103,6 +104,6 @@ pub fn stuck(process: &str, event_loop: &str) -> Finding {
             "The thread has made no progress for {} s, so `/-/healthy` fails.",
             STUCK_AFTER.as_secs()
         ),
-        "Restart the process, unless systemd's watchdog does so first. Then report the fault.",
+        "Restart the process, unless systemd's watchdog does so first. Then report this as a bug.",
     )
 }

@@ -105,7 +105,7 @@ fn finding(refuser: &str, first_ms: i64, last: &RefusalStreak) -> Finding {
     let RefusalStreak { status, sender, error, .. } = last;
     let (reason, remedy) = match status {
         401 => ("the login is missing or wrong", "Correct the sender's password or token."),
-        403 => ("the sender lacks a right", "Grant the role `sender` for these alerts."),
+        403 => ("the sender lacks permission", "Grant the role `sender` for these alerts."),
         404 | 410 => ("the path is wrong", "Correct the sender's `path_prefix` or `api_version`."),
         413 => ("they are too large", "Send fewer or smaller alerts in each request."),
         429 => ("they exceed the rate limit", "Raise `rate_limit` in web.yml."),
@@ -124,7 +124,7 @@ fn finding(refuser: &str, first_ms: i64, last: &RefusalStreak) -> Finding {
         cause(*status),
         &format!("{refuser} keeps refusing posts of alerts: {reason}."),
         evidence.trim_end(),
-        &format!("{remedy} The finding ends three minutes after the last refusal."),
+        &format!("{remedy} This finding clears three minutes after the last refusal."),
     );
     Finding { since: Some(time(first_ms)), ..finding }
 }

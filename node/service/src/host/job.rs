@@ -47,7 +47,7 @@ pub enum HostError {
     #[error("no response in time")]
     Overdue,
     /// A limit of threads is reached.
-    #[error("no thread can be started")]
+    #[error("cannot start a thread")]
     NoThread,
     /// The log has the message.
     #[error("internal error")]

@@ -132,8 +132,11 @@ fn supervise(loops: &Weak<Loops>, system: &Notifier) {
         let stuck = loops.stuck();
         drop(loops);
         match (&stuck, std::mem::replace(&mut was_stuck, stuck.is_some())) {
-            (Some(name), false) => error!(event_loop = name, "event loop is stuck"),
-            (None, true) => info!("all event loops make progress again"),
+            (Some(name), false) => error!(
+                event_loop = name,
+                "event loop is stuck; restart the process if it does not recover"
+            ),
+            (None, true) => info!("all event loops are running again"),
             _ => {}
         }
 

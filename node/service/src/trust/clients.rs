@@ -121,7 +121,11 @@ impl Clients {
             return Ok(());
         }
 
-        let remedy = if certificate::is_v1(leaf) { REISSUE_AS_V3 } else { "add its name there" };
+        let remedy = if certificate::is_v1(leaf) {
+            REISSUE_AS_V3
+        } else {
+            "add one of its names to that list"
+        };
         Err(Side::Client
             .refused(leaf, &format!("has no subjectAltName in client_allowed_sans: {remedy}")))
     }

@@ -94,7 +94,8 @@ impl Side {
                 other.to_string()
             }
             (Self::Server, Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-                "the server does not speak TLS here: try without".to_owned()
+                "the server does not speak TLS on this port: check the port, or connect without TLS"
+                    .to_owned()
             }
             // Neither side sends a certificate whose key the other side does not support.
             (Self::Server, Error::AlertReceived(Alert::HandshakeFailure)) => format!(
@@ -128,20 +129,20 @@ impl Side {
         };
 
         let (trust_issuer, trust_itself) = match self {
-            Self::Server => ("set ca_file", "set ca_file to this very certificate"),
+            Self::Server => ("set ca_file", "set ca_file to this certificate itself"),
             Self::Client => ("add its issuer to the client CA file", "reissue it with CA:FALSE"),
         };
 
         match why {
             // The signature is bad when an authority was replaced by one of the same name.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                format!("is signed by no authority known here: {trust_issuer}")
+                format!("is signed by an unknown authority: {trust_issuer}")
             }
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
                 "has expired: renew it".to_owned()
             }
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                "is not valid yet: do both clocks agree?".to_owned()
+                "is not valid yet: check the clocks of both hosts".to_owned()
             }
             CertificateError::UnsupportedSignatureAlgorithmContext { .. }
             | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
@@ -157,13 +158,14 @@ impl Side {
             }
             CertificateError::Other(other) => match other.0.downcast_ref() {
                 Some(CaUsedAsEndEntity) => {
-                    format!("is that of an authority (CA:TRUE): {trust_itself}")
+                    format!("is a CA certificate (CA:TRUE): {trust_itself}")
                 }
                 Some(UnsupportedCertVersion) => {
-                    format!("is X.509 v1, or has such an intermediate CA: {REISSUE_AS_V3}")
+                    format!("is X.509 v1, or has an X.509 v1 intermediate CA: {REISSUE_AS_V3}")
                 }
                 Some(UnsupportedCriticalExtension) => {
-                    "has an unknown critical extension: reissue it without".to_owned()
+                    "has an unknown critical extension: reissue it without that extension"
+                        .to_owned()
                 }
                 _ => format!("is not accepted: {other}; reissue it"),
             },

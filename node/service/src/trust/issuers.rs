@@ -73,7 +73,7 @@ fn defect(ca: &CertificateDer<'_>, now: UnixTime) -> Option<&'static str> {
         Err(Error::InvalidCertificate(CertificateError::Expired)) => {
             Some("has expired: renew the CA")
         }
-        Err(_) => Some("is not valid yet: do both clocks agree?"),
+        Err(_) => Some("is not valid yet: check the clocks of both hosts"),
         Ok(()) if may_sign => None,
         Ok(()) => Some("may not sign certificates: reissue the CA with CA:TRUE and keyCertSign"),
     }

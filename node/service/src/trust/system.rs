@@ -57,7 +57,7 @@ pub(super) fn store() -> Result<Arc<TrustStore>, rustls::Error> {
 
     let store = loaded().as_ref().map(|loaded| Arc::clone(&loaded.store));
     store.ok_or_else(|| {
-        rustls::Error::General("this system has no trusted certificates that can be read".into())
+        rustls::Error::General("the system's trust store has no readable certificates".into())
     })
 }
 

@@ -158,7 +158,7 @@ fn a_v1_client_needs_its_key_its_validity_and_the_signature_of_a_configured_ca()
     check_client(clients(&ca), own(&ca.sign_v1(NAME, expired)), Err("has expired"));
 
     let namesake = Issued::ca("ca", usual);
-    check_client(clients(&namesake), own(&v1), Err("is signed by no authority known here"));
+    check_client(clients(&namesake), own(&v1), Err("is signed by an unknown authority"));
     check_client(clients(&Issued::ca("other", usual)), own(&v1), Err("not signed directly"));
 
     let both = Clients::signed_by(vec![namesake.der, ca.der], provider()).unwrap();
@@ -273,7 +273,7 @@ fn only_known_tls_errors_are_explained() {
     let plain = Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType);
     let alert = Error::AlertReceived(rustls::AlertDescription::HandshakeFailure);
 
-    assert!(explain(plain).unwrap().ends_with("try without"));
+    assert!(explain(plain).unwrap().ends_with("connect without TLS"));
     assert!(explain(alert).unwrap().contains("P-521"));
     assert_eq!(explain(Error::DecryptError), None);
     assert_eq!(refusal(&io::Error::other("x")), None);

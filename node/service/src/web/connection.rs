@@ -32,8 +32,9 @@ use super::{
 const STREAMS_MAX: u32 = 100;
 
 /// The answer to plain HTTP on a port with TLS, and the time to send it.
-const PLAIN_REFUSED: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n\
-    This port speaks HTTPS alone: use an address that begins with https://\n";
+const PLAIN_REFUSED: &[u8] =
+    b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: \
+        close\r\n\r\nThis port accepts only HTTPS: use an address that begins with https://\n";
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all connections of a server share.
@@ -61,7 +62,7 @@ impl<H: Handler> Server<H> {
         tokio::select! {
             () = self.serve_all(socket, address, activity) => {}
             () = activity.closed() => {
-                debug!(peer = %address, "idle connection closed, there are too many");
+                debug!(peer = %address, "closed an idle connection: too many open connections");
             }
         }
     }
@@ -97,7 +98,7 @@ impl<H: Handler> Server<H> {
                 let error = self.settings.handshakes.failed(address, &error);
                 debug!(peer = %address, %error, "TLS handshake failed");
             }
-            Some(Err(_)) => debug!(peer = %address, "TLS handshake took too long"),
+            Some(Err(_)) => debug!(peer = %address, "TLS handshake timed out"),
             None => {}
         }
     }
@@ -171,7 +172,7 @@ impl<H: Handler> Server<H> {
             tokio::select! {
                 ended = connection.as_mut() => {
                     if let Err(error) = ended {
-                        debug!(%peer, %error, "connection ended early");
+                        debug!(%peer, %error, "client connection closed with an error");
                     }
                     return;
                 }
@@ -181,7 +182,7 @@ impl<H: Handler> Server<H> {
                 }
                 () = tokio::time::sleep_until(wake) => {
                     if activity.deadline() <= Instant::now() {
-                        debug!(%peer, "connection closed, it stood still");
+                        debug!(%peer, "closed a connection after an inactivity timeout");
                         return;
                     }
                 }
@@ -267,7 +268,11 @@ async fn guarded(handler: &impl Handler, request: Request<Incoming>, peer: Peer)
     match AssertUnwindSafe(handler.answer(request, peer)).catch_unwind().await {
         Ok(response) => response,
         Err(_) => {
-            error!(peer = %address, path = uri.path(), "answering a request failed by a defect");
+            error!(
+                peer = %address,
+                path = uri.path(),
+                "request handler panicked; report this as a bug"
+            );
             internal_error()
         }
     }

@@ -134,7 +134,11 @@ impl Gate {
         if let BasicLogin::User { name, read_only: true } = &login
             && writes(request.method())
         {
-            debug!(user = %name, path = request.uri().path(), "write refused, the user may only read");
+            debug!(
+                user = %name,
+                path = request.uri().path(),
+                "write request rejected: the user is read-only"
+            );
             let mut answer = forbidden(name);
             answer.headers_mut().extend(headers);
             return Err(Box::new(answer));
@@ -187,7 +191,12 @@ fn load_if_changed(path: &Path, previous: &Loaded, now: Instant) -> Option<Loade
         let cause = std::error::Error::source(&error).map(ToString::to_string);
         let why = format!("{error} {cause:?}");
         if previous.failed.as_ref().is_none_or(|(_, known)| *known != why) {
-            warn!(file = %path.display(), %error, cause, "web configuration is not read again");
+            warn!(
+                file = %path.display(),
+                %error,
+                cause,
+                "cannot reload the web configuration, keeping the previous one; correct the file"
+            );
         }
 
         Loaded {
@@ -225,7 +234,11 @@ fn reload(path: &Path, previous: &WebSettings) -> Result<Loaded, GateError> {
         return Err(GateError::Emptied);
     }
 
-    warn!(file = %path.display(), removed = lost.join(", "), "web configuration protects less than before");
+    warn!(
+        file = %path.display(),
+        removed = lost.join(", "),
+        "the reloaded web configuration removes security settings; check that this is intended"
+    );
     Ok(loaded)
 }
 

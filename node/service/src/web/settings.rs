@@ -159,7 +159,7 @@ fn header((name, value): (&str, Field<'_>)) -> Option<(HeaderName, HeaderValue)>
     match (name.parse(), HeaderValue::from_str(&text)) {
         (Ok(name), Ok(value)) => Some((name, value)),
         _ => {
-            value.mistake("not a value for an HTTP header");
+            value.mistake("not a valid HTTP header value");
             None
         }
     }
@@ -187,7 +187,7 @@ fn read_only(root: &Section<'_>, users: &[&str]) -> BTreeSet<String> {
         }
     }
     if !found.is_empty() && users.iter().all(|user| found.contains(*user)) {
-        root.warn("every user may only read: alerts and silences are refused");
+        root.warn("all users are read-only, so nobody can post alerts or silences");
     }
     found
 }
@@ -244,7 +244,7 @@ fn tls(section: &Section<'_>, folder: &Path, files: &mut Vec<PathBuf>) -> Option
         let name = field.text().unwrap_or_default();
         match (super::tls::group(&name), name.as_str()) {
             (Some(_), _) => {}
-            (None, "CurveP521") => field.warn("CurveP521 is not offered"),
+            (None, "CurveP521") => field.warn("CurveP521 is not supported and is ignored"),
             (None, _) => field.mistake(format!("unknown curve: {name}")),
         }
     }
@@ -268,11 +268,16 @@ fn tls(section: &Section<'_>, folder: &Path, files: &mut Vec<PathBuf>) -> Option
     }
     let verifies = matches!(client_auth, ClientAuth::VerifyIfGiven | ClientAuth::RequireAndVerify);
     if verifies && client_ca.is_none() {
-        section.warn("there is no client_ca_file: whoever has a certificate that this system trusts is let in");
+        section.warn(
+            "client_ca_file is not set, so any client certificate from a CA that this system \
+             trusts is accepted",
+        );
     }
     let requires = matches!(client_auth, ClientAuth::RequireAny | ClientAuth::RequireAndVerify);
     if !client_allowed_sans.is_empty() && !requires {
-        section.mistake("client_allowed_sans needs client certificates to be required");
+        section.mistake(
+            "client_allowed_sans needs a client_auth_type that requires client certificates",
+        );
     }
     Some(TlsSettings {
         certificate,
@@ -304,7 +309,7 @@ fn cipher_suites(section: &Section<'_>, (allows_12, allows_13): (bool, bool)) ->
     for field in section.list("cipher_suites") {
         let name = field.text().unwrap_or_default();
         if NOT_OFFERED.contains(&name.as_str()) {
-            field.warn(format!("{name} is not offered"));
+            field.warn(format!("{name} is not supported and is ignored"));
         } else if super::tls::suite(&name).is_none() {
             field.mistake(format!("unknown cipher: {name}"));
         }
@@ -312,7 +317,7 @@ fn cipher_suites(section: &Section<'_>, (allows_12, allows_13): (bool, bool)) ->
     // Those of TLS 1.3 have other names and are always offered.
     let is_left = |name: &String| name.contains("_WITH_") && super::tls::suite(name).is_some();
     if allows_12 && !allows_13 && !names.is_empty() && !names.iter().any(is_left) {
-        section.mistake("no cipher is left for TLS 1.2");
+        section.mistake("cipher_suites lists no supported cipher for TLS 1.2");
     }
     names
 }
@@ -346,14 +351,14 @@ fn versions(section: &Section<'_>) -> (bool, bool) {
         if found.is_none() {
             field.mistake(format!("unknown TLS version: {name}"));
         } else if matches!(found, Some(0 | 1)) {
-            field.warn(format!("{name} is not offered; TLS 1.2 and 1.3 are"));
+            field.warn(format!("{name} is not supported; only TLS 1.2 and 1.3 are"));
         }
         found.unwrap_or(default)
     };
     let (least, most) = (place("min_version", 2), place("max_version", 3));
     let allowed = (least <= 2 && 2 <= most, least <= 3 && 3 <= most);
     if allowed == (false, false) {
-        section.mistake("no TLS version is left between min_version and max_version");
+        section.mistake("no supported TLS version lies between min_version and max_version");
     }
     allowed
 }
@@ -387,12 +392,15 @@ mod tests {
         check("basic_auth_users: {ann: plain}\n", "not a bcrypt hash");
         check(
             "tls_server_config: {cert: x, key: y, max_version: TLS11}\n",
-            "no TLS version is left",
+            "no supported TLS version",
         );
         check("tls_server_config: {cert: x, key: y, cipher_suites: [x]}\n", "unknown cipher: x");
         let old = "cert: x, key: y, cipher_suites: [TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA]";
         check(&format!("tls_server_config: {{{old}}}\n"), "fine");
-        check(&format!("tls_server_config: {{{old}, max_version: TLS12}}\n"), "no cipher is left");
+        check(
+            &format!("tls_server_config: {{{old}, max_version: TLS12}}\n"),
+            "no supported cipher",
+        );
         check("tls_server_confg: {}\n", "tls_server_config");
     }
 

@@ -28,7 +28,7 @@ pub fn users(path: &Path) -> Result<UserList, Mistakes> {
     let settings = settings::load(path)?;
     if !settings.read_only.is_empty() {
         let message =
-            "read_only_users is for the web.yml of nodes and has no effect here: leave it out";
+            "read_only_users is supported only in a node's web.yml; remove it from this file";
         return Err(Mistake::of_file(path.display().to_string(), message).into());
     }
     Ok(settings.users)
@@ -149,7 +149,7 @@ mod tests {
         assert_eq!(users(&path).unwrap().len(), 1);
         std::fs::write(&path, text + "read_only_users: [eve]\n").unwrap();
         let said = users(&path).unwrap_err().to_string();
-        assert!(said.contains("read_only_users is for the web.yml of nodes"), "{said}");
+        assert!(said.contains("read_only_users is supported only in a node's web.yml"), "{said}");
     }
 
     #[tokio::test]

@@ -205,7 +205,7 @@ impl Main {
         load::warn_of_variables(
             root,
             &["route", "receivers"],
-            "write the value, or name a file with it in the team's directory",
+            "write the value itself, or read it from a file in the team's directory",
         );
 
         let fallbacks = fallbacks(root, version, &receivers);
@@ -276,7 +276,7 @@ fn each<T>(
 
 fn foreign_path(field: &Field<'_>, version: &Version) -> Mistake {
     let hint = Some(format!("put the file into {}", directory_of(&version.path).display()));
-    Mistake { message: "this path leads out of the team's directory".into(), hint, ..field.mark() }
+    Mistake { message: "this path is outside the team's directory".into(), hint, ..field.mark() }
 }
 
 fn template_patterns(root: &Section<'_>, version: &Version) -> Vec<(String, Mistake)> {

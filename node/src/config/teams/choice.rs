@@ -255,7 +255,9 @@ fn count_values(value: &Value) -> usize {
 }
 
 fn refusal(main: &Main, team: &str, conflict: &Mistakes) -> Mistakes {
-    let text =
-        format!("this file would break the version that team {team} runs: {}", conflict.summary());
+    let text = format!(
+        "this file conflicts with the running configuration of team {team}: {}",
+        conflict.summary()
+    );
     Mistake::of_file(main.name.as_str(), text).into()
 }

@@ -23,7 +23,12 @@ pub(crate) fn read(storage: &Path) -> Vec<Version> {
 
     fs::read(&path).and_then(parse).unwrap_or_else(|error| {
         if error.kind() != io::ErrorKind::NotFound {
-            warn!(file = %path.display(), %error, "last valid versions of the teams' files cannot be read");
+            warn!(
+                file = %path.display(),
+                %error,
+                "cannot read the saved copies of the team files; a team with an invalid file \
+                 cannot fall back to its last valid version"
+            );
         }
         Vec::new()
     })
@@ -32,7 +37,12 @@ pub(crate) fn read(storage: &Path) -> Vec<Version> {
 pub(crate) fn write(storage: &Path, versions: &[Version]) {
     let path = path(storage);
     if let Err(error) = replace(&path, versions) {
-        error!(file = %path.display(), %error, "last valid versions of the teams' files cannot be stored");
+        error!(
+            file = %path.display(),
+            %error,
+            "cannot save copies of the valid team files for the next start; check the data \
+             directory"
+        );
     }
 }
 

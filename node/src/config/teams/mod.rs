@@ -140,7 +140,7 @@ impl TeamProblem {
         match self.effect {
             Effect::KeepsVersion => "its last valid version stays in use",
             Effect::IsLeftOut | Effect::IsRemoved => "its alerts follow the main routes",
-            Effect::RunsInPart => "it runs, but the settings concerned fail",
+            Effect::RunsInPart => "it is loaded, but the affected settings do not work",
         }
     }
 
@@ -200,10 +200,10 @@ impl TeamFlags {
             BTreeSet::from_iter(flags.files().unwrap_or_default().into_values().flatten())
         };
         let warning = |path: &PathBuf| Mistake {
-            hint: Some("give it the pattern's ending, or add a pattern".to_owned()),
+            hint: Some("rename the file to match the pattern, or add a pattern".to_owned()),
             ..Mistake::of_file(
                 path.display().to_string(),
-                format!("{FLAG} misses this file, so it is not loaded"),
+                format!("this file matches no pattern of {FLAG}, so it is not loaded"),
             )
         };
         paths(&wider).difference(&paths(self)).filter(|path| *path != main).map(warning).collect()

@@ -100,7 +100,10 @@ impl Version {
         };
 
         if let Some(second) = paths.iter().nth(1) {
-            return Err(version.mistake(&format!("{} has the same team's name", second.display())));
+            return Err(version.mistake(&format!(
+                "{} defines a team with the same name; rename one of the files",
+                second.display()
+            )));
         }
         if version.path.to_str().is_none() {
             return Err(version.mistake("the file's name is not UTF-8"));
@@ -157,7 +160,7 @@ impl Version {
             return Err(self.mistake(&format!("{} is not a regular file", path.display())));
         }
 
-        let too_large = || self.mistake("the file and its templates have more than 4 MiB");
+        let too_large = || self.mistake("the file and its templates exceed 4 MiB");
         *room = room.checked_sub(facts.len()).ok_or_else(too_large)?;
         Ok(())
     }

@@ -21,25 +21,25 @@ fn a_side_of_an_inhibition_that_matches_every_alert() {
     let check = |rule: &str, expected: &[&str]| {
         check(&format!("inhibit_rules:\n- equal: [host]\n{rule}"), "", expected);
     };
-    let target = "inhibit_rules[0].target_matchers: nothing is written here, \
-                  so the rule mutes alerts of every kind";
+    let target =
+        "inhibit_rules[0].target_matchers: the value is empty, so the rule can mute any alert";
     check("  source_matchers: [a=b]\n  target_matchers:", &[target]);
     check("  source_matchers: [a=b]\n  target_matchers:\n  -", &[target]);
     check(
         "  source_match:\n  target_match: {a: b}",
-        &["inhibit_rules[0].source_match: nothing is written here, \
-           so alerts of every kind mute others"],
+        &["inhibit_rules[0].source_match: the value is empty, so any alert can act as the source \
+            of this inhibition"],
     );
     check(
         "  source_matchers:\n  target_matchers:",
-        &["inhibit_rules[0].source_matchers: nothing is written here, so the rule mutes nothing"],
+        &["inhibit_rules[0].source_matchers: the value is empty, so the rule mutes nothing"],
     );
     check(
         "  source_matchers: [a=b]\n- target_matchers: [a=c]",
         &[
-            "inhibit_rules[0]: target matchers are missing, \
-             so the rule mutes alerts of every kind",
-            "inhibit_rules[1]: source matchers are missing, so alerts of every kind mute others",
+            "inhibit_rules[0]: target matchers are missing, so the rule can mute any alert",
+            "inhibit_rules[1]: source matchers are missing, so any alert can act as the source of \
+             this inhibition",
         ],
     );
     for meant in [
@@ -55,8 +55,8 @@ fn a_side_of_an_inhibition_that_matches_every_alert() {
 #[test]
 fn an_inhibition_without_equal_labels() {
     let rule = "inhibit_rules:\n- source_matchers: [a=b]\n  target_matchers: [a=c]\n";
-    let expected = "inhibit_rules[0].equal: nothing is written here, \
-                    so an alert of one host or cluster mutes those of all";
+    let expected = "inhibit_rules[0].equal: the value is empty, so an alert from one host or \
+        cluster mutes alerts from all the others too";
     check(&format!("{rule}  equal:"), "", &[expected]);
     check(&format!("{rule}  equal: []"), "", &[]);
     check(rule, "", &[]);
@@ -64,8 +64,8 @@ fn an_inhibition_without_equal_labels() {
 
 #[test]
 fn a_route_that_takes_every_alert() {
-    let expected = "route.routes[0].matchers: nothing is written here, \
-                    so the route takes every alert that gets to it";
+    let expected = "route.routes[0].matchers: the value is empty, so the route matches every alert \
+        that reaches it";
     check("", "  - matchers:", &[expected]);
     let expected = "route.routes[0].match.severity: no value, \
                     so only alerts without this label match";
@@ -87,18 +87,22 @@ fn an_interval_that_holds_always_or_never() {
     };
     check(
         "",
-        &["time_intervals[0].time_intervals: nothing is written here, \
-           so the interval never holds: routes that are active only then notify nobody"],
+        &[
+            "time_intervals[0].time_intervals: the value is empty, so the interval never matches, \
+            so routes that are active only during it notify nobody",
+        ],
     );
     check(
         "\n  - weekdays:",
-        &["time_intervals[0].time_intervals[0].weekdays: nothing is written here, \
-           so the interval always holds"],
+        &["time_intervals[0].time_intervals[0].weekdays: the value is empty, so the interval \
+            matches at all times"],
     );
     check(
         "\n  -",
-        &["time_intervals[0].time_intervals[0]: nothing is written here, \
-           so the interval always holds"],
+        &[
+            "time_intervals[0].time_intervals[0]: the entry is empty, so the interval matches at \
+            all times",
+        ],
     );
     check(
         "\n  - months: ['13', december]",
@@ -112,16 +116,16 @@ fn an_interval_that_holds_always_or_never() {
 
 #[test]
 fn a_message_to_three_targets() {
-    let expected = "receivers[0].sns_configs[0]: Amazon refuses a message to several of \
-                    topic_arn, phone_number & target_arn";
+    let expected = "receivers[0].sns_configs[0]: Amazon SNS rejects messages that set more than \
+        one of topic_arn, phone_number & target_arn";
     let receiver = "  sns_configs: [{topic_arn: a, phone_number: b, target_arn: c}]";
     check(receiver, "", &[expected]);
 }
 
 #[test]
 fn a_receiver_that_notifies_nobody() {
-    let expected = "receivers[0].webhook_configs: nothing is written here, \
-                    so this receiver notifies nobody";
+    let expected =
+        "receivers[0].webhook_configs: the value is empty, so this receiver notifies nobody";
     check("  webhook_configs:", "", &[expected]);
     check("  webhook_configs: []", "", &[]);
     check("  webhook_configs: [{url: 'http://h'}]\n  slack_configs:", "", &[]);
@@ -133,7 +137,8 @@ fn a_route_that_is_never_reached() {
         let routes: Vec<_> = routes.iter().map(|route| format!("  - {{{route}}}")).collect();
         check("", &routes.join("\n"), expected);
     };
-    let second = "route.routes[1]: no alert gets here: route.routes[0] takes every one of them";
+    let second = "route.routes[1]: this route is unreachable: route.routes[0] matches all of its \
+        alerts first";
     check(&["matchers: [a=b]", "matchers: [a=b]"], &[second]);
     check(&["match: {a: b}", "matchers: [c=d, a=b]"], &[second]);
     check(&["receiver: r", "matchers: [c=d]"], &[second]);

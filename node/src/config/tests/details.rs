@@ -248,7 +248,7 @@ fn webex_needs_an_authorization_of_its_own() {
             "global: {{http_config: {{authorization: {{credentials: a}}}}}}\nroute: {{receiver: r}}\nreceivers: [{{name: r, webex_configs: [{{room_id: b{block}}}]}}]\n"
         )
     };
-    assert!(mistakes(&with(""))[0].contains("the global one does not count"));
+    assert!(mistakes(&with(""))[0].contains("the global http_config is not used"));
     good(&with(", http_config: {authorization: {credentials: c}}"));
 }
 

@@ -238,7 +238,7 @@ fn time_intervals_are_checked() {
         ("interval", "times: [{start_time: '09:00', end_time: '9'}]", ".end_time: "),
         ("interval", "times: [{start_time: '09:00'}]", "both start and end times"),
         ("interval", "times: [{start_time: '17:00', end_time: '09:00'}]", "start time cannot be"),
-        ("interval", "times: [{start_time: '22:00', end_time: '06:00'}]", "for a night write two"),
+        ("interval", "times: [{start_time: '22:00', end_time: '06:00'}]", "cannot cross midnight"),
         ("interval", "months: ['november:february']", "write two ranges"),
         ("interval", "months: [dec]", "such as december or 12"),
         ("interval", "weekdays: ['1']", "is not a valid weekday"),

@@ -96,7 +96,7 @@ fn the_nearest_scope_wins_as_a_pair() {
 #[test]
 fn a_default_that_was_taken_away_is_missed() {
     let text = with("{pagerduty_url: null}", "pagerduty_configs: [{routing_key: a}]");
-    assert!(mistakes(&text)[0].contains("no url, here or as global pagerduty_url"));
+    assert!(mistakes(&text)[0].contains("no url is set; set it here, or as global pagerduty_url"));
 }
 
 #[test]

@@ -267,7 +267,7 @@ fn cc_and_bcc_headers_add_no_recipients() {
 
 #[test]
 fn a_route_that_an_extra_dash_has_split() {
-    check(&routes("{matchers: [a=b]}, {receiver: 'null'}"), &["previous route has nothing else"]);
+    check(&routes("{matchers: [a=b]}, {receiver: 'null'}"), &["previous route has only matchers"]);
     check(&routes("{matchers: [a=b], receiver: r}, {receiver: 'null'}"), &[]);
 }
 

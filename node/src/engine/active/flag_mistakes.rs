@@ -27,7 +27,7 @@ pub(super) fn find(config: &Config, options: &Options) -> Vec<String> {
             .and_then(receiver)
             .is_some_and(|one| one.integrations.is_empty())
         {
-            let hint = "to turn it off, write nothing after the =";
+            let hint = "to disable the fallback, leave the value after = empty";
             lines.push(format!("{flag}: the fallback has no integrations; {hint}"));
         }
     }

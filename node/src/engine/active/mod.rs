@@ -119,9 +119,18 @@ impl ActiveConfig {
         for problem in &self.config.teams.problems {
             for line in problem.lines() {
                 if problem.effect == Effect::IsRemoved {
-                    warn!(component = "configuration", cause = line, "a start removes the team");
+                    warn!(
+                        component = "configuration",
+                        cause = line,
+                        "a team's file is missing, so the team is removed at startup; restore the \
+                         file to keep the team"
+                    );
                 } else {
-                    error!(component = "configuration", err = line, "team file not loaded");
+                    error!(
+                        component = "configuration",
+                        err = line,
+                        "team file not loaded; correct the file and reload"
+                    );
                 }
             }
         }
@@ -132,7 +141,10 @@ impl ActiveConfig {
         let is_fallback = |name: &str| self.fallbacks().any(|one| *one.receiver == *name);
         for receiver in &self.config.receivers {
             if !self.routes().leads_to(&receiver.name) && !is_fallback(&receiver.name) {
-                info!(receiver = %receiver.name, "no route references the receiver: no new alerts get to it");
+                info!(
+                    receiver = %receiver.name,
+                    "no route references the receiver, so it gets no new alerts"
+                );
             }
         }
     }
@@ -294,7 +306,12 @@ impl ActiveConfig {
 
 fn warn_of_labels(route: &Route, failures: Vec<(String, TemplateError)>) {
     for (label, failure) in failures {
-        warn!(route = %route.id, label, error = %report(&failure), "route label cannot be rendered, left out");
+        warn!(
+            route = %route.id,
+            label,
+            error = %report(&failure),
+            "cannot render a route label, omitting it; correct the label's template"
+        );
     }
 }
 

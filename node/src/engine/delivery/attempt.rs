@@ -177,8 +177,12 @@ pub(super) fn due(
 impl AttemptTask {
     pub(super) async fn run(mut self) -> AttemptReport {
         let outcome = AssertUnwindSafe(self.attempt()).catch_unwind().await.unwrap_or_else(|_| {
-            error!(group_key = %self.flush.batch.key, "attempt panicked, the next flush tries again");
-            self.flush.shared.note_loss(LossKind::Panic, "", "An attempt has panicked.");
+            error!(
+                group_key = %self.flush.batch.key,
+                "notification attempt panicked, will retry at the next group interval; report this \
+                 as a bug"
+            );
+            self.flush.shared.note_loss(LossKind::Panic, "", "A notification attempt panicked.");
             AttemptOutcome::NothingDue
         });
         AttemptReport { flush: self.flush, series: self.series, outcome }
@@ -309,7 +313,11 @@ impl AttemptTask {
             permission.mark_overdue();
 
             let group_key = &self.flush.batch.key;
-            warn!(integration = integration.name, %group_key, "request is overdue, a peer may send");
+            warn!(
+                integration = integration.name,
+                %group_key,
+                "the receiver is slow to respond, so another node may send the same notification"
+            );
             std::future::pending().await
         };
 
@@ -371,8 +379,9 @@ impl AttemptTask {
     async fn interruption(&self, attempt: &RecordedAttempt) -> SendError {
         let shared = &self.flush.shared;
         let timeout = self.flush.policy(self.integration()).timeout;
-        let timed_out =
-            || SendError::unavailable("no answer in time", FailureReason::ContextDeadlineExceeded);
+        let timed_out = || {
+            SendError::unavailable("no response in time", FailureReason::ContextDeadlineExceeded)
+        };
 
         let stopped = async {
             let patience = shared.options.notify_fallback_after.max(SLOW_REQUEST_MIN);

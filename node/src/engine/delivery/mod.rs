@@ -336,8 +336,16 @@ impl Deliveries {
         } else if let Some(group) = group {
             delivery.job.review(&group, Instant::now())
         } else {
-            error!(group_key = %flush.batch.key, "evaluation panicked, the next flush tries again");
-            flush.shared.note_loss(LossKind::Panic, "", "An evaluation has panicked.");
+            error!(
+                group_key = %flush.batch.key,
+                "evaluation of an alert group panicked, will retry at the next group interval; \
+                 report this as a bug"
+            );
+            flush.shared.note_loss(
+                LossKind::Panic,
+                "",
+                "The evaluation of an alert group panicked.",
+            );
             Next::End
         };
 

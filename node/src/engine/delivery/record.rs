@@ -264,7 +264,13 @@ impl AttemptTask {
 
         if attempt.notifies_firing {
             shared.metrics.fallbacks(&route.receiver, fallback).inc();
-            warn!(receiver = %route.receiver, %fallback, group_key = %batch.key, cause, "fallback notified");
+            warn!(
+                receiver = %route.receiver,
+                %fallback,
+                group_key = %batch.key,
+                cause,
+                "fallback notified because delivery to the original receiver failed"
+            );
         }
         Some(format!("sent to {fallback}. {cause}"))
     }

@@ -172,7 +172,11 @@ impl Flush {
         self.shared.tasks.spawn(async move {
             if let Err(error) = silence_edits::expire(&shared, &Actor::node(), &ids).await {
                 // The next flush tries again.
-                warn!(%group_key, error = %report(&error), "acknowledgement cannot be ended");
+                warn!(
+                    %group_key,
+                    error = %report(&error),
+                    "cannot expire an acknowledgement that no longer applies, will retry"
+                );
             }
         });
     }

@@ -158,7 +158,11 @@ pub(in crate::engine) async fn answer_reloads(reloader: &Reloader) {
 async fn objections(reloader: &Reloader, deadline: Instant) -> Vec<String> {
     let _continues = tokio::time::timeout_at(deadline, file_check::update_findings(reloader)).await;
     if !reloader.is_rehearsed() {
-        return vec!["the rehearsal has not finished; run `tocsin doctor` in a minute".to_owned()];
+        return vec![
+            "the check of receivers with sample alerts has not finished; run `tocsin doctor` in a \
+             minute"
+                .to_owned(),
+        ];
     }
 
     reloader.problems.lock().objections.iter().map(|one| one.warning.headline()).collect()

@@ -57,7 +57,13 @@ pub(super) async fn update(reloader: &Reloader, active: Arc<ActiveConfig>, has_c
 
     for objection in objections.iter().filter(|objection| !earlier.contains(objection)) {
         let Objection { receiver, integration, cause, .. } = objection;
-        warn!(%receiver, %integration, err = cause, "no notification can be built");
+        warn!(
+            %receiver,
+            %integration,
+            err = cause,
+            "no notification can be built for this integration, even from sample alerts; correct \
+             the setting that the error names"
+        );
     }
     reloader.problems.lock().objections = objections;
 }

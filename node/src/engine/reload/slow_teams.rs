@@ -22,7 +22,11 @@ pub(super) async fn watch(reloader: &Reloader) {
         cadence::pause(RETRY_EVERY).await;
 
         if let Err(error) = retry(reloader).await {
-            warn!(component = "configuration", err = %error, "slow team files are not loaded yet");
+            warn!(
+                component = "configuration",
+                err = %error,
+                "still cannot load the team files that timed out earlier, will retry"
+            );
             tokio::time::sleep(FAILURE_PAUSE).await;
         }
     }
@@ -57,7 +61,10 @@ async fn retry(reloader: &Reloader) -> Result<(), ReloadError> {
     this_node::keep_team_copies(shared).await;
 
     let teams = Vec::from_iter(late.into_keys()).join(",");
-    info!(component = "configuration", teams, "slow team files have responded");
+    info!(
+        component = "configuration",
+        teams, "finished reading the team files that timed out earlier"
+    );
     Ok(())
 }
 

@@ -66,6 +66,7 @@ fn misrouted(shared: &Shared, config: &Config, team: &str, alert: &AlertRef<'_>)
         config.routes.matching(alert).into_iter().filter_map(|index| config.routes.get(index));
     let receiver = matching.map(|route| &*route.receiver).find(notifies)?;
     Some(format!(
-        "the alert {name:.100} would notify {receiver}; unless that is meant, give team {team} a null route"
+        "the alert {name:.100} would notify {receiver}; if that is not intended, give team {team} \
+         a route to a null receiver"
     ))
 }

@@ -184,7 +184,11 @@ pub(in crate::engine) async fn reload(
     let before = watched_files(&shared.options).await;
     let loaded = load_with_notes(shared, held).await.inspect(ActiveConfig::log_warnings);
     if settled.is_some() && [before, watched_files(&shared.options).await] != [settled; 2] {
-        info!(component = "configuration", file = %file, "files changed while they were read, will retry");
+        info!(
+            component = "configuration",
+            file = %file,
+            "configuration files changed while they were being read, will retry"
+        );
         return Ok(());
     }
     reloader.files_tried.store(before.unwrap_or_default(), Ordering::Relaxed);
@@ -219,7 +223,7 @@ pub(super) async fn check(shared: &Arc<Shared>) -> Result<Arc<ActiveConfig>, Rel
 fn log_teams(config: &Config) {
     if !config.teams.hashes.is_empty() {
         let teams = Vec::from_iter(config.teams.hashes.keys().map(String::as_str)).join(",");
-        info!(component = "configuration", teams, "teams loaded");
+        info!(component = "configuration", teams, "team files loaded");
     }
 }
 

@@ -108,7 +108,7 @@ impl Losses {
 
         if self.count_advance(fingerprint, posted, now) >= 3 {
             let name = posted.labels.get("alertname");
-            let detail = format!("The end of {name:?} was {} in the past.", time::span(lag));
+            let detail = format!("The end time of {name:?} was {} in the past.", time::span(lag));
             self.note(LossKind::Expired, "", &detail, now);
         }
     }

@@ -167,7 +167,7 @@ impl Shared {
             self.metrics.fallbacks(&fallback.addressee.receiver, &fallback.receiver).add(0);
         }
         for error in &active.flag_mistakes {
-            error!(error, "flag has no effect");
+            error!(error, "a command-line flag has no effect with the loaded configuration");
         }
     }
 
@@ -209,7 +209,11 @@ impl Shared {
             );
             shared.metrics.snapshot(begun.elapsed(), sizes.as_ref().ok());
             if let Err(error) = sizes {
-                warn!(directory = %directory.display(), %error, "snapshot for Alertmanager cannot be written");
+                warn!(
+                    directory = %directory.display(),
+                    %error,
+                    "cannot write the Alertmanager-format snapshot; check the data directory"
+                );
             }
         })
     }

@@ -123,7 +123,7 @@ pub(in crate::engine) fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M,
 /// # Errors
 /// [`Malformed`] when it is none.
 pub(in crate::engine) fn text(key: &[u8]) -> Result<&str, Malformed> {
-    std::str::from_utf8(key).map_err(|_| Malformed("key is no text".to_owned()))
+    std::str::from_utf8(key).map_err(|_| Malformed("key is not valid UTF-8".to_owned()))
 }
 
 /// A required moment.
@@ -151,7 +151,12 @@ pub(in crate::engine) fn take_pairs<'a>(
     let mut pairs = Vec::with_capacity(8);
     while let Some(name) = take_text(body, field)? {
         let value = take_text(body, field)?;
-        pairs.push((name, value.ok_or_else(|| Malformed("a name without a value".to_owned()))?));
+        pairs.push((
+            name,
+            value.ok_or_else(|| {
+                Malformed("a label or annotation has a name but no value".to_owned())
+            })?,
+        ));
     }
     Ok(pairs)
 }
@@ -163,7 +168,7 @@ pub(super) fn take_text<'a>(body: &mut &'a [u8], field: u8) -> Result<Option<&'a
     }
     let (_, bytes) = next_field(body).map_err(|error| Malformed(error.to_string()))?;
     let text = bytes.and_then(|bytes| std::str::from_utf8(bytes).ok());
-    text.map(Some).ok_or_else(|| Malformed("a name or value is no text".to_owned()))
+    text.map(Some).ok_or_else(|| Malformed("a name or value is not valid UTF-8".to_owned()))
 }
 
 #[cfg(test)]

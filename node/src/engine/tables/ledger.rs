@@ -215,7 +215,7 @@ impl Table for LedgerTable {
     fn put(&self, record: &Record, local: bool) -> Result<(), Malformed> {
         let (addressee, group_key) = Addressee::parse(&record.key)
             .filter(|(addressee, group_key)| addressee.key(group_key) == record.key)
-            .ok_or_else(|| Malformed("key is not that of a ledger".to_owned()))?;
+            .ok_or_else(|| Malformed("key is not a valid delivery state key".to_owned()))?;
         ledger_body::decode(&record.body)?;
 
         self.store(&addressee, group_key, record, local);

@@ -122,7 +122,9 @@ impl Table for LogTable {
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let (key, entry) = from_body(body::decode(&record.body)?)?;
         if key.text().as_bytes() != record.key {
-            return Err(Malformed("entry has another key than its record".to_owned()));
+            return Err(Malformed(
+                "the notification log entry does not match the record's key".to_owned(),
+            ));
         }
         let entry = PackedEntry::new(&key, entry, self.clock.now());
         self.lock().put(key.text(), record, entry);

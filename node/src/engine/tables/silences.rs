@@ -192,7 +192,7 @@ impl Table for SilenceTable {
         });
         let silence = Arc::new(silence?);
         if *silence.id != *id {
-            return Err(Malformed("silence has another identity than its record".to_owned()));
+            return Err(Malformed("the silence's ID does not match the record's key".to_owned()));
         }
         let mut inner = self.lock();
         inner.version += 1;

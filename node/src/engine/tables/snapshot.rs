@@ -123,7 +123,11 @@ pub(in crate::engine) fn import(directory: &Path, cluster: &Cluster, silences: &
         Ok(written) => Ok(Some(written)),
         Err(Unusable::Malformed(error)) => Err(error),
         Err(Unusable::Matcher(error)) => {
-            warn!(component = "silences", %error, "silence in the snapshot of Alertmanager is left out");
+            warn!(
+                component = "silences",
+                %error,
+                "skipped a silence with an invalid matcher in the Alertmanager snapshot"
+            );
             silences.uncompiled_in_file();
             Ok(None)
         }
@@ -142,7 +146,12 @@ fn import_file<M: Message + Default>(
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return,
         Err(error) => {
-            warn!(component, file = %path.display(), %error, "snapshot of Alertmanager cannot be read");
+            warn!(
+                component,
+                file = %path.display(),
+                %error,
+                "cannot read the Alertmanager snapshot; its contents are not imported"
+            );
             return;
         }
     };
@@ -160,12 +169,24 @@ fn import_file<M: Message + Default>(
         cluster
             .put(|writer| step.into_iter().for_each(|(draft, at_ms)| writer.import(draft, at_ms)));
     }
-    info!(component, file = %path.display(), records = count, "snapshot of Alertmanager read");
+    info!(component, file = %path.display(), records = count, "imported the Alertmanager snapshot");
     let Some(error) = damage else { return };
     let aside = path.with_extension("corrupt");
-    warn!(component, file = %path.display(), aside = %aside.display(), %error, "snapshot of Alertmanager is damaged, set aside");
+    warn!(
+        component,
+        file = %path.display(),
+        aside = %aside.display(),
+        %error,
+        "the Alertmanager snapshot is damaged, so only its readable part was imported; renaming \
+         the file"
+    );
     if let Err(error) = std::fs::rename(&path, &aside) {
-        warn!(component, file = %path.display(), %error, "snapshot of Alertmanager cannot be set aside");
+        warn!(
+            component,
+            file = %path.display(),
+            %error,
+            "cannot rename the damaged Alertmanager snapshot"
+        );
     }
 }
 

@@ -336,7 +336,7 @@ impl Table for TimelineTable {
 
     fn put(&self, record: &Record, _local: bool) -> Result<(), Malformed> {
         let key = TimelineKey::try_from(&record.key[..])
-            .map_err(|_| Malformed("key has not 16 bytes".to_owned()))?;
+            .map_err(|_| Malformed("key is not 16 bytes long".to_owned()))?;
         let mut rest = &record.body[..];
         let labels = body::take_pairs(&mut rest, body::LABELS)?;
         let body: TimelineBody = body::decode(rest)?;

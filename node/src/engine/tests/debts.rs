@@ -115,7 +115,7 @@ async fn a_firing_that_is_resolved_and_muted_is_dropped_and_reported() {
     configure(&world, &["a"]);
     let node = missed_episode(&world).await;
     node.silence("Down", hms(0, 2, 0)).await;
-    check_dropped(&world, &node, "muted", "resolved and muted").await;
+    check_dropped(&world, &node, "muted", "the alert resolved and was muted").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -137,7 +137,7 @@ async fn a_firing_whose_integration_is_removed_is_dropped_and_reported() {
 
     configure(&world, &[]);
     node.handle.reload().await.unwrap();
-    check_dropped(&world, &node, "removed", "integration removed").await;
+    check_dropped(&world, &node, "removed", "the integration was removed").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -162,7 +162,7 @@ async fn a_removal_is_reported_once_also_after_a_refusal_or_a_restart() {
         assert_eq!(history(&node, Outcome::Dropped).len(), 1);
 
         node.handle.reload().await.unwrap();
-        check_dropped(&world, &node, "removed", "integration removed").await;
+        check_dropped(&world, &node, "removed", "the integration was removed").await;
     }
 }
 
@@ -249,7 +249,7 @@ async fn the_history_shows_attempts_whose_outcome_is_unknown() {
 
     let node = world.member_on_disk("one", &[]).await;
     let expected = [
-        "one outcome unknown: no answer in time",
+        "one outcome unknown: no response in time",
         "one outcome unknown: the node died or was cut off during the request",
     ];
     assert_eq!(history(&node, Outcome::Retried), expected);

@@ -277,5 +277,5 @@ async fn tls_is_spoken_with_a_broker_whose_certificate_is_good() {
 
 #[test]
 fn what_the_library_cannot_do_is_refused() {
-    check_refused("{brokers: ['[::1]:9093'], topic: a, tls_config: {}}", "name or IPv4 address");
+    check_refused("{brokers: ['[::1]:9093'], topic: a, tls_config: {}}", "name or an IPv4 address");
 }

@@ -807,7 +807,8 @@ async fn beyond_the_limit_new_alerts_are_refused_and_known_ones_taken() {
     let options = Options { alerts_max: 2, ..world.options() };
     let node = world.node_with(options, tocsin_cluster::Options::alone()).await;
     let posted = node.fire(&["Down/a", "Down/b", "Down/c", "Up/a"]).await;
-    let why = "the limit of 2 stored alerts is reached (--alerts.max-alerts): 2 new ones of this post are refused";
+    let why = "the limit of 2 stored alerts is reached (--alerts.max-alerts): 2 new alerts of this \
+        request are refused";
     assert!(posted.invalid[0].starts_with(why), "{posted:?}");
     assert_eq!(node.fire(&["Down/b", "Down/a"]).await.invalid, [""; 0]);
     assert_eq!(node.handle.find_alerts(&AlertQuery::default()).len(), 2);

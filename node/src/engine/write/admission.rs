@@ -96,7 +96,9 @@ impl<'a> Admission<'a> {
         if let Some(consumer) = &self.outgrown {
             warn!(
                 component = "provider",
-                consumer, "larger annotations ignored: --memory.limit is reached"
+                consumer,
+                "--memory.limit is reached, so alerts whose annotations grew keep their previous \
+                 annotations; raise the limit"
             );
         }
         self.refused.iter().map(|(cause, alerts)| self.report_cause(*cause, alerts)).collect()
@@ -169,11 +171,11 @@ impl<'a> Admission<'a> {
     fn report_cause(&self, cause: RefusalCause, alerts: &RefusedAlerts) -> String {
         let RefusedAlerts { count, first_consumer } = alerts;
         let refusal =
-            format!("{count} new ones of this post are refused, such as {first_consumer}");
+            format!("{count} new alerts of this request are refused, such as {first_consumer}");
 
         let (consumer, reason) = match cause {
             RefusalCause::TooManyLabels => {
-                (None, format!("alerts may have {LABELS_MAX} labels: {refusal}"))
+                (None, format!("an alert may have at most {LABELS_MAX} labels: {refusal}"))
             }
             RefusalCause::Full(kind) => {
                 self.shared.refusals.count(kind, *count, self.now);

@@ -241,15 +241,22 @@ impl Line {
         let error = match sent {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error,
-            Err(_) => "other messages or the service took too long".to_owned(),
+            Err(_) => "timed out waiting for earlier messages or for the chat service".to_owned(),
         };
-        warn!(integration = integration.name, error, "acknowledgement not announced");
+        warn!(
+            integration = integration.name,
+            error,
+            "acknowledgement not announced in the chat; the acknowledgement itself still applies"
+        );
     }
 
     /// Only a rate limit is retried: after other failures, the line may have arrived.
     async fn send_last(&self, shared: &Shared, action: &Action) -> Result<(), String> {
         let ActiveIntegration { notifier, queue, .. } = &self.integration;
-        let _place = queue.places.try_acquire().map_err(|_| "too many lines wait".to_owned())?;
+        let _place = queue
+            .places
+            .try_acquire()
+            .map_err(|_| "too many announcements are queued".to_owned())?;
         let _turn = queue.turn.acquire().await;
 
         loop {

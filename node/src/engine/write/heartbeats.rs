@@ -64,7 +64,10 @@ impl Heartbeats {
             }
             let doubt = OverdueObservation { since, split_at: self.split_at };
             match cluster.put(|writer| step(shared, writer, id, &coverage, doubt, now)) {
-                Some(HeartbeatState::Overdue) => warn!(source = %source.labels, "heartbeat lost"),
+                Some(HeartbeatState::Overdue) => warn!(
+                    source = %source.labels,
+                    "heartbeat lost; check that its source is running and can reach Tocsin"
+                ),
                 Some(HeartbeatState::Alive) => info!(source = %source.labels, "heartbeat is back"),
                 _ => {}
             }
@@ -104,7 +107,7 @@ impl Heartbeats {
         }
         for labels in new.values() {
             shared.cluster.put(|writer| writer.put(draft(labels, None, now)));
-            info!(source = %labels, "heartbeat is watched");
+            info!(source = %labels, "a new heartbeat is watched from now on");
         }
 
         let before = shared.refusals.set_heartbeats(quota.usage());
@@ -113,7 +116,8 @@ impl Heartbeats {
             error!(
                 limit = SOURCES_MAX,
                 consumer = limit.responsible(),
-                "too many sources of heartbeats, further ones are not watched; narrow --alerts.heartbeat"
+                "too many heartbeat sources, so new ones are not watched; make --alerts.heartbeat \
+                 more specific"
             );
         }
     }

@@ -87,7 +87,13 @@ pub(in crate::engine) async fn post(
                 }
             } else {
                 let alertname = alert.labels.get("alertname");
-                warn!(component = "provider", alertname, %fingerprint, "alert refused: too many alerts of that name");
+                warn!(
+                    component = "provider",
+                    alertname,
+                    %fingerprint,
+                    "alert refused: too many alerts have this name; fix the rule, or raise \
+                     --alerts.per-alertname-limit"
+                );
                 shared.note_loss(LossKind::NameLimit, "", alertname);
             }
         }

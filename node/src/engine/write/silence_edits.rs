@@ -180,7 +180,9 @@ pub(in crate::engine) async fn expire(
     if forbidden > 0 {
         let text = match ids.len() {
             1 => actor.out_of_scope().to_string(),
-            all => format!("{forbidden} of {all} were not ended: {}", actor.out_of_scope()),
+            all => {
+                format!("{forbidden} of {all} silences were not expired: {}", actor.out_of_scope())
+            }
         };
         return Err(InvalidSilence::Forbidden(text).into());
     }

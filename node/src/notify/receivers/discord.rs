@@ -146,7 +146,10 @@ impl Sender {
     fn avatar(&self, call: &Call<'_>) -> String {
         let text = &self.config.avatar_url;
         if !text.is_empty() && Url::parse(text).is_err() {
-            call.warn("avatar_url", "avatar is no URL, sent without it");
+            call.warn(
+                "avatar_url",
+                "avatar_url is not a valid URL; sending the message without it",
+            );
             return String::new();
         }
         text.clone()

@@ -120,7 +120,12 @@ impl Notify for Sender {
             body = shortened(&call, document);
         }
         if body.len() > DOCUMENT_MAX_BYTES && !call.only_builds() {
-            error!(group_key = %call.context.group_key, bytes = body.len(), "document with one alert too large, sent as it is");
+            error!(
+                group_key = %call.context.group_key,
+                bytes = body.len(),
+                "the payload exceeds incident.io's size limit even with a single alert; sending it \
+                 anyway"
+            );
         }
         let url = call.read_url("url", &self.config.url).await?;
         call.check_wait(&self.client, &url)?;
@@ -155,7 +160,7 @@ fn shortened(call: &Call<'_>, document: Document<'_>) -> Vec<u8> {
         let body = document.body();
         if body.len() <= DOCUMENT_MAX_BYTES || count <= 1 {
             if count < alerts.len() {
-                let text = format!("document too large: {}", left_out(count, alerts.len()));
+                let text = format!("payload too large: {}", left_out(count, alerts.len()));
                 call.warnings.add(WarningKind::Truncated, text);
             }
             return body;

@@ -80,7 +80,9 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let outer = &global.mattermost_webhook_url;
     let webhook_url = block.source("webhook_url", "webhook_url_file", Form::Link, outer);
     if webhook_url.is_none() {
-        block.section().mistake("no webhook_url, here or as global mattermost_webhook_url");
+        block
+            .section()
+            .mistake("no webhook_url is set; set it here, or as global mattermost_webhook_url");
     }
     Config {
         http,
@@ -336,7 +338,7 @@ impl Sender {
         }
         let mut priority = call.optional("priority", &configured.priority).to_lowercase();
         if !["urgent", "important", "standard"].contains(&priority.as_str()) {
-            call.warn("priority", "unknown mattermost priority, standard is used");
+            call.warn("priority", "unknown Mattermost priority; using standard");
             "standard".clone_into(&mut priority);
         }
         if priority == "urgent" && call.is_catch_up() {

@@ -30,7 +30,10 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let http = of_receiver(block, global);
     let webhook_url = block.exactly_one("webhook_url", "webhook_url_file", Form::Link);
     if !block.rules.shown {
-        block.section().warn("Microsoft has retired the connectors of Teams: make a workflow and notify it by msteamsv2");
+        block.section().warn(
+            "Microsoft has retired Teams connectors: create a workflow in Teams and use \
+             msteamsv2_configs",
+        );
     }
     Config {
         http,

@@ -36,7 +36,8 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         && url.reveal().parse().is_ok_and(|url| teams::is_connector(&url))
     {
         block.section().warn(
-            "webhook_url is that of a connector, which Microsoft has retired: make a workflow",
+            "webhook_url belongs to a Teams connector, which Microsoft has retired: create a \
+             workflow in Teams and use its URL",
         );
     }
     Config {

@@ -60,11 +60,14 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let http = of_receiver(block, global);
     let api_key = block.nearest_source("api_key", "api_key_file", &global.opsgenie_api_key);
     if api_key.is_none() {
-        block.section().mistake("no api_key, here or as global opsgenie_api_key");
+        block.section().mistake("no api_key is set; set it here, or as global opsgenie_api_key");
     }
     let api_url = block.link_with_slash("api_url", global.opsgenie_api_url.as_ref());
-    let api_url =
-        block.needed(api_url, "api_url", "no api_url, here or as global opsgenie_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global opsgenie_api_url",
+    );
     if api_url.host_str().is_some_and(|host| host.ends_with(".opsgenie.com")) && !block.rules.shown
     {
         block.section().warn(

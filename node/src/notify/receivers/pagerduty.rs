@@ -81,11 +81,12 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let routing_key = block.source("routing_key", "routing_key_file", Form::Text, none);
     if service_key.is_none() && routing_key.is_none() {
         block.section().mistake(
-            "one of routing_key, routing_key_file, service_key & service_key_file is missing",
+            "one of routing_key, routing_key_file, service_key & service_key_file must be \
+             configured",
         );
     }
     let url = block.link("url", global.pagerduty_url.as_ref());
-    let url = block.needed(url, "url", "no url, here or as global pagerduty_url");
+    let url = block.needed(url, "url", "no url is set; set it here, or as global pagerduty_url");
     let client = block.text("client", r#"{{ template "pagerduty.default.client" . }}"#);
     let client_url = block.text("client_url", r#"{{ template "pagerduty.default.clientURL" . }}"#);
     let description =

@@ -66,16 +66,21 @@ pub struct RocketChatAction {
 pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let http = of_receiver(block, global);
     let api_url = block.link("api_url", global.rocketchat_api_url.as_ref());
-    let api_url =
-        block.needed(api_url, "api_url", "no api_url, here or as global rocketchat_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global rocketchat_api_url",
+    );
     let outer = &global.rocketchat_token_id;
     let token_id = block.nearest_source("token_id", "token_id_file", outer);
     if token_id.is_none() {
-        block.section().mistake("no token_id, here or as global rocketchat_token_id");
+        block
+            .section()
+            .mistake("no token_id is set; set it here, or as global rocketchat_token_id");
     }
     let token = block.nearest_source("token", "token_file", &global.rocketchat_token);
     if token.is_none() {
-        block.section().mistake("no token, here or as global rocketchat_token");
+        block.section().mistake("no token is set; set it here, or as global rocketchat_token");
     }
     Config {
         http,
@@ -337,7 +342,7 @@ fn read_reply(answer: &Answer) -> Result<(), SendError> {
         }
         Err(_) if !answer.whole => Ok(()),
         Err(_) => {
-            let what = format!("could not decode Rocket.Chat's answer {:?}", answer.text());
+            let what = format!("could not decode Rocket.Chat's response {:?}", answer.text());
             Err(SendError::unavailable(what, FailureReason::ClientError))
         }
     }

@@ -135,7 +135,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         ("post_updates_to_thread", config.post_updates_to_thread),
     ];
     for (key, _) in keys.into_iter().filter(|(_, is_on)| *is_on && !updatable) {
-        block.mistake_at(key, format!("{key} needs the address {UPDATABLE}"));
+        block.mistake_at(key, format!("{key} works only with the API URL {UPDATABLE}"));
     }
     config
 }
@@ -176,8 +176,7 @@ fn address(block: &mut Block<'_>, global: &Global, mut http: HttpConfig) -> (Sou
     }
     if derived {
         if !matches!(http.auth, Auth::None) && !shown {
-            let message =
-                "http_config must not say who it is (authorization) when an app token is used";
+            let message = "http_config must not set authorization when an app token is used";
             block.mistake_at("http_config", message);
         }
         http.auth = Auth::Header { scheme: "Bearer".to_owned(), credentials: token };
@@ -185,11 +184,12 @@ fn address(block: &mut Block<'_>, global: &Global, mut http: HttpConfig) -> (Sou
         return (Source::Inline(app_url.text.as_str().into()), http);
     }
     if app_url.is_none() {
-        block.section().mistake("no app_url, here or as global slack_app_url");
+        block.section().mistake("no app_url is set; set it here, or as global slack_app_url");
     }
     if url.is_none() {
         block.section().mistake(
-            "no api_url and no app_token, here or as global slack_api_url or slack_app_token",
+            "api_url or app_token is missing; set one here, or set slack_api_url or \
+             slack_app_token under global",
         );
     }
     (url, http)
@@ -197,7 +197,7 @@ fn address(block: &mut Block<'_>, global: &Global, mut http: HttpConfig) -> (Sou
 
 fn needed(block: &Block<'_>, link: Option<Link>) -> Link {
     link.unwrap_or_else(|| {
-        block.section().mistake("no app_url, here or as global slack_app_url");
+        block.section().mistake("no app_url is set; set it here, or as global slack_app_url");
         Link::nowhere()
     })
 }
@@ -218,7 +218,7 @@ fn action(block: &mut Block<'_>) -> SlackAction {
     let name = block.section().text_or("name", "");
     let value = block.section().text_or("value", "");
     if url.is_empty() && name.is_empty() {
-        block.section().mistake("one of url & name is missing");
+        block.section().mistake("one of url & name must be configured");
     }
     let linked = !url.is_empty();
     if !linked {
@@ -452,7 +452,11 @@ impl Sender {
             match self.follow_up(call, url.clone(), first, message.clone()).await {
                 Err(SendError::Refused { what, .. }) => {
                     let error = call.parts.scrub(&what);
-                    warn!(group_key = %call.context.group_key, error, "first message cannot be followed up, a new one is posted");
+                    warn!(
+                        group_key = %call.context.group_key,
+                        error,
+                        "cannot update or reply to the original Slack message; posting a new one"
+                    );
                 }
                 result => return result.map(|()| data),
             }
@@ -619,7 +623,7 @@ fn read_reply(answer: &Answer) -> Result<SlackReply, SendError> {
         }
         Err(_) if !answer.whole => Ok(SlackReply::default()),
         Err(_) => {
-            let what = format!("could not decode Slack's answer {text:?}");
+            let what = format!("could not decode Slack's response {text:?}");
             Err(SendError::unavailable(what, FailureReason::ClientError))
         }
     }

@@ -48,12 +48,17 @@ pub struct Config {
 pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let http = of_receiver(block, global);
     let api_url = block.link("api_url", global.telegram_api_url.as_ref());
-    let api_url =
-        block.needed(api_url, "api_url", "no api_url, here or as global telegram_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global telegram_api_url",
+    );
     let outer = &global.telegram_bot_token;
     let bot_token = block.source("bot_token", "bot_token_file", Form::Text, outer);
     if bot_token.is_none() {
-        block.section().mistake("no bot_token, here or as global telegram_bot_token");
+        block
+            .section()
+            .mistake("no bot_token is set; set it here, or as global telegram_bot_token");
     }
     let config = Config {
         http,
@@ -163,7 +168,11 @@ impl Notify for Sender {
             match self.post(&call, &chat, self.message(&call, &text, mode)).await {
                 Err(error) if mode != ParseMode::Plain && is_bad_markup(&error) => {
                     let error = call.parts.scrub(&error.to_string());
-                    warn!(group_key = %call.context.group_key, %error, "markup refused, sent as plain text");
+                    warn!(
+                        group_key = %call.context.group_key,
+                        %error,
+                        "Telegram rejected the message's markup; sending it as plain text"
+                    );
                     // Marks of Markdown stay: the wrong ones are usually part of a name.
                     let text = if mode == ParseMode::Html {
                         mode.visible(&text).take(MESSAGE_MAX.max + 1).collect()
@@ -228,7 +237,10 @@ impl Sender {
         if let Ok(TelegramReply { ok: false, parameters, .. }) = json::read(&answer.body)
             && let Some(chat_id) = parameters.migrate_to_chat_id
         {
-            call.warn("chat_id", &format!("group has become a supergroup, configure {chat_id}"));
+            call.warn(
+                "chat_id",
+                &format!("the Telegram group has become a supergroup; set chat_id to {chat_id}"),
+            );
             message.insert("chat_id", chat_id.to_string());
             answer = call.send(&self.client, request(json::body(&message)?)).await?;
         }
@@ -245,7 +257,7 @@ impl Sender {
                 description: answer.text(),
                 ..TelegramReply::default()
             },
-            Err(error) => return Err(SendError::network("telegram: answer is not JSON", error)),
+            Err(error) => return Err(SendError::network("telegram: response is not JSON", error)),
         };
         if reply.ok {
             return Ok(Sent::default());

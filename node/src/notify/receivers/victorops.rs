@@ -52,11 +52,14 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let outer = &global.victorops_api_key;
     let api_key = block.nearest_source("api_key", "api_key_file", outer);
     if api_key.is_none() {
-        block.section().mistake("no api_key, here or as global victorops_api_key");
+        block.section().mistake("no api_key is set; set it here, or as global victorops_api_key");
     }
     let api_url = block.link_with_slash("api_url", global.victorops_api_url.as_ref());
-    let api_url =
-        block.needed(api_url, "api_url", "no api_url, here or as global victorops_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global victorops_api_url",
+    );
     let routing_key = block.required("routing_key");
     let config = Config {
         http,
@@ -73,7 +76,9 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         block.field("custom_fields").map(|field| field.entries()).unwrap_or_default()
     {
         if RESERVED.contains(&name) {
-            field.mistake(format!("custom field {name:?} is a name of the message itself"));
+            field.mistake(format!(
+                "custom field {name:?} conflicts with a built-in field; rename it"
+            ));
         }
     }
     config
@@ -134,7 +139,7 @@ impl Sender {
         let routing_key = call.exact("routing_key", &self.config.routing_key)?;
         let mut url = self.config.api_url.clone();
         url.path_segments_mut()
-            .map_err(|()| SendError::invalid("api_url cannot have a path"))?
+            .map_err(|()| SendError::invalid("api_url is not a valid base URL"))?
             .pop_if_empty()
             .extend(key.split('/'))
             .extend(routing_key.split('/'));

@@ -31,12 +31,16 @@ pub struct Config {
 pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let http = of_receiver(block, global);
     if !own_authorization(block.section()) {
-        let message =
-            "missing webex_configs.http_config.authorization; the global one does not count";
+        let message = "missing webex_configs.http_config.authorization; the global http_config is \
+            not used for it";
         block.mistake_at("http_config", message);
     }
     let api_url = block.link("api_url", global.webex_api_url.as_ref());
-    let api_url = block.needed(api_url, "api_url", "no api_url, here or as global webex_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global webex_api_url",
+    );
     let message = block.text("message", r#"{{ template "webex.default.message" . }}"#);
     let room_id = block.required("room_id");
     Config { api_url, message, room_id, http }

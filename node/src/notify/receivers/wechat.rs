@@ -48,15 +48,21 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let outer = &global.wechat_api_secret;
     let api_secret = block.source("api_secret", "api_secret_file", Form::Text, outer);
     if api_secret.is_none() {
-        block.section().mistake("no api_secret, here or as global wechat_api_secret");
+        block
+            .section()
+            .mistake("no api_secret is set; set it here, or as global wechat_api_secret");
     }
     let corp_id = block.text_or_outer("corp_id", &global.wechat_api_corp_id);
     if corp_id.is_empty() {
-        block.section().mistake("no corp_id, here or as global wechat_api_corp_id");
+        block.section().mistake("no corp_id is set; set it here, or as global wechat_api_corp_id");
     }
     let message = block.text("message", r#"{{ template "wechat.default.message" . }}"#);
     let api_url = block.link_with_slash("api_url", global.wechat_api_url.as_ref());
-    let api_url = block.needed(api_url, "api_url", "no api_url, here or as global wechat_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global wechat_api_url",
+    );
     Config {
         http,
         api_secret,
@@ -122,7 +128,13 @@ impl WeChatReply {
         for reply in LEFT_OUT {
             let listed = self.others.get(reply).and_then(Value::as_str);
             if let Some(address) = listed.filter(|list| !list.is_empty()) {
-                error!(%group_key, address, reply, "recipient refused, the others have the message");
+                error!(
+                    %group_key,
+                    address,
+                    reply,
+                    "recipient refused by WeChat, but the other recipients got the message; check \
+                     the address"
+                );
                 has_missed = true;
             }
         }
@@ -180,7 +192,7 @@ impl Notify for Sender {
         let reply: WeChatReply = match json::read(&answer.body) {
             Err(_) if !answer.whole => return Ok(Sent::default()),
             reply => {
-                reply.map_err(|error| SendError::network("wechat: answer is not JSON", error))?
+                reply.map_err(|error| SendError::network("wechat: response is not JSON", error))?
             }
         };
         match reply.errcode {
@@ -239,7 +251,7 @@ impl Sender {
             return Err(answer.failure(""));
         }
         let reply: WeChatReply = json::read(&answer.body)
-            .map_err(|error| SendError::network("wechat: token answer is not JSON", error))
+            .map_err(|error| SendError::network("wechat: token response is not JSON", error))
             .map_err(|error| error.of_credentials_if(matches!(answer.status, 401 | 403)))?;
         if WECOM_BUSY.contains(&reply.errcode) {
             return Err(answer.rate_limited(reply.errmsg));
@@ -307,7 +319,7 @@ pub(super) mod tests {
     #[tokio::test]
     async fn a_token_that_is_cut_off_is_asked_for_again() {
         let text = failure(CONFIG, Reply::json(200, TOKEN).without_end()).await;
-        assert!(text.starts_with("retry other: wechat: token answer is not JSON"), "{text}");
+        assert!(text.starts_with("retry other: wechat: token response is not JSON"), "{text}");
     }
 
     #[tokio::test]

@@ -153,7 +153,10 @@ impl<'a> Call<'a> {
 
     /// Logs that `value` stands in for what a field has rendered to.
     pub(crate) fn replaced<T>(&self, field: &str, value: T) -> T {
-        self.warn(field, "value that the receiver would refuse replaced");
+        self.warn(
+            field,
+            "replaced a field value that the receiver would reject; check the field's template",
+        );
         value
     }
 
@@ -215,7 +218,7 @@ impl<'a> Call<'a> {
 
     /// Logs that a field of the message was cut.
     pub(crate) fn warn_of_cut(&self, field: &str) {
-        self.warn(field, "text cut to the receiver's limit");
+        self.warn(field, "text truncated to the receiver's length limit");
     }
 
     /// Logs that the message is not sent as a key of the configuration says.

@@ -45,7 +45,7 @@ impl Call<'_> {
         rendered.map_err(|error| {
             SendError::invalid(if key.ends_with("_file") {
                 // The cause may quote a part of the secret.
-                format!("{key}: the template in the file fails")
+                format!("{key}: the template in the file fails to render")
             } else if is_rehearsal {
                 format!("{key}: {}", error.without_action())
             } else {

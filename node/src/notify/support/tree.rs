@@ -80,9 +80,9 @@ fn json(
 }
 
 fn number(value: f64) -> Result<Value, SendError> {
-    Number::from_f64(value)
-        .map(Value::Number)
-        .ok_or_else(|| SendError::invalid(format!("JSON cannot say the number {value}")))
+    Number::from_f64(value).map(Value::Number).ok_or_else(|| {
+        SendError::invalid(format!("the number {value} cannot be represented in JSON"))
+    })
 }
 
 #[cfg(test)]

@@ -130,7 +130,7 @@ fn routing_tests_pass_or_say_what_differs() {
         ("expected_groups", "expected_group", r#"did you mean "expected_groups"?"#),
         ("expected_receivers: []", "", "routing-tests.yml:11:5: tests[1]: nothing is expected"),
         ("team: office", "team=office", "the label has no value"),
-        ("00Z", "00", "no date and time with an offset"),
+        ("00Z", "00", "not a date and time with a UTC offset"),
         (&tests, "", "needs at least one entry"),
     ] {
         let (code, said) = run(&tests.replace(old, new));

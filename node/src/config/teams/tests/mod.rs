@@ -119,24 +119,20 @@ fn a_broken_file_keeps_its_last_version_and_names_its_mistake() {
         (
             "teams/db.yml",
             DB.replace("lead.url", "../web/lead.url"),
-            "leads out of the team's directory",
+            "is outside the team's directory",
         ),
-        (
-            "teams/db.yml",
-            DB.replace("'*.tmpl'", "/etc/a.tmpl"),
-            "leads out of the team's directory",
-        ),
+        ("teams/db.yml", DB.replace("'*.tmpl'", "/etc/a.tmpl"), "is outside the team's directory"),
         (
             "teams/db.yml",
             DB.replace(
                 "url_file: lead.url",
                 "url: 'http://a/', http_config: {http_headers: {A: {files: [/a]}}}",
             ),
-            "leads out",
+            "is outside",
         ),
         ("teams/db.yml", DB.replace("[lead]", "[boss]"), "undefined receiver \"boss\""),
         ("teams/db.yml", DB.replace("'*': lead", "lead: lead"), "its own fallback"),
-        ("teams/db.yaml", DB.to_owned(), "the same team's name"),
+        ("teams/db.yaml", DB.to_owned(), "a team with the same name"),
         (
             "teams/db/a.tmpl",
             r#"{{ define "text" }}{{ end }}"#.to_owned(),
@@ -155,7 +151,7 @@ fn a_broken_file_keeps_its_last_version_and_names_its_mistake() {
         assert_eq!(config.cfg_hash, hash, "{expected}");
 
         let first_start = site.load(&Earlier::Copies(Vec::new())).unwrap();
-        let runs_in_part = expected.contains("leads out") && !text.contains("/etc/a.tmpl");
+        let runs_in_part = expected.contains("is outside") && !text.contains("/etc/a.tmpl");
         let receiver = if runs_in_part { "db/chat" } else { "ops" };
         assert_eq!(receivers(&first_start, &[("team", "db")]), receiver, "{expected}");
     }
@@ -238,7 +234,7 @@ fn a_main_file_must_not_break_a_version_in_use() {
         site.write("main.yml", &main);
 
         let error = site.load(&earlier).unwrap_err();
-        assert!(error.contains("would break the version that team db runs"), "{error}");
+        assert!(error.contains("conflicts with the running configuration of team db"), "{error}");
 
         let Earlier::InUse { versions, .. } = earlier else { unreachable!() };
         assert_eq!(site.load(&Earlier::Copies(versions)).unwrap().teams.problems.len(), 1);
@@ -290,7 +286,7 @@ fn a_team_gets_the_warnings_of_the_main_file_within_its_scope() {
         ("teams/db.yml", DB.replace("[alertname=Down]", "[team=web]"), "no alert matches"),
         ("teams/db.yml", DB.replace("route:\n", "route:\n  matchers: [team=db]\n"), "twice"),
         ("teams/db.yml", DB.replace("*.tmpl", "*.tpl"), "no file matches"),
-        ("teams/web.YML", DB.to_owned(), "misses this file"),
+        ("teams/web.YML", DB.to_owned(), "matches no pattern"),
         (
             "teams/db.yml",
             DB.replace("webhook_configs: [{url_file: lead.url}]", MAIL),
@@ -333,7 +329,7 @@ fn a_stored_version_with_a_foreign_path_runs_without_opening_it() {
     let hidden =
         "url: 'http://a/', http_config: {http_headers: {labels: {files: [/etc/hostname]}}}";
     site.write("teams/db.yml", &DB.replace("url_file: lead.url", hidden));
-    assert!(site.load(&Earlier::None).unwrap_err().contains("leads out"));
+    assert!(site.load(&Earlier::None).unwrap_err().contains("is outside"));
 
     let versions = site.load(&Earlier::Copies(Vec::new())).unwrap().teams.in_use;
     let config = site.load(&Earlier::InUse { versions, held: Vec::new() }).unwrap();

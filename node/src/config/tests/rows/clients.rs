@@ -13,7 +13,7 @@ fn http_clients_are_checked() {
         ("http", "{basic_auth: {password: a, password_file: b}}", "at most one of"),
         ("http", "{authorization: {credentials: a, credentials_file: b}}", "at most one of"),
         ("http", "{authorization: {type: ' Basic '}}", "use \"basic_auth\" instead"),
-        ("http", "{authorization: {credentials_ref: a}}", "no secret manager"),
+        ("http", "{authorization: {credentials_ref: a}}", "secret manager references"),
         ("http", "{oauth2: {token_url: a}}", "client_id must be configured"),
         ("http", "{oauth2: {client_id: a}}", "token_url must be configured"),
         (
@@ -50,7 +50,11 @@ fn http_clients_are_checked() {
             "event_recorder: {stdout_outputs: [{name: a}, {name: a}]}",
             "another stdout output has the name \"a\"",
         ),
-        ("top", "event_recorder: {webhook_outputs: [{url: <secret>}]}", "must be an absolute URL"),
+        (
+            "top",
+            "event_recorder: {webhook_outputs: [{url: <secret>}]}",
+            "must be an absolute http or https URL",
+        ),
         (
             "top",
             "event_recorder: {webhook_outputs: [{url: 'http://a', batch_max_events: 5}]}",

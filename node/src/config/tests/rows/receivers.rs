@@ -162,10 +162,10 @@ fn required_keys_of_integrations_are_checked() {
             both,
         ),
         ("incidentio_configs", "{url: 'http://a', http_config: {}}", "one of alert_source_token"),
-        ("pagerduty_configs", "{}", "is missing"),
+        ("pagerduty_configs", "{}", "service_key_file must be configured"),
         ("pagerduty_configs", "{routing_key: a, routing_key_file: b}", both),
         ("pagerduty_configs", "{service_key: a, service_key_file: b}", both),
-        ("slack_configs", "{channel: a}", "no api_url and no app_token"),
+        ("slack_configs", "{channel: a}", "api_url or app_token is missing"),
         ("slack_configs", "{api_url: 'http://a', api_url_file: b}", both),
         ("slack_configs", "{app_token: a, app_token_file: b}", both),
         ("slack_configs", "{app_token: a, api_url: 'http://b'}", both),
@@ -178,7 +178,7 @@ fn required_keys_of_integrations_are_checked() {
         (
             "slack_configs",
             "{api_url: 'http://a', actions: [{type: a, text: b}]}",
-            "one of url & name is missing",
+            "one of url & name must be configured",
         ),
         (
             "slack_configs",
@@ -188,19 +188,19 @@ fn required_keys_of_integrations_are_checked() {
         (
             "slack_configs",
             "{api_url: 'http://a', update_message: true}",
-            "update_message needs the address",
+            "update_message works only with the API URL",
         ),
         (
             "slack_configs",
             "{api_url: 'http://a', post_updates_to_thread: true}",
-            "post_updates_to_thread needs the address",
+            "post_updates_to_thread works only with the API URL",
         ),
         ("incidentio_configs", "{url: 'http://a', metadata: [b]}", "must be a mapping"),
         ("telegram_configs", "{bot_token: a, chat_id: 1, timeout: 5m1}", "missing unit"),
         (
             "slack_configs",
             "{app_token: a, http_config: {authorization: {credentials: b}}}",
-            "must not say who it is",
+            "must not set authorization",
         ),
         ("webhook_configs", "{}", "one of url & url_file"),
         ("webhook_configs", "{url: 'http://a', url_file: b}", both),
@@ -229,7 +229,7 @@ fn required_keys_of_integrations_are_checked() {
         (
             "victorops_configs",
             "{api_key: a, routing_key: b, custom_fields: {entity_id: c}}",
-            "a name of the message itself",
+            "conflicts with a built-in field",
         ),
         ("telegram_configs", "{bot_token: a, chat_id: '@b'}", "must be a whole number, not a text"),
         (
@@ -250,7 +250,7 @@ fn required_keys_of_integrations_are_checked() {
             "{bot_token: a, chat_id: 1, parse_mode: html}",
             "did you mean \"HTML\"?",
         ),
-        ("webex_configs", "{room_id: a}", "the global one does not count"),
+        ("webex_configs", "{room_id: a}", "the global http_config is not used"),
         ("webex_configs", "{http_config: {bearer_token: a}}", "\"room_id\" is missing"),
         ("msteams_configs", "{title: a}", "one of webhook_url & webhook_url_file"),
         ("msteamsv2_configs", "{webhook_url: 'http://a', summary: b}", "unknown key"),
@@ -262,7 +262,7 @@ fn required_keys_of_integrations_are_checked() {
             "{api_url: 'http://a', project: b, issue_type: c, api_type: server}",
             "must be one of auto, cloud, datacenter",
         ),
-        ("rocketchat_configs", "{token_id: a}", "no token,"),
+        ("rocketchat_configs", "{token_id: a}", "no token is set"),
         ("rocketchat_configs", "{token: a}", "no token_id"),
         (
             "rocketchat_configs",

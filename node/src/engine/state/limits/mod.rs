@@ -63,16 +63,19 @@ impl LimitStatus {
     pub(crate) fn advice(&self) -> String {
         let remedy = match self.kind {
             LimitKind::Alerts | LimitKind::Memory => "raise the limit",
-            LimitKind::Heartbeats => "narrow the flag",
+            LimitKind::Heartbeats => "make the flag's matchers more specific",
         };
 
         match self.usage.large.first() {
             Some((name, held)) => {
                 let percent = (held * 100).div_ceil(self.usage.max);
-                format!("{name} holds {percent}% of the limit. Fix that rule, or {remedy}.")
+                format!("{name} uses {percent}% of the limit. Fix that rule, or {remedy}.")
             }
             None => {
-                format!("No rule holds 1%. Look for changing alert or label names, or {remedy}.")
+                format!(
+                    "No single rule uses 1% of the limit. Look for alert or label names that keep \
+                     changing, or {remedy}."
+                )
             }
         }
     }

@@ -361,7 +361,9 @@ impl Table for AlertTable {
             None => {
                 let mut alert = AlertParts::decode(&record.body)?;
                 if Fingerprint::of(alert.labels.iter().copied()) != fingerprint {
-                    return Err(Malformed("labels are those of another alert".to_owned()));
+                    return Err(Malformed(
+                        "the alert's labels do not match the record's key".to_owned(),
+                    ));
                 }
                 alert.times = received(alert.times);
                 self.slots.lock().store(fingerprint, record, alert.iterated())

@@ -239,7 +239,7 @@ impl Signer {
                 name = source;
             }
         }
-        Err(no_credentials(&format!("the source_profile of profile {name:?} has no end")))
+        Err(no_credentials(&format!("the source_profile chain of {name:?} loops or is too long")))
     }
 
     /// Credentials of a profile, else those of the machine.
@@ -310,7 +310,10 @@ impl Signer {
                 Err(error) if error.is_transient() => return Err(error.into()),
                 Err(error) if optional::is_absence(&error.source) => {}
                 // As in Amazon's client, other sources may have credentials.
-                Err(error) => warn!(error = report(&error), "AWS profiles are left out"),
+                Err(error) => warn!(
+                    error = report(&error),
+                    "cannot read an AWS profile file; trying other sources of credentials"
+                ),
             }
         }
         Ok(found)
@@ -387,7 +390,7 @@ impl Signer {
         let body = String::from_utf8_lossy(&answer.body);
         let field = |name: &str| element(&body, name).unwrap_or_default();
         if field("AccessKeyId").is_empty() {
-            return Err(unavailable("AWS STS: answer without credentials"));
+            return Err(unavailable("AWS STS: the response contains no credentials"));
         }
         Ok(Credentials {
             access_key: field("AccessKeyId"),
@@ -454,7 +457,7 @@ impl Signer {
         if answer.success() {
             return Ok(answer);
         }
-        Err(unavailable(&format!("no AWS credentials: {what} answered {}", answer.status)))
+        Err(unavailable(&format!("no AWS credentials: {what} returned {}", answer.status)))
     }
 }
 
@@ -520,8 +523,9 @@ fn json_credentials(text: &[u8]) -> Result<Credentials, SendError> {
         #[serde(default)]
         expiration: String,
     }
-    let reply: CredentialsReply = json::read(text)
-        .map_err(|error| SendError::network("no AWS credentials: answer not understood", error))?;
+    let reply: CredentialsReply = json::read(text).map_err(|error| {
+        SendError::network("no AWS credentials: cannot parse the response", error)
+    })?;
     Ok(Credentials {
         access_key: reply.access_key_id,
         secret_key: reply.secret_access_key,
@@ -817,7 +821,7 @@ mod tests {
                 r#"AWS profile "broken": no AWS credentials: credential_process: exit status: 3"#,
             ),
             ("sso", r#"AWS profile "sso": no AWS credentials: sso_region is missing"#),
-            ("a", r#"no AWS credentials: the source_profile of profile "a" has no end"#),
+            ("a", r#"no AWS credentials: the source_profile chain of "a" loops or is too long"#),
             ("lost", r#"no AWS credentials: no profile "none" in the shared files"#),
         ] {
             let (found, asked) = of_shared(profile).await;

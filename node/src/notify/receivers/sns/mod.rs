@@ -66,9 +66,10 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     match targets.iter().filter(|target| !target.is_empty()).count() {
         1 => {}
         // Loads in Alertmanager, too.
-        3 => block
-            .section()
-            .warn("Amazon refuses a message to several of topic_arn, phone_number & target_arn"),
+        3 => block.section().warn(
+            "Amazon SNS rejects messages that set more than one of topic_arn, phone_number & \
+             target_arn",
+        ),
         _ => {
             let message = "exactly one of topic_arn, phone_number & target_arn must be configured";
             block.section().mistake(message);

@@ -115,7 +115,7 @@ fn text(object: &Value, name: &str) -> Result<String, SendError> {
     object[name]
         .as_str()
         .map(str::to_owned)
-        .ok_or_else(|| no_credentials(&format!("SSO gave no {name}")))
+        .ok_or_else(|| no_credentials(&format!("the SSO data has no {name}")))
 }
 
 /// Replaces the file at once, because Amazon's tools read it, too.
