@@ -203,7 +203,7 @@ impl Head {
         let line = &rest[..lf];
         let text = line.strip_suffix(b"\r");
         if strict && text.is_none() {
-            return Err(Refusal::Bad("line ends without CR"));
+            return Err(Refusal::Bad("header line does not end with CRLF"));
         }
         let text = text.unwrap_or(line);
 
@@ -288,7 +288,9 @@ impl Head {
     /// Records what a field says about framing and the connection.
     fn note(&mut self, field: Field, value: &[u8]) -> Result<(), Refusal> {
         match field.kind {
-            FieldKind::Host if self.has_host => return Err(Refusal::Bad("more than one Host")),
+            FieldKind::Host if self.has_host => {
+                return Err(Refusal::Bad("more than one Host header"));
+            }
             FieldKind::Host => self.has_host = true,
             FieldKind::ContentLength => {
                 let length = length(value).ok_or(Refusal::Bad("bad Content-Length"))?;
@@ -326,21 +328,21 @@ impl Head {
 
     fn request_rules(&self, raw: &[u8]) -> Result<(), Refusal> {
         if self.chunked && self.content_length.is_some() {
-            return Err(Refusal::Bad("both Transfer-Encoding and Content-Length"));
+            return Err(Refusal::Bad("request has both Transfer-Encoding and Content-Length"));
         }
         if self.chunked && !self.is_11 {
-            return Err(Refusal::Bad("Transfer-Encoding in HTTP/1.0"));
+            return Err(Refusal::Bad("Transfer-Encoding is not allowed in HTTP/1.0"));
         }
         if self.is_11 && !self.has_host {
             return Err(Refusal::Bad("no Host"));
         }
         if self.has_host && self.values(raw, "host").any(|host| host.contains(&b'@')) {
-            return Err(Refusal::Bad("user in Host"));
+            return Err(Refusal::Bad("Host header must not contain a user name"));
         }
         if let Some(authority) = absolute_authority(&raw[self.target.0..self.target.1])
             && self.values(raw, "host").any(|h| h != authority)
         {
-            return Err(Refusal::Bad("Host differs from target"));
+            return Err(Refusal::Bad("Host header does not match the request URL"));
         }
         let kept = |token: &[u8]| {
             let lower = token.to_ascii_lowercase();
@@ -348,7 +350,9 @@ impl Head {
                 || matches!(&lower[..], b"host" | b"content-length" | b"authorization")
         };
         if self.nominates && self.nominated(raw).any(kept) {
-            return Err(Refusal::Bad("Connection names a field that must stay"));
+            return Err(Refusal::Bad(
+                "Connection header lists a header that a proxy must not remove",
+            ));
         }
         Ok(())
     }
@@ -669,7 +673,7 @@ mod tests {
         let with = |fields: &str| format!("GET / HTTP/1.1\r\nHost: h\r\n{fields}\r\n");
         refused(
             &with("Content-Length: 1\r\nTransfer-Encoding: chunked\r\n"),
-            "both Transfer-Encoding and Content-Length",
+            "request has both Transfer-Encoding and Content-Length",
         );
         refused(&with("Content-Length: 1\r\nContent-Length: 2\r\n"), "different Content-Length");
         refused(&with("Content-Length: +1\r\n"), "bad Content-Length");
@@ -680,22 +684,28 @@ mod tests {
             "unsupported Transfer-Encoding",
         );
         refused(&with("X : 1\r\n"), "bad header name");
-        refused(&with("X: 1\n"), "line ends without CR");
+        refused(&with("X: 1\n"), "header line does not end with CRLF");
         refused(&with("X: a\0b\r\n"), "control byte in header");
         refused(&with("X: a\rb\r\n"), "control byte in header");
         refused(&with("X: a\r\n folded\r\n"), "header without colon");
         refused(&with("X: a\r\n fol:ded\r\n"), "bad header name");
-        refused(&with("Host: g\r\n"), "more than one Host");
-        refused(&with("Connection: host\r\n"), "Connection names a field that must stay");
+        refused(&with("Host: g\r\n"), "more than one Host header");
+        refused(
+            &with("Connection: host\r\n"),
+            "Connection header lists a header that a proxy must not remove",
+        );
         refused("GET / HTTP/1.1\r\n\r\n", "no Host");
         refused("GET /a#b HTTP/1.1\r\nHost: h\r\n\r\n", "bad request target");
         refused("GET /\u{e9} HTTP/1.1\r\nHost: h\r\n\r\n", "bad request target");
         refused("GET /a b HTTP/1.1\r\nHost: h\r\n\r\n", "bad request target");
-        refused("GET http://g/ HTTP/1.1\r\nHost: h\r\n\r\n", "Host differs from target");
+        refused(
+            "GET http://g/ HTTP/1.1\r\nHost: h\r\n\r\n",
+            "Host header does not match the request URL",
+        );
         refused("GET / HTTP/2.0\r\nHost: h\r\n\r\n", "unsupported HTTP version");
         refused(
             "POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n",
-            "Transfer-Encoding in HTTP/1.0",
+            "Transfer-Encoding is not allowed in HTTP/1.0",
         );
         assert_eq!(read("CONNECT h:1 HTTP/1.1\r\nHost: h\r\n\r\n").err(), Some(Refusal::Method));
         let long = format!("GET /{} HTTP/1.1\r\nHost: h\r\n\r\n", "x".repeat(9000));

@@ -78,7 +78,7 @@ async fn accept(worker: Arc<Worker>, accepting: ListeningSocket, peers: Workers)
     let listener = match TcpListener::from_std(accepting.listener) {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::error!(error = %error, "listening socket cannot be watched");
+            tracing::error!(error = %error, "cannot accept connections on a frontend port; restart the balancer");
             return;
         }
     };
@@ -126,7 +126,8 @@ async fn next(lb: &Balancer, frontend: &str, listener: &TcpListener) -> (TcpStre
 
                 // Once, until there are some again.
                 if !std::mem::replace(&mut is_short, true) {
-                    tracing::error!(error = %error, "no descriptors left, clients wait");
+                    tracing::error!(error = %error, "out of file descriptors, so new clients must \
+                                                     wait; raise LimitNOFILE or ulimit -n");
                 }
                 tokio::time::sleep(OUT_OF_DESCRIPTORS).await;
             }

@@ -19,8 +19,8 @@ impl Request<'_> {
     pub(super) async fn refuse(&mut self, keep: bool, status: u16, term: [u8; 2]) -> Keep {
         self.record.term = term;
         let text = match term {
-            [b'C', _] => "client went away",
-            [_, b'Q'] => "no server became free in time",
+            [b'C', _] => "the client closed the connection",
+            [_, b'Q'] => "the request timed out while waiting for a free server",
             _ => "no server is available",
         };
         self.answer(status, text, keep, "").await
@@ -40,16 +40,16 @@ impl Request<'_> {
             && !failure.is_connect();
         let text = match failure {
             _ if silence && !failure.is_clients() => {
-                "the server failed after the request was sent: the silence may have been created, \
-                 list silences before repeating"
+                "the server failed after the request was sent, so the silence may have been \
+                 created; check the list of silences before you retry"
             }
             Failure::Refused | Failure::ConnectTimeout => "no server could be reached",
             Failure::Timeout => "the server did not answer in time",
-            Failure::Client => "the request was cut short",
-            Failure::ClientTimeout => "the request body did not come in time",
+            Failure::Client => "the request is incomplete",
+            Failure::ClientTimeout => "timed out waiting for the request body",
             Failure::ClientBody => "the request body is malformed",
             Failure::TooLarge => "request body too large",
-            _ => "the server closed the connection without a valid answer",
+            _ => "the server closed the connection without a valid response",
         };
         let keep = keep && self.client.watch.fired().is_none();
         self.answer(status, text, keep, "").await

@@ -194,12 +194,14 @@ impl Client {
             return;
         }
         let (refusal, term) = match fired {
-            Some(Fired::Timeout) => (Some((408, "request header did not come in time")), *b"cR"),
-            Some(Fired::Evicted) => (Some((503, "too many clients wait")), *b"RR"),
+            Some(Fired::Timeout) => {
+                (Some((408, "timed out waiting for the request headers")), *b"cR")
+            }
+            Some(Fired::Evicted) => (Some((503, "too many connections; try again later")), *b"RR"),
             Some(_) => (None, *b"KR"),
             None if self.wire.head_too_large() => (Some(Refusal::HeaderTooLarge.answer()), *b"PR"),
             None if malformed => (Some((400, "bad request")), *b"PR"),
-            None if bytes > 0 => (Some((400, "the request ends within its header")), *b"CR"),
+            None if bytes > 0 => (Some((400, "the request headers are incomplete")), *b"CR"),
             None => (None, *b"CR"),
         };
         self.watch.reset();

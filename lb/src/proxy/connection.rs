@@ -93,7 +93,7 @@ pub(crate) async fn serve(
         }
         let number = frontend.binds.iter().position(|other| std::ptr::eq(other, bind));
         let place = format!("{}/{}", frontend.options.name, number.unwrap_or(0) + 1);
-        let why = why.as_deref().unwrap_or("Connection closed without a byte");
+        let why = why.as_deref().unwrap_or("Connection closed before any data was received");
         let ip = client_text(peer.ip());
         worker.lb.log.refused(worker.id, (&ip, peer.port()), &place, why);
     };

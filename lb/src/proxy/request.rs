@@ -139,7 +139,7 @@ impl<'c> Request<'c> {
         }
         if !frontend.admits(self.client.origin.address) {
             shard.denied_requests.add(1);
-            return Some(self.deny(403, "this client is not served").await);
+            return Some(self.deny(403, "access from this IP address is not allowed").await);
         }
         if let Some(users) = &frontend.users {
             let given = self.client.head.values(&self.raw, "authorization").next();
@@ -172,7 +172,7 @@ impl<'c> Request<'c> {
     /// Says that alerts, perhaps, were refused.
     fn warn_too_large(&self) {
         let client = &self.client.origin.ip;
-        tracing::warn!(%client, "request body over the limit was refused");
+        tracing::warn!(%client, "rejected a request body that exceeds limits.body_bytes");
     }
 
     /// Serves a post of alerts: the body is read first, then sent to one server after the other while the sender waits. After the sender has
@@ -361,7 +361,9 @@ impl<'c> Request<'c> {
         if is_alerts && is_late && server.set_unresponsive(true) {
             server.clear_cluster_size();
             let server = server.name();
-            tracing::warn!(backend = %server, "no answer to a post of alerts, others are asked first");
+            tracing::warn!(backend = %server, "sending alerts to the server timed out; other \
+                                               servers are preferred until it passes a health \
+                                               check");
         }
         let left = policy.time_left(backend, tries.began.elapsed());
         let method = self.client.head.method(&self.raw);

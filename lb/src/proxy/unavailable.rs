@@ -37,7 +37,7 @@ impl Request<'_> {
              </head><body><main><h1>No alert node is available</h1>\
              <p>The balancer is running, but {why}.</p>\
              <p>Prometheus keeps the alerts that are firing, and sends them again once a node is back. \
-             Until then, new alerts notify nobody through this address.</p>{}\
+             Until then, alerts sent to this address trigger no notifications.</p>{}\
              <p><a href=\"\">Try again</a></p></main></body></html>",
             link.unwrap_or_default(),
         ))
