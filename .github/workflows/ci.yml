@@ -20,9 +20,13 @@ jobs:
     # warnings are errors.
     container:
       image: rust:1.95-bookworm
-      options: --init
+      # Tests attach strace, change the root directory and connect to ::1.
+      options: >-
+        --init --cap-add=SYS_PTRACE --cap-add=SYS_CHROOT
+        --sysctl net.ipv6.conf.all.disable_ipv6=0
     env:
       CARGO_INCREMENTAL: 0
+      TOCSIN_REQUIRE_ALL_TESTS: 1
     steps:
       - uses: actions/checkout@v5
       - run: rustup component add clippy rustfmt

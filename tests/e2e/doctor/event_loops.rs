@@ -134,7 +134,7 @@ fn waits_of_loops(site: &Site, process: &Process, work: impl FnOnce()) -> BTreeS
 #[test]
 fn the_event_loops_of_a_node_leave_files_to_other_threads() {
     let sink = Sink::refusing();
-    let mut site = Site::new(2);
+    let Some(mut site) = Site::new(2).traceable() else { return };
     write_credentials(&site);
 
     let config = NODE.replace("NAME", &format!("localhost:{}", sink.port));
@@ -191,7 +191,7 @@ const HASH: &str = "$2b$04$EuYWkSc3zHrNVgvPQsyUj.bV.n0UFIiERoHi7KpHx4f6LX52lvh2.
 
 #[test]
 fn the_event_loops_of_the_balancer_leave_files_to_other_threads() {
-    let mut site = Site::new(1);
+    let Some(mut site) = Site::new(1).traceable() else { return };
     write_credentials(&site);
     site.write("token", ADMIN_TOKEN);
     site.write("users.yml", &format!("basic_auth_users: {{a: '{HASH}'}}"));

@@ -1,12 +1,12 @@
 //! Files that would fail a notification or a restart.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use tocsin_testkit::{Process, Reply, Server};
+use tocsin_testkit::{Reply, Server};
 
 use super::site::{SECRET, Site, has, is_healthy, shows, url};
-use crate::harness::tocsin::tocsin;
-use crate::harness::{free_port, http};
+use crate::harness::http;
+use crate::harness::strace::Strace;
 
 const RELOAD_FAILED: &str = "alertmanager_config_last_reload_successful 0";
 const KEY: &str = "4b1d0c7e55aa9f02";
@@ -122,24 +122,21 @@ fn a_reload_warns_of_different_files_and_of_a_flag_that_it_breaks() {
 
 #[test]
 fn a_data_disk_that_is_nearly_full_is_reported() {
-    const SCRIPT: &str = r#"mount -t tmpfs -o size=200m none . && cd "$PWD" &&
-        fallocate -l 181m filler && exec "$@""#;
+    const MIB: usize = 1 << 20;
 
-    let site = Site::new(1);
-    let port = free_port();
-    std::fs::create_dir(site.path("disk")).expect("writable");
+    let Some(mut site) = Site::new(1).traceable() else { return };
+    site.restart(0, &[]);
 
-    let mut command = Command::new("unshare");
-    command
-        .args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"))
-        .args(["--mount", "sh", "-c", SCRIPT, "sh"])
-        .arg(tocsin().get_program())
-        .args(["node", "--config.file=../n0.yml", "--cluster.listen-address="])
-        .arg(format!("--web.listen-address=127.0.0.1:{port}"))
-        .current_dir(site.path("disk"));
-    let _node = Process::start("node", &mut command);
+    // `struct statfs` up to `f_frsize`: 200 blocks of 1 MiB, 25 free, 19 of them for any user.
+    let fields = [0, MIB, 200, 25, 19, 0, 0, 0, 255, MIB];
+    let bytes = fields.into_iter().flat_map(usize::to_ne_bytes);
+    let hex = String::from_iter(bytes.map(|byte| format!("{byte:02x}")));
 
-    site.finds(port, "disk_nearly_full", "MiB are free");
+    let inject = format!("--inject=statfs:poke_exit=@arg2={hex}");
+    let arguments = ["-f", "--trace=statfs", "--trace-path=n0", &inject];
+    let _strace = Strace::attach(site.nodes[0].process().pid(), &arguments);
+
+    site.finds(site.nodes[0].port, "disk_nearly_full", "19 MiB are free");
 }
 
 #[test]

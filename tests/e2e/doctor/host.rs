@@ -120,7 +120,7 @@ fn delays_only_its_own_integration(text: &str) {
 #[test]
 fn a_stuck_engine_fails_the_probes_and_loses_its_turn_until_it_runs_again() {
     let pager = Sink::start();
-    let mut site = site(2, &config(&pager, ""));
+    let Some(mut site) = site(2, &config(&pager, "")).traceable() else { return };
     for index in 0..2 {
         site.restart(index, &["--cluster.peer-timeout=10m"]);
     }
@@ -145,7 +145,7 @@ fn a_stuck_engine_fails_the_probes_and_loses_its_turn_until_it_runs_again() {
 
 #[test]
 fn a_stuck_worker_fails_the_balancers_probes() {
-    let mut site = Site::new(1);
+    let Some(mut site) = Site::new(1).traceable() else { return };
     site.start();
 
     let balancer = site.balancer.as_ref().expect("it runs");
@@ -174,7 +174,7 @@ fn a_suspended_node_is_healthy_from_the_moment_it_resumes() {
 #[test]
 fn a_hung_disk_is_a_failed_disk_and_has_everything_once_it_returns() {
     let pager = Sink::start();
-    let mut site = site(1, &config(&pager, ""));
+    let Some(mut site) = site(1, &config(&pager, "")).traceable() else { return };
     site.start();
     let port = site.nodes[0].port;
 

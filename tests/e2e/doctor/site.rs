@@ -11,7 +11,7 @@ use tocsin_testkit::Process;
 
 use crate::harness::node::Node;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http};
+use crate::harness::{eventually, free_port, http, needs, strace};
 
 pub(super) const LIMIT: Duration = Duration::from_secs(30);
 pub(super) const SECRET: &str = "0123456789abcdef0123456789abcdef";
@@ -26,6 +26,7 @@ pub(super) struct Site {
     pub(super) balancer: Option<Process>,
     pub(super) frontend: u16,
     pub(super) stats: u16,
+    is_traceable: bool,
     directory: TempDir,
 }
 
@@ -41,6 +42,7 @@ impl Site {
             balancer: None,
             frontend: free_port(),
             stats: free_port(),
+            is_traceable: false,
             directory: TempDir::new().expect("a temporary directory"),
         };
 
@@ -49,6 +51,12 @@ impl Site {
             site.write(&format!("n{index}.secret"), SECRET);
         }
         site
+    }
+
+    /// Lets `strace` attach to the servers that start from now on. If the host forbids that,
+    /// reports the test as not run and returns `None`.
+    pub(super) fn traceable(self) -> Option<Self> {
+        needs::is_met(strace::probe()).then_some(Self { is_traceable: true, ..self })
     }
 
     /// Starts everything and waits until the doctor finds nothing.
@@ -71,6 +79,10 @@ impl Site {
     /// Runs in the site's directory, without the user's amtool settings.
     pub(super) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = tocsin();
+        if self.is_traceable && matches!(arguments, ["node" | "lb", ..]) {
+            command = strace::traceable(command.get_program());
+        }
+
         command.args(arguments).current_dir(&self.directory).env("HOME", self.directory.path());
         command
     }

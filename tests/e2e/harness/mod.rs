@@ -2,7 +2,9 @@
 //! A wait is always for a condition, with a limit that only a failing test reaches.
 
 pub(crate) mod browser;
+pub(crate) mod hosts;
 pub(crate) mod http;
+pub(crate) mod needs;
 pub(crate) mod node;
 pub(crate) mod prometheus;
 pub(crate) mod sink;

@@ -1,10 +1,38 @@
-//! Watches or delays the system calls of a running process.
+//! Watches, delays or alters the system calls of a running process.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::process::Command;
 use std::time::Duration;
 
-use tocsin_testkit::Process;
+use tocsin_testkit::{Process, eventually};
+
+/// The permission outlasts `exec`. A kernel without Yama refuses the call, and does not need it.
+const ALLOW_TRACING: &str = "
+import ctypes, os, sys
+PR_SET_PTRACER = 0x59616D61
+ctypes.CDLL(None).prctl(PR_SET_PTRACER, ctypes.c_ulong(os.getppid()), 0, 0, 0)
+os.execvp(sys.argv[1], sys.argv[1:])
+";
+
+/// A command whose process lets the other children of this test program attach to it.
+/// With `kernel.yama.ptrace_scope=1`, only its ancestors could do so otherwise.
+pub(crate) fn traceable(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new("python3");
+    command.args(["-I", "-c", ALLOW_TRACING]).arg(program);
+    command
+}
+
+/// Whether this host lets `strace` attach to a [`traceable`] process.
+pub(crate) fn probe() -> Result<(), String> {
+    let mut target = Process::start("cat", &mut traceable("cat"));
+    target.write_line("started");
+    target.wait_line("its echo", |line| (line == "started").then_some(()));
+
+    Strace::try_attach(target.pid(), &["--output=/dev/null"])
+        .map(drop)
+        .map_err(|error| format!("needs permission to use ptrace ({error})"))
+}
 
 /// The names of a process's threads, by id.
 pub(crate) fn threads(process: &Process) -> BTreeMap<u32, String> {
@@ -21,14 +49,21 @@ pub(crate) fn threads(process: &Process) -> BTreeMap<u32, String> {
 pub(crate) struct Strace(Process);
 
 impl Strace {
-    /// Attaches to a thread, or with `-f` to a process. Needs `kernel.yama.ptrace_scope=0`, or root.
+    /// Attaches to a thread of a [`traceable`] process, or with `-f` to all its threads.
     pub(crate) fn attach(id: u32, arguments: &[&str]) -> Self {
-        let mut command = Command::new("strace");
-        command.args(arguments).arg(format!("--attach={id}"));
+        Self::try_attach(id, arguments).expect("strace attaches")
+    }
 
-        let mut strace = Process::start("strace", &mut command);
-        strace.wait_line("it is attached", |line| line.contains("attached").then_some(()));
-        Self(strace)
+    fn try_attach(id: u32, arguments: &[&str]) -> Result<Self, String> {
+        let mut command = Command::new("strace");
+        command.args(arguments).arg(format!("--attach={id}")).env("LC_ALL", "C");
+        let strace = Process::start("strace", &mut command);
+
+        let outcome = eventually("strace attaches or is refused", Duration::from_secs(60), || {
+            let mut lines = strace.output().into_iter();
+            lines.find(|line| line.contains("attached") || line.contains("attach: ptrace("))
+        });
+        if outcome.contains("attached") { Ok(Self(strace)) } else { Err(outcome) }
     }
 
     /// Holds the thread with this name at its next call of `calls`, until this value is dropped.

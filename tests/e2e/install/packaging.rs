@@ -60,8 +60,8 @@ fn units_are_valid_and_confined() {
 fn user_and_directories_are_made_as_declared() {
     let root = tempfile::tempdir().expect("a temporary directory");
     let in_root = |program: &str, file: &str| {
-        let mut command = Command::new(program);
-        command.arg(format!("--root={}", root.path().display())).arg(packaged(file));
+        let mut command = Command::new("fakeroot");
+        command.arg(program).arg(format!("--root={}", root.path().display())).arg(packaged(file));
         command
     };
     let etc = root.path().join("etc");
@@ -70,11 +70,10 @@ fn user_and_directories_are_made_as_declared() {
     let users = std::fs::read_to_string(etc.join("passwd")).expect("made");
     let user = users.lines().find(|line| line.starts_with("tocsin:")).expect("the user");
     assert!(user.ends_with(":Tocsin alerting:/var/lib/tocsin:/usr/sbin/nologin"), "{user}");
-    if rustix::process::geteuid().is_root() {
-        good(&run(in_root("systemd-tmpfiles", "systemd/tmpfiles.conf").arg("--create")));
-        let listed = run(Command::new("stat").args(["-c", "%a"]).arg(etc.join("tocsin")));
-        assert_eq!(String::from_utf8_lossy(&listed.stdout), "750\n");
-    }
+
+    good(&run(in_root("systemd-tmpfiles", "systemd/tmpfiles.conf").arg("--create")));
+    let listed = run(Command::new("stat").args(["-c", "%a"]).arg(etc.join("tocsin")));
+    assert_eq!(String::from_utf8_lossy(&listed.stdout), "750\n");
 }
 
 #[test]

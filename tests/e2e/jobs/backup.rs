@@ -11,7 +11,7 @@ use super::{LIMIT, SECRET, assert_no_duplicates, config, post, run, with_alerts}
 use crate::harness::node::{Node, QUIET, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, under_load};
+use crate::harness::{eventually, needs, under_load};
 
 fn path(node: &Node, name: &str) -> PathBuf {
     node.directory.path().join(name)
@@ -86,7 +86,7 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
     assert_eq!(shell(&new, "ls data/tocsin"), "lock\nwal-000000000001\n");
     assert_eq!(shell(&new, "ls etc/tocsin"), "alertmanager.yml\ntemplates\nweb.yml\n");
     assert_eq!(shell(&new, "cat etc/default/*"), "ARGS=\"\"\n");
-    if rustix::process::geteuid().is_root() {
+    if needs::is_met(needs::root("the check of the restored files' owners")) {
         assert_eq!(shell(&new, "find data ! -user daemon"), "");
         let owners = shell(&new, "stat -c '%U:%G %a' etc/tocsin/templates etc/tocsin/templates/*");
         assert_eq!(owners, "root:daemon 750\nroot:daemon 640\n");
@@ -100,9 +100,9 @@ fn a_running_service_is_backed_up_and_restored_without_flags() {
     new.kill();
     new.write("etc/tocsin/web.yml", "# edited");
     run(on(&new, "restore").arg(&archive), 1, "web.yml");
-    run(on(&new, "restore --force --data-only").arg(&archive), 0, "What was replaced");
+    run(on(&new, "restore --force --data-only").arg(&archive), 0, "Copies of the replaced files");
     assert_eq!(shell(&new, "cat etc/tocsin/web.yml"), "# edited");
-    run(on(&new, "restore --force").arg(&archive), 0, "What was replaced");
+    run(on(&new, "restore --force").arg(&archive), 0, "Copies of the replaced files");
     assert_eq!(
         shell(&new, "cat etc/tocsin/web.yml; find data -name web.yml -exec cat {} +"),
         "{}# edited"

@@ -13,12 +13,9 @@ use tocsin_testkit::Process;
 
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http};
+use crate::harness::{eventually, free_port, hosts, http};
 
 const LIMIT: Duration = Duration::from_secs(30);
-/// Runs a command that resolves names with the file `hosts` alone.
-const WITH_OWN_HOSTS: &str =
-    r#"mount --bind hosts /etc/hosts && mount --bind nsswitch /etc/nsswitch.conf && exec "$@""#;
 
 /// A balancer that is started through the symbolic link `tocsin`.
 struct Balancer {
@@ -35,7 +32,6 @@ impl Balancer {
         let balancer = Self { directory, port: free_port(), stats: free_port(), first: None };
 
         symlink(tocsin().get_program(), balancer.path("tocsin")).expect("writable");
-        balancer.write("nsswitch", "hosts: files\n");
         balancer.write("hosts", "127.0.0.1 known.test\n");
         balancer.configure(servers);
         balancer
@@ -67,12 +63,9 @@ impl Balancer {
     }
 
     fn start(&mut self) {
-        let mut command = Command::new("unshare");
-        command
-            .args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"))
-            .args(["--mount", "sh", "-c", WITH_OWN_HOSTS, "sh"])
-            .args(["./tocsin", "lb", "--config.file=lb.yml"])
-            .current_dir(&self.directory);
+        let mut command = Command::new("./tocsin");
+        command.args(["lb", "--config.file=lb.yml"]).current_dir(&self.directory);
+        hosts::resolve_from(&self.path("hosts"), &mut command);
 
         self.first = Some(Process::start("balancer", &mut command));
         self.send("show info");

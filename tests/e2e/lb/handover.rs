@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http, pause, under_load};
+use crate::harness::{eventually, free_port, http, needs, pause, under_load};
 use tocsin_testkit::{Message, Process};
 
 /// A server that answers every request with 200 as long as the test runs.
@@ -295,7 +295,7 @@ fn a_new_process_that_cannot_serve_changes_nothing() {
     for (bad, reason) in mistakes {
         std::fs::write(&file, bad).expect("writable");
         let answer = balancer.say("upgrade");
-        assert!(answer.contains("the new process did not serve"), "{answer}");
+        assert!(answer.contains("the new process failed to start"), "{answer}");
         assert!(answer.contains(reason), "{answer}");
         assert_eq!(balancer.pid(), pid);
         assert_eq!(http::get(balancer.port, "/").expect("it answers").status, 200);
@@ -395,7 +395,7 @@ fn rights_are_given_up_where_there_are_any() {
         http::get(port, "/").ok().filter(|a| a.status == 200)
     });
     let tasks = std::fs::read_dir(format!("/proc/{}/task", process.pid())).expect("it lives");
-    let root = rustix::process::geteuid().is_root();
+    let root = needs::is_met(needs::root("the check of the switch to another user"));
     for task in tasks.flatten() {
         let status = std::fs::read_to_string(task.path().join("status")).expect("readable");
         let ids = status.lines().find(|l| l.starts_with("Uid:")).expect("a line").to_owned();

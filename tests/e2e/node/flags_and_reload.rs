@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::harness::node::{Node, listening_port};
 use crate::harness::tocsin::tocsin;
-use crate::harness::{eventually, free_port, http};
+use crate::harness::{eventually, free_port, http, needs};
 use tocsin_testkit::Process;
 
 const GOOD: &str = "route: {receiver: r}\nreceivers: [{name: r}]\n";
@@ -284,7 +284,7 @@ fn node_takes_no_huge_pages_whatever_the_system_prefers() {
 #[test]
 fn privileged_start_is_said_once_and_nothing_else_is_needed() {
     let mut node = start(&[]);
-    let root = rustix::process::geteuid().is_root();
+    let root = needs::is_met(needs::root("the check of the warning"));
     assert_eq!(get(&node, "/-/ready").status, 200);
     node.process().wait_line("the address", listening_port);
     let said =
@@ -349,7 +349,11 @@ fn the_unspecified_ipv4_address_takes_both_families_where_the_host_has_them() {
         .arg(format!("--cluster.advertise-address=127.0.0.1:{cluster}"));
     let _process = Process::start("node", &mut command);
 
-    let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+    let probe = std::net::TcpListener::bind("[::1]:0")
+        .map(drop)
+        .map_err(|error| format!("the check of IPv6 needs the address ::1 ({error})"));
+    let has_ipv6 = needs::is_met(probe);
+
     for port in [web, cluster] {
         let connect = |host: &str| std::net::TcpStream::connect((host, port)).ok();
         eventually("it listens", Duration::from_secs(30), || connect("127.0.0.1"));

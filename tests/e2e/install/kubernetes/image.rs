@@ -1,10 +1,12 @@
 //! The image's files as the root directory of its entry point, with the arguments and files of prometheus-operator 0.93.
 
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
 
 use super::example;
+use crate::harness::needs;
 use crate::harness::node::{Node, QUIET, until, until_joined};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::firing;
@@ -37,16 +39,31 @@ fn unpack(pod: &Node) {
     assert!(shell.current_dir(&pod.directory).status().expect("runs").success());
 }
 
+fn chroot(root: &Path, program: &str) -> Command {
+    // Docker lets root change the root directory, but refuses `unshare`.
+    let (tool, flags): (_, &[&str]) = if rustix::process::geteuid().is_root() {
+        ("/usr/sbin/chroot", &[])
+    } else {
+        ("unshare", &["--map-root-user", "--root"])
+    };
+
+    let mut command = Command::new(tool);
+    command.env_clear().env("PATH", "/usr/bin").args(flags).arg(root).arg(program);
+    command
+}
+
+fn probe_chroot() -> Result<(), String> {
+    let output = chroot(Path::new("/"), "/bin/true").output().expect("runs");
+    if output.status.success() {
+        return Ok(());
+    }
+
+    let error = String::from_utf8_lossy(&output.stderr);
+    Err(format!("needs user namespaces, or root with CAP_SYS_CHROOT ({})", error.trim()))
+}
+
 fn inside(pod: &Node, program: &str) -> Command {
-    let mut command = Command::new("unshare");
-    command.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
-    command
-        .env_clear()
-        .env("PATH", "/usr/bin")
-        .arg("--root")
-        .arg(pod.directory.path())
-        .arg(program);
-    command
+    chroot(pod.directory.path(), program)
 }
 
 fn entry_point() -> &'static str {
@@ -69,6 +86,10 @@ fn self_signed() -> String {
 
 #[test]
 fn operators_pods_find_each_other_by_names_that_appear_later() {
+    if !needs::is_met(probe_chroot()) {
+        return;
+    }
+
     let (sink, tls) = (Sink::start(), self_signed());
     let config = format!(
         "route: {{receiver: hook, group_wait: 1s}}\nreceivers: [{{name: hook, webhook_configs: [{{url: '{}'}}]}}]\ntemplates: []\n",
@@ -127,6 +148,10 @@ fn nodes_that_refuse_each_others_certificate_say_so() {
 
 #[test]
 fn flags_of_the_manuals_resources_are_taken() {
+    if !needs::is_met(probe_chroot()) {
+        return;
+    }
+
     let secret = "0123456789abcdef".repeat(2);
     let pod = Node::new(&[
         QUIET,
