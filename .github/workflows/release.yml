@@ -49,7 +49,9 @@ jobs:
         with:
           name: packages
           path: target/packages
-      - uses: actions/attest-build-provenance@v3
+      # A private repository can store attestations only on GitHub Enterprise Cloud.
+      - if: ${{ !github.event.repository.private }}
+        uses: actions/attest-build-provenance@v3
         with:
           subject-checksums: target/packages/SHA256SUMS
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
