@@ -8,7 +8,10 @@ use tocsin_service::pem::PemError;
 #[derive(Debug, thiserror::Error)]
 pub enum LbError {
     /// No server is configured.
-    #[error("no servers: give --backend HOST:PORT or a --config.file with servers")]
+    #[error(
+        "no servers are configured; use --backend HOST:PORT, or list the servers in the \
+         --config.file"
+    )]
     NoServers,
     /// The address is in use, not local or invalid.
     #[error("cannot listen on {address}")]
@@ -22,7 +25,10 @@ pub enum LbError {
     #[error(transparent)]
     Config(#[from] tocsin_service::mistake::Mistakes),
     /// So many lines of a `haproxy.cfg` that affect traffic have no equivalent; each was reported.
-    #[error("lines that change traffic were left out: {0}")]
+    #[error(
+        "the conversion is incomplete; fix the items under \"Needs action\" ({0} in total), and \
+         convert again"
+    )]
     Unconverted(usize),
     /// A configured file or directory cannot be used.
     #[error("cannot use {}", .path.display())]
@@ -33,7 +39,7 @@ pub enum LbError {
         source: std::io::Error,
     },
     /// TLS cannot be used as configured.
-    #[error("{place}: TLS cannot be used")]
+    #[error("{place}: cannot set up TLS")]
     Tls {
         /// The frontend or server.
         place: String,
@@ -41,15 +47,15 @@ pub enum LbError {
         source: TlsError,
     },
     /// A setting was changed that only a new process can change.
-    #[error("{what} cannot change in a running process: let a new one take over (SIGUSR2)")]
+    #[error("a reload cannot change global.{what}; restart the balancer to apply the change")]
     NeedsHandover {
         /// What was changed.
         what: &'static str,
     },
     /// A reload or handover would take the last address from a backend.
     #[error(
-        "backend {backend} would have no server, because none of its names resolves ({names:.500}): \
-         correct the addresses or DNS, and try again"
+        "backend {backend} would have no server, because none of its host names resolves \
+         ({names:.500}); correct the addresses or DNS, and try again"
     )]
     Unresolved {
         /// Its name.
@@ -58,13 +64,16 @@ pub enum LbError {
         names: String,
     },
     /// Unknown user or group.
-    #[error("nobody is called {name:?}")]
+    #[error(
+        "the user or group {name:?} does not exist; create it, or correct global.user or \
+         global.group"
+    )]
     Identity {
         /// As configured.
         name: String,
     },
     /// Privileges could not be dropped.
-    #[error("rights cannot be given up as configured")]
+    #[error("cannot drop privileges to the configured user, group or chroot")]
     Privileges(#[source] std::io::Error),
     /// The running balancer did not hand over.
     #[error("{0}")]
@@ -73,13 +82,15 @@ pub enum LbError {
     #[error("{0}")]
     Setup(String),
     /// Why the admin token cannot be printed.
-    #[error("no token: {0}")]
+    #[error("cannot get the admin token: {0}")]
     NoToken(String),
     /// A file hangs, or the host allows no thread.
-    #[error("the configuration's files cannot be used")]
+    #[error("cannot load the configuration or a file that it refers to")]
     Host(#[from] tocsin_service::host::HostError),
     /// The log has its panic.
-    #[error("a worker thread has ended")]
+    #[error(
+        "a worker thread stopped unexpectedly; see the log for the cause, and restart the balancer"
+    )]
     WorkerEnded,
     /// A thread, runtime or socket could not be created.
     #[error("cannot start")]
@@ -117,9 +128,12 @@ pub enum TlsError {
         source: std::io::Error,
     },
     /// Certificate, key and settings do not fit together.
-    #[error("certificate, key or settings do not fit")]
+    #[error("the certificate, key or TLS settings are invalid or do not match")]
     Rustls(#[from] rustls::Error),
     /// The name is neither a host name nor an address.
-    #[error("{0:?} is no name that a certificate could have")]
+    #[error(
+        "{0:?} is not a valid TLS server name; set tls.server_name to the host name or IP address \
+         in the certificate"
+    )]
     Name(String),
 }

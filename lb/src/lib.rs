@@ -93,7 +93,10 @@ fn run_with(flags: Flags, mut inherited: Inherited) -> Result<(), LbError> {
     raise_descriptors(&mut config);
     let listeners = Listeners::take(&config, threads(&config), &mut inherited)?;
     for address in inherited.close_unused() {
-        tracing::warn!(address, "an inherited socket is in no configuration");
+        tracing::warn!(
+            address,
+            "closed an inherited socket, because its address is not in the configuration"
+        );
     }
     let flags = Some(flags);
     let start = run::Start { config, listeners, flags, inherited, thread };
@@ -109,14 +112,13 @@ fn convert_file(path: &Path) -> Result<(), LbError> {
 
     let mut files = convert::JoinedFiles::default();
     for file in convert::files_of(path).map_err(unreadable(path))? {
-        files.add(&file, &std::fs::read_to_string(&file).map_err(unreadable(&file))?);
+        files.add(&file, &tocsin_service::yaml::read_file(&file).map_err(unreadable(&file))?);
     }
 
     let converted = convert::convert(files.text());
     print(&mut std::io::stdout(), &converted.yaml)?;
-    for left in &converted.left {
-        print(&mut std::io::stderr(), &format!("{}\n", files.locate(left)))?;
-    }
+    print(&mut std::io::stderr(), &files.report(&converted.left))?;
+
     match converted.left.iter().filter(|l| l.kind == convert::LeftKind::Traffic).count() {
         0 => Ok(()),
         n => Err(LbError::Unconverted(n)),

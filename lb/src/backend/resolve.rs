@@ -100,7 +100,13 @@ fn take(server: &Server, pool: &[Arc<Server>], found: &[SocketAddr]) {
     let shares = others.iter().any(|(id, other)| *id < server.id && *other == address);
     if shares && !server.shares_address.swap(shares, Relaxed) {
         let (server, name) = (server.name(), &target.text);
-        tracing::warn!(server, name, %address, "the name has too few addresses, two servers share one");
+        tracing::warn!(
+            server,
+            name,
+            %address,
+            "two servers share one address, because their host name resolves to too few addresses; \
+             check DNS, or remove a server"
+        );
     }
     server.shares_address.store(shares, Relaxed);
 }

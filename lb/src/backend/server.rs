@@ -228,7 +228,11 @@ impl Server {
     /// Reads the certificate files for connections to it, so no event loop may call this function.
     pub(crate) fn load_tls(&self) {
         if let Err(error) = self.try_load_tls() {
-            tracing::error!(server = self.name(), error = %error, "TLS cannot be used");
+            tracing::error!(
+                server = self.name(),
+                error = %error,
+                "cannot set up TLS for the server; check its tls settings in lb.yml"
+            );
         }
     }
 
@@ -249,7 +253,9 @@ impl Server {
         match (&self.options.tls, self.tls.load_full()) {
             (None, _) => Ok(None),
             (Some(_), Some(client)) => Ok(Some(client)),
-            (Some(_), None) => Err(std::io::Error::other("TLS cannot be used")),
+            (Some(_), None) => Err(std::io::Error::other(
+                "cannot set up TLS for the server; check its tls settings in lb.yml",
+            )),
         }
     }
 

@@ -51,7 +51,7 @@ async fn status(server: &Server, now: Timestamp) -> Option<ServerKind> {
 /// Requests a path below the server's prefix. Each of the further `headers` ends with CRLF.
 pub(super) async fn get(server: &Server, path: &str, headers: &str) -> Result<Reply, String> {
     let describe = |(status, _): AskError| status.description().to_owned();
-    let address = server.target().address.ok_or("the name cannot be resolved")?;
+    let address = server.target().address.ok_or("the host name cannot be resolved")?;
     let tls = server.tls().map_err(|error| error.to_string())?;
     let connection = Connection::open(address, tls, STATUS_TIMEOUT, STATUS_TIMEOUT).await;
 

@@ -57,9 +57,9 @@ async fn fetch(
 ) -> Result<NodeReport, String> {
     // Read for each request, so that a new password needs no reload.
     if let Some(path) = credentials {
-        let ViewerLogin(value) = files::read(&path).await.map_err(|error| {
-            format!("the viewer's credentials cannot be read: {}", error.source)
-        })?;
+        let ViewerLogin(value) = files::read(&path)
+            .await
+            .map_err(|error| format!("cannot read viewer_credentials_file: {}", error.source))?;
         headers += &format!("Authorization: {}\r\n", value.reveal());
     }
 

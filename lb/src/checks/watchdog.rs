@@ -73,7 +73,11 @@ pub(crate) async fn watch(lb: Arc<Balancer>) {
             lb.event(Severity::Emergency, "watchdog", reason.to_owned());
             let called = tokio::time::timeout(CALL_TIMEOUT, call(&lb, &options.url, reason)).await;
             if !matches!(called, Ok(Some(200..=299))) {
-                tracing::error!(reason, "the watchdog's URL could not be called");
+                tracing::error!(
+                    reason,
+                    "the watchdog request failed; check global.watchdog.url and the service at \
+                     that URL"
+                );
             }
         }
     }

@@ -200,10 +200,13 @@ impl BackendOptions {
         keys.list("servers", &mut self.servers, read, show);
         let Some(section) = keys.file() else { return };
         if section.list("servers").is_empty() {
-            section.mistake("a backend needs servers");
+            section.mistake("the backend has no servers; list at least one under servers");
         }
         if let Some(tls) = section.given("tls") {
-            tls.mistake("belongs to each server: {address: \"HOST:PORT\", tls: {ca_file: …}}");
+            tls.mistake(
+                "must be set on each server, not on the backend: {address: \"HOST:PORT\", tls: \
+                 {ca_file: …}}",
+            );
         }
         let names = self.servers.iter().map(|s| s.name.as_str());
         namesakes("server", names).into_iter().for_each(|text| section.mistake(text));
@@ -225,7 +228,9 @@ impl RetryOn {
                 code => match code.parse().ok().filter(|c| RetryOn::STATUSES.contains(c)) {
                     Some(code) if rule.statuses.contains(&code) => {}
                     Some(code) => rule.statuses.push(code),
-                    None => field.mistake(format!("{text:?} is {RETRY_WORDS}")),
+                    None => field.mistake(format!(
+                        "unknown retry condition {text:?}; use any of: {RETRY_WORDS}"
+                    )),
                 },
             }
         }
@@ -245,8 +250,9 @@ impl RetryOn {
     }
 }
 
-const RETRY_WORDS: &str = "none of none, conn-failure, empty-response, junk-response, \
-     response-timeout, all-retryable-errors, 401, 403, 404, 408, 425, 429, 500, 501, 502, 503, 504";
+const RETRY_WORDS: &str = "none, conn-failure, empty-response, junk-response, response-timeout, \
+                           all-retryable-errors, 401, 403, 404, 408, 425, 429, 500, 501, 502, \
+                           503, 504";
 
 impl AlertOptions {
     fn keys(&mut self, keys: &mut Keys<'_>) {

@@ -139,9 +139,9 @@ impl CheckOptions {
                 *value = default;
             }
         };
-        text("path", &mut self.path, &is_target, "must begin with / and have no blanks");
-        text("method", &mut self.method, &is_method, "is a word such as GET");
-        text("host", &mut self.host, &is_word, "must have no blanks");
+        text("path", &mut self.path, &is_target, "must begin with / and contain no spaces");
+        text("method", &mut self.method, &is_method, "must be an HTTP method such as GET");
+        text("host", &mut self.host, &is_word, "must not contain spaces");
         let default = self.expect.clone();
         keys.list("expect", &mut self.expect, statuses, |(low, high)| {
             let text = if low == high { low.to_string() } else { format!("{low}-{high}") };
@@ -177,7 +177,7 @@ impl CheckOptions {
 /// `5%` or `5`, at most 50.
 fn percent(text: &str) -> Result<u32, String> {
     let value = text.trim_end_matches('%').parse().ok().filter(|percent| *percent <= 50);
-    value.ok_or_else(|| format!("{text:?} is not a share from 0% to 50%"))
+    value.ok_or_else(|| format!("{text:?} is not a percentage from 0% to 50%"))
 }
 
 /// A status or a range of them: `200`, `200-299`.
@@ -211,8 +211,8 @@ mod tests {
             ("expect: []", "expect needs a status"),
             ("path: 'healthy x'", "path must begin with /"),
             ("path: '/healthy x'", "path must begin with /"),
-            ("method: 'get it'", "method is a word"),
-            ("host: 'a b'", "host must have"),
+            ("method: 'get it'", "method must be"),
+            ("host: 'a b'", "host must not contain"),
         ] {
             let servers = "servers: [{address: 'a:1', health_check: {fall: 2}}]";
             let text = format!("backends: [{{health_check: {{{check}}}, {servers}}}]\n");

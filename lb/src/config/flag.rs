@@ -20,7 +20,7 @@ pub enum BadServer {
     #[error("weight {0:?} is not a number from 0 to 256")]
     Weight(String),
     /// A part that is none of `weight=`, `name=`, `backup`.
-    #[error("{0:?} is none of weight=N, name=X, backup")]
+    #[error("unknown server option {0:?}; use weight=N, name=X or backup")]
     Part(String),
 }
 
@@ -121,7 +121,8 @@ fn mistakes(config: &Config, flags: &Flags) -> Vec<Mistake> {
     }
     all.extend(lost_by_chroot(&config.global, &config.backends).map(of("--backend")));
     if config.stats.as_ref().is_some_and(|s| s.admin == AdminMode::Basic && s.users.is_none()) {
-        let why = "basic needs users, which only a --config.file can name";
+        let why = "the mode basic needs users; set stats.basic_auth in the --config.file, or use \
+                   the mode token";
         all.push(Mistake::of_file("--stats.admin", why));
     }
     all
@@ -208,6 +209,6 @@ mod tests {
         let mut config = Config::default();
         config.global.chroot = Some("/".into());
         let mistakes = from_flags(config, &flags).unwrap_err();
-        assert!(mistakes.to_string().contains("--backend: with a chroot"), "{mistakes}");
+        assert!(mistakes.to_string().contains("--backend: host names cannot"), "{mistakes}");
     }
 }

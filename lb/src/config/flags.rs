@@ -7,14 +7,14 @@ use super::{AdminMode, LogFormat, LogLevel, ServerFlag};
 /// What `tocsin lb` can do but serve.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum Action {
-    /// Print a haproxy.cfg as lb.yml; list unsupported lines, and exit with 2 if any affect traffic
+    /// Convert haproxy.cfg to lb.yml; list unsupported lines, and exit with 2 if any affect traffic
     Convert {
         /// HAProxy's configuration file, or a directory of *.cfg files
         file: PathBuf,
     },
     /// Print the admin token of the running balancer, for signing in to the stats dashboard
     Token {
-        /// Configuration file, if it names another admin socket
+        /// Configuration file, if it sets a different admin socket path
         #[arg(long = "config.file", value_name = "FILE")]
         config_file: Option<PathBuf>,
         /// Path of the admin socket [default: /run/tocsin-lb/lb.sock]
@@ -32,7 +32,7 @@ pub enum Action {
 /// Flags of `tocsin lb setup`. Settings that they do not name stay as they are.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct SetupFlags {
-    /// The present lb.yml, which may be missing
+    /// The current lb.yml, which may be missing
     pub file: PathBuf,
     /// Only print the file's addresses and stats users, as KEY=VALUE lines
     #[arg(long)]
@@ -75,19 +75,19 @@ pub struct Flags {
     /// Replace the running balancer by a new process without losing a connection
     #[arg(long)]
     pub upgrade: bool,
-    /// A server, repeatable; replaces the servers of the file
+    /// Server to balance over (repeatable); overrides the servers in the configuration file
     #[arg(long = "backend", value_name = "HOST:PORT[,weight=N][,name=X][,backup]")]
     pub backend: Vec<ServerFlag>,
-    /// Address for clients (repeatable) [default: *:9093]
+    /// Address to listen on for clients (repeatable) [default: *:9093]
     #[arg(long = "listen-address", value_name = "ADDRESS")]
     pub listen_address: Vec<String>,
-    /// Address of the stats dashboard; empty: none [default: *:8404]
+    /// Address of the stats dashboard; empty disables it [default: *:8404]
     #[arg(long = "stats.listen-address", value_name = "ADDRESS")]
     pub stats_listen_address: Option<String>,
     /// Who may change server states on the stats dashboard [default: token]
     #[arg(long = "stats.admin", value_name = "MODE")]
     pub stats_admin: Option<AdminMode>,
-    /// Path of the admin socket; empty: none [default: /run/tocsin-lb/lb.sock where possible]
+    /// Path of the admin socket; empty disables it [default: /run/tocsin-lb/lb.sock where possible]
     #[arg(long = "admin.socket", value_name = "PATH")]
     pub admin_socket: Option<String>,
     /// Format of the access log [default: httplog]
@@ -96,7 +96,7 @@ pub struct Flags {
     /// Lowest severity that is logged [default: info]
     #[arg(long = "log.level", value_name = "LEVEL")]
     pub log_level: Option<LogLevel>,
-    /// Worker threads; 0: one per CPU
+    /// Worker threads; 0 means one per CPU
     #[arg(long, value_name = "N")]
     pub threads: Option<usize>,
     /// Go to the background once the sockets are bound
@@ -105,7 +105,7 @@ pub struct Flags {
     /// File for the process id
     #[arg(long = "pid-file", value_name = "FILE")]
     pub pid_file: Option<PathBuf>,
-    /// File that keeps drain, maintenance and weights across restarts; empty: none
+    /// File that keeps drain, maintenance and weights across restarts; empty disables it
     #[arg(long, value_name = "FILE", env = "TOCSIN_LB_SERVER_STATE_FILE")]
     pub server_state_file: Option<String>,
 }

@@ -200,19 +200,26 @@ impl FrontendOptions {
         keys.list("bind", &mut self.bind, BindOptions::read, BindOptions::show);
         keys.refuse(self.bind.is_empty(), "bind needs an address such as *:9093");
         let astray = self.bind.iter().any(|bind| bind.metrics_only);
-        keys.refuse(astray, "metrics_only is for addresses of the stats page");
+        keys.refuse(astray, "metrics_only is allowed only in stats.bind");
         keys.most("maxconn", &mut self.maxconn);
         keys.map("forward_for", |keys| self.forward_for.keys(keys));
         keys.flag("forwarded_proto", &mut self.forwarded_proto);
         keys.text("via", &mut self.via);
-        keys.refuse(!is_token(&self.via), "via is a name of letters, digits and -_.");
+        keys.refuse(
+            !is_token(&self.via),
+            "via may contain only letters, digits and the characters -_.",
+        );
         keys.flag("dont_log_null", &mut self.dont_log_null);
         keys.map("limits", |keys| self.limits.keys(keys));
         keys.map("timeouts", |keys| self.timeouts.keys(keys));
         keys.networks("allow", &mut self.allow);
         keys.networks("proxy_from", &mut self.proxy_from);
         let unproved = self.proxy_from.is_empty() && keys.file().is_some_and(asks_for_proxy);
-        keys.refuse(unproved, "accept_proxy needs proxy_from: whose PROXY header is believed");
+        keys.refuse(
+            unproved,
+            "accept_proxy needs proxy_from; list the networks that are trusted to send PROXY \
+             headers",
+        );
         keys.text("default_backend", &mut self.default_backend);
         keys.time("shutdown_delay", &mut self.shutdown_delay);
         keys.map_if_any("tls", &mut self.tls, TlsBind::default, TlsBind::keys);
@@ -236,7 +243,7 @@ impl ForwardFor {
         keys.flag("enabled", &mut self.enabled);
         keys.text("header", &mut self.header);
         let is_name = !self.header.is_empty() && is_token(&self.header);
-        keys.refuse(!is_name, &format!("{:?} is no name of a header", self.header));
+        keys.refuse(!is_name, &format!("{:?} is not a valid HTTP header name", self.header));
         keys.flag("if_none", &mut self.if_none);
         keys.networks("except", &mut self.except);
     }
@@ -263,7 +270,7 @@ impl BindOptions {
         }
         let section = field.section()?;
         if !section.has("address") {
-            section.mistake("a bind needs an address");
+            section.mistake("the bind entry needs an address such as *:9093");
         }
         bind.keys(&mut Keys::Read(section));
         Some(bind)
@@ -318,7 +325,11 @@ impl BasicAuth {
         keys.text("realm", &mut self.realm);
         let legal = |b: u8| (b' '..=b'~').contains(&b) && b != b'"' && b != b'\\';
         let is_legal = self.realm.bytes().all(legal);
-        keys.refuse(!is_legal, "realm has characters that cannot be sent in a header");
+        keys.refuse(
+            !is_legal,
+            "realm may contain only printable ASCII characters, without double quotes or \
+             backslashes",
+        );
         if keys.file().is_some() || !self.users.is_empty() {
             let read =
                 |field: &Field<'_>| Some(field.entries().into_iter().filter_map(user).collect());
@@ -333,7 +344,7 @@ impl BasicAuth {
 fn user((name, hash): (&str, Field<'_>)) -> Option<(String, Secret)> {
     let secret = hash.secret()?;
     if !tocsin_service::web::is_hash(&secret) {
-        hash.secret_mistake("not a bcrypt hash");
+        hash.secret_mistake("not a bcrypt hash; create one with `tocsin secret hash`");
         return None;
     }
     Some((name.to_owned(), secret))
@@ -345,12 +356,15 @@ impl TlsBind {
         keys.path_or_none("client_ca", &mut self.client_ca);
         keys.word("verify", &mut self.verify);
         let verifies = self.verify != ClientVerify::None;
-        keys.refuse(verifies && self.client_ca.is_none(), "verify needs client_ca");
+        keys.refuse(
+            verifies && self.client_ca.is_none(),
+            "verify needs client_ca, the CA file for verifying client certificates",
+        );
         keys.word_of("min_version", &mut self.only_13, &[("TLS12", false), ("TLS13", true)]);
         keys.word_if_any("client_cert_header", &mut self.client_header);
         if let Some(header) = &self.client_header {
             let is_name = !header.is_empty() && is_token(header);
-            keys.refuse(!is_name, "client_cert_header is the name of a header");
+            keys.refuse(!is_name, "client_cert_header must be a valid HTTP header name");
             keys.refuse(!verifies, "client_cert_header needs verify: optional or required");
         }
         keys.maps("certificates", &mut self.more, Default::default, |(certificate, key), keys| {
@@ -412,14 +426,14 @@ mod tests {
     fn what_does_not_fit_is_told() {
         refused("    bind: [{address: '*:1', accept_proxy: true}]\n", "needs proxy_from");
         refused("    bind: [{tls: {}}]\n", "needs an address");
-        refused("    bind: [{address: '*:1', metrics_only: true}]\n", "of the stats page");
+        refused("    bind: [{address: '*:1', metrics_only: true}]\n", "only in stats.bind");
         refused("    tls: {cert_file: /c}\n", "needs cert_file and key_file");
         refused("    tls: {cert_file: /c, key_file: /k, verify: required}\n", "needs client_ca");
         let header = "    tls: {cert_file: /c, key_file: /k, client_cert_header: X-CN}\n";
         refused(header, "needs verify");
         refused("    bind: []\n", "needs an address");
-        refused("    via: 'a b'\n", "via is a name");
+        refused("    via: 'a b'\n", "via may contain only");
         refused("    forward_for: {except: [ten]}\n", "not an address");
-        refused("    forward_for: {header: 'a:'}\n", "no name of a header");
+        refused("    forward_for: {header: 'a:'}\n", "not a valid HTTP header name");
     }
 }

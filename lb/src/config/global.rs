@@ -93,7 +93,10 @@ impl Watchdog {
             // Whoever knows it can keep the alarm from being raised.
             keys.secret("url", &mut watchdog.url);
             let is_none = watchdog.url.is_empty();
-            keys.refuse(is_none && !watchdog.after.is_zero(), "a watchdog needs a url");
+            keys.refuse(
+                is_none && !watchdog.after.is_zero(),
+                "watchdog.after is set, but watchdog.url is missing",
+            );
             let is_wrong = !is_none && super::url::parts(&watchdog.url).is_none();
             keys.refuse(is_wrong, "the url must be http://HOST/PATH or https://HOST/PATH");
         });

@@ -219,7 +219,8 @@ impl<'a> Keys<'a> {
             let text = field.text().filter(|_| !field.is_null())?;
             if !is_name(&text) {
                 field.mistake(format!(
-                    "{text:?} has other characters than letters, digits and -_.:"
+                    "the name {text:?} is invalid; use only letters, digits and the characters \
+                     -_.:"
                 ));
             }
             Some(text)
@@ -341,7 +342,7 @@ fn one_of<T: Clone, W: AsRef<str>>(text: &str, words: &[(W, T)]) -> Result<T, St
     let found = words.iter().find(|(word, _)| word.as_ref() == text);
     found.map(|(_, value)| value.clone()).ok_or_else(|| {
         let words: Vec<_> = words.iter().map(|(word, _)| word.as_ref()).collect();
-        format!("{text:?} is none of {}", words.join(", "))
+        format!("unknown value {text:?}; use one of: {}", words.join(", "))
     })
 }
 

@@ -109,7 +109,7 @@ impl Log {
             Some(known) => self.to = known,
             None => {
                 let known = "stdout, stderr, an absolute path, udp://HOST:PORT, unix:///PATH";
-                keys.refuse(true, &format!("{to:?} is none of {known}"));
+                keys.refuse(true, &format!("unknown log target {to:?}; use one of: {known}"));
             }
         }
         keys.word("format", &mut self.format);
@@ -134,7 +134,7 @@ impl Log {
         keys.text("tag", &mut self.tag);
         let is_word = (1..=48).contains(&self.tag.len())
             && self.tag.bytes().all(|byte| byte.is_ascii_graphic());
-        keys.refuse(!is_word, "tag is a word of at most 48 characters");
+        keys.refuse(!is_word, "tag must be 1 to 48 ASCII characters without spaces");
         keys.flag("separate_errors", &mut self.separate_errors);
     }
 }
@@ -196,8 +196,8 @@ mod tests {
         for (log, why) in [
             ("[{to: syslog}]", "udp://HOST:PORT"),
             ("[{to: 'udp://h'}]", "udp://HOST:PORT"),
-            ("[{to: stdout, facility: local8}]", "none of kern"),
-            ("[{to: stdout, tag: 'a b'}]", "tag is a word"),
+            ("[{to: stdout, facility: local8}]", "one of: kern"),
+            ("[{to: stdout, tag: 'a b'}]", "tag must be"),
         ] {
             let error = read(log).expect_err(log);
             assert!(error.contains(why), "{why:?} not in {error}");

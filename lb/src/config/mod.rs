@@ -29,6 +29,7 @@ pub use global::{Global, Watchdog};
 pub(crate) use keys::{is_host_port, is_name, word};
 pub(crate) use log::FACILITIES;
 pub use log::{Log, LogFormat, LogLevel, LogPrefix, LogTo};
+pub(crate) use read::document;
 pub use read::{load, parse};
 pub use server::{AddressFamily, ServerOptions, TlsServer};
 pub use socket::{AdminSocket, Level};

@@ -24,12 +24,43 @@ pub fn load(path: &Path) -> Result<Config, Mistakes> {
 /// # Errors
 /// All mistakes at once.
 pub fn parse(text: &str, file: &str) -> Result<Config, Mistakes> {
-    let document = yaml::parse_ours(text, file)?;
+    let document = document(text, file)?;
     if let Some(second) = document.second_document() {
         tracing::warn!("{}", second.headline());
     }
 
     document.read_whole(root).map(|reading| reading.value)
+}
+
+/// Parses the YAML of an `lb.yml`, without reading its keys.
+pub(crate) fn document(text: &str, file: &str) -> Result<yaml::Document, Mistakes> {
+    if is_haproxy_config(text) {
+        let mut mistake = Mistake::of_file(file, "this is an HAProxy configuration, not YAML");
+        mistake.hint =
+            Some(format!("run `tocsin lb convert {file}`, and use its output as lb.yml"));
+        return Err(mistake.into());
+    }
+
+    yaml::parse_ours(text, file)
+}
+
+/// Requires a section and a directive, so that YAML with one missing colon keeps its own error.
+fn is_haproxy_config(text: &str) -> bool {
+    const SECTIONS: [&str; 7] =
+        ["global", "defaults", "frontend", "backend", "listen", "userlist", "resolvers"];
+    const DIRECTIVES: [&str; 5] = ["bind", "server", "mode", "timeout", "log"];
+
+    let mut lines = text
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .filter_map(|line| line.split('#').next())
+        .filter(|line| !line.trim().is_empty());
+    let begins_with = |line: &str, keywords: &[&str]| {
+        line.split_whitespace().next().is_some_and(|word| keywords.contains(&word))
+    };
+
+    lines.next().is_some_and(|first| begins_with(first, &SECTIONS) && !first.contains(':'))
+        && lines.any(|line| begins_with(line, &DIRECTIVES))
 }
 
 fn root(section: Section<'_>) -> Config {
@@ -42,7 +73,13 @@ fn root(section: Section<'_>) -> Config {
             frontend.default_backend.clone_from(&config.backends[0].name);
         } else if !config.backends.iter().any(|b| b.name == frontend.default_backend) {
             let (name, wanted) = (&frontend.name, &frontend.default_backend);
-            keys.refuse(true, &format!("frontend {name:?} names no backend: {wanted:?}"));
+            keys.refuse(
+                true,
+                &format!(
+                    "the default_backend {wanted:?} of frontend {name:?} is not defined under \
+                     backends"
+                ),
+            );
         }
     }
     let frontends = config.frontends.iter().map(|f| f.name.as_str());
@@ -58,7 +95,10 @@ pub(super) fn lost_by_chroot(global: &Global, backends: &[BackendOptions]) -> Op
     global.chroot.as_ref()?;
     let named = |s: &&ServerOptions| s.address.parse::<SocketAddr>().is_err();
     let address = &backends.iter().flat_map(|b| &b.servers).find(named)?.address;
-    Some(format!("with a chroot no names can be looked up: give the IP address of {address}"))
+    Some(format!(
+        "host names cannot be resolved inside a chroot; use the IP address of {address}, or \
+         remove global.chroot"
+    ))
 }
 
 /// What is wrong with names that are there twice.
@@ -66,7 +106,7 @@ pub(super) fn namesakes<'a>(what: &str, names: impl Iterator<Item = &'a str>) ->
     let (mut seen, mut wrong) = (Vec::new(), Vec::new());
     for name in names {
         if seen.contains(&name) {
-            wrong.push(format!("two of the {what}s are called {name:?}"));
+            wrong.push(format!("two {what}s are named {name:?}; give each a unique name"));
         }
         seen.push(name);
     }
@@ -107,7 +147,7 @@ mod tests {
         );
         let two = "backends: [{servers: ['a:1']}, {servers: ['a:1']}]\n";
         let error = parse(two, "lb.yml").unwrap_err().to_string();
-        assert!(error.contains("two of the backends are called"), "{error}");
+        assert!(error.contains("two backends are named"), "{error}");
     }
 
     #[test]
@@ -209,9 +249,9 @@ backends:
             "lb.yml:5:5",
             "did you mean \"balance\"?",
             "retries",
-            "tls: belongs to each server",
+            "tls: must be set on each server",
             "HOST:PORT",
-            "names no backend",
+            "is not defined under backends",
         ] {
             assert!(error.contains(part), "{part} not in {error}");
         }

@@ -142,6 +142,6 @@ impl TlsServer {
             keys.path_or_none("key_file", &mut self.key);
         }
         let halves = self.certificate.is_some() != self.key.is_some();
-        keys.refuse(halves, "cert_file and key_file belong together");
+        keys.refuse(halves, "cert_file and key_file must be set together");
     }
 }

@@ -117,10 +117,13 @@ impl StatsOptions {
             let is_basic = self.admin == AdminMode::Basic;
             let is_nobody = admins.is_none() && readers.is_none();
             keys.refuse(is_basic && is_nobody, "mode: basic needs users_file or users");
-            keys.refuse(!is_basic && admins.is_some(), "users are for mode: basic");
+            keys.refuse(!is_basic && admins.is_some(), "users and users_file require mode: basic");
         });
         let two = admins.is_some() && readers.is_some();
-        keys.refuse(two, "basic_auth names the users, admin cannot name others");
+        keys.refuse(
+            two,
+            "users are defined in both basic_auth and admin; define them in only one place",
+        );
         self.users_only = readers.is_some();
         self.users = readers.or(admins);
     }

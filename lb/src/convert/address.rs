@@ -25,12 +25,16 @@ struct Address<'a> {
 impl<'a> Address<'a> {
     fn read(text: &'a str) -> Result<Self, UnconvertedLine> {
         let (family, rest) = match text.split_once('@') {
-            None if text.starts_with('/') => return traffic("there are no unix sockets here"),
+            None if text.starts_with('/') => {
+                return traffic("Unix sockets are not supported; use HOST:PORT");
+            }
             None => (Family::Any, text),
             Some(("tcp" | "udp", rest)) => (Family::Any, rest),
             Some(("ipv4" | "tcp4" | "udp4", rest)) => (Family::V4, rest),
             Some(("ipv6" | "tcp6" | "udp6", rest)) => (Family::V6, rest),
-            Some((kind, _)) => return traffic(&format!("there are no addresses of {kind}@ here")),
+            Some((kind, _)) => {
+                return traffic(&format!("{kind}@ addresses are not supported; use HOST:PORT"));
+            }
         };
         let (host, port) = match rest.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
@@ -50,7 +54,10 @@ impl<'a> Address<'a> {
             (_, host) if host.contains(':') => Ok(format!("[{host}]")),
             (Family::Any, host) => Ok(host.to_owned()),
             (_, host) if is_ip => Ok(host.to_owned()),
-            _ => traffic("a name stands for addresses of both families here: write the address"),
+            _ => traffic(
+                "a host name cannot have an IPv4 or IPv6 prefix; remove the prefix, or use an IP \
+                 address",
+            ),
         }
     }
 }
@@ -63,10 +70,12 @@ pub(super) fn to_listen_on(text: &str) -> Result<Vec<String>, UnconvertedLine> {
         let (host, port) = (address.host()?, address.port.unwrap_or_default());
         let (first, last) = port.split_once('-').unwrap_or((port, port));
         let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) else {
-            return traffic("the address has no port");
+            return traffic("the address has no valid port; use HOST:PORT or *:PORT");
         };
         if first > last || usize::from(last - first) >= PORTS_MAX {
-            return traffic("the range of ports is empty or too large");
+            return traffic(&format!(
+                "the port range is empty or too large; use 1 to {PORTS_MAX} ports"
+            ));
         }
         all.extend((first..=last).map(|port| format!("{host}:{port}")));
     }
@@ -78,12 +87,16 @@ pub(super) fn of_server(text: &str) -> Result<(String, Option<&str>), Unconverte
     let address = Address::read(text)?;
     let host = address.host()?;
     if ["", "*", "[::]"].contains(&&*host) {
-        return traffic("its address would be the client's");
+        return traffic(
+            "forwarding to the client's original destination is not supported; specify the \
+             server's host",
+        );
     }
     match address.port {
-        Some(port) if port.starts_with(['+', '-']) => {
-            traffic("its port would depend on the client's")
-        }
+        Some(port) if port.starts_with(['+', '-']) => traffic(
+            "a port relative to the client's destination port is not supported; specify a fixed \
+             port",
+        ),
         Some(port) => Ok((format!("{host}:{port}"), Some(port))),
         None => Ok((host, None)),
     }
@@ -120,11 +133,11 @@ mod tests {
             ("localhost:80", "127.0.0.1:80", "localhost:80"),
             (":80-82", "0.0.0.0:80 0.0.0.0:81 0.0.0.0:82", ":80 :81 :82"),
             (":80,:::80", "*:80 0.0.0.0:80", ":80 [::]:80"),
-            ("80", "missing port specification", "no port"),
-            ("ipv6@localhost:80", "invalid address", "both families"),
-            ("inet@:80", "invalid address", "no addresses of inet@"),
-            ("/run/x.sock", "/run/x.sock", "no unix sockets"),
-            ("abns@x", "@x", "no addresses of abns@"),
+            ("80", "missing port specification", "no valid port"),
+            ("ipv6@localhost:80", "invalid address", "IPv4 or IPv6 prefix"),
+            ("inet@:80", "invalid address", "inet@ addresses"),
+            ("/run/x.sock", "/run/x.sock", "Unix sockets"),
+            ("abns@x", "@x", "abns@ addresses"),
             (":1-9999", "0.0.0.0:1 …", "too large"),
         ] {
             match to_listen_on(bind) {

@@ -71,7 +71,11 @@ impl Proxy {
                 "ssl-min-ver" => match value() {
                     "TLSv1.3" => only_13 = true,
                     "TLSv1.0" | "TLSv1.1" | "TLSv1.2" => only_13 = false,
-                    _ => return traffic("ssl-min-ver is not understood"),
+                    _ => {
+                        return traffic(
+                            "this ssl-min-ver is not supported; use TLSv1.2 or TLSv1.3",
+                        );
+                    }
                 },
                 "force-tlsv13" | "no-tlsv12" => only_13 = true,
                 "alpn" => http2 = value().split(',').any(|p| p == "h2"),
@@ -85,12 +89,17 @@ impl Proxy {
                     value();
                     without.push(word.to_owned());
                 }
-                _ => return traffic("words after the address are not understood"),
+                _ => {
+                    return traffic(&format!(
+                        "the address is omitted: the bind option {word:?} is not supported; \
+                         remove the option"
+                    ));
+                }
             }
         }
         if is_tls {
             let Some((first, more)) = certificates.split_first() else {
-                return traffic("TLS needs a certificate");
+                return traffic("`ssl` needs a certificate; add `crt FILE`");
             };
             if only_13 {
                 bind.tls.push(("min_version", "TLS13".to_owned()));
@@ -107,7 +116,10 @@ impl Proxy {
                 bind.settings.push(("http2", "false".to_owned()));
             }
         } else if !bind.tls.is_empty() || !certificates.is_empty() {
-            return traffic("certificates without ssl");
+            return traffic(
+                "the line has certificate options, but TLS is off; add `ssl`, or remove the \
+                 options",
+            );
         }
         for address in addresses {
             // There one address may be bound twice; both lead here.
@@ -116,8 +128,8 @@ impl Proxy {
             }
         }
         if without.iter().any(|word| word == "transparent") {
-            let why = "without transparent: for an address that this host does not have yet, set \
-                       net.ipv4.ip_nonlocal_bind=1 with sysctl";
+            let why = "the option `transparent` is ignored; to bind an address that this host \
+                       does not have yet, set net.ipv4.ip_nonlocal_bind=1 with sysctl";
             let kind = LeftKind::Adapted;
             return Err(UnconvertedLine {
                 number: 0,

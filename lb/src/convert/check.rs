@@ -53,7 +53,11 @@ impl Check {
                 {
                     self.set("host", plain(host.trim()));
                 }
-                _ => return traffic("headers of a check cannot be set but for Host"),
+                _ => {
+                    return traffic(
+                        "health checks can send only the Host header; remove the other headers",
+                    );
+                }
             }
         }
         Ok(())
@@ -62,7 +66,9 @@ impl Check {
     fn target(&mut self, target: &str) -> Result {
         let is_word = target.bytes().all(|b| b.is_ascii_graphic());
         if !is_word || !(target.starts_with('/') || target == "*") {
-            return traffic("a check asks for a path such as /healthy, or for *");
+            return traffic(
+                "this health check URI is not supported; use a path such as /-/healthy, or *",
+            );
         }
         self.set("path", plain(target));
         Ok(())
@@ -84,8 +90,13 @@ impl Check {
             ["expect", rest @ ..] => self.expect(rest),
             ["send", rest @ ..] => self.send(rest),
             ["comment", ..] => Ok(()),
-            ["send-state"] => harmless("checks do not send a server its own state"),
-            _ => traffic("only http-check expect status and send are known"),
+            ["send-state"] => {
+                harmless("health checks do not send the X-Haproxy-Server-State header")
+            }
+            _ => traffic(
+                "this http-check rule is not supported; use only `http-check send` and \
+                 `http-check expect status`",
+            ),
         }
     }
 
@@ -94,7 +105,10 @@ impl Check {
         match words {
             ["connect", rest @ ..] if connects_as_always(rest) => Ok(()),
             ["comment", ..] => Ok(()),
-            _ => traffic("a check without HTTP only connects"),
+            _ => traffic(
+                "a TCP health check only connects to the server's port; remove this rule, or use \
+                 `option httpchk`",
+            ),
         }
     }
 
@@ -109,7 +123,12 @@ impl Check {
                     value();
                 }
                 "hdr" if value().eq_ignore_ascii_case("host") => self.set("host", plain(value())),
-                _ => return traffic("a check has a method, a target and a Host"),
+                _ => {
+                    return traffic(
+                        "health checks can set only the method, the URI and the Host header; \
+                         remove the other arguments",
+                    );
+                }
             }
         }
         Ok(())
@@ -128,18 +147,34 @@ impl Check {
         let statuses = match words {
             ["status", codes] => {
                 let Some(codes) = codes.split(',').map(range).collect::<Option<Vec<_>>>() else {
-                    return traffic("a status is a number such as 200, or a range");
+                    return traffic(
+                        "the expected status is invalid; use a code such as 200 or a range such \
+                         as 200-299",
+                    );
                 };
                 ranges(|status| codes.iter().any(|codes| codes.contains(&status)) == wanted)
             }
             ["rstatus", pattern] => match regex::Regex::new(pattern) {
                 Ok(pattern) => ranges(|status| pattern.is_match(&status.to_string()) == wanted),
-                Err(_) => return traffic("the regular expression is not understood"),
+                Err(_) => {
+                    return traffic(
+                        "the regular expression is invalid or unsupported; list the codes with \
+                         `http-check expect status`",
+                    );
+                }
             },
-            _ => return traffic("only the status of an answer is looked at"),
+            _ => {
+                return traffic(
+                    "health checks can test only the response status; use `http-check expect \
+                     status 200`",
+                );
+            }
         };
         if statuses.is_empty() {
-            return traffic("no status would pass");
+            return traffic(
+                "no HTTP status matches this rule, so every check would fail; correct the \
+                 expected status",
+            );
         }
         self.set("expect", format!("[{statuses}]"));
         Ok(())

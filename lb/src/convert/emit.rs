@@ -277,7 +277,7 @@ fn page(out: &mut String, stats: &StatsSection) {
     let binds = page.iter().flat_map(|page| &page.binds).map(|address| bind(address, None));
     let binds: Vec<_> = binds.chain(metrics).collect();
     if binds.is_empty() {
-        out.push_str("stats: null # for a stats page: {bind: [\"127.0.0.1:8404\"]}\n");
+        out.push_str("stats: null # To enable the stats dashboard, replace null with {bind: [\"127.0.0.1:8404\"]}\n");
         return;
     }
     out.push_str("stats:\n");

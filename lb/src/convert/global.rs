@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::line::{LeftKind, UnconvertedLine, duration, is_zero, quoted};
-use super::{Result, Settings, UserList, adapted, address, harmless, traffic};
+use super::{
+    NO_EQUIVALENT, Result, Settings, UNSUPPORTED, UserList, adapted, address, harmless, traffic,
+};
 
 /// Where the service's unit may make files.
 const RUN_DIRECTORY: &str = "/run/tocsin-lb";
@@ -76,21 +78,20 @@ impl GlobalSection {
         match words {
             ["daemon"] => {
                 return harmless(
-                    "the service's unit keeps it in the background; without one, give --daemon",
+                    "systemd runs the balancer in the background; without systemd, use --daemon",
                 );
             }
             ["maxconn", n] if is_zero(n) => {}
             ["maxconn", n] => self.values.push(("maxconn", (*n).to_owned())),
             ["nbthread", n] => self.values.push(("threads", (*n).to_owned())),
             ["pidfile", ..] => {
-                return harmless(
-                    "the service's unit knows its process; without one, give --pid-file",
-                );
+                return harmless("systemd needs no PID file; without systemd, use --pid-file");
             }
             ["hard-stop-after", _] => {
                 return harmless(
-                    "requests get 30s at an upgrade and 4s at a stop; global.hard_stop_after sets \
-                     both, so a restart could keep the port closed for that long",
+                    "running requests get 30s to finish at an upgrade and 4s at a stop; \
+                     global.hard_stop_after overrides both limits, but a restart can then keep \
+                     the port closed for that long",
                 );
             }
             ["log", target, rest @ ..] => self.logs.push(log(target, rest)?),
@@ -119,30 +120,43 @@ impl GlobalSection {
             ["stats", "socket", path, rest @ ..] => return self.socket(path, rest),
             ["chroot", ..] => {
                 return harmless(
-                    "the service's unit confines it: from within a chroot no file is read again",
+                    "the systemd unit already restricts file access, and a chroot would prevent \
+                     reloads",
                 );
             }
             ["tune.bufsize", size] => {
                 let kibibytes = size.strip_suffix(['k', 'K']).and_then(|n| n.parse::<u16>().ok());
                 self.buffer_bytes = kibibytes.map(|n| usize::from(n) << 10).or(size.parse().ok());
                 if self.buffer_bytes.is_none() {
-                    return traffic("the size is not understood");
+                    return traffic(
+                        "the buffer size is invalid; use a number of bytes, such as 32768 or 32k",
+                    );
                 }
             }
-            ["nbproc", ..] => return harmless("there is one process with threads"),
+            ["nbproc", ..] => {
+                return harmless(
+                    "the balancer always runs as one process; to set the number of threads, use \
+                     global.threads",
+                );
+            }
             ["ssl-default-bind-options", options @ ..]
                 if options.windows(2).any(|two| two == ["ssl-min-ver", "TLSv1.3"]) =>
             {
                 self.only_tls13 = true;
             }
-            [word, ..] if word.starts_with("ssl-") || word.starts_with("tune.") => {
-                return harmless("there is no such setting here");
+            [word, ..] if word.starts_with("ssl-") => {
+                return harmless(
+                    "the balancer uses its built-in TLS settings and ciphers, with TLS 1.2 or later",
+                );
+            }
+            [word, ..] if word.starts_with("tune.") => {
+                return harmless(NO_EQUIVALENT);
             }
             ["stats", "maxconn", n] => self.socket.push(("maxconn", (*n).to_owned())),
             [word, ..] if UNNEEDED.contains(word) => {
-                return harmless("there is no such setting here");
+                return harmless(NO_EQUIVALENT);
             }
-            _ => return traffic("there is no such setting here"),
+            _ => return traffic(UNSUPPORTED),
         }
         Ok(())
     }
@@ -168,10 +182,13 @@ impl GlobalSection {
 
     fn socket(&mut self, path: &str, rest: &[&str]) -> Result {
         if !path.starts_with('/') {
-            return harmless("the admin socket is a unix socket");
+            return harmless(
+                "the admin socket must be a Unix socket with an absolute path; for remote access, \
+                 use the admin API on the stats port",
+            );
         }
         if self.socket.iter().any(|(key, _)| *key == "path") {
-            return harmless("there is one admin socket");
+            return harmless("only one admin socket is supported, so the first one is used");
         }
         // The unit may write in its own directory only.
         let here = path.rsplit_once('/').is_some_and(|(directory, _)| directory == RUN_DIRECTORY);
@@ -196,14 +213,20 @@ impl GlobalSection {
 
         let mut notes = Vec::new();
         if !is_understood {
-            notes.push("further words of the socket are not understood");
+            notes.push(
+                "socket options other than mode and level are ignored, and the socket is in \
+                 /run/tocsin-lb",
+            );
         } else if is_given_away {
             notes.push(
-                "the socket is in /run/tocsin-lb and belongs to who runs the service: others go to \
-                 its group",
+                "the socket is in /run/tocsin-lb and is owned by the service's user; to give \
+                 other users access, add them to its group",
             );
         } else if !here {
-            notes.push("the socket is /run/tocsin-lb/lb.sock");
+            notes.push(
+                "the socket is /run/tocsin-lb/lb.sock instead; update any scripts that use the \
+                 old path",
+            );
         }
         if level != "admin" {
             notes.push("`tocsin lb token` and `--upgrade` need `level: admin` under admin_socket");
@@ -211,8 +234,7 @@ impl GlobalSection {
 
         match notes.join("; ").as_str() {
             "" => Ok(()),
-            why if is_understood => adapted(why),
-            why => harmless(why),
+            why => adapted(why),
         }
     }
 }
@@ -229,7 +251,10 @@ pub(super) fn log(target: &str, words: &[&str]) -> std::result::Result<Settings,
         None if target.starts_with('/') => quoted(&format!("unix://{target}")),
         Some(("unix", path)) => quoted(&format!("unix://{path}")),
         Some(("ring" | "fd" | "tcp" | "tcp4" | "tcp6" | "abns", _)) => {
-            return Err(no_log("there is no such target"));
+            return Err(no_log(
+                "this log target is not supported; use stdout, stderr, a Unix socket or a UDP \
+                 address",
+            ));
         }
         _ => match address::of_log(target) {
             Ok(address) => quoted(&format!("udp://{address}")),
@@ -248,7 +273,11 @@ pub(super) fn log(target: &str, words: &[&str]) -> std::result::Result<Settings,
                 Some(format @ (&"rfc3164" | &"rfc5424")) => {
                     settings.push(("prefix", (*format).to_owned()));
                 }
-                _ => return Err(no_log("there is no such format")),
+                _ => {
+                    return Err(no_log(
+                        "this log format is not supported; use raw, rfc3164 or rfc5424",
+                    ));
+                }
             },
             facility if crate::config::FACILITIES.contains(&facility) => {
                 settings.push(("facility", facility.to_owned()));
@@ -257,7 +286,12 @@ pub(super) fn log(target: &str, words: &[&str]) -> std::result::Result<Settings,
                 }
                 words.next();
             }
-            _ => return Err(no_log("its words are not understood")),
+            _ => {
+                return Err(no_log(
+                    "the log target has an unknown facility or option; use `log TARGET FACILITY \
+                     [LEVEL]`",
+                ));
+            }
         }
     }
     Ok(settings)
@@ -270,7 +304,11 @@ fn log_level(level: &str) -> std::result::Result<&'static str, UnconvertedLine> 
         "notice" => "notice",
         "warning" => "warn",
         "emerg" | "alert" | "crit" | "err" => "error",
-        _ => return Err(no_log("there is no such level")),
+        _ => {
+            return Err(no_log(
+                "the log level is unknown; use debug, info, notice, warning or err",
+            ));
+        }
     })
 }
 

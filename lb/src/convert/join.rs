@@ -8,7 +8,8 @@ use super::proxy::{
 use super::{Nodes, Settings};
 
 /// Why a page is left out.
-pub(super) const BESIDE_TRAFFIC: &str = "the page beside traffic: here it needs a port of its own";
+pub(super) const BESIDE_TRAFFIC: &str = "the stats dashboard is omitted, because it needs a port \
+                                         of its own; set stats.bind in lb.yml";
 
 /// What the stats listener is for.
 #[derive(Debug, Default)]
@@ -39,7 +40,11 @@ pub(super) fn page(proxies: &mut Vec<Proxy>) -> (StatsSection, Vec<UnconvertedLi
         } else if !other.stats.enabled && other.auth.is_none() {
             stats.metrics.extend(other.binds);
         } else if stats.page.is_some() {
-            left.push(other.note(LeftKind::Traffic, "there is one stats page, an earlier one"));
+            left.push(other.note(
+                LeftKind::Traffic,
+                "only one stats dashboard is supported; merge this section into the first stats \
+                 section",
+            ));
         } else {
             stats.page = Some(other);
         }
@@ -78,7 +83,8 @@ fn lost_monitors(monitored: &[Proxy], page: Option<&Proxy>) -> Vec<UnconvertedLi
 
 /// Reports metrics that get the page's password because lines were left out.
 fn guarded_metrics(page: &Proxy) -> Option<UnconvertedLine> {
-    let why = "its metrics need the page's password, unless you set stats.public_metrics";
+    let why = "the metrics now require the stats dashboard's password; to serve them without one, \
+               set stats.public_metrics";
     let is_guarded =
         !page.metrics.is_empty() && !page.public_metrics && !page.stats.users.is_empty();
     (is_guarded && page.lacks).then(|| page.note(LeftKind::Adapted, why))
@@ -107,15 +113,16 @@ pub(super) fn logs(
             let kept = target.iter().filter(|(key, _)| *key != "level").cloned();
             kept.chain([("level", "notice".to_owned())]).collect()
         });
-        let why =
-            "requests were not logged, and are not: for them, take level: notice out of the log";
+        let why = "request logging stays off, as in the HAProxy configuration; to log requests, \
+                   remove `level: notice` from global.log in lb.yml";
         let kind = LeftKind::Adapted;
         let told = UnconvertedLine { number: 0, line: String::new(), why: why.to_owned(), kind };
         let told = if fronts.is_empty() { Vec::new() } else { vec![told] };
         return (quiet.collect(), told);
     }
     let others = fronts.iter().filter(|p| targets(p).len() != all.len());
-    let why = "its requests are logged wherever those of other sections are";
+    let why = "all frontends share the log targets, so this section's requests are logged to \
+               every target";
     let left = others.map(|p| p.note(LeftKind::Adapted, why)).collect();
     (all, left)
 }
@@ -162,7 +169,11 @@ fn forwarded_proto(front: &Proxy, back: &Proxy, note: &mut impl FnMut(LeftKind, 
         }
     }
     if told.contains(&Some(false)) {
-        note(LeftKind::Traffic, "X-Forwarded-Proto can only tell how the client came to this port");
+        note(
+            LeftKind::Traffic,
+            "X-Forwarded-Proto can only report the protocol that the client really used; correct \
+             or remove the set-header rule",
+        );
         return false;
     }
     let is_told = told.contains(&Some(true));
@@ -187,7 +198,11 @@ fn auth(
     let auth = front.auth.clone().or(back.auth.clone());
     if auth.is_some() {
         let kind = if nodes.have_users { LeftKind::Traffic } else { LeftKind::Adapted };
-        note(kind, "the clients' passwords are not passed on to the servers");
+        note(
+            kind,
+            "the clients' passwords are not passed on to the servers; require passwords on either \
+             the balancer or the nodes, not on both",
+        );
     }
     auth
 }
@@ -248,7 +263,7 @@ mod tests {
     #[test]
     fn forwarded_proto_tells_the_truth_or_nothing() {
         let set = |rest| format!("http-request set-header X-Forwarded-Proto {rest}");
-        let untrue = Some((LeftKind::Traffic, "can only tell how the client came"));
+        let untrue = Some((LeftKind::Traffic, "can only report the protocol"));
         let sent = "  - name: f\n    forwarded_proto: true\n";
         let not_sent = "  - name: f\n    bind";
         check(&set("https"), "", not_sent, untrue);
@@ -302,8 +317,8 @@ mod tests {
     #[test]
     fn metrics_beside_traffic_are_named() {
         let metrics = "http-request use-service prometheus-exporter if { path /metrics }";
-        check(metrics, "", "", Some((LeftKind::Traffic, "the page's port")));
-        check("", metrics, "", Some((LeftKind::Traffic, "the page's port")));
+        check(metrics, "", "", Some((LeftKind::Traffic, "the stats port")));
+        check("", metrics, "", Some((LeftKind::Traffic, "the stats port")));
     }
 
     /// What becomes of these lines in a section for the page.
@@ -333,7 +348,7 @@ mod tests {
         check_page(&admin("stats http-request deny unless { src 10.0.0.0/8 }"), off, traffic(""));
         check_page(&admin("http-request deny unless { src 10.0.0.0/8 }"), off, traffic(""));
         check_page(&admin("stats auth \"$USER:$PASSWORD\""), off, traffic("environment"));
-        check_page(&admin("stats scope ."), off, traffic("no such setting"));
+        check_page(&admin("stats scope ."), off, traffic("not supported"));
         let token = Some((LeftKind::Adapted, "the admin token"));
         check_page("stats admin if LOCALHOST", "admin: {mode: token}", token);
         check_page("stats admin if { src 10.0.0.1 }\n stats auth a:b", "{mode: token}", token);
@@ -342,7 +357,7 @@ mod tests {
     #[test]
     fn there_is_one_page() {
         let more = "listen more\n bind :8405\n stats enable";
-        check_page(more, "bind: [\":8404\"]", Some((LeftKind::Traffic, "one stats page")));
+        check_page(more, "bind: [\":8404\"]", Some((LeftKind::Traffic, "one stats dashboard")));
     }
 
     #[test]

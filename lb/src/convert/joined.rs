@@ -36,7 +36,7 @@ impl JoinedFiles {
     /// Appends a file.
     pub fn add(&mut self, path: &Path, text: &str) {
         self.starts.push((self.text.lines().count(), path.to_owned()));
-        self.text.push_str(text);
+        self.text.push_str(text.trim_start_matches('\u{feff}'));
         if !self.text.ends_with('\n') {
             self.text.push('\n');
         }
@@ -51,11 +51,14 @@ impl JoinedFiles {
     /// A line of the joined text, reported with its own file and number.
     #[must_use]
     pub fn locate(&self, line: &UnconvertedLine) -> String {
-        let file = self.starts.iter().rfind(|(start, _)| *start < line.number);
-        let Some((start, path)) = file.or(self.starts.first()) else { return line.to_string() };
+        let (path, number) = self.origin(line.number);
+        format!("{}: {}", path.display(), UnconvertedLine { number, ..line.clone() })
+    }
 
-        let own = UnconvertedLine { number: line.number - start, ..line.clone() };
-        format!("{}: {own}", path.display())
+    /// The file of a line of the joined text, and the line's number in that file.
+    pub(super) fn origin(&self, number: usize) -> (&Path, usize) {
+        let file = self.starts.iter().rfind(|(start, _)| *start < number).or(self.starts.first());
+        file.map_or((Path::new(""), number), |(start, path)| (path.as_path(), number - start))
     }
 }
 

@@ -29,17 +29,24 @@ pub enum LeftKind {
     Traffic,
 }
 
+impl UnconvertedLine {
+    /// The line as it may be printed.
+    pub(super) fn directive(&self) -> String {
+        without_secrets(&self.line)
+    }
+}
+
 impl std::fmt::Display for UnconvertedLine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let about = match self.kind {
-            LeftKind::Operation => "left out",
+            LeftKind::Operation => "omitted",
             LeftKind::Adapted => "converted differently",
-            LeftKind::Traffic => "left out, changes traffic",
+            LeftKind::Traffic => "needs action",
         };
         match self.number {
             0 => f.write_str(&self.why),
             number => {
-                write!(f, "line {number}: {about}: {}: {}", self.why, without_secrets(&self.line))
+                write!(f, "line {number}: {} ({about}): {}", self.directive(), self.why)
             }
         }
     }
@@ -121,7 +128,7 @@ pub(super) fn duration(text: &str, plain: &str) -> Result<String, UnconvertedLin
         // There a timer has whole milliseconds, too.
         (Some(number), "us") => Ok(format!("{}ms", number.div_ceil(1000))),
         _ => {
-            let why = format!("{text:?} is not a time");
+            let why = format!("{text:?} is not a duration; use a value such as 500ms or 10s");
             Err(UnconvertedLine { number: 0, line: String::new(), why, kind: LeftKind::Traffic })
         }
     }

@@ -9,6 +9,7 @@ mod join;
 mod joined;
 mod line;
 mod proxy;
+mod report;
 mod server;
 
 use bind::BindLine;
@@ -110,6 +111,10 @@ enum Section {
     Users,
 }
 
+const NO_EQUIVALENT: &str = "the balancer has no equivalent setting, and works without one";
+const UNSUPPORTED: &str = "this directive is not supported; remove the line if you do not need it, \
+                           or keep HAProxy in front of the nodes";
+
 /// Why a line could not be translated.
 type Result = std::result::Result<(), UnconvertedLine>;
 
@@ -159,7 +164,8 @@ impl Reader {
         let result = match words.as_slice() {
             ["global", ..] => self.enter(Section::Global),
             [word, ..] if has_variable(line, &words) => {
-                let why = "write what the environment variable stands for, and convert again";
+                let why = "environment variables are not expanded; replace the variable with its \
+                           value";
                 if *word == "log" { harmless(why) } else { traffic(why) }
             }
             ["defaults", name @ ..] => {
@@ -180,15 +186,18 @@ impl Reader {
             }
             ["resolvers", ..] => {
                 self.section = Section::Unneeded;
-                adapted("the system looks up names, before each check")
+                adapted(
+                    "the balancer resolves host names with the system's resolver, not with these \
+                     name servers",
+                )
             }
             ["peers" | "cache" | "program" | "mailers" | "ring" | "http-errors", ..] => {
                 self.section = Section::Unneeded;
-                harmless("there is no such section here")
+                harmless("this type of section is not supported")
             }
             ["fcgi-app" | "crt-store", ..] => {
                 self.section = Section::None;
-                traffic("there is no such section here")
+                traffic("this type of section is not supported; remove the section")
             }
             words => match self.section {
                 Section::Global => self.global.line(words),
@@ -202,8 +211,12 @@ impl Reader {
                     })
                 }
                 Section::Users => user(words, self.global.lists.last_mut()),
-                Section::Unneeded => harmless("its section is not needed here"),
-                Section::None => traffic("it belongs to a section that was left out"),
+                Section::Unneeded => {
+                    harmless("the balancer does not use the settings of this section")
+                }
+                Section::None => {
+                    traffic("this line is not inside a supported section; move or remove the line")
+                }
             },
         };
         if self.proxies.last().is_some_and(|proxy| proxy.at.0 == 0) {
@@ -241,10 +254,15 @@ impl Reader {
         let defaults = defaults.unwrap_or_default();
         self.proxies.push(Proxy { name: name.to_owned(), kind, ..defaults });
         match rest {
-            _ if !is_name(name) => traffic("the name has characters that no name has"),
+            _ if !is_name(name) => traffic(
+                "the section name is invalid; use only letters, digits and the characters -_.:",
+            ),
             [] => Ok(()),
             ["from", _] if known => Ok(()),
-            _ => traffic("further words after the name are not understood"),
+            _ => traffic(
+                "only `from NAME`, with the name of an earlier defaults section, may follow the \
+                 section name; correct or remove the extra arguments",
+            ),
         }
     }
 
@@ -278,10 +296,16 @@ impl Reader {
             return converted;
         }
         if !balances {
-            let why = "there is nothing to balance: no section has servers".to_owned();
+            let why = "there is nothing to balance, because no section has servers; add a backend \
+                       with a `server` line for each node"
+                .to_owned();
             converted.left.push(whole(why));
         } else if let Err(mistakes) = config::parse(&converted.yaml, "lb.yml") {
-            let why = format!("the translation cannot be used: {}", mistakes.summary());
+            let why = format!(
+                "the converted configuration is invalid; correct the HAProxy setting that causes \
+                 this error: {}",
+                mistakes.summary()
+            );
             converted.left.push(whole(why));
         }
         converted
@@ -294,11 +318,13 @@ fn unused(proxies: &mut Vec<Proxy>) -> Vec<UnconvertedLine> {
     proxies.retain(|proxy| {
         let is_empty = proxy.servers.is_empty() && !proxy.stats.enabled && !proxy.lacks;
         let (kind, why) = match proxy.kind {
-            _ if proxy.is_disabled => (LeftKind::Operation, "it is disabled"),
-            _ if proxy.says_mode && !proxy.is_http => {
-                (LeftKind::Traffic, "only HTTP is balanced, the section is left out")
-            }
-            SectionKind::Backend if is_empty => (LeftKind::Operation, "it has no servers"),
+            _ if proxy.is_disabled => (LeftKind::Operation, "the section is disabled"),
+            _ if proxy.says_mode && !proxy.is_http => (
+                LeftKind::Traffic,
+                "the section is omitted, because only HTTP is balanced; set `mode http`, or keep \
+                 this service on HAProxy",
+            ),
+            SectionKind::Backend if is_empty => (LeftKind::Operation, "the backend has no servers"),
             _ => return true,
         };
         left.push(proxy.note(kind, why));
@@ -315,8 +341,14 @@ fn closed(proxies: &mut Vec<Proxy>) -> Vec<UnconvertedLine> {
     };
     let is_open = proxies.iter().any(|p| p.kind != SectionKind::Backend && !is_closed(p));
     let (kind, why) = match is_open {
-        true => (LeftKind::Operation, "it has no default_backend"),
-        false => (LeftKind::Traffic, "it has no default_backend, and there is no other frontend"),
+        true => {
+            (LeftKind::Operation, "the frontend has no default_backend, so it forwards no requests")
+        }
+        false => (
+            LeftKind::Traffic,
+            "the frontend has no default_backend, and no other frontend has one; add \
+             `default_backend NAME`",
+        ),
     };
     let mut all: Vec<_> =
         proxies.iter().filter(|p| is_closed(p)).map(|p| p.note(kind, why)).collect();
@@ -325,7 +357,8 @@ fn closed(proxies: &mut Vec<Proxy>) -> Vec<UnconvertedLine> {
     {
         all.push(backend.note(
             LeftKind::Traffic,
-            "no frontend leads to it; without any, port 9093 is open and leads to the first backend",
+            "no frontend is defined, so the balancer would serve the first backend on port 9093; \
+             add a frontend with `bind` and `default_backend`",
         ));
     }
     proxies.retain(|p| !is_open || !is_closed(p));
@@ -351,14 +384,17 @@ fn ports(proxies: &mut [Proxy]) -> Vec<UnconvertedLine> {
                 return true;
             }
             let why = match &port {
-                None => "clients do not all come to one port, which it would have",
+                None => {
+                    "the address has no port, and the frontends do not listen on exactly one \
+                     port; add a port to the address"
+                }
                 Some(port) if server.check_port.as_ref().is_some_and(|p| p != port) => OTHER_PORT,
                 Some(port) => {
                     server.address = format!("{}:{port}", server.address);
                     return true;
                 }
             };
-            let why = format!("server {}: {why}, the server is left out", server.name);
+            let why = format!("server {} is omitted: {why}", server.name);
             left.push(UnconvertedLine {
                 number: *number,
                 line: line.clone(),
@@ -382,7 +418,8 @@ fn shared(proxies: &[Proxy], stats: &join::StatsSection) -> Vec<UnconvertedLine>
     for proxy in stats.page.iter().chain(proxies) {
         let own: Vec<_> = proxy.binds.iter().map(plain).collect();
         if let Some(address) = own.iter().find(|address| seen.contains(address)) {
-            let why = format!("another section has the address {address}, too");
+            let why =
+                format!("another section also binds {address}; give each section its own address");
             left.push(proxy.note(LeftKind::Traffic, &why));
         }
         seen.extend(own);
@@ -395,20 +432,32 @@ fn notes(proxy: &Proxy) -> Vec<UnconvertedLine> {
     let mut notes = Vec::new();
     let mut note = |kind, why| notes.push(proxy.note(kind, why));
     if !proxy.says_mode {
-        note(LeftKind::Adapted, "without mode http HAProxy passes TCP on; here it is HTTP");
+        note(
+            LeftKind::Adapted,
+            "without mode http, HAProxy forwards plain TCP; Tocsin always handles the traffic as \
+             HTTP",
+        );
     }
     if proxy.stats.enabled {
-        note(LeftKind::Operation, join::BESIDE_TRAFFIC);
+        note(LeftKind::Adapted, join::BESIDE_TRAFFIC);
     }
     if !proxy.metrics.is_empty() {
-        note(LeftKind::Traffic, "metrics beside traffic: here they are on the page's port alone");
+        note(
+            LeftKind::Traffic,
+            "metrics are served only on the stats port; move the prometheus-exporter rule to the \
+             stats section or to a frontend of its own, and scrape that port",
+        );
     }
     let said = |server: &ServerLine| -> Settings {
         let keys = server.options.iter().filter(|(key, _)| emit::BACKEND_KEYS.contains(key));
         keys.cloned().collect()
     };
     if proxy.servers.windows(2).any(|two| said(&two[0]) != said(&two[1])) {
-        note(LeftKind::Adapted, "on-marked-down and observe of one server hold for all of them");
+        note(
+            LeftKind::Adapted,
+            "on-marked-down and observe cannot differ between servers; the first value applies to \
+             the whole backend",
+        );
     }
     notes
 }
@@ -428,7 +477,10 @@ fn astray(proxy: &Proxy, all: &[Proxy]) -> Option<UnconvertedLine> {
     if all.iter().any(|other| other.kind != SectionKind::Frontend && other.name == wanted) {
         return None;
     }
-    let why = format!("there is no backend {wanted:?} with servers");
+    let why = format!(
+        "there is no backend {wanted:?} with servers; define that backend, or correct \
+         default_backend"
+    );
     Some(proxy.note(LeftKind::Traffic, &why))
 }
 
@@ -437,7 +489,9 @@ type UserList = (String, Vec<(String, String)>, bool);
 
 /// A line of a `userlist`.
 fn user(words: &[&str], list: Option<&mut UserList>) -> Result {
-    let Some((_, users, whole)) = list else { return traffic("it belongs to no list") };
+    let Some((_, users, whole)) = list else {
+        return traffic("this line is not inside a userlist section; move or remove the line");
+    };
     match words {
         ["user", name, "password", hash, ..] if hash.starts_with("$2") => {
             users.push(((*name).to_owned(), (*hash).to_owned()));
@@ -449,13 +503,17 @@ fn user(words: &[&str], list: Option<&mut UserList>) -> Result {
                     users.push(((*name).to_owned(), hash));
                     Ok(())
                 }
-                None => traffic("the password cannot be hashed"),
+                None => traffic("the password cannot be hashed; use a password of 1 to 72 bytes"),
             }
         }
-        ["group", ..] => harmless("there are no groups"),
+        ["group", ..] => {
+            harmless("user groups are not supported; all users of a userlist have the same access")
+        }
         _ => {
             *whole = false;
-            traffic("the password is no bcrypt hash")
+            traffic(
+                "only bcrypt password hashes are supported; create one with `tocsin secret hash`",
+            )
         }
     }
 }
@@ -579,42 +637,42 @@ mod tests {
 
     #[test]
     fn what_cannot_be_carried_is_named() {
-        left("frontend f\n acl x src 10.0.0.1\n", "no such setting", LeftKind::Traffic);
+        left("frontend f\n acl x src 10.0.0.1\n", "not supported", LeftKind::Traffic);
         left("frontend f\n bind *:443 ssl\n", "needs a certificate", LeftKind::Traffic);
-        left("frontend f\n bind *:443 strict-sni\n", "are not understood", LeftKind::Traffic);
-        left("userlist u\n user a password $6$x\n", "no bcrypt hash", LeftKind::Traffic);
+        left("frontend f\n bind *:443 strict-sni\n", "strict-sni", LeftKind::Traffic);
+        left("userlist u\n user a password $6$x\n", "only bcrypt", LeftKind::Traffic);
         let auth = "userlist u\n user a password $6$x\nfrontend f\n http-request auth unless { http_auth(u) }\n";
         left(auth, "not bcrypt hashes", LeftKind::Traffic);
-        left("global\n log 10.0.0.1 local9\n", "not understood", LeftKind::Operation);
-        left("backend b\n balance source\n", "no client is tied", LeftKind::Adapted);
-        left("backend b\n balance log-hash\n", "no such balancing", LeftKind::Traffic);
+        left("global\n log 10.0.0.1 local9\n", "unknown facility", LeftKind::Operation);
+        left("backend b\n balance source\n", "sticky sessions", LeftKind::Adapted);
+        left("backend b\n balance log-hash\n", "balancing algorithm", LeftKind::Traffic);
         left("backend b\n server a 1.2.3.4:5 send-proxy\n", "\"send-proxy\"", LeftKind::Traffic);
         left("defaults\n mode tcp\nlisten l\n bind :1\n", "only HTTP", LeftKind::Traffic);
-        left("global\n pidfile /run/h.pid\n", "knows its process", LeftKind::Operation);
+        left("global\n pidfile /run/h.pid\n", "--pid-file", LeftKind::Operation);
         let two = "global\n stats socket /run/tocsin-lb/a\n stats socket /run/b\n";
         left(two, "one admin socket", LeftKind::Operation);
         left("global\n stats socket /run/a user root\n", "its group", LeftKind::Adapted);
-        left("global\n tune.maxaccept 1\n", "no such setting", LeftKind::Operation);
-        left("peers p\n peer x 1.1.1.1:1\n", "no such section", LeftKind::Operation);
-        left("resolvers d\n nameserver a 1.1.1.1:53\n", "looks up names", LeftKind::Adapted);
+        left("global\n tune.maxaccept 1\n", "no equivalent", LeftKind::Operation);
+        left("peers p\n peer x 1.1.1.1:1\n", "type of section", LeftKind::Operation);
+        left("resolvers d\n nameserver a 1.1.1.1:53\n", "resolves host names", LeftKind::Adapted);
         left("global\n log \"$HOST\" local0\n", "environment variable", LeftKind::Operation);
         left("frontend f\n bind \"${IP}:80\"\n", "environment variable", LeftKind::Traffic);
         left("frontend f\n bind ${IP}:80\n", "environment variable", LeftKind::Traffic);
         left("backend b\n server a $IP:80\n", "environment variable", LeftKind::Traffic);
-        left("backend b from x\n", "further words", LeftKind::Traffic);
+        left("backend b from x\n", "earlier defaults", LeftKind::Traffic);
         left(
             "backend b\n server a 1.2.3.4:5 ssl sni req.hdr(host)\n",
             "sni str",
             LeftKind::Traffic,
         );
         let nameless = "backend b\n server a 1.2.3.4:5 ssl verify required ca-file /c\n";
-        left(nameless, "must be for the host in the address", LeftKind::Traffic);
+        left(nameless, "verifyhost NAME", LeftKind::Traffic);
         left("backend b\n server a 1.2.3.4:5 port 6 check\n", "another port", LeftKind::Traffic);
         let check = "backend b\n option httpchk GET / HTTP/1.1\\r\\nX-Key:\\ 1\n";
-        left(check, "but for Host", LeftKind::Traffic);
-        left("backend b\n server a 1.2.3.4:5 cookie a\n", "without cookie", LeftKind::Adapted);
+        left(check, "only the Host header", LeftKind::Traffic);
+        left("backend b\n server a 1.2.3.4:5 cookie a\n", "ignored: cookie", LeftKind::Adapted);
         left("backend b\n server a 1.2.3.4:5\n", "without mode http", LeftKind::Adapted);
-        left("defaults\n timeout client soon\n", "not a time", LeftKind::Traffic);
+        left("defaults\n timeout client soon\n", "not a duration", LeftKind::Traffic);
         left("backend b\n server a 1.2.3.4:5\n", "no frontend", LeftKind::Traffic);
     }
 
@@ -866,7 +924,7 @@ frontend stats
         let addresses: Vec<_> = servers.map(|s| s.address.as_str()).collect();
         assert_eq!(addresses, ["10.0.0.1:9093", "10.0.0.2:81", "am.example:9094"]);
         let two = text.replace("10.0.0.9:9093", ":9095");
-        left(&two, "server a: clients do not all come to one port", LeftKind::Traffic);
+        left(&two, "server a is omitted: the address has no port", LeftKind::Traffic);
         left(&text.replace("port 9094", "port 9095"), "another port", LeftKind::Traffic);
         left("backend b\n server a 10.0.0.1\n", "one port", LeftKind::Traffic);
         left("backend b\n server a 10.0.0.1:+1\n", "the client's", LeftKind::Traffic);
@@ -904,7 +962,7 @@ frontend stats
     fn a_page_beside_traffic_does_not_take_its_port() {
         let text = "frontend f\n bind :9093\n stats enable\n stats uri /x\n default_backend b\n\
                     backend b\n server a 10.0.0.1:9093\n";
-        left(text, "needs a port of its own", LeftKind::Operation);
+        left(text, "needs a port of its own", LeftKind::Adapted);
         let config = config::parse(&convert(text).yaml, "x").unwrap();
         assert_eq!((config.frontends[0].name.as_str(), config.stats.is_none()), ("f", true));
     }

@@ -7,7 +7,7 @@ use super::check::Check;
 use super::global::{self, GlobalSection};
 use super::line::{LeftKind, UnconvertedLine, duration, is_zero};
 use super::server::{OTHER_PORT, ServerLine, ServerWords, out, over, server_options};
-use super::{Result, Settings, adapted, address, harmless, traffic};
+use super::{NO_EQUIVALENT, Result, Settings, UNSUPPORTED, adapted, address, harmless, traffic};
 use crate::config::is_name;
 
 /// Settings that `defaults` hands down.
@@ -78,7 +78,10 @@ pub(super) enum SectionKind {
 pub(super) type Auth = (String, Vec<(String, String)>);
 
 /// What becomes of ties between clients and servers.
-const NOT_TIED: &str = "no client is tied to a server: every node knows the same";
+const NOT_TIED: &str = "sticky sessions are not used, because all nodes share the same alerts and \
+                        silences";
+const UNKNOWN_ALGORITHM: &str =
+    "this balancing algorithm is not supported; use roundrobin, leastconn, first or random";
 /// Most servers of one line.
 const SERVERS_MAX: u16 = 256;
 
@@ -96,10 +99,13 @@ fn is_path(text: &str) -> bool {
 }
 
 /// Why a monitor path is left out.
-pub(super) const OWN_HEALTH: &str = "/-/healthy and /-/ready answer on the page's port";
+pub(super) const OWN_HEALTH: &str = "only a plain monitor-uri on the stats port is supported; \
+                                     remove this line, and point the monitor at /-/healthy or \
+                                     /-/ready on the stats port";
 
 /// Why one list of users is left out.
-pub(super) const TWO_LISTS: &str = "clients would need a password of two lists";
+pub(super) const TWO_LISTS: &str = "requests cannot be checked against two lists of users; merge \
+                                    the users into one userlist";
 
 /// What `option forwardfor` says.
 #[derive(Clone, Debug, Default)]
@@ -197,7 +203,7 @@ const UNNEEDED_OPTIONS: [&str; 24] = [
 pub(super) fn carried_without(words: &[String]) -> Result {
     match words {
         [] => Ok(()),
-        words => adapted(&format!("without {}", words.join(", "))),
+        words => adapted(&format!("unsupported options are ignored: {}", words.join(", "))),
     }
 }
 
@@ -223,7 +229,10 @@ impl Proxy {
             ["enabled"] => self.is_disabled = false,
             ["load-server-state-from-file", "global"] => {}
             ["load-server-state-from-file" | "server-state-file-name", ..] => {
-                return harmless("global.server_state_file keeps the state of all backends");
+                return harmless(
+                    "backends have no state files of their own; global.server_state_file stores \
+                     the state of all backends",
+                );
             }
             ["log", "global"] => self.logs_globally = true,
             ["log", target, rest @ ..] => self.logs.push(global::log(target, rest)?),
@@ -263,10 +272,16 @@ impl Proxy {
             ["server-template", prefix, numbers, address, rest @ ..] => {
                 let (first, last) = numbers.split_once('-').unwrap_or(("1", numbers));
                 let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) else {
-                    return traffic("the numbers of the servers are not understood");
+                    return traffic(
+                        "the server count is invalid; use a number such as 3 or a range such as \
+                         1-3",
+                    );
                 };
                 if first > last || last - first >= SERVERS_MAX {
-                    return traffic("there would be no servers, or too many");
+                    return traffic(&format!(
+                        "a server-template must create 1 to {SERVERS_MAX} servers; correct the \
+                         count"
+                    ));
                 }
                 let names: Vec<_> = (first..=last).map(|n| format!("{prefix}{n}")).collect();
                 return self.server(&names, address, rest, global);
@@ -296,7 +311,12 @@ impl Proxy {
                 {
                     _ if rest.is_empty() => "/metrics",
                     Some((Some(("path" | "path_beg", path)), true)) if is_path(path) => path,
-                    _ => return traffic("metrics are for all who ask for their path"),
+                    _ => {
+                        return traffic(
+                            "the exporter supports only a path condition; use `if { path /metrics \
+                             }`",
+                        );
+                    }
                 };
                 self.metrics.push(path.to_owned());
                 // An earlier line that was left out may have kept clients away.
@@ -310,14 +330,19 @@ impl Proxy {
                     _ if rest.is_empty() => 0..2,
                     Some(("ssl_fc", true)) => 1..2,
                     Some(("ssl_fc", false)) => 0..1,
-                    _ => return traffic("X-Forwarded-Proto depends on ssl_fc alone"),
+                    _ => {
+                        return traffic(
+                            "ssl_fc is the only supported condition for X-Forwarded-Proto; use \
+                             `if { ssl_fc }`",
+                        );
+                    }
                 };
                 self.forwarded_proto[for_whom].fill(Some((*proto).to_owned()));
             }
             ["http-reuse", "safe" | "aggressive" | "always"] => {}
             ["http-reuse", "never"] => self.reuse(Connections::Clients, true),
             ["errorfile" | "errorfiles", ..] => {
-                return harmless("error answers have texts of their own");
+                return harmless("the balancer uses its built-in error pages");
             }
             ["cookie" | "stick" | "stick-table" | "appsession", ..] => {
                 return adapted(NOT_TIED);
@@ -331,11 +356,16 @@ impl Proxy {
                 self.default_backend = Some((*name).to_owned());
                 self.is_decided = true;
             }
-            ["use_backend", ..] => return traffic("each frontend has one backend"),
-            [word, ..] if UNNEEDED.contains(word) => {
-                return harmless("there is no such setting here");
+            ["use_backend", ..] => {
+                return traffic(
+                    "conditional routing is not supported; give each backend its own frontend \
+                     with default_backend",
+                );
             }
-            _ => return traffic("there is no such setting here"),
+            [word, ..] if UNNEEDED.contains(word) => {
+                return harmless(NO_EQUIVALENT);
+            }
+            _ => return traffic(UNSUPPORTED),
         }
         Ok(())
     }
@@ -350,9 +380,9 @@ impl Proxy {
             "server" => "server",
             "check" => "check",
             "tunnel" | "client-fin" | "server-fin" | "tarpit" => {
-                return harmless("there is nothing that it would limit");
+                return harmless("the balancer does not use this timeout");
             }
-            _ => return traffic("there is no such timeout"),
+            _ => return traffic("this timeout is unknown; correct its name, or remove the line"),
         };
         let time = duration(time, "ms")?;
         self.timeouts.retain(|(k, _)| *k != key);
@@ -376,18 +406,20 @@ impl Proxy {
             ("redispatch", [tries]) => {
                 self.redispatch = Some(on && !is_zero(tries));
                 if !matches!(*tries, "0" | "1" | "-1") {
-                    return adapted("each further try goes to another server");
+                    return adapted(
+                        "the redispatch interval is ignored; every retry goes to another server",
+                    );
                 }
             }
             ("httpchk", rest) => return self.check.http(rest, on),
             ("tcp-check", []) => self.check.tcp(),
             ("log-separate-errors", []) => self.separate_errors = on,
             (name, _) if UNNEEDED_OPTIONS.contains(&name) => {
-                return harmless("there is no such option here");
+                return harmless(NO_EQUIVALENT);
             }
             ("allbackups", []) => self.all_backups = Some(on),
             _ if !on => {}
-            _ => return traffic("there is no such option here"),
+            _ => return traffic(UNSUPPORTED),
         }
         Ok(())
     }
@@ -412,7 +444,12 @@ impl Proxy {
                     forward.except.extend(words.next().map(|w| (*w).to_owned()));
                 }
                 ("header", 1..) => forward.header = words.next().map(|w| (*w).to_owned()),
-                _ => return traffic("words after forwardfor are not understood"),
+                _ => {
+                    return traffic(
+                        "forwardfor supports only `except NETWORK`, `header NAME` and `if-none`; \
+                         remove the other arguments",
+                    );
+                }
             }
         }
         Ok(())
@@ -454,15 +491,23 @@ impl Proxy {
         let list = list.and_then(|list| list.strip_suffix(')'));
         let found = global.lists.iter().find(|(name, ..)| Some(&**name) == list);
         match found {
-            None => traffic("only http-request auth unless { http_auth(LIST) } is known"),
-            Some((_, _, false)) => traffic("its list has passwords that are not bcrypt hashes"),
-            Some((_, users, _)) if users.is_empty() => traffic("its list has no users"),
+            None => traffic(
+                "the condition is unsupported or the userlist is unknown; use `http-request auth \
+                 unless { http_auth(LIST) }`, and define the userlist above this section",
+            ),
+            Some((_, _, false)) => traffic(
+                "the userlist has passwords that are not bcrypt hashes; create new hashes with \
+                 `tocsin secret hash`",
+            ),
+            Some((_, users, _)) if users.is_empty() => {
+                traffic("the userlist is empty; add a user, or remove this rule")
+            }
             Some((_, users, _)) => Ok((realm.to_owned(), users.clone())),
         }
     }
 
     fn balance(&mut self, words: &[&str]) -> Result {
-        let [name, ..] = words else { return traffic("there is no such balancing here") };
+        let [name, ..] = words else { return traffic(UNKNOWN_ALGORITHM) };
         let is_tied = match name.split('(').next().unwrap_or_default() {
             name @ ("roundrobin" | "leastconn" | "first" | "random") => {
                 self.balance = Some(name.to_owned());
@@ -470,7 +515,7 @@ impl Proxy {
             }
             "static-rr" => false,
             "source" | "uri" | "url_param" | "hdr" | "rdp-cookie" | "hash" => true,
-            _ => return traffic("there is no such balancing here"),
+            _ => return traffic(UNKNOWN_ALGORITHM),
         };
         self.balance = Some("roundrobin".to_owned());
         if is_tied { adapted(NOT_TIED) } else { Ok(()) }
@@ -485,11 +530,14 @@ impl Proxy {
         global: &GlobalSection,
     ) -> Result {
         if !names.iter().all(|name| is_name(name)) {
-            return traffic("the name has characters that no name has");
+            return traffic(
+                "the server name is invalid; use only letters, digits and the characters -_.:",
+            );
         }
         if address.starts_with('_') {
             return out(
-                "SRV records are not supported; list the servers, or a name with their addresses and a port",
+                "SRV records are not supported; list the servers, or use HOST:PORT with a host \
+                 name that resolves to all of them",
             );
         }
 
@@ -505,7 +553,9 @@ impl Proxy {
         let default = &self.default_words;
         let is_tls = words.is_tls.or(default.is_tls) == Some(true);
         if !is_tls && !words.tls.is_empty() {
-            return out("TLS settings without ssl");
+            return out(
+                "the line has TLS options, but TLS is off; add `ssl`, or remove the options",
+            );
         }
         let tls = is_tls.then(|| words.tls(&default.tls, global));
         // What is left of verify is that there is to be none.
@@ -525,14 +575,14 @@ impl Proxy {
         let has_private_resolver = words.has_private_resolver.or(default.has_private_resolver);
         if has_private_resolver == Some(true) && address.parse::<SocketAddr>().is_err() {
             return traffic(
-                "the system's resolver is used instead of this name server; make the system \
-                 forward the name, then remove `resolvers` from the line",
+                "the balancer uses the system's resolver instead of this name server; make sure \
+                 that the system can resolve the host name, then remove `resolvers` from the line",
             );
         }
         if is_nameless {
             return traffic(
-                "here the certificate must be for the host in the address: give sni str(NAME) or \
-                 verifyhost NAME",
+                "Tocsin always verifies the name in the server's certificate; specify the \
+                 expected name with `sni str(NAME)` or `verifyhost NAME`",
             );
         }
         carried_without(&words.without)
@@ -547,20 +597,31 @@ impl Proxy {
             ["admin", "if", "TRUE"] => self.stats.admin = Admin::All,
             ["admin", ..] => {
                 self.stats.admin = self.stats.admin.max(Admin::Some);
-                return adapted("who may change state is asked for the admin token");
+                return adapted(
+                    "the condition is ignored, and admin actions require the admin token instead; \
+                     `sudo tocsin lb token` prints the token",
+                );
             }
             ["realm", realm] => self.stats.realm = Some((*realm).to_owned()),
             ["auth", pair] => {
                 let Some((name, password)) = pair.split_once(':') else {
-                    return traffic("no user and password");
+                    return traffic("the password is missing; use `stats auth USER:PASSWORD`");
                 };
                 let Some(hash) = tocsin_service::web::hash(password) else {
-                    return traffic("the password cannot be hashed");
+                    return traffic(
+                        "the password cannot be hashed; use a password of 1 to 72 bytes",
+                    );
                 };
                 self.stats.users.push((name.to_owned(), hash));
             }
-            ["hide-version", ..] => return harmless("the version is shown"),
-            _ => return traffic("there is no such setting of the page"),
+            ["hide-version", ..] => {
+                return harmless("the stats dashboard always shows the version");
+            }
+            _ => {
+                return traffic(
+                    "this stats setting is not supported; remove the line if you do not need it",
+                );
+            }
         }
         Ok(())
     }

@@ -33,7 +33,8 @@ pub(super) struct ServerWords {
 }
 
 /// Why a server is out whose checks do not go where its traffic does.
-pub(super) const OTHER_PORT: &str = "its checks would go to another port";
+pub(super) const OTHER_PORT: &str = "health checks on another port are not supported; remove the \
+                                     `port` option";
 
 /// Words without a value that can be dropped.
 const PLAIN: [&str; 8] = [
@@ -119,7 +120,7 @@ pub(super) fn server_options(
             "sni" => {
                 let name = value().strip_prefix("str(").and_then(|n| n.strip_suffix(')'));
                 let Some(name) = name else {
-                    return out("sni str(NAME) alone is known");
+                    return out("only a fixed SNI name is supported; use `sni str(NAME)`");
                 };
                 tls.push(("server_name", quoted(name)));
             }
@@ -136,7 +137,9 @@ pub(super) fn server_options(
                 value();
                 read.without.push(word.to_owned());
             }
-            other => return out(&format!("{other:?} of a server has no equivalent")),
+            other => {
+                return out(&format!("the option {other:?} is not supported; remove the option"));
+            }
         }
     }
     Ok(read)
@@ -168,6 +171,6 @@ pub(super) fn over(settings: &mut Settings, more: &Settings) {
 
 /// A server that would not be what it was.
 pub(super) fn out<T>(why: &str) -> std::result::Result<T, UnconvertedLine> {
-    let why = format!("{why}, the server is left out");
+    let why = format!("the server is omitted: {why}");
     Err(UnconvertedLine { number: 0, line: String::new(), why, kind: LeftKind::Traffic })
 }

@@ -56,7 +56,7 @@ fn configurations(backend: &ObservedBackend) -> Option<Finding> {
         Code::ConfigDiffers,
         &backend.name,
         "The nodes run different configurations.",
-        &format!("One is on {}.", names.join("; another on ")),
+        &format!("One configuration is on {}.", names.join("; another on ")),
         "Copy the same files to all nodes, then reload them.",
     ))
 }
@@ -70,7 +70,7 @@ fn clock(server: &ObservedServer) -> Option<Finding> {
             Code::ClockSkew,
             &server.name,
             &format!("The clock of {} differs from the balancer's.", server.node_name),
-            &format!("It is {} s {side}.", ahead_s.abs()),
+            &format!("The node's clock is {} s {side}.", ahead_s.abs()),
             "Check the time service (NTP) of both hosts.",
         )
     })
@@ -92,7 +92,7 @@ fn split(backend: &ObservedBackend) -> Option<Finding> {
             "{evidence}. Possible causes are a network partition, a firewall on the cluster \
              port, different cluster secrets, and missing peer flags."
         ),
-        "Resolve the findings about peers. If there are none, set `--cluster.peer` on the nodes.",
+        "Fix any findings about peers first. If there are none, set `--cluster.peer` on the nodes.",
     ))
 }
 
@@ -113,7 +113,7 @@ fn unseen_peers(backend: &ObservedBackend) -> Option<String> {
             }
         }
     }
-    (!pairs.is_empty()).then(|| format!("These do not see each other: {}", pairs.join("; ")))
+    (!pairs.is_empty()).then(|| format!("These nodes do not see each other: {}", pairs.join("; ")))
 }
 
 /// Servers are checked at different times, so a count that has just changed is not compared.

@@ -73,8 +73,8 @@ impl Observation {
                 "",
                 "The balancer's configuration could not be loaded.",
                 &format!("The previous configuration stays in use. The first error: {error}"),
-                "Correct that, then reload. `tocsin lb --config.check` lists all errors in the \
-                 file, but does not try its ports or host names.",
+                "Correct the error, then reload. `tocsin lb --config.check` lists all errors in \
+                 the file, but does not test ports or resolve host names.",
             ));
         }
 
@@ -83,7 +83,7 @@ impl Observation {
                 Code::StatsOpen,
                 "",
                 "Anyone who can reach the stats dashboard can change server states.",
-                "Its admin mode is any.",
+                "`stats.admin.mode` is set to `any`, which requires no sign-in.",
                 "Set `stats.admin.mode` to `token` or `basic`, unless the network is trusted.",
             ));
         }

@@ -68,7 +68,7 @@ fn hidden(backend: &str) -> Finding {
 fn failed_check(server: &ObservedServer) -> Finding {
     let ObservedServer { name, node_name, check_path, state, .. } = server;
     let (code, problem) = match state.result.http.filter(|_| !state.result.status.passed()) {
-        Some(401) => (Code::CheckUnauthorized, "refuses health checks for lack of a password"),
+        Some(401) => (Code::CheckUnauthorized, "requires a password for health checks"),
         Some(300..=399 | 404 | 405) => (Code::CheckPath, "does not serve the health check's path"),
         _ if state.up => (Code::ServerDown, "fails its health checks"),
         _ => (Code::ServerDown, "is down"),
@@ -86,20 +86,25 @@ fn remedy(server: &ObservedServer, code: Code) -> &'static str {
     let result = &server.state.result;
 
     match (result.status, result.http) {
-        _ if !server.is_resolved => "Its name cannot be resolved: correct the address, or DNS.",
+        _ if !server.is_resolved => {
+            "The server's host name cannot be resolved. Correct the address or the DNS record."
+        }
         _ if code == Code::CheckUnauthorized => {
             "Add 401 to `health_check.expect`, or give the nodes an access file."
         }
         _ if code == Code::CheckPath => {
             "Set `health_check.path` to `/-/healthy`, after the node's `--web.route-prefix` if any."
         }
-        (status, _) if status.passed() => "Wait: it returns after `health_check.rise` good checks.",
-        (_, Some(400)) => "If the node uses TLS, give the server `tls` in lb.yml.",
+        (status, _) if status.passed() => {
+            "Wait: the server returns to rotation after passing `health_check.rise` checks."
+        }
+        (_, Some(400)) => "If the node uses TLS, add a `tls` block to the server in lb.yml.",
         (_, Some(421)) => "Add the server's address to the node's `--web.allowed-hosts`.",
         (CheckStatus::L4Connection, _) => "Start the node, or correct the server's address.",
         (CheckStatus::L4Timeout, _) => "Start the host, or open the port in its firewall.",
         (CheckStatus::L6Response | CheckStatus::L6Timeout, _) => {
-            "Check that the node uses TLS, with a certificate that the server's `tls` trusts."
+            "Check that the node uses TLS, and that its certificate matches the server's `tls` \
+             settings in lb.yml."
         }
         (CheckStatus::L7Response, _) => "Check that the address is the node's HTTP port.",
         _ => "Check the node's log and the load of its host.",

@@ -25,7 +25,11 @@ impl Syslog {
     pub(crate) fn new(address: &str) -> Self {
         let socket = connect(address);
         if let Err(error) = &socket {
-            tracing::warn!(server = address, %error, "cannot log there yet, will retry");
+            tracing::warn!(
+                server = address,
+                %error,
+                "cannot connect to the syslog server, will retry"
+            );
         }
         Syslog { address: address.to_owned(), socket: socket.ok(), tried: None, found: None }
     }

@@ -37,7 +37,9 @@ pub(crate) fn start() -> Result<(), LbError> {
         return Ok(());
     }
     let ended = child.wait().map_err(LbError::Start)?;
-    Err(LbError::Start(std::io::Error::other(format!("the process in the background: {ended}"))))
+    Err(LbError::Start(std::io::Error::other(format!(
+        "the background process exited ({ended}); run without --daemon to see the cause"
+    ))))
 }
 
 /// Tells the one that waits, then lets go of the terminal.

@@ -28,19 +28,22 @@ const REASON_MAX: u64 = 4096;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandoverError {
     /// One is under way.
-    #[error("a handover is under way already")]
+    #[error("an upgrade is already in progress")]
     Busy,
     /// It would end the container.
-    #[error("the first process of a container cannot hand over: it would end with it")]
+    #[error(
+        "cannot upgrade in place as PID 1, because the container would stop; restart the \
+         container instead"
+    )]
     First,
     /// There is no program there.
-    #[error("nothing can be started from within a chroot")]
+    #[error("cannot upgrade in place inside a chroot; restart the balancer instead")]
     Confined,
     /// The system refused something.
     #[error("the new process cannot be started: {0}")]
     System(#[from] std::io::Error),
     /// It ended, or did not serve in time.
-    #[error("the new process did not serve: {0}")]
+    #[error("the new process failed to start: {0}")]
     Failed(String),
 }
 
@@ -54,13 +57,13 @@ pub(crate) async fn start(lb: &Arc<Balancer>, who: &str) -> Result<u32, Handover
     let result = attempt(lb).await;
     match &result {
         Ok(pid) => {
-            tracing::info!(pid, "another process has taken over");
+            tracing::info!(pid, "upgrade complete; the new process has taken over");
             lb.remember(who, format!("process {pid} has taken over"));
         }
         Err(error) => {
             lb.process.handing_over.store(false, SeqCst);
-            tracing::error!(error = %error, "nobody took over");
-            lb.remember(who, format!("nobody took over: {error}"));
+            tracing::error!(error = %error, "upgrade failed; the old process keeps serving");
+            lb.remember(who, format!("upgrade failed: {error}"));
         }
     }
     result
@@ -83,14 +86,14 @@ async fn attempt(lb: &Arc<Balancer>) -> Result<u32, HandoverError> {
 
     let why = match tokio::time::timeout(LIMIT, ready.read_u8()).await {
         Ok(Ok(inherit::READY)) => {
-            let pid = child.id().ok_or(HandoverError::Failed("it has ended".to_owned()))?;
+            let pid = child.id().ok_or(HandoverError::Failed("the process exited".to_owned()))?;
 
             // The new process outlives this one.
             std::mem::forget(child);
             return Ok(pid);
         }
         Ok(_) => reason_of_end(ready, &mut child).await,
-        Err(_) => "it took longer than 10 seconds".to_owned(),
+        Err(_) => "the process was not ready within 10 seconds".to_owned(),
     };
     let _ = child.kill().await;
     Err(HandoverError::Failed(why))
@@ -107,8 +110,8 @@ async fn reason_of_end(pipe: Receiver, child: &mut Child) -> String {
 
     match status {
         _ if !reason.is_empty() => String::from_utf8_lossy(&reason).into_owned(),
-        Ok(Ok(status)) => format!("it has ended ({status}), see its log"),
-        _ => "it has given up, see its log".to_owned(),
+        Ok(Ok(status)) => format!("the process exited ({status}); see its log"),
+        _ => "the process aborted its startup; see its log".to_owned(),
     }
 }
 

@@ -60,7 +60,7 @@ fn identity(global: &Global) -> Result<Identity, LbError> {
 fn confine(directory: Option<&Path>, wanted: Identity) -> io::Result<()> {
     // The calls below change one thread only; those that come later inherit from it.
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
-        return Err(io::Error::other("threads are running already"));
+        return Err(io::Error::other("the process has already started other threads"));
     }
     if let Some(directory) = directory {
         rustix::process::chroot(directory)?;
@@ -98,7 +98,7 @@ mod tests {
             Some(Identity { user: Some(1234), group: Some(0) })
         );
         let error = identity(&global(Some("nobody-at-all"), None)).unwrap_err();
-        assert_eq!(error.to_string(), "nobody is called \"nobody-at-all\"");
+        assert!(error.to_string().contains("\"nobody-at-all\" does not exist"), "{error}");
         assert!(of(None, Some("no-such-group")).is_none());
     }
 }

@@ -51,7 +51,11 @@ pub(crate) async fn reload(lb: &Arc<Balancer>, who: &str) -> Result<Vec<String>,
         }
         Err(error) => {
             let error = report(error);
-            tracing::error!(error = %error, "configuration was not loaded, the old one stays");
+            tracing::error!(
+                error = %error,
+                "configuration was not loaded, and the previous one stays in use; fix the error \
+                 and reload"
+            );
             lb.remember(who, format!("configuration was not loaded: {error}"));
         }
     }

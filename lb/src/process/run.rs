@@ -407,7 +407,11 @@ fn bind_admin(config: &Config) -> Result<Option<socket::BoundSocket>, LbError> {
         Ok(bound) => Ok(Some(bound)),
         Err(error) if options.given => Err(error),
         Err(error) => {
-            tracing::info!(error = %error, "no admin socket");
+            tracing::info!(
+                error = %error,
+                "running without an admin socket; to get one, set --admin.socket to a writable \
+                 path"
+            );
             Ok(None)
         }
     }
@@ -472,7 +476,11 @@ async fn cut_clients(lb: &Balancer) {
     let watches = Vec::from_iter(lb.threads.registers.iter().flat_map(|register| register.all()));
     let clients = watches.iter().filter(|watch| watch.is_busy()).count();
     if clients > 0 {
-        tracing::warn!(clients, "clients were cut at the end of the drain");
+        tracing::warn!(
+            clients,
+            "closed client connections that were still busy at the shutdown deadline; to allow \
+             more time, set global.hard_stop_after"
+        );
     }
 
     for watch in watches {

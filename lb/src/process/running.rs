@@ -16,7 +16,9 @@ const LIMIT: Duration = Duration::from_secs(15);
 /// [`LbError::Handover`] with the balancer's own words, or why it cannot be asked.
 pub(crate) fn upgrade(config: &Config) -> Result<(), LbError> {
     let Some(socket) = &config.admin_socket else {
-        return Err(LbError::Handover("there is no admin socket: send SIGUSR2".to_owned()));
+        return Err(LbError::Handover(
+            "the admin socket is disabled; to upgrade, send SIGUSR2 to the balancer".to_owned(),
+        ));
     };
     let asked = exchange(&socket.path, "upgrade");
     let answer = asked.map_err(|source| LbError::File { path: socket.path.clone(), source })?;
@@ -34,23 +36,26 @@ pub(crate) fn token(config: &Config) -> Result<String, LbError> {
     let given = |why| Token::given(config.stats.as_ref())?.ok_or(LbError::NoToken(why));
     let Some(socket) = &config.admin_socket else {
         return given(
-            "there is no admin socket, no token_file and no TOCSIN_LB_ADMIN_TOKEN".into(),
+            "the admin socket is disabled and no fixed token is set; enable admin_socket, or set \
+             stats.admin.token_file or TOCSIN_LB_ADMIN_TOKEN"
+                .into(),
         );
     };
     let path = socket.path.display();
     let why = match exchange(&socket.path, "show admin-token") {
         Ok(answer) => match answer.trim() {
             "Permission denied" => lacks_admin_level(&socket.path),
-            "" => format!("{path} gave no answer"),
+            "" => format!("the admin socket {path} sent no response"),
             token => return Ok(token.to_owned()),
         },
         Err(error) => match error.kind() {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
                 return given(format!(
-                    "no balancer listens on {path}; name its socket with --admin.socket or --config.file"
+                    "no balancer listens on {path}; start the balancer, or specify its socket \
+                     with --admin.socket or --config.file"
                 ));
             }
-            ErrorKind::PermissionDenied => format!("you may not open {path}; try with sudo"),
+            ErrorKind::PermissionDenied => format!("no permission to open {path}; try with sudo"),
             _ => format!("{path}: {error}"),
         },
     };

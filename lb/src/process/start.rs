@@ -53,7 +53,13 @@ pub(crate) fn raise_descriptors(config: &mut Config) {
         if most < wanted {
             let clients = affordable(most);
             config.global.maxconn = clients;
-            tracing::warn!(wanted, most, clients, "too few descriptors, maxconn is lowered");
+            tracing::warn!(
+                wanted,
+                most,
+                clients,
+                "maxconn is lowered, because the open file limit is too low; raise LimitNOFILE or \
+                 ulimit -n"
+            );
         }
     }
 }

@@ -104,7 +104,8 @@ fn step_histories(lb: &Balancer, now_ms: u64) {
             let name = &backend.options.name;
             tracing::warn!(
                 backend = %name,
-                "nodes are not all in one cluster: notifications may arrive twice, and for silenced alerts"
+                "nodes are not all in one cluster, so notifications may be duplicated or ignore \
+                 silences; run `tocsin doctor`"
             );
             lb.remember("cluster", format!("nodes of {name} are not all in one cluster"));
         }
@@ -115,7 +116,14 @@ fn report_clients_let_go(lb: &Balancer, _: u64) {
     let all = lb.admission.evicted.load(Relaxed);
     let clients = all - lb.admission.evicted_reported.swap(all, Relaxed);
     if clients > 0 {
-        tracing::warn!(clients, "idle clients were let go, so that others could come");
-        lb.remember("limits", format!("{clients} idle clients were let go"));
+        tracing::warn!(
+            clients,
+            "closed idle client connections to make room for new clients; raise maxconn if this \
+             repeats"
+        );
+        lb.remember(
+            "limits",
+            format!("closed {clients} idle client connections at the connection limit"),
+        );
     }
 }

@@ -45,7 +45,7 @@ pub(crate) fn run(wanted: &SetupFlags) -> Result<(String, String), LbError> {
 fn hash_of_password() -> Result<String, LbError> {
     let line = io::stdin().lines().next().and_then(Result::ok).unwrap_or_default();
     tocsin_service::web::hash(&line)
-        .ok_or_else(|| LbError::Setup("a password has 1 to 72 bytes".to_owned()))
+        .ok_or_else(|| LbError::Setup("the password must be 1 to 72 bytes long".to_owned()))
 }
 
 fn describe(config: &Config) -> String {
@@ -71,7 +71,7 @@ fn update(
 ) -> Result<(String, String), LbError> {
     let name = wanted.file.to_string_lossy();
     let mut editor = Editor { text };
-    if yaml::parse_ours(&editor.text, &name)?.is_empty() {
+    if config::document(&editor.text, &name)?.is_empty() {
         append(&mut editor, NEW_FILE);
     }
     if editor.is_map("") && editor.get("backends").is_none() {

@@ -9,7 +9,7 @@ const NAME_PREFIX: &str = "alertmanager";
 const BACKEND: &str = "backends:
   - name: alertmanager_backend
     balance: roundrobin
-    # 401 comes from a node that asks for passwords: it is alive.
+    # 401 counts as healthy, because a node that requires a password responds with it.
     health_check: {path: /-/healthy, expect: [200, 401], interval: 10s, fall: 3, rise: 2}
     servers:
 ";

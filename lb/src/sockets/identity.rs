@@ -14,7 +14,7 @@ pub(crate) fn chown(path: &Path, owner: &str) -> io::Result<()> {
         "" => Ok(None),
         name => entry(file, name)
             .map(|(id, _)| Some(id))
-            .ok_or_else(|| io::Error::other(format!("nobody is called {name:?}"))),
+            .ok_or_else(|| io::Error::other(format!("the user or group {name:?} does not exist"))),
     };
     let (user, group) = (find("/etc/passwd", user)?, find("/etc/group", group)?);
     std::os::unix::fs::chown(path, user, group)
@@ -27,7 +27,7 @@ pub(crate) fn entry(file: &str, name: &str) -> Option<(u32, Option<u32>)> {
         return Some((number, None));
     }
     let text = optional::read_lossy(file.as_ref())
-        .map_err(|error| tracing::error!(error, "names cannot be looked up"));
+        .map_err(|error| tracing::error!(error, "cannot look up user and group names"));
     text.ok()??.lines().find_map(|line| {
         let mut parts = line.split(':');
         let known = parts.next() == Some(name);

@@ -86,7 +86,8 @@ pub(crate) fn bind_all<T: Clone>(
         let failed = |source| listen_error(&bind.address, source);
         for address in resolve(&bind.address).map_err(failed)? {
             if address.port() != 0 && free.iter().any(|(.., other)| *other == address) {
-                let twice = io::Error::new(io::ErrorKind::AddrInUse, "it is named twice");
+                let twice =
+                    io::Error::new(io::ErrorKind::AddrInUse, "the address is configured twice");
                 return Err(failed(twice));
             }
             if address.port() != 0 && !held.iter().any(|held| held.port() == address.port()) {
@@ -206,12 +207,12 @@ mod tests {
             let two = two.map(|host| format!("{host}:{port}"));
             assert_eq!(bind(&[&two[0], &two[1]]).unwrap().len(), 4, "{two:?}");
         }
-        refused(&[&format!("*:{port}"), &format!(":{port}")], "named twice");
+        refused(&[&format!("*:{port}"), &format!(":{port}")], "configured twice");
     }
 
     #[test]
     fn an_address_that_the_host_lacks_is_explained() {
-        refused(&["203.0.113.1:1"], "net.ipv4.ip_nonlocal_bind=1");
-        refused(&["[2001:db8::1]:1"], "net.ipv6.ip_nonlocal_bind=1");
+        refused(&["203.0.113.1:9093"], "net.ipv4.ip_nonlocal_bind=1");
+        refused(&["[2001:db8::1]:9093"], "net.ipv6.ip_nonlocal_bind=1");
     }
 }

@@ -89,7 +89,7 @@ impl Sockets {
             let worker = workers.get(turn % workers.len().max(1));
             let sent = worker.map(|w| w.try_send(socket).is_ok());
             if sent != Some(true) {
-                let why = "too many listening sockets at once";
+                let why = "too many listening sockets were added at once";
                 return Err(LbError::Start(std::io::Error::other(why)));
             }
         }

@@ -48,7 +48,10 @@ impl Clock {
     /// Notes a tick; there should be ten a second.
     pub(crate) fn tick(&self, now_ms: u64) {
         if self.is_stalled(now_ms) {
-            tracing::warn!("process stood still, clients that have gone meanwhile are not served");
+            tracing::warn!(
+                "the balancer was paused, and drops the requests of clients that disconnected \
+                 meanwhile; check the host for overload or VM pauses"
+            );
             self.woke_ms.store(now_ms, Ordering::Relaxed);
         }
         self.tick_ms.store(now_ms, Ordering::Release);

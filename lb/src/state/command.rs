@@ -46,7 +46,7 @@ impl Commands {
     ) -> Result<Vec<String>, String> {
         let (outcome, done) = oneshot::channel();
         let order = Order { command, who: who.to_owned(), outcome };
-        let over = || "the balancer stops".to_owned();
+        let over = || "the balancer is shutting down".to_owned();
         self.0.send(order).await.map_err(|_| over())?;
         done.await.unwrap_or_else(|_| Err(over()))
     }

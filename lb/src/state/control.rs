@@ -28,7 +28,7 @@ pub(crate) enum Refused {
     #[error("No such frontend.")]
     NoFrontend,
     /// It would leave nobody.
-    #[error("This is the last usable server; \"force\": true takes it out all the same.")]
+    #[error("This is the last usable server; to take it out anyway, add \"force\": true.")]
     LastServer,
     /// Anything else.
     #[error("{0}")]
@@ -243,7 +243,7 @@ impl Balancer {
     pub(crate) fn shutdown_sessions(&self, (backend, server): &BackendServer, who: &str) {
         self.end_streams(server, Fired::ServerKilled);
         let path = format!("{}/{}", backend.options.name, server.name());
-        self.event(Severity::Notice, who, format!("streams of {path} ended"));
+        self.event(Severity::Notice, who, format!("sessions of {path} closed"));
     }
 
     /// `server BACKEND/SERVER N`, `frontend NAME N` or `global N`.
@@ -291,7 +291,7 @@ impl Balancer {
         // The first second begins with all it may take.
         self.admission.tenths.store(i64::from(rate) * 10, Relaxed);
         self.admission.rate.store(rate, Relaxed);
-        self.event(Severity::Notice, who, format!("connections limited to {n} a second"));
+        self.event(Severity::Notice, who, format!("connection rate limited to {n} per second"));
         Ok(())
     }
 
@@ -407,7 +407,7 @@ impl Balancer {
         self.event(
             Severity::Notice,
             who,
-            if all { "counters cleared" } else { "maxima cleared" }.to_owned(),
+            if all { "counters cleared" } else { "peak counters cleared" }.to_owned(),
         );
     }
 }

@@ -41,8 +41,8 @@ impl Balancer {
             server_state::restore(&rows, &self.topology.load().backends, self.clock.now_ms());
         if !dropped.is_empty() {
             self.warn_of_state_file(format!(
-                "the stored drain, maintenance or weight of these servers is dropped, because they \
-                 are not configured: {:.500}; set it again if they were renamed",
+                "ignoring the saved state of servers that are not configured: {:.500}; if they \
+                 were renamed, set their drain, maintenance or weight again",
                 dropped.join(", ")
             ));
         }

@@ -71,11 +71,17 @@ impl Token {
         let Some(path) = stats.and_then(|s| s.token_file.as_deref()) else { return Ok(None) };
         match read(path) {
             Ok(token) if token.is_empty() => {
-                tracing::warn!(file = %path.display(), "the admin token's file is empty, the old token stays");
+                tracing::warn!(
+                    file = %path.display(),
+                    "the admin token file is empty, so the previous token stays valid"
+                );
                 Ok(None)
             }
             Err(LbError::File { source, .. }) if source.kind() == ErrorKind::PermissionDenied => {
-                tracing::warn!(file = %path.display(), "the admin token may not be read any more, the old one stays");
+                tracing::warn!(
+                    file = %path.display(),
+                    "no permission to read the admin token file, so the previous token stays valid"
+                );
                 Ok(None)
             }
             read => read.map(Some),

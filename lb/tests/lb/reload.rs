@@ -205,7 +205,7 @@ fn a_wrong_file_changes_nothing_and_says_why() {
     assert!(file.say("reload").contains("cannot listen on 203.0.113.1:1"));
     assert_eq!(lb.get("/").status, 200);
     file.write_with(3, &[("a", &fake)], "");
-    assert!(file.say("reload").contains("threads cannot change in a running process"));
+    assert!(file.say("reload").contains("a reload cannot change global.threads"));
 }
 
 #[test]

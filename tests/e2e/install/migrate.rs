@@ -145,7 +145,7 @@ fn debian_installation_is_taken_over_and_given_back() {
     for part in [
         "silences: 1 entries, 1 within the retention",
         "left out: --nonsense=1: unknown long flag '--nonsense'",
-        "line 5: left out: the service's unit",
+        "line 5: chroot /var/lib/haproxy",
         "the socket is /run/tocsin-lb/lb.sock",
     ] {
         assert!(text.contains(part), "{part:?} in {text}");

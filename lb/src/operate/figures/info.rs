@@ -16,23 +16,23 @@ pub(crate) fn version(lb: &Balancer) -> String {
 /// HAProxy's fields in its order, then Tocsin's: name, tags and type, description. Those without a description are always 0; tools fail
 /// without some of them. A `-` keeps the position of a field that Debian's HAProxy does not have.
 const INFO_FIELDS: [(&str, &str, &str); 73] = [
-    ("Name", "POS:str", "What tools may take this for."),
-    ("Version", "POS:str", "Version of HAProxy that tools may take this for."),
-    ("Release_date", "POS:str", "When that was released."),
+    ("Name", "POS:str", "Product name reported to HAProxy tools."),
+    ("Version", "POS:str", "HAProxy version reported to tools."),
+    ("Release_date", "POS:str", "Release date reported to HAProxy tools."),
     ("Nbthread", "CGS:u32", "Threads that serve clients."),
     ("Nbproc", "CGS:u32", "Processes; always 1."),
     ("Process_num", "KGP:u32", "Number of this process; always 1."),
-    ("Pid", "SGP:u32", "Number that the system gave the process."),
+    ("Pid", "SGP:u32", "Process ID."),
     ("Uptime", "MDP:str", "Time since the start."),
     ("Uptime_sec", "MDP:u32", "Seconds since the start."),
     ("Memmax_MB", "CLP:u32", ""),
     ("PoolAlloc_MB", "MGP:u32", ""),
     ("PoolUsed_MB", "MGP:u32", ""),
     ("PoolFailed", "MCP:u32", ""),
-    ("Ulimit-n", "CLP:u32", "How many descriptors it may have."),
-    ("Maxsock", "CLP:u32", "How many sockets it may have."),
-    ("Maxconn", "CLP:u32", "How many clients may be connected."),
-    ("Hard_maxconn", "CLP:u32", "The same as it was configured."),
+    ("Ulimit-n", "CLP:u32", "Maximum number of open file descriptors."),
+    ("Maxsock", "CLP:u32", "Maximum number of sockets."),
+    ("Maxconn", "CLP:u32", "Current limit on client connections."),
+    ("Hard_maxconn", "CLP:u32", "Configured limit on client connections."),
     ("CurrConns", "MGP:u32", "Clients that are connected now."),
     ("CumConns", "MCP:u32", "Connections from clients since the start."),
     ("CumReq", "MCP:u32", "Requests since the start."),
@@ -43,11 +43,11 @@ const INFO_FIELDS: [(&str, &str, &str); 73] = [
     ("PipesUsed", "MGP:u32", ""),
     ("PipesFree", "MGP:u32", ""),
     ("ConnRate", "MRP:u32", "New connections in the last second."),
-    ("ConnRateLimit", "CLP:u32", "How many new connections a second may come; 0 for no limit."),
-    ("MaxConnRate", "MMP:u32", "Most new connections in one second."),
+    ("ConnRateLimit", "CLP:u32", "Limit on new connections per second; 0 means no limit."),
+    ("MaxConnRate", "MMP:u32", "Peak number of new connections per second."),
     ("SessRate", "MRP:u32", "New sessions in the last second."),
-    ("SessRateLimit", "CLP:u32", "How many new sessions a second may come; 0 for no limit."),
-    ("MaxSessRate", "MRP:u32", "Most new sessions in one second."),
+    ("SessRateLimit", "CLP:u32", "Limit on new sessions per second; 0 means no limit."),
+    ("MaxSessRate", "MRP:u32", "Peak number of new sessions per second."),
     ("SslRate", "MRP:u32", ""),
     ("SslRateLimit", "CLP:u32", ""),
     ("MaxSslRate", "MMP:u32", ""),
@@ -63,13 +63,13 @@ const INFO_FIELDS: [(&str, &str, &str); 73] = [
     ("CompressBpsRateLim", "CLP:u32", ""),
     ("-", "", ""),
     ("-", "", ""),
-    ("Tasks", "MGP:u32", "Tasks at work."),
+    ("Tasks", "MGP:u32", "Number of active tasks."),
     ("Run_queue", "MGP:u32", "Always 0 here."),
-    ("Idle_pct", "MaP:u32", "Share of its time in which it had nothing to do."),
+    ("Idle_pct", "MaP:u32", "Percentage of time that the process was idle."),
     ("node", "COS:str", "Name of the machine."),
     ("-", "", ""),
-    ("Stopping", "MGP:u32", "1 while it stops."),
-    ("Jobs", "MGP:u32", "Clients and listeners."),
+    ("Stopping", "MGP:u32", "1 while the process is shutting down, otherwise 0."),
+    ("Jobs", "MGP:u32", "Number of client connections and listeners."),
     ("Unstoppable Jobs", "MGP:u32", ""),
     ("Listeners", "MGP:u32", "Sockets that accept clients."),
     ("ActivePeers", "MGP:u32", ""),
@@ -86,9 +86,9 @@ const INFO_FIELDS: [(&str, &str, &str); 73] = [
     ("Memmax_bytes", "CLP:u32", ""),
     ("PoolAlloc_bytes", "MGP:u64", ""),
     ("PoolUsed_bytes", "MGP:u64", ""),
-    ("Start_time_sec", "MDP:u32", "When it started, in seconds since 1970."),
+    ("Start_time_sec", "MDP:u32", "Start time of the process, as a Unix timestamp."),
     ("Tainted", "SGP:str", ""),
-    ("Tocsin_version", "POS:str", "What this is."),
+    ("Tocsin_version", "POS:str", "Version of Tocsin."),
 ];
 
 /// A field of `show info`.
@@ -187,7 +187,8 @@ pub(crate) fn show_info(lb: &Balancer, words: &[&str]) -> String {
             false => write!(out, "{name}: {value}"),
         };
         if is_described {
-            let text = if description.is_empty() { "Not here: always 0." } else { description };
+            let text =
+                if description.is_empty() { "Not used by Tocsin; always 0." } else { description };
             let _ = write!(out, ":\"{text}\"");
         }
         out.push('\n');

@@ -110,7 +110,7 @@ pub(super) async fn write(
     body: &str,
 ) -> StatsAnswer {
     if !credentials.may_write(lb, mode) {
-        return token_needed(lb, "a write", mode == AdminMode::Basic);
+        return token_needed(lb, "a change", mode == AdminMode::Basic);
     }
     let parts: Vec<_> = request.path.split('/').skip(3).collect();
     match (request.method, parts.as_slice()) {
@@ -164,7 +164,7 @@ fn patch(lb: &Balancer, path: &str, body: &str, who: &str) -> Result<(), Refused
     let safe = match fields.get("force").map(serde_json::Value::as_bool) {
         None => true,
         Some(Some(force)) => !force,
-        Some(None) => return Err(Refused::Bad("force is neither true nor false".to_owned())),
+        Some(None) => return Err(Refused::Bad("force must be true or false".to_owned())),
     };
     let text = |name| fields.get(name).map(|v| v.as_str().unwrap_or("?"));
     let number = |name: &str| match fields.get(name) {
@@ -176,21 +176,21 @@ fn patch(lb: &Balancer, path: &str, body: &str, who: &str) -> Result<(), Refused
     };
     let (weight, maxconn) = (number("weight")?, number("maxconn")?);
     if weight.is_some_and(|weight| weight > 256) {
-        return Err(Refused::Bad("weight is not between 0 and 256".to_owned()));
+        return Err(Refused::Bad("weight must be between 0 and 256".to_owned()));
     }
     let admin = match text("state") {
         None => None,
         Some("ready") => Some(AdminState::Ready),
         Some("drain") => Some(AdminState::Drain),
         Some("maint") => Some(AdminState::Maint),
-        Some(_) => return Err(Refused::Bad("state is none of ready, drain, maint".to_owned())),
+        Some(_) => return Err(Refused::Bad("state must be ready, drain or maint".to_owned())),
     };
     let health = match text("health") {
         None => None,
         Some("up") => Some((true, false)),
         Some("stopping") => Some((true, true)),
         Some("down") => Some((false, false)),
-        Some(_) => return Err(Refused::Bad("health is none of up, stopping, down".to_owned())),
+        Some(_) => return Err(Refused::Bad("health must be up, stopping or down".to_owned())),
     };
     if safe && (weight == Some(0) || health.is_some_and(|(up, stopping)| !up || stopping)) {
         Balancer::spare(&place)?;

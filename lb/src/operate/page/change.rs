@@ -52,8 +52,8 @@ pub(super) fn post(
     let token = query_value(form, "token");
     if !token.is_empty() && mode == AdminMode::Token {
         if !query_value(form, "action").is_empty() {
-            let text =
-                "nothing was changed: give the token as Authorization: Bearer, not in the form";
+            let text = "nothing was changed; send the token in an Authorization: Bearer header, \
+                        not in the form";
             return StatsAnswer::text(400, text);
         }
         // A token that is copied from a terminal may bring spaces along.

@@ -111,6 +111,6 @@ pub(super) fn token_needed(lb: &Balancer, what: &str, by_user: bool) -> StatsAns
         Some(users) => ("a user's password, or ", users.challenge()),
         None => ("", "Bearer".to_owned()),
     };
-    let text = format!("{what} needs {user}the admin token as Authorization: Bearer");
+    let text = format!("{what} needs {user}the admin token in an Authorization: Bearer header");
     StatsAnswer::json_error(401, &text).with("WWW-Authenticate", challenge)
 }

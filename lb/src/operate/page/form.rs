@@ -144,7 +144,7 @@ impl Forms<'_> {
             let _ = write!(out, "<option value=\"{action}\"{selected}>{text}</option>");
         }
         out.push_str(
-            "</select></label><label><input type=\"checkbox\" name=\"force\" value=\"1\"> also the \
+            "</select></label><label><input type=\"checkbox\" name=\"force\" value=\"1\"> allow taking out the \
              last usable server</label><button>Apply</button></div></form>",
         );
     }
@@ -197,7 +197,7 @@ fn failure(code: &str) -> (&'static str, &'static str) {
         "PART" => ("verdict warn", "The change was made on some of the servers only"),
         "NONE" => ("result off", "Nothing was changed"),
         "DENY" => ("verdict down", "The change was refused"),
-        "ERRP" => ("verdict down", "The change was not understood"),
+        "ERRP" => ("verdict down", "The request was invalid"),
         "EXCD" => ("verdict down", "The form was too large"),
         _ => ("verdict warn", "The result of the change is unknown"),
     }

@@ -109,7 +109,10 @@ fn sign_in_link(out: &mut String, forms: &Forms<'_>) {
     let address = match (forms.rights, &forms.view.options.users) {
         (Rights::SignIn, _) => forms.view.with(|view| view.has_form = true).address(),
         (_, Some(_)) => forms.view.address_with(";login", Vec::new()),
-        (_, None) => return out.push_str("<p>Sign-in needs the admin mode token or basic.</p>"),
+        (_, None) => {
+            return out
+                .push_str("<p>To enable sign-in, set stats.admin.mode to token or basic.</p>");
+        }
     };
     let _ = write!(out, "<p><a href=\"{}\">Sign in to see the details</a></p>", escape(&address));
 }

@@ -96,7 +96,7 @@ fn footer(out: &mut String, lb: &Balancer, view: &View<'_>, rows: &[Row]) {
     let _ = write!(
         out,
         "<footer><p class=\"dim\">Statistics report for pid {}, up {}, {}, {} of {} connections, {} per second</p>\
-         <p class=\"dim\">{} and {} bytes to clients per second, {} % idle, {}, at most {} descriptors</p>\
+         <p class=\"dim\">{} and {} bytes to clients per second, {} % idle, {}, at most {} open files</p>\
          <ul class=\"links\"><li><a href=\"{uri};csv;norefresh\">CSV</a></li>\
          <li><a href=\"{uri};json\">JSON</a></li><li><a href=\"{uri};json-schema\">JSON schema</a></li>\
          <li><a href=\"{metrics}\">Metrics</a></li></ul></footer>",

@@ -26,7 +26,10 @@ pub(crate) async fn listen(lb: Arc<Balancer>, accepting: ListeningSocket) {
     let listener = match TcpListener::from_std(accepting.listener) {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::error!(error = %error, "stats socket cannot be watched");
+            tracing::error!(
+                error = %error,
+                "cannot accept connections on the stats port; restart the balancer"
+            );
             return;
         }
     };

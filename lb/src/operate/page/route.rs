@@ -37,7 +37,7 @@ pub(super) async fn answer(
     drop(topology);
     let host = head.values(raw, "host").next().unwrap_or_default();
     if !is_known_host(&options.hosts, host) {
-        return StatsAnswer::text(403, "this name is not served");
+        return StatsAnswer::text(403, "this host name is not listed in stats.hosts");
     }
     if options.bind.iter().any(|b| b.metrics_only && b.address == bind) {
         let query = head.target(raw).split_once('?').map_or("", |(_, query)| query);
@@ -126,7 +126,7 @@ async fn route(
             StatsAnswer::json(serde_json::json!(report).to_string())
         }
         "/api/v1/config" if !credentials.is_signed_in(lb) => {
-            token_needed(lb, "the configuration", true)
+            token_needed(lb, "reading the configuration", true)
         }
         "/api/v1/config" => StatsAnswer::json(lb.topology.load().config.to_json()),
         path if path.starts_with("/api/v1/") => {
@@ -156,7 +156,7 @@ fn ready(lb: &Balancer) -> StatsAnswer {
 fn metrics(lb: &Balancer, options: &StatsOptions, query: &str) -> StatsAnswer {
     let filter = match MetricsFilter::parse(query) {
         Ok(filter) => filter,
-        Err(scope) => return StatsAnswer::text(400, &format!("there is no scope {scope:?}")),
+        Err(scope) => return StatsAnswer::text(400, &format!("unknown metrics scope {scope:?}")),
     };
     let body = metrics::page(lb, options.haproxy_metrics, &filter);
     StatsAnswer::new(200, "text/plain; version=0.0.4; charset=utf-8", body)

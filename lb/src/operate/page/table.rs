@@ -14,12 +14,12 @@ const TRAFFIC: [Column; 14] = [
     ("Queue", "Max", "qmax", "longest queue"),
     ("Queue", "Limit", "qlimit", "queue limit"),
     ("Session rate", "Cur", "rate", "sessions in the last second"),
-    ("Session rate", "Max", "rate_max", "most in one second"),
+    ("Session rate", "Max", "rate_max", "peak sessions per second"),
     ("Session rate", "Limit", "rate_lim", "limit per second"),
     ("Sessions", "Cur", "scur", "sessions now"),
-    ("Sessions", "Max", "smax", "most at once"),
+    ("Sessions", "Max", "smax", "peak concurrent sessions"),
     ("Sessions", "Limit", "slim", "limit"),
-    ("Sessions", "Total", "stot", "all since the start"),
+    ("Sessions", "Total", "stot", "sessions since startup"),
     ("Sessions", "LbTot", "lbtot", "times chosen"),
     ("Sessions", "Last", "lastsess", "time since the last session"),
     ("Bytes", "In", "bin", "from clients"),
@@ -34,7 +34,7 @@ const HEALTH: [Column; 16] = [
     ("Errors", "Resp", "eresp", "failed responses"),
     ("Warnings", "Retr", "wretr", "tried again on the same server"),
     ("Warnings", "Redis", "wredis", "sent to another server"),
-    ("Server", "Status", "status", "state and since when"),
+    ("Server", "Status", "status", "current state and its duration"),
     ("Server", "LastChk", "check_status", "last check"),
     ("Server", "Wght", "weight", "weight"),
     ("Server", "Act", "act", "active"),
@@ -42,7 +42,7 @@ const HEALTH: [Column; 16] = [
     ("Server", "Chk", "chkfail", "failed checks"),
     ("Server", "Dwn", "chkdown", "times it went down"),
     ("Server", "Dwntme", "downtime", "time it was down"),
-    ("Server", "Thrtle", "throttle", "share of its weight while it ramps"),
+    ("Server", "Thrtle", "throttle", "percentage of the weight during slow start"),
 ];
 
 pub(super) fn write(out: &mut String, rows: &[Row]) {

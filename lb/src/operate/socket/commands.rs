@@ -29,20 +29,20 @@ const HELP: &str = "The following commands are valid at this level:
   set maxconn frontend <frontend> <value> : change a frontend's maxconn setting
   set maxconn global <value>              : change the per-process maxconn setting
   set maxconn server <bk>/<srv> <value>   : change a server's maxconn setting
-  set rate-limit connections global <n>   : change the rate of connections a second
+  set rate-limit connections global <n>   : change the limit on connections per second
   set server <bk>/<srv> [opts]            : change a server's state, weight, health or address
   set timeout cli <delay>                 : change the idle timeout of this session
   set weight <bk>/<srv> <value>           : change a server's weight
-  show admin-token                        : the token that the stats page asks for
+  show admin-token                        : print the admin token for the stats dashboard
   show backend                            : list backends in the current running config
   show cli level                          : display the level of the current session
   show cli sockets                        : list admin sockets
   show config                             : the configuration in effect
   show env [var]                          : environment variables of the process
   show errors                             : report last request and response errors
-  show events                             : the last changes of state
+  show events                             : list recent state changes
   show info [typed|json] [desc]           : report information about the running process
-  show peers                              : what the nodes say of themselves
+  show peers                              : list each node's version and cluster status
   show schema json                        : schema of the JSON of show info and show stat
   show servers conn [<backend>]           : connections of servers
   show servers state [<backend>]          : state of servers

@@ -37,7 +37,7 @@ fn listening(lb: &Balancer) -> MutexGuard<'_, Option<AbortHandle>> {
 
 async fn listen(lb: Arc<Balancer>, (listener, options): PlacedSocket) {
     let Ok(listener) = UnixListener::from_std(listener) else {
-        tracing::error!("admin socket cannot be watched");
+        tracing::error!("cannot accept connections on the admin socket; restart the balancer");
         return;
     };
     let slots = Arc::new(tokio::sync::Semaphore::new(options.maxconn.max(1)));

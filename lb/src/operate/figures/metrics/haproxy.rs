@@ -79,48 +79,48 @@ const ZERO_GAUGES: [&str; 21] = [
 
 /// Name after `haproxy_<frontend|backend|server>_`, field of the row, type, divisor of the field, help text.
 const ROW_METRICS: [(&str, &str, &str, i64, &str); 60] = [
-    ("current_queue", "qcur", "gauge", 1, "Requests that wait now."),
-    ("max_queue", "qmax", "gauge", 1, "Most requests that waited at once."),
-    (
-        "queue_limit",
-        "qlimit",
-        "gauge",
-        1,
-        "How many requests may wait; nothing where there is no limit.",
-    ),
-    ("current_sessions", "scur", "gauge", 1, "Sessions at work now."),
-    ("max_sessions", "smax", "gauge", 1, "Most sessions at work at once."),
-    ("limit_sessions", "slim", "gauge", 1, "How many sessions may be at work."),
+    ("current_queue", "qcur", "gauge", 1, "Requests currently in the queue."),
+    ("max_queue", "qmax", "gauge", 1, "Peak number of queued requests."),
+    ("queue_limit", "qlimit", "gauge", 1, "Limit on queued requests, if one is set."),
+    ("current_sessions", "scur", "gauge", 1, "Currently active sessions."),
+    ("max_sessions", "smax", "gauge", 1, "Peak number of active sessions."),
+    ("limit_sessions", "slim", "gauge", 1, "Limit on active sessions."),
     ("sessions_total", "stot", "counter", 1, "Sessions since the start."),
     ("current_session_rate", "rate", "gauge", 1, "New sessions in the last second."),
-    ("max_session_rate", "rate_max", "gauge", 1, "Most new sessions in one second."),
+    ("max_session_rate", "rate_max", "gauge", 1, "Peak number of new sessions per second."),
     ("bytes_in_total", "bin", "counter", 1, "Bytes from clients."),
     ("bytes_out_total", "bout", "counter", 1, "Bytes to clients."),
     ("requests_denied_total", "dreq", "counter", 1, "Requests refused by a rule."),
-    ("responses_denied_total", "dresp", "counter", 1, "Answers refused by a rule."),
-    ("request_errors_total", "ereq", "counter", 1, "Requests that were bad, late or broken off."),
+    ("responses_denied_total", "dresp", "counter", 1, "Responses refused by a rule."),
+    ("request_errors_total", "ereq", "counter", 1, "Invalid, timed-out or aborted requests."),
     ("connection_errors_total", "econ", "counter", 1, "Connections to servers that failed."),
-    ("response_errors_total", "eresp", "counter", 1, "Answers that failed."),
-    ("retry_warnings_total", "wretr", "counter", 1, "Attempts repeated at the same server."),
+    ("response_errors_total", "eresp", "counter", 1, "Failed responses."),
+    ("retry_warnings_total", "wretr", "counter", 1, "Retries on the same server."),
     (
         "redispatch_warnings_total",
         "wredis",
         "counter",
         1,
-        "Requests given to another server after a failure.",
+        "Requests sent to another server after a failure.",
     ),
-    ("weight", "weight", "gauge", 1, "Weight in use; of a backend the sum of its servers."),
-    ("uweight", "uweight", "gauge", 1, "Weight as it was set."),
-    ("active_servers", "act", "gauge", 1, "Servers that are used and are no backup."),
-    ("backup_servers", "bck", "gauge", 1, "Backup servers that are used."),
+    ("weight", "weight", "gauge", 1, "Effective weight; for a backend, the sum over its servers."),
+    ("uweight", "uweight", "gauge", 1, "Weight set by the configuration or an operator."),
+    ("active_servers", "act", "gauge", 1, "Usable servers, excluding backup servers."),
+    ("backup_servers", "bck", "gauge", 1, "Usable backup servers."),
     ("check_failures_total", "chkfail", "counter", 1, "Failed health checks."),
-    ("check_up_down_total", "chkdown", "counter", 1, "Times that it went down."),
-    ("check_last_change_seconds", "lastchg", "gauge", 1, "Seconds since it last went up or down."),
-    ("downtime_seconds_total", "downtime", "counter", 1, "Seconds that it was down."),
-    ("loadbalanced_total", "lbtot", "counter", 1, "Times that the balancer chose it."),
+    ("check_up_down_total", "chkdown", "counter", 1, "Transitions from up to down."),
+    (
+        "check_last_change_seconds",
+        "lastchg",
+        "gauge",
+        1,
+        "Seconds since the last up or down transition.",
+    ),
+    ("downtime_seconds_total", "downtime", "counter", 1, "Total downtime in seconds."),
+    ("loadbalanced_total", "lbtot", "counter", 1, "Times that load balancing selected a server."),
     ("http_requests_total", "req_tot", "counter", 1, "Requests since the start."),
     ("http_requests_rate_current", "req_rate", "gauge", 1, "Requests in the last second."),
-    ("http_requests_rate_max", "req_rate_max", "gauge", 1, "Most requests in one second."),
+    ("http_requests_rate_max", "req_rate_max", "gauge", 1, "Peak number of requests per second."),
     (
         "intercepted_requests_total",
         "intercepted",
@@ -129,8 +129,8 @@ const ROW_METRICS: [(&str, &str, &str, i64, &str); 60] = [
         "Requests that the balancer answered itself.",
     ),
     ("connections_total", "conn_tot", "counter", 1, "Connections since the start."),
-    ("client_aborts_total", "cli_abrt", "counter", 1, "Transfers that the client broke off."),
-    ("server_aborts_total", "srv_abrt", "counter", 1, "Transfers that the server broke off."),
+    ("client_aborts_total", "cli_abrt", "counter", 1, "Transfers aborted by the client."),
+    ("server_aborts_total", "srv_abrt", "counter", 1, "Transfers aborted by the server."),
     ("last_session_seconds", "lastsess", "gauge", 1, "Seconds since the last session."),
     (
         "check_duration_seconds",
@@ -144,69 +144,57 @@ const ROW_METRICS: [(&str, &str, &str, i64, &str); 60] = [
         "qtime",
         "gauge",
         1000,
-        "Mean time in the queue of the last 1024 requests.",
+        "Mean queue time over the last 1024 requests.",
     ),
     (
         "connect_time_average_seconds",
         "ctime",
         "gauge",
         1000,
-        "Mean time to connect of the last 1024 requests; 0 for connections that were used again.",
+        "Mean connect time over the last 1024 requests; reused connections count as 0.",
     ),
     (
         "response_time_average_seconds",
         "rtime",
         "gauge",
         1000,
-        "Mean time to the header of the answer of the last 1024 requests.",
+        "Mean time until the response headers arrived, over the last 1024 requests.",
     ),
     (
         "total_time_average_seconds",
         "ttime",
         "gauge",
         1000,
-        "Mean time of the last 1024 requests as a whole.",
+        "Mean total duration of the last 1024 requests.",
     ),
     ("max_queue_time_seconds", "qtime_max", "gauge", 1000, "Longest time in the queue."),
     ("max_connect_time_seconds", "ctime_max", "gauge", 1000, "Longest time to connect."),
-    (
-        "max_response_time_seconds",
-        "rtime_max",
-        "gauge",
-        1000,
-        "Longest time to the header of an answer.",
-    ),
-    ("max_total_time_seconds", "ttime_max", "gauge", 1000, "Longest time of a whole request."),
-    ("connection_attempts_total", "connect", "counter", 1, "Connections that were tried."),
-    (
-        "connection_reuses_total",
-        "reuse",
-        "counter",
-        1,
-        "Requests on connections that had served others.",
-    ),
+    ("max_response_time_seconds", "rtime_max", "gauge", 1000, "Longest wait for response headers."),
+    ("max_total_time_seconds", "ttime_max", "gauge", 1000, "Longest total request duration."),
+    ("connection_attempts_total", "connect", "counter", 1, "Attempts to connect to a server."),
+    ("connection_reuses_total", "reuse", "counter", 1, "Requests sent on a reused connection."),
     ("internal_errors_total", "eint", "counter", 1, "Errors of the balancer itself."),
-    ("connections_rate_max", "conn_rate_max", "gauge", 1, "Most new connections in one second."),
+    ("connections_rate_max", "conn_rate_max", "gauge", 1, "Peak connections per second."),
     (
         "limit_session_rate",
         "rate_lim",
         "gauge",
         1,
-        "How many new sessions a second may come; 0 for no limit.",
+        "Limit on new sessions per second; 0 means no limit.",
     ),
     (
         "check_code",
         "check_code",
         "gauge",
         1,
-        "Status of the answer to the last health check; 0 where there was none.",
+        "HTTP status of the last health check; 0 if there was no HTTP response.",
     ),
     (
         "current_throttle",
         "throttle",
         "gauge",
         1,
-        "Share of its weight while a server ramps up, in per cent.",
+        "Percentage of the server's weight that is in effect during slow start.",
     ),
     ("denied_connections_total", "dcon", "counter", 1, "Always 0 here."),
     ("denied_sessions_total", "dses", "counter", 1, "Always 0 here."),
@@ -223,14 +211,14 @@ const ROW_METRICS: [(&str, &str, &str, i64, &str); 60] = [
 const CONNECTION_METRICS: [(&str, &str, &str); 6] = [
     ("idle_connections_current", "srv_icur", "Open connections that wait for a request."),
     ("used_connections_current", "used_conn_cur", "Connections in use."),
-    ("need_connections_current", "need_conn_est", "Connections thought to be needed."),
+    ("need_connections_current", "need_conn_est", "Estimated number of connections needed."),
     (
         "safe_idle_connections_current",
         "safe_conn_cur",
         "Idle connections that any request may use.",
     ),
     ("unsafe_idle_connections_current", "idle_conn_cur", "Always 0 here."),
-    ("idle_connections_limit", "src_ilim", "How many connections may be idle; NaN for no limit."),
+    ("idle_connections_limit", "src_ilim", "Limit on idle connections; NaN means no limit."),
 ];
 
 const SERVER_STATES: [&str; 5] = ["DOWN", "UP", "MAINT", "DRAIN", "NOLB"];
@@ -279,7 +267,7 @@ fn process(out: &mut String, lb: &Balancer) {
         let _ = writeln!(out, "{name} 0");
     }
     let version = fields.iter().find(|f| f.name == "Version").map_or("", |f| &f.value);
-    family(out, "haproxy_process_build_info", "gauge", "1; the version is a label.");
+    family(out, "haproxy_process_build_info", "gauge", "Always 1, labelled with the version.");
     let _ = writeln!(out, "haproxy_process_build_info{{version=\"{}\"}} 1", escape_label(version));
 }
 
@@ -349,7 +337,7 @@ fn row_metrics(out: &mut String, scope: &str, rows: &[&Row]) {
         }
     }
     let name = format!("haproxy_{scope}_http_responses_total");
-    family(out, &name, "counter", "Answers by status.");
+    family(out, &name, "counter", "HTTP responses by status class.");
     for row in rows {
         for code in rows::STATUS_CLASSES {
             let value = row.get(&format!("hrsp_{code}"));
@@ -381,7 +369,7 @@ fn metric_of_rows(
 fn states(out: &mut String, scope: &str, rows: &[&Row]) {
     let name = format!("haproxy_{scope}_status");
     let states: &[&str] = if scope == "server" { &SERVER_STATES } else { &PROXY_STATES };
-    family(out, &name, "gauge", "1 for the state that it is in.");
+    family(out, &name, "gauge", "1 for the current state, 0 for the other states.");
     for row in rows {
         let status = server_state(row);
         for state in states {

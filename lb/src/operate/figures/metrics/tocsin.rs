@@ -20,7 +20,7 @@ type Count = (&'static str, fn(&Totals) -> u64);
 const COUNTERS: [(&str, &str, &[Count]); 4] = [
     (
         "retries_total",
-        "Attempts after a failed one, at the same server or another, by what was wrong with that.",
+        "Retries on the same or another server, by the reason for the retry.",
         &[
             ("reason=\"connect\"", |t| t.again_connect),
             ("reason=\"timeout\"", |t| t.again_timeout),
@@ -31,13 +31,14 @@ const COUNTERS: [(&str, &str, &[Count]); 4] = [
     ),
     (
         "replays_total",
-        "Posts of alerts that were sent to this server and then sent again.",
+        "Alert requests that had to be sent again after an attempt on this server.",
         &[("", |t| t.replays)],
     ),
     ("replayed_bytes_total", "Bytes of the alerts sent again.", &[("", |t| t.replayed_bytes)]),
     (
         "fanout_total",
-        "Copies of posts for servers that do not share alerts, by what came of them; late ones were not waited for.",
+        "Alert requests copied to servers in fanout mode, by result; late means that the balancer \
+         did not wait for the response.",
         &[
             ("result=\"accepted\"", |t| t.copies_accepted),
             ("result=\"refused\"", |t| t.copies_refused),
@@ -49,16 +50,16 @@ const COUNTERS: [(&str, &str, &[Count]); 4] = [
 
 /// Histograms of each server: name in `tocsin_lb_<name>_duration_seconds`, time, help text.
 const HISTOGRAMS: [(&str, Time, &str); 4] = [
-    ("queue", Time::Queue, "Time in the queue, of requests that had to wait."),
+    ("queue", Time::Queue, "Time that queued requests waited."),
     ("connect", Time::Connect, "Time to open a connection."),
-    ("response", Time::Response, "Time to the header of the answer."),
-    ("request", Time::Total, "Time of whole requests, until the last byte of the answer."),
+    ("response", Time::Response, "Time until the response headers arrived."),
+    ("request", Time::Total, "Total request duration, until the last byte of the response."),
 ];
 
 pub(super) fn write(out: &mut String, lb: &Balancer) {
     let topology = lb.topology.load();
     let version = env!("CARGO_PKG_VERSION");
-    family(out, "tocsin_lb_build_info", "gauge", "1; the version is a label.");
+    family(out, "tocsin_lb_build_info", "gauge", "Always 1, labelled with the version.");
     let _ = writeln!(out, "tocsin_lb_build_info{{version=\"{version}\"}} 1");
     counters(out, &topology.backends);
     histograms(out, &topology.backends);
@@ -72,7 +73,7 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
             "kept_alert_bytes",
             "gauge",
             lb.alerts.kept_bytes.load(Relaxed),
-            "Bytes of alerts kept until a node has them.",
+            "Bytes of alert requests buffered until a node accepts them.",
         ),
         (
             "config_last_reload_successful",
@@ -90,7 +91,7 @@ pub(super) fn write(out: &mut String, lb: &Balancer) {
             "clients_let_go_total",
             "counter",
             lb.admission.evicted.load(Relaxed),
-            "Idle clients that were closed to make room for others.",
+            "Idle client connections closed to make room for new clients.",
         ),
     ] {
         family(out, &format!("tocsin_lb_{name}"), kind, help);
@@ -184,8 +185,8 @@ fn peers(out: &mut String, backends: &[Arc<Backend>]) {
             writeln!(offset, "tocsin_lb_peer_clock_offset_seconds{{{labels}}} {}", node.ahead_s);
     }
     let families = [
-        ("info", "1; version and hash of the configuration of a node are labels."),
-        ("members", "How many nodes this node sees, itself among them."),
+        ("info", "Always 1, labelled with the node's version and configuration hash."),
+        ("members", "Cluster members that the node sees, including itself."),
         ("clock_offset_seconds", "How far a node's clock is ahead of the balancer's."),
     ];
     for ((name, help), lines) in families.into_iter().zip(lines).filter(|(_, l)| !l.is_empty()) {
