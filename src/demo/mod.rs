@@ -1,7 +1,10 @@
 //! `tocsin demo`: three nodes, a balancer and a receiver on loopback, to try and to break.
 //! The nodes are processes of this same binary, so that one can really be killed.
 
+mod client;
+mod incident;
 mod receiver;
+mod sender;
 
 use std::io::{BufRead as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
@@ -11,23 +14,25 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 use crate::cli::DemoFlags;
 use crate::fail;
+use client::{post_alerts, request};
 use receiver::{Switch, notification, receive};
+use sender::Sender;
 
-/// Longest wait for a node to be ready, and for a process to end.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// Longest wait for a node to be ready, for a response, and for a process to end.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 const KEYS: &str = "\
-Enter   send an alert through the balancer        r    resolve it
-k N     kill node N (1-3) with SIGKILL            s N  start it again
-b       break or repair the receiver              q    quit (or Ctrl-C)";
+Commands (press Enter after each):
+  i      start or resolve an incident      b    break or repair the receiver
+  Enter  send one test alert               r    resolve the last test alert
+  k N    kill node N (1-3) with SIGKILL    s N  start node N again
+  q      quit (or Ctrl-C)";
 
 /// Runs the demo until it is told to stop.
 pub(crate) fn run(flags: DemoFlags) -> ExitCode {
@@ -73,14 +78,23 @@ impl Ports {
         self.base + 8
     }
 
+    fn ui_url(self) -> String {
+        url(self.balancer())
+    }
+
+    fn stats_url(self) -> String {
+        format!("{}/stats", url(self.stats()))
+    }
+
     fn check(self) -> Result<(), String> {
         for port in self.base..=self.receiver() {
             TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| match error.kind() {
                 std::io::ErrorKind::AddrInUse => format!(
-                    "port {port} is in use ({}); choose nine free ones with --port-base",
+                    "port {port}, needed for {}, is in use; \
+                     set --port-base to the first of nine free ports",
                     self.owner(port)
                 ),
-                _ => format!("port {port}: {error}"),
+                _ => format!("cannot listen on port {port}: {error}"),
             })?;
         }
         Ok(())
@@ -88,13 +102,17 @@ impl Ports {
 
     fn owner(self, port: u16) -> String {
         match port - self.base {
-            0 => "the balancer's".to_owned(),
-            4 => "the stats dashboard's".to_owned(),
-            8 => "the receiver's".to_owned(),
-            node @ 1..=3 => format!("node {node}'s"),
-            cluster => format!("node {}'s for its peers", cluster - 4),
+            0 => "the balancer".to_owned(),
+            4 => "the stats dashboard".to_owned(),
+            8 => "the receiver".to_owned(),
+            node @ 1..=3 => format!("node {node}"),
+            cluster => format!("node {}'s cluster traffic", cluster - 4),
         }
     }
+}
+
+fn url(port: u16) -> String {
+    format!("http://127.0.0.1:{port}")
 }
 
 /// What the demo waits for.
@@ -105,31 +123,38 @@ enum Event {
 }
 
 async fn play(ports: Ports) -> Result<(), String> {
-    let directory = TempDir::new().map_err(|error| format!("no temporary directory: {error}"))?;
+    let directory =
+        TempDir::new().map_err(|error| format!("cannot create a temporary directory: {error}"))?;
     let (events, mut inbox) = mpsc::channel(64);
     watch_signals(events.clone())?;
     let switch = Switch::default();
     receive(ports.receiver(), switch.clone(), events.clone()).await?;
-    say("starting three nodes and a balancer ...");
+
+    say("Starting three nodes and a balancer ...");
     let mut stage = Stage::start(ports, directory.path()).await?;
     let played = tokio::select! {
         ready = stage.wait_ready() => ready,
-        stopped = inbox.recv() => Err(match stopped { Some(Event::Key(_)) => "input before ready", _ => "stopped" }.to_owned()),
+        _ = inbox.recv() => Err("interrupted before the nodes were ready".to_owned()),
     };
+
     if played.is_ok() {
         say(&stage.tour());
         read_keys(events);
+
+        let sender = Sender::start(ports);
         while let Some(event) = inbox.recv().await {
             match event {
                 Event::Key(key) if key == "q" => break,
                 Event::Key(key) if key == "b" => say(switch.toggle()),
+                Event::Key(key) if key == "i" => say(&sender.toggle()),
                 Event::Key(key) => say(&stage.key(&key).await),
                 Event::Notification(body) => say(&notification(&body)),
                 Event::Stop => break,
             }
         }
     }
-    say("shutting down ...");
+
+    say("Shutting down ...");
     stage.end().await;
     played
 }
@@ -173,10 +198,10 @@ impl Stage {
                 }
             }
         };
-        if tokio::time::timeout(PATIENCE, answers).await.is_ok() {
+        if tokio::time::timeout(TIMEOUT, answers).await.is_ok() {
             return Ok(());
         }
-        let mut text = format!("not ready within {PATIENCE:?}; the last lines of the logs:");
+        let mut text = format!("the cluster was not ready within {TIMEOUT:?}; its logs end with:");
         for name in ["node1", "node2", "node3", "lb"] {
             let log = std::fs::read_to_string(self.directory.join(format!("{name}.log")))
                 .unwrap_or_default();
@@ -191,14 +216,22 @@ impl Stage {
 
     fn tour(&self) -> String {
         let pids = self.nodes.iter().flatten().filter_map(Child::id).map(|pid| pid.to_string());
-        let url = |port| format!("http://127.0.0.1:{port}");
+
         format!(
-            "ready.\n  balancer  {}   (point Prometheus here)\n  stats     {}/stats\n  nodes     {}  {}  {}   pids {}\n  logs      {}\n\n{KEYS}\n",
-            url(self.ports.balancer()),
-            url(self.ports.stats()),
-            url(self.ports.node(1)),
-            url(self.ports.node(2)),
-            url(self.ports.node(3)),
+            r#"The demo is ready.
+
+  Web UI  {}  (the balancer; Prometheus can send here too)
+  Stats   {}
+  Nodes   {}
+  PIDs    {}
+  Logs    {}
+
+{KEYS}
+
+There are no alerts yet. Type "i" and press Enter to start an incident."#,
+            self.ports.ui_url(),
+            self.ports.stats_url(),
+            [1, 2, 3].map(|n| url(self.ports.node(n))).join("  "),
             pids.collect::<Vec<_>>().join(" "),
             self.directory.display(),
         )
@@ -215,7 +248,9 @@ impl Stage {
                 self.alerts += 1;
                 self.post("firing").await
             }
-            (Some("r"), _) if self.alerts == 0 => "nothing fires yet: press Enter first".to_owned(),
+            (Some("r"), _) if self.alerts == 0 => {
+                "There is no test alert to resolve. Press Enter to send one.".to_owned()
+            }
             (Some("r"), _) => self.post("resolved").await,
             (Some("k"), Some(n)) => self.kill(n).await,
             (Some("s"), Some(n)) => self.restart(n),
@@ -223,48 +258,44 @@ impl Stage {
         }
     }
 
-    /// Sends the latest alert, firing for an hour or ending now.
+    /// Sends the latest alert, as firing or as resolved.
     async fn post(&self, state: &str) -> String {
         let mut alert = json!({
             "labels": {"alertname": "DemoAlert", "number": self.alerts.to_string(), "severity": "warning"},
-            "annotations": {"summary": format!("demo alert number {}", self.alerts)},
+            "annotations": {"summary": "A test alert from the demo"},
         });
         if state == "resolved" {
-            #[expect(clippy::disallowed_methods, reason = "the demo is a sender of its own")]
-            let now = jiff::Timestamp::try_from(std::time::SystemTime::now()).unwrap_or_default();
-            alert["endsAt"] = now.to_string().into();
+            alert["endsAt"] = now().to_string().into();
         }
-        let body = json!([alert]).to_string();
-        match request(self.ports.balancer(), "POST", "/api/v2/alerts", &body).await {
-            Ok(status) => format!("sent DemoAlert {} as {state}: HTTP {status}", self.alerts),
-            Err(error) => format!("cannot send the alert: {error}"),
+
+        match post_alerts(self.ports.balancer(), vec![alert]).await {
+            Ok(()) => format!("Sent DemoAlert number {} as {state}.", self.alerts),
+            Err(error) => format!("Cannot send the alert: {error}"),
         }
     }
 
     async fn kill(&mut self, n: u16) -> String {
         let Some(mut child) = self.nodes[usize::from(n - 1)].take() else {
-            return format!("node {n} is not running");
+            return format!("Node {n} is not running.");
         };
         match child.kill().await {
-            Ok(()) => {
-                format!(
-                    "killed node {n}; the other nodes keep running, see http://127.0.0.1:{}/stats",
-                    self.ports.stats()
-                )
-            }
-            Err(error) => format!("cannot kill node {n}: {error}"),
+            Ok(()) => format!(
+                "Killed node {n}. See {}, or type \"s {n}\" to restart it.",
+                self.ports.stats_url()
+            ),
+            Err(error) => format!("Cannot kill node {n}: {error}"),
         }
     }
 
     fn restart(&mut self, n: u16) -> String {
         let slot = &mut self.nodes[usize::from(n - 1)];
         if slot.is_some() {
-            return format!("node {n} is already running");
+            return format!("Node {n} is already running.");
         }
         match start_node(self.ports, &self.directory, n) {
             Ok(child) => {
                 *slot = Some(child);
-                format!("started node {n} again")
+                format!("Started node {n}.")
             }
             Err(error) => error,
         }
@@ -276,7 +307,7 @@ impl Stage {
             terminate(child);
         }
         for child in self.nodes.iter_mut().flatten().chain([&mut self.balancer]) {
-            if tokio::time::timeout(PATIENCE, child.wait()).await.is_err() {
+            if tokio::time::timeout(TIMEOUT, child.wait()).await.is_err() {
                 let _gone_meanwhile = child.kill().await;
             }
         }
@@ -297,6 +328,7 @@ fn start_node(ports: Ports, directory: &Path, n: u16) -> Result<Child, String> {
         format!("--config.file={}", directory.join("alertmanager.yml").display()),
         format!("--storage.path={}", directory.join(format!("data{n}")).display()),
         format!("--web.listen-address=127.0.0.1:{}", ports.node(n)),
+        format!("--web.external-url={}", ports.ui_url()),
         format!("--cluster.listen-address=127.0.0.1:{}", ports.cluster(n)),
         format!("--cluster.peer-name=node{n}"),
         "--notify.fallback=demo=backup".to_owned(),
@@ -327,11 +359,30 @@ fn spawn(directory: &Path, name: &str, flags: &[String]) -> Result<Child, String
 }
 
 fn node_file(ports: Ports) -> String {
+    let receiver = url(ports.receiver());
+
     format!(
-        "route:\n  receiver: demo\n  group_by: [alertname, number]\n  group_wait: 1s\n  group_interval: 5s\n  repeat_interval: 4h\n\
-         receivers:\n- name: demo\n  webhook_configs:\n  - url: http://127.0.0.1:{0}/\n\
-         - name: backup\n  webhook_configs:\n  - url: http://127.0.0.1:{0}/\n",
-        ports.receiver()
+        r#"route:
+  receiver: demo
+  group_by: [alertname]
+  group_wait: 1s
+  group_interval: 5s
+  repeat_interval: 4h
+  routes:
+  - matchers: [alertname="DemoAlert"]
+    group_by: [alertname, number]
+inhibit_rules:
+- source_matchers: [alertname="HostDown"]
+  target_matchers: [alertname!="HostDown"]
+  equal: [instance]
+receivers:
+- name: demo
+  webhook_configs:
+  - url: {receiver}/
+- name: backup
+  webhook_configs:
+  - url: {receiver}/
+"#
     )
 }
 
@@ -371,28 +422,16 @@ fn watch_signals(events: mpsc::Sender<Event>) -> Result<(), String> {
 fn read_keys(events: mpsc::Sender<Event>) {
     std::thread::spawn(move || {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-            if events.blocking_send(Event::Key(line)).is_err() {
+            if events.blocking_send(Event::Key(line.trim().to_owned())).is_err() {
                 return;
             }
         }
     });
 }
 
-/// One request on a connection of its own; the answer's status.
-async fn request(port: u16, method: &str, path: &str, body: &str) -> std::io::Result<u16> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nConnection: close\r\n\
-         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    stream.write_all(head.as_bytes()).await?;
-    let mut line = String::new();
-    BufReader::new(stream).take(1024).read_line(&mut line).await?;
-    line.split(' ')
-        .nth(1)
-        .and_then(|status| status.parse().ok())
-        .ok_or_else(|| std::io::Error::other("not an HTTP response"))
+#[expect(clippy::disallowed_methods, reason = "the demo timestamps its alerts, as any sender does")]
+fn now() -> jiff::Timestamp {
+    jiff::Timestamp::try_from(std::time::SystemTime::now()).unwrap_or_default()
 }
 
 /// Prints for the person at the terminal.

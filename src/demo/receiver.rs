@@ -23,9 +23,10 @@ impl Switch {
     /// Breaks or repairs the receiver, and says which.
     pub(super) fn toggle(&self) -> &'static str {
         if self.is_broken.fetch_not(Ordering::Relaxed) {
-            "repaired the receiver; missed notifications will now arrive"
+            "Repaired the receiver. The notifications that it missed will now arrive."
         } else {
-            "broke the receiver: it responds 401; send an alert, and the fallback gets it"
+            "The receiver now fails with HTTP 401, so notifications go to its fallback.\n\
+             Press Enter to send a test alert, or type \"b\" to repair the receiver."
         }
     }
 }
@@ -38,7 +39,7 @@ pub(super) async fn receive(
 ) -> Result<(), String> {
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .await
-        .map_err(|error| format!("port {port}: {error}"))?;
+        .map_err(|error| format!("cannot listen on port {port}: {error}"))?;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(read_notifications(stream, switch.clone(), events.clone()));
@@ -80,22 +81,30 @@ async fn read_notifications(
     }
 }
 
+/// Describes a notification in one line. Its alerts share a name, because routes group by name.
 pub(super) fn notification(body: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or("").to_owned();
-    let alerts = body["alerts"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let alerts: Vec<String> = alerts
-        .iter()
-        .map(|alert| {
-            format!(
-                "{} number {}: {}",
-                text(&alert["labels"]["alertname"]),
-                text(&alert["labels"]["number"]),
-                text(&alert["annotations"]["summary"])
-            )
-        })
+    let labels = &body["commonLabels"];
+    let status = body["status"].as_str().unwrap_or_default();
+    let name = labels["alertname"].as_str().unwrap_or("unnamed alert");
+    let hosts: Vec<&str> = body["alerts"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|alert| alert["status"] == status)
+        .filter_map(|alert| alert["labels"]["instance"].as_str())
         .collect();
 
-    let message = format!("{}: {}", text(&body["status"]), alerts.join(", "));
+    let mut message = format!("{status}: {name}");
+    if let Some(number) = labels["number"].as_str() {
+        message.push_str(&format!(" number {number}"));
+    }
+    if !hosts.is_empty() {
+        message.push_str(&format!(" on {}", hosts.join(", ")));
+    }
+    if let Some(severity) = labels["severity"].as_str() {
+        message.push_str(&format!(" ({severity})"));
+    }
+
     match body["commonAnnotations"]["tocsin_fallback"].as_str() {
         Some(cause) => format!("<<< fallback, {message}. {cause}"),
         None => format!("<<< notification, {message}"),

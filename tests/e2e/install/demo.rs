@@ -1,27 +1,112 @@
 //! `tocsin demo`: the README's first command, without the build.
 
 use std::net::TcpListener;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http};
 use tocsin_testkit::Process;
 
-/// A base with all the demo's ports free behind it.
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// The first of ten free ports. Tests that run at the same time never get the same range.
 fn port_base() -> u16 {
-    loop {
-        let base = 19_000 + free_port() % 90 * 10;
-        if (base..base + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
-            return base;
-        }
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(free_port() % 90));
+
+    (0..90)
+        .map(|_| 19_000 + NEXT.fetch_add(1, Ordering::Relaxed) % 90 * 10)
+        .find(|&base| (base..base + 10).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()))
+        .expect("ten free ports")
+}
+
+fn start(base: u16) -> Process {
+    let demo = Process::start("demo", tocsin().args(["demo", &format!("--port-base={base}")]));
+    wait_for(&demo, 1, "Type \"i\" and press Enter");
+    demo
+}
+
+fn count(demo: &Process, text: &str) -> usize {
+    demo.output().iter().filter(|line| line.contains(text)).count()
+}
+
+fn wait_for(demo: &Process, times: usize, text: &str) {
+    eventually(text, TIMEOUT, || (count(demo, text) >= times).then_some(()));
+}
+
+fn wait_for_alerts(port: u16, query: &str, expected: usize) {
+    eventually(&format!("{expected} alerts match '{query}'"), TIMEOUT, || {
+        let response = http::get(port, &format!("/api/v2/alerts?{query}")).ok()?;
+        (response.status == 200 && response.json().as_array()?.len() == expected).then_some(())
+    });
+}
+
+#[test]
+fn incident_groups_inhibits_and_flaps_while_a_node_is_dead() {
+    let base = port_base();
+    let mut demo = start(base);
+
+    demo.write_line("i");
+    wait_for(&demo, 1, "firing: HostDown on db-1 (critical)");
+    wait_for(&demo, 1, "firing: HighErrorRate on web-1, web-2, web-3 (critical)");
+    wait_for(&demo, 1, "firing: QueueGrowing on worker-1 (info)");
+    wait_for_alerts(base, "active=false&inhibited=true", 2);
+
+    let output = demo.output();
+    let links: Vec<url::Url> =
+        output.iter().filter_map(|line| line.split_once(". ")?.1.parse().ok()).collect();
+    assert_eq!(links.len(), 4, "{output:?}");
+    for link in links {
+        let page = http::get(link.port().expect("a port"), link.path()).expect("a response");
+        assert_eq!(page.status, 200, "{link}");
     }
+
+    demo.write_line("k 1");
+    wait_for(&demo, 1, "resolved: HighLatency on api-1 (warning)");
+    wait_for(&demo, 2, "firing: HighLatency on api-1 (warning)");
+
+    demo.write_line("i");
+    wait_for(&demo, 1, "resolved: HostDown");
+    wait_for_alerts(base, "", 0);
+    assert_eq!(count(&demo, "PostgresDown"), 0, "{:?}", demo.output());
+
+    demo.write_line("q");
+    assert!(demo.wait_end(TIMEOUT).success());
+}
+
+#[test]
+fn incident_outlasts_the_loss_of_all_nodes_and_can_be_repeated() {
+    let base = port_base();
+    let mut demo = start(base);
+
+    demo.write_line("i");
+    wait_for(&demo, 1, "firing: HostDown");
+
+    for key in ["k 1", "k 2", "k 3", "i"] {
+        demo.write_line(key);
+    }
+    wait_for(&demo, 1, "Cannot send the incident's alerts");
+
+    for key in ["s 1", "s 2", "s 3"] {
+        demo.write_line(key);
+    }
+    wait_for(&demo, 1, "The incident is over");
+    wait_for_alerts(base, "", 0);
+    assert_eq!(count(&demo, "Cannot send"), count(&demo, "accepted again"));
+
+    demo.write_line("i");
+    wait_for_alerts(base, "filter=instance%3Ddb-1", 3);
+
+    demo.write_line("q");
+    assert!(demo.wait_end(TIMEOUT).success());
 }
 
 #[test]
 fn demo_takes_an_alert_shows_it_and_leaves_nothing() {
     let base = port_base();
-    let mut demo = Process::start("demo", tocsin().args(["demo", &format!("--port-base={base}")]));
-    demo.wait_line("is ready", |line| line.contains("ready").then_some(()));
+    let mut demo = start(base);
+
     demo.write_line("");
     demo.wait_line("shows the notification", |line| {
         (line.contains("notification") && line.contains("DemoAlert")).then_some(())
