@@ -433,7 +433,7 @@ mod tests {
         refused(header, "needs verify");
         refused("    bind: []\n", "needs an address");
         refused("    via: 'a b'\n", "via may contain only");
-        refused("    forward_for: {except: [ten]}\n", "not an address");
+        refused("    forward_for: {except: [ten]}\n", "not an IP address");
         refused("    forward_for: {header: 'a:'}\n", "not a valid HTTP header name");
     }
 }

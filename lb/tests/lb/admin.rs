@@ -228,7 +228,7 @@ fn the_pages_own_forms_are_told_the_cause() {
             &m.lb,
             &bearer,
             "s=%3Cb%3E%0D%0A&action=drain",
-            "not understood: a selected server no longer",
+            "request was invalid: a selected server no longer",
         ),
         (&m.lb, &bearer, "s=n1&action=drain", "n1 is draining."),
         (&m.lb, &bearer, "s=n2&action=drain", "refused: n2 is the last usable server."),

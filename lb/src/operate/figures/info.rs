@@ -187,8 +187,7 @@ pub(crate) fn show_info(lb: &Balancer, words: &[&str]) -> String {
             false => write!(out, "{name}: {value}"),
         };
         if is_described {
-            let text =
-                if description.is_empty() { "Not used by Tocsin; always 0." } else { description };
+            let text = if description.is_empty() { "Not used; always 0." } else { description };
             let _ = write!(out, ":\"{text}\"");
         }
         out.push('\n');
