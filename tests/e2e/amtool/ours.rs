@@ -122,7 +122,7 @@ fn explanation_says_that_a_rejected_notification_waits_for_the_next_flush() {
     eventually("a second attempt", Duration::from_secs(60), || (sink.count() >= 2).then_some(()));
 
     let shown = said(&server, &["alert", "explain", "Disk"]);
-    assert!(shown.contains(", not retried until the next flush: "), "{shown}");
+    assert!(shown.contains(", not retried until the next group_interval: "), "{shown}");
 }
 
 #[test]

@@ -314,8 +314,8 @@ fn files_that_stand_in_the_way_of_the_change_are_named() {
     std::fs::set_permissions(host.path("etc/certs/one.pem"), closed).expect("ours");
     let text = said(&host.migrate(&["--check"]));
     for line in [
-        "/etc/keepalived/keepalived.conf: line 2 names haproxy",
-        "/etc/cron.d/look: line 1 names prometheus-alertmanager",
+        "/etc/keepalived/keepalived.conf: line 2 mentions haproxy",
+        "/etc/cron.d/look: line 1 mentions prometheus-alertmanager",
         "/etc/certs; allow it with: setfacl -m u:tocsin:r ",
     ] {
         assert!(text.contains(line), "{line}: {text}");

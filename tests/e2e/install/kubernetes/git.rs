@@ -128,7 +128,11 @@ fn routing_tests_pass_or_say_what_differs() {
         ("inhibited: true", "receivers: [chat]", "through inhibit_rules[0]"),
         ("warning, instance: db1", "warning, instance: db3", "found:    not inhibited"),
         ("expected_groups", "expected_group", r#"did you mean "expected_groups"?"#),
-        ("expected_receivers: []", "", "routing-tests.yml:11:5: tests[1]: nothing is expected"),
+        (
+            "expected_receivers: []",
+            "",
+            "routing-tests.yml:11:5: tests[1]: the test has no expectations",
+        ),
         ("team: office", "team=office", "the label has no value"),
         ("00Z", "00", "not a date and time with a UTC offset"),
         (&tests, "", "needs at least one entry"),

@@ -160,7 +160,7 @@ fn a_port_with_a_rule_is_left_alone() {
     assert_eq!(std::fs::read_to_string(host.path("ufw")).expect("rules"), rules);
 
     host.stub("ufw", "#!/bin/sh\n[ $1 != show ] && echo 'Status: active'\n");
-    host.ends_with(&["--no-start"], 1, "`ufw show added` has failed");
+    host.ends_with(&["--no-start"], 1, "`ufw show added` failed");
 }
 
 #[test]
