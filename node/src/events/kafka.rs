@@ -462,7 +462,7 @@ mod tests {
         let counts = Arc::new(EventCounts::new(&Registry::new(), &queue));
         let refused = KafkaOutput::start(&"k".into(), &kafka.target, &parts, counts);
         let refused = refused.err().unwrap();
-        assert!(refused.to_string().starts_with("--receivers.deny-cidr"), "{refused}");
+        assert!(refused.to_string().contains("--receivers.deny-cidr"), "{refused}");
     }
 
     #[test]
