@@ -149,7 +149,7 @@ pub struct Options {
     /// File with TLS and users for the web port: web.yml
     #[arg(long = "web.config.file", value_name = "FILE", default_value = "", value_parser = given::<PathBuf>)]
     pub web_config_file: std::option::Option<PathBuf>,
-    /// URL at which people reach this node, for links in notifications
+    /// URL for links in notifications. In a cluster, use the balancer's URL on every node
     #[arg(long = "web.external-url", value_name = "URL", default_value = "")]
     pub web_external_url: String,
     /// Path prefix of the API and the web UI; by default the path of the external URL

@@ -103,7 +103,11 @@ impl<'a> Walker<'a> {
         if self.here().has_subcommands() {
             return match self.path().as_slice() {
                 [] => Ok(Walk::asking(Wanted::Help(Vec::new()))),
-                path => Err(format!("must select a subcommand of '{}'", path.join(" "))),
+                path => {
+                    let name = path.join(" ");
+                    let help = self.here().clone().bin_name(format!("amtool {name}")).render_help();
+                    Err(format!("must select a subcommand of '{name}'\n\n{help}").trim_end().into())
+                }
             };
         }
         Ok(Walk {
@@ -416,6 +420,14 @@ mod tests {
     }
 
     #[test]
+    fn a_group_without_a_default_command_adds_its_help_to_upstreams_error() {
+        let error = walk(&Cli::command(), vec!["template".to_owned()]).err().unwrap();
+
+        assert!(error.starts_with("must select a subcommand of 'template'\n"), "{error}");
+        assert!(error.contains("\n  render "), "{error}");
+    }
+
+    #[test]
     fn mistakes_are_told_in_upstreams_words() {
         check_refused("nosuch", "expected command but got \"nosuch\"");
         check_refused(
@@ -426,7 +438,6 @@ mod tests {
             "silence add --coment x",
             "unknown long flag '--coment'; did you mean --comment?",
         );
-        check_refused("template", "must select a subcommand of 'template'");
         check_refused("cluster show x", "unexpected x");
         check_refused("alert --x", "unknown long flag '--x'");
         check_refused("-x", "unknown short flag '-x'");

@@ -25,9 +25,9 @@ pub(crate) use node::NodeFlags;
     disable_help_subcommand = true,
     infer_subcommands = false
 )]
-#[command(
-    after_help = "Called as `alertmanager`, or with flags and no command, it is `tocsin node`; called as `amtool` it is `tocsin amtool`."
-)]
+#[command(after_help = "Start with `tocsin demo`. `tocsin COMMAND --help` explains a command.\n\n\
+        With flags but no command, or under the name `alertmanager`, the program runs `tocsin node`. \
+        Under the name `amtool`, it runs `tocsin amtool`.")]
 struct Cli {
     #[command(subcommand)]
     mode: Mode,
@@ -43,7 +43,7 @@ pub(crate) enum Mode {
     /// Alertmanager's command line tool: query alerts, manage silences, check configuration files
     #[command(disable_help_flag = true)]
     Amtool {
-        /// Its own words, read before these flags are
+        /// amtool parses these arguments itself
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
         words: Vec<OsString>,
     },
@@ -234,6 +234,10 @@ fn refusal(error: &clap::Error, called: Called) -> Refusal {
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         return Refusal::Text(error.to_string());
     }
+    if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        return Refusal::Wrong(error.to_string());
+    }
+
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
@@ -242,6 +246,9 @@ fn refusal(error: &clap::Error, called: Called) -> Refusal {
     let text = match error.kind() {
         ErrorKind::UnknownArgument if flag.starts_with("--") => unknown_flag(error, flag),
         ErrorKind::UnknownArgument => format!("unexpected {flag}"),
+        ErrorKind::InvalidSubcommand => {
+            unknown_command(error, context(ContextKind::InvalidSubcommand))
+        }
         ErrorKind::ArgumentConflict => {
             format!("flag '{}' cannot be repeated", flag.trim_start_matches('-'))
         }
@@ -263,6 +270,16 @@ fn unknown_flag(error: &clap::Error, flag: &str) -> String {
         _ => String::new(),
     };
     format!("unknown long flag '{flag}', try --help{hint}")
+}
+
+fn unknown_command(error: &clap::Error, name: &str) -> String {
+    let nearest = match error.get(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(names)) => names.last(),
+        _ => None,
+    };
+
+    let hint = nearest.map(|name| format!(" (did you mean {name}?)")).unwrap_or_default();
+    format!("unknown command '{name}', try --help{hint}")
 }
 
 /// The first paragraph of the library's own text.
@@ -317,6 +334,27 @@ mod tests {
         check_refused(
             "tocsin node --web.listen-address",
             "tocsin: error: expected argument for flag '--web.listen-address'",
+        );
+    }
+
+    #[test]
+    fn a_missing_command_fails_with_the_help() {
+        for (line, command) in
+            [("tocsin", "demo"), ("tocsin secret", "hash"), ("tocsin setup", "check")]
+        {
+            let Err(Refusal::Wrong(text)) = parse(words(line)) else { panic!("{line}") };
+
+            assert!(text.contains(&format!("Usage: {line} ")), "{text}");
+            assert!(text.contains(&format!("\n  {command}")), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_command_points_to_the_help() {
+        check_refused("tocsin xyz", "tocsin: error: unknown command 'xyz', try --help");
+        check_refused(
+            "tocsin docter",
+            "tocsin: error: unknown command 'docter', try --help (did you mean doctor?)",
         );
     }
 
