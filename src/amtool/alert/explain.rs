@@ -17,6 +17,7 @@ use super::history::Histories;
 use super::near_miss::near_misses;
 use super::query::States;
 use super::timeline::Timelines;
+use super::{measured_label, skipped_parent};
 use crate::amtool::cli::AlertExplainFlags;
 use crate::amtool::client::Client;
 use crate::amtool::config::routes;
@@ -39,6 +40,7 @@ pub(in crate::amtool) async fn run(
     let mut alerts: Vec<Alert> = client.read("/alerts", &States::ALL.query(&matchers)).await?;
     alerts.sort_by_key(|alert| alert.starts_at.at());
     let timelines = Timelines::find(&client, &matchers).await?;
+    let label_advice = measured_label::advice(&timelines.episodes());
     if alerts.is_empty() {
         let mut text = match timelines.of_others(&alerts, &config, context) {
             none if none.is_empty() => {
@@ -53,7 +55,7 @@ pub(in crate::amtool) async fn run(
             text.push_str("groups with these labels, in the last 24 hours:\n");
             text.push_str(&histories);
         }
-        return context.console.print(&text);
+        return context.console.print(&(text + &label_advice));
     }
     let filters: Vec<(&str, &str)> =
         matchers.iter().map(|text| ("filter", text.as_str())).collect();
@@ -77,6 +79,7 @@ pub(in crate::amtool) async fn run(
         }
         text.push_str(&head(alert, context));
         text.push_str(&paths(alert, &config, (&histories, &timelines), context));
+        text.push_str(&skipped_parent::lines(&config, &labels(alert)));
         text.push_str(&held(alert, &groups));
         text.push_str(&hindrances(alert, &others, &client, context).await);
         if place < NEAR_MISSES_MAX {
@@ -102,6 +105,7 @@ pub(in crate::amtool) async fn run(
             "\n{ended} more with these labels no longer fire; to see one of them, add matchers"
         );
     }
+    text.push_str(&label_advice);
     if !histories.is_known() {
         text.push_str("\nThis server keeps no history of its notifications; Tocsin's nodes do.\n");
     }

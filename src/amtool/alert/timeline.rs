@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 use tocsin_core::time;
 use tocsin_node::config::Config;
 
+use super::measured_label::Episode;
 use crate::amtool::client::Client;
 use crate::amtool::context::Context;
 use crate::amtool::failure::Failure;
@@ -78,6 +79,28 @@ impl Timelines {
     pub(super) fn count_others(&self, firing: &[Alert]) -> usize {
         let others = self.others(firing);
         others.iter().map(|timeline| &timeline.fingerprint).collect::<HashSet<_>>().len()
+    }
+
+    /// The episodes that have ended, once for all receivers.
+    pub(super) fn episodes(&self) -> Vec<Episode> {
+        let mut seen = HashSet::new();
+        let mut episodes = Vec::new();
+
+        for timeline in &self.0 {
+            let mut fired_at = None;
+            for event in &timeline.events {
+                if event.text.starts_with("fired") {
+                    fired_at = Some(event.at.at());
+                } else if event.text.starts_with("ended")
+                    && let Some(start) = fired_at.take()
+                    && seen.insert((&timeline.fingerprint, start))
+                {
+                    let labels = timeline.labels.iter().collect();
+                    episodes.push(Episode { labels, start, end: event.at.at() });
+                }
+            }
+        }
+        episodes
     }
 
     fn others(&self, firing: &[Alert]) -> Vec<&Timeline> {

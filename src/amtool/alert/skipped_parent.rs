@@ -1,0 +1,73 @@
+//! Explains why `continue: true` does not lead an alert back to the parent route's receiver.
+
+use std::collections::BTreeSet;
+
+use tocsin_core::label::Labels;
+use tocsin_core::route::Routes;
+use tocsin_node::config::Config;
+
+/// A line for each such receiver that could notify somebody.
+pub(super) fn lines(config: &Config, labels: &Labels) -> String {
+    let skipped = skipped_receivers(&config.routes, labels);
+
+    config
+        .receivers
+        .iter()
+        .filter(|receiver| skipped.contains(&*receiver.name) && !receiver.integrations.is_empty())
+        .map(|receiver| {
+            format!(
+                "  does not go to the parent route's receiver {name}: `continue` only tries the \
+                 following sibling routes; to notify {name} too, add a last sibling for it\n",
+                name = receiver.name
+            )
+        })
+        .collect()
+}
+
+/// The receivers of routes whose last matching child continues, unless they get the alert anyway.
+fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a str> {
+    let mut matching = BTreeSet::from_iter(routes.matching(labels));
+    let notified = matching.iter().filter_map(|&index| Some(&*routes.get(index)?.receiver));
+    let notified = BTreeSet::from_iter(notified);
+
+    // Children come before their parents.
+    let mut skipped = BTreeSet::new();
+    for (index, route) in routes.iter() {
+        let Some(&last) = route.children.iter().rfind(|child| matching.contains(child)) else {
+            continue;
+        };
+
+        matching.insert(index);
+        if routes.get(last).is_some_and(|child| child.continues) {
+            skipped.insert(&*route.receiver);
+        }
+    }
+    &skipped - &notified
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_core::route::RouteSpec;
+
+    use super::*;
+
+    fn route(receiver: &str, continues: bool, routes: Vec<RouteSpec>) -> RouteSpec {
+        RouteSpec { receiver: Some(receiver.to_owned()), continues, routes, ..RouteSpec::default() }
+    }
+
+    #[test]
+    fn only_a_continue_that_leads_nowhere_is_explained() {
+        let leaf = |receiver, continues| route(receiver, continues, Vec::new());
+
+        for (children, expected) in [
+            (vec![leaf("pager", true)], &["chat"][..]),
+            (vec![leaf("pager", false)], &[]),
+            (vec![leaf("pager", true), leaf("mail", false)], &[]),
+            (vec![leaf("chat", true), leaf("pager", true)], &[]),
+            (vec![route("team", true, vec![leaf("pager", true)])], &["chat", "team"]),
+        ] {
+            let routes = Routes::new(route("chat", false, children)).unwrap();
+            assert_eq!(Vec::from_iter(skipped_receivers(&routes, &Labels::default())), expected);
+        }
+    }
+}
