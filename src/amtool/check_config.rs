@@ -62,6 +62,10 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
         }
     }
 
+    for advice in templates.iter().flat_map(|all| config.advice(all, None)) {
+        context.console.tell(&format!("advice: {advice}"));
+    }
+
     if is_strict && !warnings.is_empty() {
         let count = warnings.len();
         context

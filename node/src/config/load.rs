@@ -19,7 +19,7 @@ use crate::glob;
 use crate::notify::receiver;
 use crate::options::Features;
 
-const VARIABLES_HINT: &str = "write the value, name a file with it where there is a key such as `api_url_file`, or use --config.expand-env";
+const VARIABLES_HINT: &str = "add --config.expand-env, or write the value itself";
 
 /// Reads and checks a file.
 /// # Errors
@@ -254,15 +254,17 @@ fn hide_variables(all: &mut ShownSections, expanded: &Expanded) {
     }
 }
 
-/// Warns of variables of the environment, which a file has where another program has replaced them. Says no name: it may be a part of a secret.
+/// Warns of environment variables that are not expanded. The messages name no variable, because the
+/// text may be part of a secret.
 pub(super) fn warn_of_variables(root: &Section<'_>, keys: &[&'static str], hint: &str) {
-    const WHY: &str =
-        "variables of the environment are not replaced: this text is used as it stands";
-    for field in keys {
-        let Some(field) = root.field(field) else { continue };
+    const CAUSE: &str = "environment variables are not replaced";
+
+    for key in keys {
+        let Some(field) = root.field(key) else { continue };
         field.for_each_scalar(&mut |field, scalar| {
             if has_variable(scalar.text()) {
-                field.warn_with_hint(WHY, hint);
+                field.warn_with_hint(format!("{CAUSE}, so this text is used literally"), hint);
+                field.explain_errors(format!("{CAUSE}: {hint}"));
             }
         });
     }

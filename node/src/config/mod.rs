@@ -3,6 +3,7 @@
 //! One pass reads and checks the file and collects what the API shows of it. It reports all mistakes
 //! at once, with their places. The blocks of integrations are read by the files in `notify`.
 
+mod advice;
 mod cluster_tls;
 mod events;
 mod files;

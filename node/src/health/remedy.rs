@@ -9,13 +9,16 @@ const PROXY: &str = "Check `proxy_url` and its credentials, and that the proxy a
 const TLS: &str = "Correct `tls_config`: `ca_file` for a private authority, `server_name` for \
     another name, `cert_file` if the server asks for one. Check that the port uses TLS.";
 const LOGIN: &str = "Renew the receiver's key or token, or the credentials in `http_config`.";
+const SMTP_LOGIN: &str =
+    "Correct `smtp_auth_username` and `smtp_auth_password`, or the user's OAuth2 settings.";
+const JIRA_SEARCH: &str = "Jira Cloud has removed this search. Set `api_type: cloud`.";
 const RATE_LIMIT: &str =
     "Send fewer messages: use fewer labels in `group_by`, or a longer `group_interval`.";
 const SERVICE: &str = "Check the service behind the receiver. A slow one needs a longer `timeout`.";
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 15] = [
+const BY_TEXT: [(&[&str], &str); 18] = [
     (
         &["no address in"],
         "`to` or `from` is empty for this group. A label in it must be in the route's `group_by`, \
@@ -37,9 +40,19 @@ const BY_TEXT: [(&[&str], &str); 15] = [
     (&["connection refused", "no connection", "unreachable"], CONNECTION),
     (&["too many", "rate limit", "ratelimited", "rate_limited"], RATE_LIMIT),
     (
-        &[" auth: ", "auth mechanism", "authentication required"],
-        "Correct `smtp_auth_username` and `smtp_auth_password`, or the user's OAuth2 settings.",
+        &["basic authentication is"],
+        "Microsoft 365 accepts no password for this user. Use OAuth2: list the user in \
+         `--receivers.smtp-oauth2-file`.",
     ),
+    // The server offers a supported mechanism, perhaps beside unknown ones.
+    (&["missing password for"], SMTP_LOGIN),
+    (
+        &["auth mechanism"],
+        "The mail server offers neither PLAIN nor LOGIN, so no password can work. Use a port that \
+         offers one of them, or remove `smtp_auth_username` if the server needs no login. CRAM-MD5 \
+         needs `smtp_auth_secret`, and XOAUTH2 needs `--receivers.smtp-oauth2-file`.",
+    ),
+    (&[" auth: ", "authentication required"], SMTP_LOGIN),
     (&["oauth2", "invalid_auth", "not_authed", "token_", "credentials", "login"], LOGIN),
     (
         &["send rcpt", "send mail command"],
@@ -57,6 +70,7 @@ pub(super) fn of(error: &str, has_proxy_variables: bool) -> String {
     let status = error.split_once("status code ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
     let remedy = match status {
         Some(400) if error.starts_with("oauth2") => LOGIN,
+        Some(410) if error.contains("/search/jql") => JIRA_SEARCH,
         Some(status) => by_status(status),
         None => by_text(&error),
     };
@@ -155,6 +169,14 @@ mod tests {
             ("channel \"#login\": post <redacted>: connection refused", "host and port"),
             ("oauth2 token: unexpected status code 400", "credentials"),
             ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),
+            ("find auth mechanism: unknown auth mechanism: NTLM", "remove `smtp_auth_username`"),
+            ("find auth mechanism: missing secret for CRAM-MD5 auth mechanism", "auth_secret`"),
+            (
+                "unknown auth mechanism: NTLM; missing password for LOGIN auth mechanism",
+                "`smtp_auth_password`",
+            ),
+            ("LOGIN auth: 550 5.7.30 Basic authentication is not supported", "smtp-oauth2-file"),
+            ("unexpected status code 410: use /rest/api/3/search/jql", "`api_type: cloud`"),
             ("establish connection to mail:25: lookup mail: no such host", "DNS"),
         ] {
             assert!(of(error, false).contains(setting), "{error}");

@@ -126,6 +126,55 @@ fn explanation_says_that_a_rejected_notification_waits_for_the_next_flush() {
 }
 
 #[test]
+fn explanation_names_a_skipped_parent_and_a_measured_label() {
+    let sink = Sink::start();
+    let config = format!(
+        "route: {{receiver: chat, group_wait: 0s, group_interval: 1s, \
+         routes: [{{receiver: pager, continue: true}}]}}\n\
+         receivers: [{{name: chat, webhook_configs: [{{url: '{}'}}]}}, {{name: pager}}]\n",
+        sink.url()
+    );
+    let server = start_with(Kind::Ours, &[("am.yml", &config)], &[]);
+    let await_explanation = |matcher: &str, part: &str| {
+        eventually(part, Duration::from_secs(60), || {
+            said(&server, &["alert", "explain", matcher]).contains(part).then_some(())
+        });
+    };
+
+    for level in ["level=81", "level=82", "level=83"] {
+        let start = format!("--start={}", jiff::Timestamp::now());
+        said(&server, &["alert", "add", "Disk", level, &start]);
+        await_explanation(level, "does not go to the parent route's receiver chat");
+
+        let end = format!("--end={}", jiff::Timestamp::now());
+        said(&server, &["alert", "add", "Disk", level, &start, &end]);
+    }
+
+    await_explanation("Disk", "differ only in the label level ");
+}
+
+#[test]
+fn strict_check_passes_with_advice_and_fails_with_a_warning() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("am.yml");
+
+    for (setting, prefix, passes) in
+        [("text: Call us", "advice: ", true), ("auth_password: p", "warning: ", false)]
+    {
+        let config = format!(
+            "route: {{receiver: r}}\nreceivers: [{{name: r, email_configs: \
+             [{{to: a@x.org, from: b@x.org, smarthost: 'x.org:25', {setting}}}]}}]\n"
+        );
+        std::fs::write(&file, config).expect("written");
+
+        let output = tocsin().args(["amtool", "check-config", "--strict"]).arg(&file).output();
+        let output = output.expect("the binary runs");
+        assert!(output.stderr.starts_with(prefix.as_bytes()), "{output:?}");
+        assert_eq!(output.status.success(), passes, "{output:?}");
+    }
+}
+
+#[test]
 fn second_team_is_named_with_its_time_until_somebody_takes_the_alert() {
     let sink = Sink::start();
     let config = format!(

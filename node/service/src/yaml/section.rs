@@ -4,7 +4,7 @@
 //! the hint is the most similar key that was read; there is no second list of keys.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ pub struct Report {
     no_break_line: OnceCell<Option<usize>>,
     mistakes: RefCell<Vec<Mistake>>,
     warnings: RefCell<Vec<Mistake>>,
+    /// See [`Field::explain_errors`].
+    causes: RefCell<HashMap<Place, String>>,
     pub(super) expanded: Arc<Expanded>,
     /// Places whose values may be wrong.
     pub(super) excused: HashSet<Place>,
@@ -50,6 +52,7 @@ impl Report {
             no_break_line: OnceCell::new(),
             mistakes: RefCell::default(),
             warnings: RefCell::default(),
+            causes: RefCell::default(),
             expanded: Arc::default(),
             excused: HashSet::new(),
         }
@@ -184,7 +187,15 @@ pub(super) fn read<T>(
             read(field.section_or_empty())
         }
     };
-    let mistakes = report.mistakes.into_inner();
+
+    let causes = report.causes.into_inner();
+    let mut mistakes = report.mistakes.into_inner();
+    for mistake in &mut mistakes {
+        if let Some(cause) = mistake.place.and_then(|place| causes.get(&place)) {
+            mistake.hint = Some(cause.clone());
+        }
+    }
+
     if mistakes.is_empty() {
         let mut warnings = report.warnings.into_inner();
         warnings.sort_by_key(|warning| warning.place);
@@ -493,6 +504,11 @@ impl<'a> Field<'a> {
     /// Notes something odd that is no mistake, and what may help.
     pub fn warn_with_hint(&self, message: impl Into<String>, hint: impl Into<String>) {
         self.warning(message.into(), Some(hint.into()), Code::Other);
+    }
+
+    /// Sets the hint of every error in this value, because the caller knows their cause.
+    pub fn explain_errors(&self, hint: String) {
+        self.report.causes.borrow_mut().insert(self.value_place(), hint);
     }
 
     fn warning(&self, message: String, hint: Option<String>, code: Code) {

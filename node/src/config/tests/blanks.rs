@@ -87,10 +87,8 @@ fn an_interval_that_holds_always_or_never() {
     };
     check(
         "",
-        &[
-            "time_intervals[0].time_intervals: the value is empty, so the interval never matches, \
-            so routes that are active only during it notify nobody",
-        ],
+        &["time_intervals[0].time_intervals: the value is empty, so the interval never matches, \
+            so routes that are active only during it notify nobody"],
     );
     check(
         "\n  - weekdays:",
@@ -99,10 +97,8 @@ fn an_interval_that_holds_always_or_never() {
     );
     check(
         "\n  -",
-        &[
-            "time_intervals[0].time_intervals[0]: the entry is empty, so the interval matches at \
-            all times",
-        ],
+        &["time_intervals[0].time_intervals[0]: the entry is empty, so the interval matches at \
+            all times"],
     );
     check(
         "\n  - months: ['13', december]",

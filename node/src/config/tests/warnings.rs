@@ -300,3 +300,46 @@ fn a_chat_service_as_a_webhook_without_a_payload() {
     check(&webhook("https://hooks.slack.com/triggers/a", ""), &[]);
     check(&webhook("https://nodiscord.com/api/a", ""), &[]);
 }
+
+#[test]
+fn an_error_in_a_value_with_a_variable_names_the_flag() {
+    for text in [
+        integration("slack", "api_url: '${SLACK_URL}'"),
+        integration("webhook", "url: $URL"),
+        integration("webhook", "url: 'http://a', max_alerts: '${MAX}'"),
+        mail("to: a@x.org").replace("x.org:25", "${HOST:-name:587}"),
+        "route: {receiver: '${TEAM}'}\nreceivers: [{name: r}]".to_owned(),
+    ] {
+        let found = mistakes(&text);
+        assert!(found[0].contains("--config.expand-env"), "{text}\n{found:?}");
+    }
+
+    let found = mistakes(&integration("slack", "api_url: nowhere, channel: '${CHANNEL}'"));
+    assert!(found.iter().all(|error| !error.contains("expand-env")), "{found:?}");
+}
+
+#[test]
+fn advice_about_mail_is_separate_from_warnings() {
+    let exchange = |login: &str| {
+        mail(&format!("to: a@x.org, {login}")).replace("x.org:25", "SMTP.office365.com:587")
+    };
+    let no_accounts = crate::notify::SmtpAccounts::default();
+
+    for (text, accounts, expected) in [
+        (mail("to: a@x.org, text: Call us"), None, Some("html: ''")),
+        (mail("to: a@x.org, text: Call us, html: ''"), None, None),
+        (mail("to: a@x.org, text: Call us, html: Call us"), None, None),
+        (mail("to: a@x.org, body: Call us"), None, None),
+        (mail("to: a@x.org, auth_username: u, auth_password: p"), None, None),
+        (exchange("auth_username: u, auth_password: p"), None, Some("OAuth2")),
+        (exchange("auth_username: u"), None, None),
+        (exchange("auth_username: u"), Some(&no_accounts), Some("OAuth2")),
+    ] {
+        let advice =
+            good(&text).advice(&Templates::load(&good(&text).templates).unwrap(), accounts);
+
+        assert_eq!(advice.len(), usize::from(expected.is_some()), "{text}\n{advice:?}");
+        assert!(expected.is_none_or(|part| advice[0].headline().contains(part)), "{advice:?}");
+        check(&text, &[]);
+    }
+}

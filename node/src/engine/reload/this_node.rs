@@ -158,6 +158,8 @@ fn load_after(
 
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let accounts = accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default();
+    config.warnings.extend(config.advice(&templates, Some(&accounts)));
+
     let parts = NotifierEnv {
         smtp_accounts: Arc::new(accounts),
         variables: Arc::clone(&config.expanded),

@@ -334,6 +334,8 @@ impl Sender {
         let cloud = match self.config.api_type.as_str() {
             "cloud" => true,
             "datacenter" => false,
+            // Service accounts reach Jira Cloud through Atlassian's API gateway.
+            _ if base.path().starts_with("/ex/jira/") => true,
             _ => base.host_str().is_some_and(|host| host.ends_with("atlassian.net")),
         };
         if !cloud {
@@ -591,6 +593,11 @@ pub(super) mod tests {
     fn the_cloud_searches_elsewhere() {
         let cloud = "https://x.atlassian.net/rest/api/2";
         check_search(cloud, "auto", "https://x.atlassian.net/rest/api/3/search/jql");
+        check_search(
+            "https://api.atlassian.com/ex/jira/12/rest/api/2",
+            "auto",
+            "https://api.atlassian.com/ex/jira/12/rest/api/3/search/jql",
+        );
         check_search(cloud, "datacenter", "https://x.atlassian.net/rest/api/2/search");
         check_search(
             "https://jira.test/rest/api/2/",

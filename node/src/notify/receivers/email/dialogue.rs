@@ -54,7 +54,9 @@ impl SmtpReply {
 
     /// Whether the server has refused the login, or demands one. Source: RFC 4954, section 6.
     pub(super) fn is_login_refused(&self) -> bool {
-        matches!(self.code, 530 | 534 | 535) && !self.mentions(&["starttls"])
+        // Exchange Online refuses passwords with code 550.
+        self.mentions(&[" 5.7.30 basic authentication"])
+            || (matches!(self.code, 530 | 534 | 535) && !self.mentions(&["starttls"]))
     }
 
     /// Whether the server takes no more recipients for this mail. Source: RFC 3463, X.5.3.

@@ -24,6 +24,7 @@ use crate::client::{DescriptorShare, Tokens, read_secret};
 use crate::config_reader::Block;
 use crate::config_reader::global::{self, Global, Smtp};
 use crate::config_reader::http::{Source, TlsConfig, canonical_header, tls_keys};
+use crate::message::Templates;
 use crate::message::cut::TextLimit;
 use crate::notify::support::call::Call;
 use crate::notify::support::preview::Previewer;
@@ -136,6 +137,27 @@ fn warn_of_unusable_password(block: &Block<'_>, config: &Config) {
 }
 
 impl Config {
+    /// Whether the user's text is only an alternative to the built-in HTML.
+    pub(crate) fn hides_text(&self, templates: &Templates) -> bool {
+        !matches!(self.text.as_str(), "" | DEFAULT_TEXT) && self.has_built_in_html(templates)
+    }
+
+    /// Whether this is a login to Exchange Online without OAuth2. If `accounts` is unknown, a
+    /// password is the evidence.
+    pub(crate) fn lacks_oauth2(&self, accounts: Option<&SmtpAccounts>) -> bool {
+        let is_exchange = self.smarthost.host.to_ascii_lowercase().ends_with(".office365.com");
+
+        is_exchange
+            && match accounts {
+                Some(accounts) => accounts.find(&self.smarthost, &self.auth_username).is_none(),
+                None => !self.auth_password.is_none(),
+            }
+    }
+
+    fn has_built_in_html(&self, templates: &Templates) -> bool {
+        self.html == HTML && templates.is_built_in("email.default.html")
+    }
+
     fn security(&self) -> Security {
         let is_implicit = self.force_implicit_tls.unwrap_or(self.smarthost.port == "465");
         match (is_implicit, self.require_tls) {
@@ -281,7 +303,7 @@ fn addresses(call: &Call<'_>, key: &str, text: &str) -> Result<Vec<Address>, Sen
 fn text_template<'a>(config: &'a Config, parts: &NotifierEnv) -> Option<&'a str> {
     match (config.text.as_str(), config.html.as_str()) {
         // The default text would not say the same as a user's own HTML.
-        ("", HTML) if parts.templates.is_built_in("email.default.html") => Some(DEFAULT_TEXT),
+        ("", _) if config.has_built_in_html(&parts.templates) => Some(DEFAULT_TEXT),
         ("", html) if !html.is_empty() => None,
         (text, _) => Some(text),
     }
@@ -295,16 +317,7 @@ impl Notify for Sender {
 
     /// The files of TLS are read for each mail, so they never keep a configuration from loading.
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {
-        let host = config.smarthost.host.as_str();
         let account = parts.smtp_accounts.find(&config.smarthost, &config.auth_username);
-        let is_exchange = host.eq_ignore_ascii_case("smtp.office365.com");
-        if account.is_none() && is_exchange && parts.purpose != Purpose::Check {
-            warn!(
-                smarthost = host,
-                user = config.auth_username,
-                "Exchange Online turns passwords off: list the user in --receivers.smtp-oauth2-file"
-            );
-        }
         let tokens = account
             .map(|client| Tokens::build(client, &parts.deny, &parts.clock, parts.unusable_file));
         let (config, deny) = (Arc::new(config.clone()), Arc::clone(&parts.deny));
@@ -835,6 +848,14 @@ pub(super) mod tests {
         for expected in [&["a@x.org", "b@x.org"][..], &["c@x.org", "d@x.org"], &["e@x.org"]] {
             assert_eq!(server.mail()["to"], serde_json::json!(expected));
         }
+    }
+
+    #[tokio::test]
+    async fn a_disabled_password_login_is_an_authentication_error() {
+        let server = Smtp::start(&["--refuse-data", "550 5.7.30 Basic authentication is off"]);
+
+        let error = send(&server.notifier(PLAIN), &firing()).await.unwrap_err();
+        assert_eq!(error.reason(), FailureReason::AuthError);
     }
 
     #[tokio::test]
