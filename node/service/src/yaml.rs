@@ -130,7 +130,7 @@ impl Document {
     #[must_use]
     pub fn second_document(&self) -> Option<Mistake> {
         let place = self.report.second_document()?;
-        let message = "a second YAML document begins, and is not read".to_owned();
+        let message = "a second YAML document begins here and is ignored".to_owned();
         let hint = "remove this line, and merge the keys of both documents".to_owned();
         Some(self.report.at(Some(place), "", message, Some(hint)))
     }
@@ -280,7 +280,7 @@ impl Stop {
                 return report.broken(Some(place), message);
             }
             Self::Key(place) => {
-                return report.broken(Some(place), "a key must be a text".to_owned());
+                return report.broken(Some(place), "a key must be a string".to_owned());
             }
             Self::Deep(place) => (place, format!("nested deeper than {DEPTH_MAX} levels")),
             Self::Bomb(place) => (place, "document contains excessive aliasing".to_owned()),
@@ -687,7 +687,7 @@ mod tests {
             ["a: {{ .Status }}", "a: \"{{ template \"x\" . }}\"", "a: '{{ template 'x' . }}'"]
         {
             let mistakes = parse(text, "t.yml").unwrap_err().to_string();
-            assert!(mistakes.contains("single quotes around a template"), "{mistakes}");
+            assert!(mistakes.contains("single quotes around the template"), "{mistakes}");
         }
         assert!(!parse("a: [", "t.yml").unwrap_err().to_string().contains("quotes"));
     }
@@ -696,7 +696,7 @@ mod tests {
     fn what_was_copied_or_indented_wrongly_has_a_hint() {
         for (text, hint) in [
             ("a:\n\tb: c\n", "begins with a tab"),
-            ("```yaml\na: b\n```\n", "marks code on a web page"),
+            ("```yaml\na: b\n```\n", "Markdown code fence"),
             ("a:\n  b:\u{a0}c\n  d: e\n", "line 2 has a no-break space"),
         ] {
             let mistakes = parse(text, "t.yml").unwrap_err().to_string();
@@ -808,7 +808,7 @@ mod tests {
     fn deep_brackets_do_not_reach_libyaml() {
         let brackets = "[".repeat(100_000);
         check_limit(&format!("a: {brackets}"), "nested deeper than 128 levels");
-        check_limit(&format!("[a]: b\nc: {brackets}"), "a key must be a text");
+        check_limit(&format!("[a]: b\nc: {brackets}"), "a key must be a string");
     }
 
     #[test]

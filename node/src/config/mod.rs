@@ -136,7 +136,8 @@ impl Config {
     fn note_unreadable(&mut self, source: &str, listing: &glob::Listing) {
         for (_, error) in &listing.unreadable {
             let error = self.expanded.without_values(error.clone(), None);
-            let warning = Mistake::of_file(source, format!("{error}; its files are left out"));
+            let warning =
+                Mistake::of_file(source, format!("{error}; the files at this path are not loaded"));
             self.warnings.push(warning.with_code(Code::FileUnreadable).into());
             self.unreadable.push(error);
         }

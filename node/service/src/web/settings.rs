@@ -419,7 +419,10 @@ mod tests {
             &format!("{users}read_only_users: {{eve: true}}\n"),
             "read_only_users: must be a list",
         );
-        check(&format!("{users}read_only_users: [[eve]]\n"), "read_only_users[0]: must be a text");
+        check(
+            &format!("{users}read_only_users: [[eve]]\n"),
+            "read_only_users[0]: must be a string",
+        );
         check(&format!("{users}read_only_user: [eve]\n"), "did you mean \"read_only_users\"?");
     }
 

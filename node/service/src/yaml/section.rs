@@ -70,11 +70,11 @@ impl Report {
         let line = place.and_then(|place| self.line(place)).unwrap_or_default();
         let indent = &line[..line.len() - line.trim_start().len()];
         let hint = if line.contains("{{") {
-            "put single quotes around a template, and only double ones in it"
+            "put single quotes around the template, and use only double quotes inside it"
         } else if indent.contains('\t') {
-            "indent with blanks: this line begins with a tab"
+            "indent with spaces: this line begins with a tab"
         } else if line.starts_with("```") {
-            "remove this line: it marks code on a web page"
+            "remove this line: it is a Markdown code fence"
         } else {
             return self.at(place, "", message, None);
         };
@@ -102,7 +102,8 @@ impl Report {
         let hint = hint.or_else(|| {
             let line = self.no_break_line()?;
             Some(format!(
-                "line {line} has a no-break space, as copied from a web page: write a plain blank"
+                "line {line} has a no-break space, probably copied from a web page: replace it \
+                 with a normal space"
             ))
         });
         let line = place.and_then(|place| self.line(place));
@@ -353,7 +354,7 @@ impl<'a> Section<'a> {
                 .copied()
                 .filter(|key| !self.entries.iter().any(|entry| entry.key.text() == *key));
             let hint = if name != entry.key.text() && read.contains(&name) {
-                Some("put a blank after the colon".to_owned())
+                Some("put a space after the colon".to_owned())
             } else {
                 nearest(name, free).map(|name| format!("did you mean {name:?}?"))
             };
@@ -561,7 +562,7 @@ impl<'a> Field<'a> {
 
     /// Any scalar, as written; `null` is empty.
     pub fn text(&self) -> Option<String> {
-        let scalar = self.scalar("a text")?;
+        let scalar = self.scalar("a string")?;
         Some(if scalar.is_null() { String::new() } else { scalar.text().to_owned() })
     }
 
@@ -580,15 +581,15 @@ impl<'a> Field<'a> {
                 let hint = if is_variable {
                     "set the variable to true or false"
                 } else {
-                    "leave the quotes out"
+                    "remove the quotes"
                 };
-                self.mistake_with_hint("must be true or false, not a text", hint);
+                self.mistake_with_hint("must be true or false, not a string", hint);
                 None
             }
             Resolved::Int(_) | Resolved::Unsigned(_) | Resolved::Float(_) => {
                 self.refuse("true or false", "a number")
             }
-            Resolved::Text(_) => self.refuse("true or false", "a text"),
+            Resolved::Text(_) => self.refuse("true or false", "a string"),
         }
     }
 
@@ -600,8 +601,8 @@ impl<'a> Field<'a> {
             Resolved::Null => Some(0),
             Resolved::Float(value) => truncated(value).or_else(|| self.refuse(WANTED, "this")),
             Resolved::Unsigned(_) => self.refuse(WANTED, "one this large"),
-            Resolved::Bool(_) => self.refuse(WANTED, "a truth value"),
-            Resolved::Text(_) => self.refuse(WANTED, "a text"),
+            Resolved::Bool(_) => self.refuse(WANTED, "a boolean"),
+            Resolved::Text(_) => self.refuse(WANTED, "a string"),
         }
     }
 
@@ -624,8 +625,8 @@ impl<'a> Field<'a> {
             Resolved::Int(value) => Some(value as f64),
             Resolved::Unsigned(value) => Some(value as f64),
             Resolved::Null => Some(0.0),
-            Resolved::Bool(_) => self.refuse("a number", "a truth value"),
-            Resolved::Text(_) => self.refuse("a number", "a text"),
+            Resolved::Bool(_) => self.refuse("a number", "a boolean"),
+            Resolved::Text(_) => self.refuse("a number", "a string"),
         }
     }
 
@@ -740,7 +741,7 @@ impl<'a> Field<'a> {
             }
             Kind::Scalar(scalar) if scalar.is_null() => None,
             Kind::Scalar(scalar) if scalar.text().contains(':') => {
-                let hint = "put a blank after the colon";
+                let hint = "put a space after the colon";
                 self.mistake_with_hint("must be a mapping, not a single value", hint);
                 None
             }
@@ -797,7 +798,7 @@ mod tests {
             "t.yml:1:1: rout: unknown key; did you mean \"route\"?",
             "t.yml:2:7: time: not a valid duration string: \"5\"; write it as 30s, 5m or 1h30m; units are y, w, d, h, m, s, ms",
             "t.yml:3:7: list: must be a list, not a single value; write it as [value]",
-            "t.yml:4:7: flag: must be true or false, not a text; leave the quotes out",
+            "t.yml:4:7: flag: must be true or false, not a string; remove the quotes",
             "t.yml:6:3: sub.naem: unknown key; did you mean \"name\"?",
         ];
         check(text, reader, &expected);
@@ -806,7 +807,7 @@ mod tests {
     #[test]
     fn a_missing_blank_is_named() {
         let reader = |section: &Section<'_>| section.text_or("receiver", "");
-        let expected = ["t.yml:1:2: receiver: unknown key; put a blank after the colon"];
+        let expected = ["t.yml:1:2: receiver: unknown key; put a space after the colon"];
         check("{receiver:r}", reader, &expected);
     }
 

@@ -23,9 +23,7 @@ enum BadVariable {
     Unset(String),
     #[error("variable {0} is not valid UTF-8")]
     Encoding(String),
-    #[error(
-        "this ${{ begins neither ${{NAME}} nor ${{NAME:-default}}; write $${{ for the characters themselves"
-    )]
+    #[error("${{ must begin ${{NAME}} or ${{NAME:-default}}; write $${{ for a literal ${{")]
     Syntax,
     #[error("defaults are nested deeper than {NESTED_MAX} levels")]
     Deep,

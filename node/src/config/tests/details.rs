@@ -329,7 +329,7 @@ fn variables_that_nobody_replaces_are_warned_of() {
     };
     for variable in ["${TOKEN}", "$TOKEN", "x${TOKEN_2}y", "${TOKEN:-none}"] {
         let found = warnings(variable);
-        assert!(found.len() == 1 && found[0].contains("not replaced"), "{variable}: {found:?}");
+        assert!(found.len() == 1 && found[0].contains("not expanded"), "{variable}: {found:?}");
         assert!(!found[0].contains("TOKEN"), "a part of a secret: {found:?}");
     }
     for text in ["a$", "5$TOKEN", "${token}", "{{ $x }}", "$$", "${"] {

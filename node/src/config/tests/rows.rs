@@ -72,14 +72,14 @@ fn top_level_keys_are_checked() {
 #[test]
 fn yaml_is_read_as_alertmanager_reads_it() {
     refused(&[
-        ("global", "smtp_hello: [a]", "must be a text, not a list"),
-        ("global", "smtp_require_tls: \"true\"", "leave the quotes out"),
+        ("global", "smtp_hello: [a]", "must be a string, not a list"),
+        ("global", "smtp_require_tls: \"true\"", "remove the quotes"),
         ("global", "smtp_require_tls: 1", "must be true or false, not a number"),
         ("route", "matchers: foo=bar", "must be a list, not a single value"),
         (
             "webhook_configs",
             "{url: 'http://x', max_alerts: '5'}",
-            "must be a whole number, not a text",
+            "must be a whole number, not a string",
         ),
         ("webhook_configs", "{url: 'http://x', max_alerts: -1}", "not a negative one"),
         ("route", "match: {a: b, a: c}", "key \"a\" is already set"),

@@ -64,7 +64,11 @@ pub struct IssueText {
 pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let http = of_receiver(block, global);
     let api_url = block.link("api_url", global.jira_api_url.as_ref());
-    let api_url = block.needed(api_url, "api_url", "no api_url, here or as global jira_api_url");
+    let api_url = block.needed(
+        api_url,
+        "api_url",
+        "no api_url is set; set it here, or as global jira_api_url",
+    );
     Config {
         http,
         api_url,
@@ -254,7 +258,11 @@ impl Sender {
         let mut found = self.search(call, label).await?.issues;
         found.retain(|issue| Some(issue.key.as_str()) != kept);
         if let [first, _, ..] = &found[..] {
-            warn!(group_key = %call.context.group_key, issue = first.key, "more than one issue for the group, the first is used");
+            warn!(
+                group_key = %call.context.group_key,
+                issue = first.key,
+                "several Jira issues match the alert group; using the first one"
+            );
         }
         match found.into_iter().next() {
             Some(issue) if kept.is_some() => self.read(call, &issue.key, label).await,
@@ -514,8 +522,7 @@ fn text_of(node: &Value) -> String {
 }
 
 fn decode<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, SendError> {
-    json::read(body)
-        .map_err(|error| SendError::network("jira: the answer is not understood", error))
+    json::read(body).map_err(|error| SendError::network("jira: cannot parse the response", error))
 }
 
 #[cfg(test)]
@@ -627,7 +634,7 @@ pub(super) mod tests {
     #[tokio::test]
     async fn a_search_that_is_cut_off_is_made_again() {
         let text = failure(CONFIG, Reply::json(200, NONE).without_end()).await;
-        assert!(text.starts_with("retry other: jira: the answer is not understood"), "{text}");
+        assert!(text.starts_with("retry other: jira: cannot parse the response"), "{text}");
     }
 
     #[tokio::test]

@@ -43,7 +43,7 @@ impl SmtpAccounts {
         }
         let username = block.required("auth_username");
         if self.find(&smarthost, &username).is_some() {
-            block.mistake_at("auth_username", "this user of this smarthost is listed already");
+            block.mistake_at("auth_username", "this user is already listed for this smarthost");
         }
         self.0.push((smarthost, username, oauth2(block, Some(&block.rules.directory))));
     }
@@ -64,7 +64,7 @@ mod tests {
     fn mistakes_are_named_and_show_no_secret() {
         let account = "- {smarthost: 'a:25', auth_username: u, client_id: c, client_secret: SECRET, token_url: 'http://t'}\n";
         for (accounts, expected) in [
-            (account.repeat(2), "listed already"),
+            (account.repeat(2), "already listed"),
             (account.replace("smarthost", "host"), "\"smarthost\" is missing"),
             (account.replace("client_id: c,", ""), "client_id must be configured"),
         ] {

@@ -25,13 +25,13 @@ pub(crate) enum DialogueError {
     #[error("the mail server ended the connection")]
     Ended,
     /// The answer is no SMTP reply; holds its beginning.
-    #[error("the mail server's answer cannot be read: {0:?}")]
+    #[error("the mail server's response cannot be read: {0:?}")]
     Unreadable(String),
     /// The reply has another code than was expected.
     #[error("{0}")]
     Refused(SmtpReply),
     /// The server sent data after STARTTLS and before the TLS handshake: somebody may have injected it.
-    #[error("the mail server spoke before the handshake")]
+    #[error("the mail server sent unexpected data before the TLS handshake")]
     EarlyWords,
 }
 

@@ -83,10 +83,13 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let hello = block.text_or_outer("hello", &smtp.hello);
     let smarthost = global::host_port(block, "smarthost", &smtp.smarthost);
     if smarthost.is_empty() {
-        block.mistake_at("smarthost", "no smarthost, here or as global smtp_smarthost");
+        block.mistake_at(
+            "smarthost",
+            "no smarthost is set; set it here, or as global smtp_smarthost",
+        );
     }
     if from.is_empty() {
-        block.mistake_at("from", "no from, here or as global smtp_from");
+        block.mistake_at("from", "no from address is set; set it here, or as global smtp_from");
     }
     let auth_username = block.text_or_outer("auth_username", &smtp.auth_username);
     let auth_password = secret(block, "auth_password", "auth_password_file", &smtp.auth_password);
@@ -294,7 +297,10 @@ fn addresses(call: &Call<'_>, key: &str, text: &str) -> Result<Vec<Address>, Sen
     address::addresses(text).map_err(|error| {
         match call.parts.variables.without_values(text.to_owned(), None) == text {
             true => error.prefixed(key),
-            false => SendError::invalid(format!("{key}: no address at a place in its variable")),
+            false => SendError::invalid(format!(
+                "{key}: no address at the expected position; check the value of its environment \
+                 variable"
+            )),
         }
     })
 }
@@ -355,7 +361,7 @@ impl Notify for Sender {
         }
         let group_key = call.context.group_key.to_string();
         for (address, reply) in &delivery.postponed {
-            warn!(%group_key, %address, reply, "recipient postponed, will retry");
+            warn!(%group_key, %address, reply, "the mail server deferred a recipient, will retry");
         }
         let missed = delivery.log_refused(&group_key);
         let letter = Letter { to: delivery.waiting(), ..letter };

@@ -45,13 +45,17 @@ impl PostponedMail {
             match sender.deliver(letter, &Context::default()).await {
                 Ok(delivery) => {
                     if delivery.delivered {
-                        info!(%group_key, "postponed mail sent");
+                        info!(%group_key, "mail sent to deferred recipients");
                     }
                     has_missed |= delivery.log_refused(group_key);
                     letter.to = delivery.waiting();
                 }
                 Err(error) => {
-                    warn!(%group_key, error = scrub::text(&report(&error)), "postponed mail failed, will retry");
+                    warn!(
+                        %group_key,
+                        error = scrub::text(&report(&error)),
+                        "cannot send mail to deferred recipients, will retry"
+                    );
                 }
             }
         }
@@ -62,7 +66,12 @@ impl PostponedMail {
 impl Drop for PostponedMail {
     fn drop(&mut self) {
         for address in &self.letter.to {
-            error!(group_key = %self.group_key, %address, "postponed recipient given up, the others have the mail");
+            error!(
+                group_key = %self.group_key,
+                %address,
+                "giving up on a recipient that the mail server deferred; the other recipients got \
+                 the mail"
+            );
         }
     }
 }

@@ -99,7 +99,13 @@ impl MailDelivery {
     /// Logs the recipients who were refused for good, and returns whether there are any.
     pub(super) fn log_refused(&self, group_key: &str) -> bool {
         for (address, reply) in &self.refused {
-            error!(%group_key, %address, reply, "recipient refused, the others have the mail");
+            error!(
+                %group_key,
+                %address,
+                reply,
+                "recipient refused by the mail server, but the other recipients got the mail; \
+                 check the address"
+            );
         }
         !self.refused.is_empty()
     }
@@ -134,7 +140,10 @@ impl MailServer<'_> {
             {
                 return Err(error);
             }
-            debug!(smarthost = self.host, "mail server takes no more connections, mail queued");
+            debug!(
+                smarthost = self.host,
+                "the mail server accepts no more connections; mail queued"
+            );
         }
     }
 
@@ -148,7 +157,7 @@ impl MailServer<'_> {
         if short.is_some() {
             warn!(
                 smarthost = self.host,
-                size_max, "mail too large for the server, a short one is sent"
+                size_max, "mail exceeds the server's size limit; sending a shortened version"
             );
         }
         let mail = short.unwrap_or(&letter.bytes);
@@ -160,7 +169,10 @@ impl MailServer<'_> {
 
         match step("send QUIT command", QUIT_TIMEOUT, dialogue.ask("QUIT", 221)).await {
             Err(error) if sent.is_ok() => {
-                debug!(error = %crate::notify::report(&error), "mail server did not say goodbye");
+                debug!(
+                    error = %crate::notify::report(&error),
+                    "the mail server did not confirm the QUIT command"
+                );
             }
             _ => {}
         }
@@ -172,7 +184,7 @@ impl MailServer<'_> {
     /// On a port or a greeting that no server accepts.
     pub(super) fn endpoint(&self) -> Result<(&str, u16), SendError> {
         if self.hello.contains(['\r', '\n']) {
-            return Err(SendError::invalid("hello holds a line break"));
+            return Err(SendError::invalid("the hello setting contains a line break"));
         }
 
         let port = service_port(self.port).ok_or_else(|| {
@@ -246,7 +258,10 @@ impl MailServer<'_> {
                 }
                 // No error of the delivery, or the others would get the mail again.
                 Err(error) => {
-                    warn!(error = %crate::notify::report(&error), "mail server took no second mail");
+                    warn!(
+                        error = %crate::notify::report(&error),
+                        "the mail server did not accept the mail for the remaining recipients"
+                    );
                     goes_on = false;
                 }
             }
