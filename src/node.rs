@@ -37,7 +37,7 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
         warn!(feature, "feature enabled by flag");
     }
     if rustix::process::geteuid().is_root() {
-        warn!("running as root, which nothing here needs: any user will do");
+        warn!("running as root is unnecessary; use an unprivileged user");
     }
     match serve(options) {
         Ok(()) => ExitCode::SUCCESS,

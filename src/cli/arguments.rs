@@ -27,7 +27,7 @@ fn add(word: OsString, depth: usize, read: &mut Vec<OsString>) -> Result<(), Ref
     if let Some(path) = text.strip_prefix('@') {
         if depth == DEPTH_MAX {
             return Err(Refusal::Wrong(format!(
-                "tocsin: error: {text}: argument files lead in a circle\n"
+                "tocsin: error: {text}: argument files include each other in a loop\n"
             )));
         }
         let lines = std::fs::read_to_string(path)

@@ -428,13 +428,17 @@ fn balancer(
         say(&format!("  {} has no servers: lb.yml not written", first.display()));
         return Ok(());
     }
-    for left in &converted.left {
-        let mut left = left.clone();
-        if flags.hide_values {
-            left.line = left.line.split_whitespace().next().unwrap_or_default().to_owned();
+
+    let mut unconverted = converted.left.clone();
+    if flags.hide_values {
+        for one in &mut unconverted {
+            one.line = one.line.split_whitespace().next().unwrap_or_default().to_owned();
         }
-        say(&format!("  {}", joined.locate(&left)));
     }
+    for line in joined.report(&unconverted).lines().filter(|line| !line.is_empty()) {
+        say(&format!("  {line}"));
+    }
+
     if converted.changes_traffic() && !flags.accept_unsupported {
         say("  lb.yml not written: unsupported lines of haproxy.cfg affect traffic (see above); \
              review them, then use --accept-unsupported to convert without them");

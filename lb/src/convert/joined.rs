@@ -3,8 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::UnconvertedLine;
-
 /// The files that `haproxy -f PATH` reads: that file, or the `*.cfg` in that directory by name.
 /// # Errors
 /// The directory cannot be listed.
@@ -48,13 +46,6 @@ impl JoinedFiles {
         &self.text
     }
 
-    /// A line of the joined text, reported with its own file and number.
-    #[must_use]
-    pub fn locate(&self, line: &UnconvertedLine) -> String {
-        let (path, number) = self.origin(line.number);
-        format!("{}: {}", path.display(), UnconvertedLine { number, ..line.clone() })
-    }
-
     /// The file of a line of the joined text, and the line's number in that file.
     pub(super) fn origin(&self, number: usize) -> (&Path, usize) {
         let file = self.starts.iter().rfind(|(start, _)| *start < number).or(self.starts.first());
@@ -83,8 +74,8 @@ mod tests {
         }
         let converted = crate::convert::convert(files.text());
 
-        let left = Vec::from_iter(converted.left.iter().map(|line| files.locate(line)));
+        let report = files.report(&converted.left);
         assert!(converted.yaml.contains("31s"), "{}", converted.yaml);
-        assert!(left.iter().any(|line| line.contains("10.cfg: line 4")), "{left:?}");
+        assert!(report.contains("10.cfg: line 4"), "{report}");
     }
 }

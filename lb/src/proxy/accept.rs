@@ -78,7 +78,10 @@ async fn accept(worker: Arc<Worker>, accepting: ListeningSocket, peers: Workers)
     let listener = match TcpListener::from_std(accepting.listener) {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::error!(error = %error, "cannot accept connections on a frontend port; restart the balancer");
+            tracing::error!(
+                error = %error,
+                "cannot accept connections on a frontend port; restart the balancer"
+            );
             return;
         }
     };

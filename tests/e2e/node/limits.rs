@@ -63,7 +63,7 @@ fn a_runaway_is_limited_across_a_restart_and_named_everywhere() {
     assert_eq!(refusal.status, 400);
     page(node, &sink);
 
-    let named = "Crash{trace} holds ";
+    let named = "Crash{trace} uses ";
     let share = refusal.body.split_once(named).and_then(|(_, rest)| rest.split_once('%'));
     let percent = share.and_then(|(number, _)| number.parse::<u8>().ok());
     assert!(matches!(percent, Some(86..=91)), "{}", refusal.body);

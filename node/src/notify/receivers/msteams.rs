@@ -32,7 +32,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     if !block.rules.shown {
         block.section().warn(
             "Microsoft has retired Teams connectors: create a workflow in Teams and use \
-             msteamsv2_configs",
+             the msteamsv2 integration",
         );
     }
     Config {
