@@ -48,7 +48,7 @@ pub struct Options {
     /// 0: never
     #[arg(help_heading = OWN_FLAGS, long = "config.auto-reload-interval", value_name = "TIME", default_value = "0s", value_parser = duration)]
     pub config_auto_reload_interval: Duration,
-    /// Replace ${NAME} and ${NAME:-default} in the values of the configuration by environment variables
+    /// Expand environment variables in configuration values: ${NAME} or ${NAME:-default}
     #[arg(help_heading = OWN_FLAGS, long = "config.expand-env", value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     pub config_expand_env: bool,
     /// Directory for alerts, silences and the notification log
@@ -59,7 +59,7 @@ pub struct Options {
         default_value = "data/"
     )]
     pub storage_path: PathBuf,
-    /// When a write counts as stored: group: once it is on disk, off: at once
+    /// Whether writes wait for the disk. group: yes, with a shared fsync; off: no
     #[arg(help_heading = OWN_FLAGS, long = "storage.sync", value_name = "WHEN", default_value = "group", value_parser = on_disk(), action = ArgAction::Set)]
     pub storage_sync: bool,
     /// How long to keep expired silences and the notification log
@@ -146,7 +146,7 @@ pub struct Options {
     /// Use the sockets that systemd passes instead of --web.listen-address
     #[arg(long = "web.systemd-socket", value_name = "BOOL", default_value_t = false, default_missing_value = "true", num_args = 0..=1, require_equals = true, action = ArgAction::Set)]
     pub web_systemd_socket: bool,
-    /// File with TLS and users for the web port: web.yml
+    /// File that configures TLS and users for the web port, such as web.yml
     #[arg(long = "web.config.file", value_name = "FILE", default_value = "", value_parser = given::<PathBuf>)]
     pub web_config_file: std::option::Option<PathBuf>,
     /// URL for links in notifications. In a cluster, use the balancer's URL on every node
@@ -173,7 +173,7 @@ pub struct Options {
     /// `enable_feature`, taken apart by [`Options::with_features`].
     #[arg(skip)]
     pub features: Features,
-    /// File with roles, tokens and teams: access.yml
+    /// File with roles, tokens and teams, such as access.yml
     #[arg(help_heading = OWN_FLAGS, long = "web.access-file", value_name = "FILE")]
     pub web_access_file: Option<PathBuf>,
     /// Host names that the node accepts in requests, separated by commas; by default all

@@ -87,7 +87,7 @@ pub(super) struct Global {
         hide_default_value = true
     )]
     pub(super) enable_feature: String,
-    /// Replace ${NAME} in configuration files by environment variables, as the server does with this flag
+    /// Expand environment variables such as ${NAME} in configuration files
     #[arg(global = true, long = "config.expand-env")]
     pub(super) expand_env: bool,
     /// Merge these teams' files into a local configuration, as the server does with this flag
@@ -281,7 +281,7 @@ pub(super) struct AlertOwnerFlags {
     /// Only alerts that this person has acknowledged
     #[arg(long, value_name = "NAME")]
     pub(super) owner: Option<String>,
-    /// As for `alert ack`; resolved alerts match too
+    /// Matchers, such as name=value; resolved alerts match too
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -289,7 +289,7 @@ pub(super) struct AlertOwnerFlags {
 /// Which alerts.
 #[derive(Debug, Args)]
 pub(super) struct AlertExplainFlags {
-    /// As for `alert query`, but alerts in any state match
+    /// Matchers, such as name=value; alerts in any state match
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -300,7 +300,7 @@ pub(super) struct AlertPreviewFlags {
     /// Use the routes, receivers and templates of this file in place of the server's
     #[arg(long = "config.file", value_name = "FILE", value_parser = existing_file)]
     pub(super) file: Option<PathBuf>,
-    /// With --config.file: the address for links, as the node's flag of this name
+    /// With --config.file: URL for links in notifications
     #[arg(long = "web.external-url", value_name = "URL")]
     pub(super) external_url: Option<String>,
     /// With --config.file: the wording of built-in messages, alertmanager or readable
@@ -314,7 +314,7 @@ pub(super) struct AlertPreviewFlags {
     /// Only receivers whose whole name matches
     #[arg(long, short, value_name = "REGEX")]
     pub(super) receiver: Option<String>,
-    /// As for `alert query`, but alerts in any state match
+    /// Matchers, such as name=value; alerts in any state match
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -322,13 +322,13 @@ pub(super) struct AlertPreviewFlags {
 /// Which outages.
 #[derive(Debug, Args)]
 pub(super) struct AlertHistoryFlags {
-    /// `night` (18:00 to 09:00), or a length up to now, such as 7d
+    /// Period to show: `night` (18:00 to 09:00), or a duration that ends now, such as 7d
     #[arg(long, value_name = "PERIOD", default_value = "24h")]
     pub(super) period: String,
-    /// Replaces the start of the period
+    /// Start of the period
     #[arg(long, value_name = "TIME")]
     pub(super) from: Option<String>,
-    /// Replaces the end of the period
+    /// End of the period
     #[arg(long, value_name = "TIME")]
     pub(super) to: Option<String>,
     /// Only groups of this receiver
@@ -340,7 +340,7 @@ pub(super) struct AlertHistoryFlags {
     /// Skip this many of the latest outages
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) offset: usize,
-    /// As for `alert query`; only these alerts count
+    /// Matchers, such as name=value; only matching alerts are included
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -357,7 +357,7 @@ pub(super) struct AlertReportFlags {
     /// Write CSV
     #[arg(long)]
     pub(super) csv: bool,
-    /// As for `alert query`, but resolved alerts match too
+    /// Matchers, such as name=value; resolved alerts match too
     #[arg(value_name = "MATCHER")]
     pub(super) matchers: Vec<String>,
 }
@@ -399,7 +399,7 @@ pub(super) struct SilenceAddFlags {
     /// Start, such as 2026-11-22T10:00:00Z or 'tomorrow 9am', or start and end: 'tomorrow 9:00 to 11:00'
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     pub(super) start: String,
-    /// End, such as 2026-11-22T12:00:00+01:00, 18:00 or 'monday 9am', in place of a duration
+    /// End time instead of a duration, such as 18:00, 'monday 9am' or 2026-11-22T12:00:00+01:00
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     pub(super) end: String,
     /// Comment: why this is silenced
@@ -475,7 +475,7 @@ pub(super) struct SilenceUpdateFlags {
     /// Start, such as 2026-11-22T10:00:00Z or 'tomorrow 9am', or start and end: 'tomorrow 9:00 to 11:00'
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     pub(super) start: String,
-    /// End, such as 2026-11-22T12:00:00+01:00, 18:00 or 'monday 9am', in place of a duration
+    /// End time instead of a duration, such as 18:00, 'monday 9am' or 2026-11-22T12:00:00+01:00
     #[arg(long, value_name = "TIME", default_value = "", hide_default_value = true)]
     pub(super) end: String,
     /// Comment: why this is silenced
@@ -489,7 +489,7 @@ pub(super) struct SilenceUpdateFlags {
 /// Which files.
 #[derive(Debug, Args)]
 pub(super) struct CheckConfigFlags {
-    /// Fail if there are warnings
+    /// Fail if there are warnings; advice does not count
     #[arg(long)]
     pub(super) strict: bool,
     /// Files to check; by default standard input

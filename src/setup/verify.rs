@@ -23,7 +23,7 @@ pub(crate) struct Running {
     /// The balancer's stats dashboard
     #[arg(long, value_name = "URL")]
     stats: Option<String>,
-    /// How long to wait for readiness or for the servers
+    /// How long to wait until the node is ready, or until all of the balancer's servers are up
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
     /// Send a silenced alert, and look for the alert on every node

@@ -111,7 +111,7 @@ fn read_export<'a>(rest: &mut &'a str, found: &mut Vec<&'a str>) -> Result<(), S
         let value = values.next().ok_or("the array is not closed")?;
         found.push(
             value
-                .map_err(|error| format!("{error} (counted from the start of this silence)"))?
+                .map_err(|error| format!("{error} of the silence that starts here"))?
                 .get(),
         );
 
