@@ -190,7 +190,15 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
     match expanded {
         Some(expanded) => hide_variables(&mut all, expanded),
         None => {
-            let keys = ["global", "route", "receivers", "tracing", "event_recorder"];
+            let keys = [
+                "global",
+                "route",
+                "receivers",
+                "time_intervals",
+                "mute_time_intervals",
+                "tracing",
+                "event_recorder",
+            ];
             warn_of_variables(root, &keys, VARIABLES_HINT);
         }
     }

@@ -25,9 +25,9 @@ pub(super) struct Episode {
 pub(super) fn advice(episodes: &[Episode]) -> String {
     let paragraph = |name| {
         format!(
-            "\nAlerts that differ only in the label {name} keep replacing each other, which causes \
-             false resolutions and repeated notifications. If the label holds a measured value, \
-             such as {{{{ $value }}}}, move it to the rule's annotations.\n"
+            "\nAlerts that differ only in the label {name} keep replacing each other. If the \
+             label holds a measured value, such as {{{{ $value }}}}, those resolutions are false: \
+             move the value to the rule's annotations.\n"
         )
     };
     measured_labels(episodes).into_iter().map(paragraph).collect()
@@ -59,15 +59,17 @@ fn replace_each_other(mut episodes: Vec<&Episode>) -> bool {
     episodes.sort_by_key(|episode| episode.start);
 
     let mut replacements = 0;
+    let mut overlaps = 0;
     for (old, new) in episodes.iter().zip(&episodes[1..]) {
         if since(old.end, new.start) > OVERLAP_MAX {
-            return false;
-        }
-        if old.labels != new.labels && since(new.start, old.end) <= GAP_MAX {
+            overlaps += 1;
+        } else if old.labels != new.labels && since(new.start, old.end) <= GAP_MAX {
             replacements += 1;
         }
     }
-    replacements >= REPLACEMENTS_MIN
+
+    // After a restart of the sender, an old alert lasts until it expires.
+    replacements >= REPLACEMENTS_MIN && replacements > 2 * overlaps
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tocsin_core::label::Labels;
-use tocsin_core::route::Routes;
+use tocsin_core::route::{Route, Routes};
 use tocsin_node::config::Config;
 
 /// A line for each such receiver that could notify somebody.
@@ -38,11 +38,16 @@ fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a st
         };
 
         matching.insert(index);
-        if routes.get(last).is_some_and(|child| child.continues) {
+        if routes.get(last).is_some_and(|child| child.continues && !is_team_root(child, route)) {
             skipped.insert(&*route.receiver);
         }
     }
     &skipped - &notified
+}
+
+/// Team files and prometheus-operator add `continue` themselves, and prefix their receivers' names.
+fn is_team_root(route: &Route, parent: &Route) -> bool {
+    route.receiver.contains('/') && !parent.receiver.contains('/')
 }
 
 #[cfg(test)]
@@ -62,6 +67,7 @@ mod tests {
         for (children, expected) in [
             (vec![leaf("pager", true)], &["chat"][..]),
             (vec![leaf("pager", false)], &[]),
+            (vec![route("db/chat", true, vec![leaf("db/pager", true)])], &["db/chat"]),
             (vec![leaf("pager", true), leaf("mail", false)], &[]),
             (vec![leaf("chat", true), leaf("pager", true)], &[]),
             (vec![route("team", true, vec![leaf("pager", true)])], &["chat", "team"]),

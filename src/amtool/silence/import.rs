@@ -109,11 +109,8 @@ fn read_export<'a>(rest: &mut &'a str, found: &mut Vec<&'a str>) -> Result<(), S
     while !skip(rest, "]") {
         let mut values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
         let value = values.next().ok_or("the array is not closed")?;
-        found.push(
-            value
-                .map_err(|error| format!("{error} of the silence that starts here"))?
-                .get(),
-        );
+        found
+            .push(value.map_err(|error| format!("{error} of the silence that starts here"))?.get());
 
         *rest = &rest[values.byte_offset()..];
         if !skip(rest, ",") && !rest.starts_with(']') {

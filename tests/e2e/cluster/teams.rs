@@ -156,7 +156,11 @@ fn a_broken_file_harms_only_its_team() {
     backup.current_dir(&nodes[0].directory).args(["backup", "b.tgz"]).args(flags);
     let output = backup.output().expect("it runs");
     let summary = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(summary.contains("team db runs") && !summary.contains("team web runs"), "{summary}");
+    assert!(
+        summary.contains("configuration of team db:")
+            && !summary.contains("configuration of team web:"),
+        "{summary}"
+    );
 
     // A team is removed only when no node has its file.
     let remove = |node: &Node| {

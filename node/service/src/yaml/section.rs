@@ -193,7 +193,10 @@ pub(super) fn read<T>(
     let mut mistakes = report.mistakes.into_inner();
     for mistake in &mut mistakes {
         if let Some(cause) = mistake.place.and_then(|place| causes.get(&place)) {
-            mistake.hint = Some(cause.clone());
+            mistake.hint = Some(match &mistake.hint {
+                Some(own) => format!("{cause}; {own}"),
+                None => cause.clone(),
+            });
         }
     }
 
@@ -507,7 +510,7 @@ impl<'a> Field<'a> {
         self.warning(message.into(), Some(hint.into()), Code::Other);
     }
 
-    /// Sets the hint of every error in this value, because the caller knows their cause.
+    /// Adds a hint to every error in this value, because the caller knows a likely cause.
     pub fn explain_errors(&self, hint: String) {
         self.report.causes.borrow_mut().insert(self.value_place(), hint);
     }

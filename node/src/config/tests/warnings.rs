@@ -306,6 +306,7 @@ fn an_error_in_a_value_with_a_variable_names_the_flag() {
     for text in [
         integration("slack", "api_url: '${SLACK_URL}'"),
         integration("webhook", "url: $URL"),
+        mail("to: a@x.org") + "time_intervals: [{name: a, time_intervals: [{location: $TZ}]}]",
         integration("webhook", "url: 'http://a', max_alerts: '${MAX}'"),
         mail("to: a@x.org").replace("x.org:25", "${HOST:-name:587}"),
         "route: {receiver: '${TEAM}'}\nreceivers: [{name: r}]".to_owned(),
