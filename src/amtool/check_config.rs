@@ -63,7 +63,7 @@ fn check(file: &Path, is_strict: bool, context: &Context<'_>) -> Result<bool, Fa
     }
 
     for advice in templates.iter().flat_map(|all| config.advice(all, None)) {
-        context.console.tell(&format!("advice: {advice}"));
+        context.console.tell(&format!("hint: {advice}"));
     }
 
     if is_strict && !warnings.is_empty() {

@@ -489,7 +489,7 @@ pub(super) struct SilenceUpdateFlags {
 /// Which files.
 #[derive(Debug, Args)]
 pub(super) struct CheckConfigFlags {
-    /// Fail if there are warnings; advice does not count
+    /// Fail if there are warnings; hints do not count
     #[arg(long)]
     pub(super) strict: bool,
     /// Files to check; by default standard input

@@ -159,7 +159,7 @@ fn strict_check_passes_with_advice_and_fails_with_a_warning() {
     let file = directory.path().join("am.yml");
 
     for (setting, prefix, passes) in
-        [("text: Call us", "advice: ", true), ("auth_password: p", "warning: ", false)]
+        [("text: Call us", "hint: ", true), ("auth_password: p", "warning: ", false)]
     {
         let config = format!(
             "route: {{receiver: r}}\nreceivers: [{{name: r, email_configs: \
