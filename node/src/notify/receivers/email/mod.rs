@@ -861,7 +861,7 @@ pub(super) mod tests {
         let server = Smtp::start(&["--refuse-data", "550 5.7.30 Basic authentication is off"]);
 
         let error = send(&server.notifier(PLAIN), &firing()).await.unwrap_err();
-        assert_eq!(error.reason(), FailureReason::AuthError);
+        assert_eq!(error.reason(), crate::notify::FailureReason::AuthError);
     }
 
     #[tokio::test]
