@@ -94,6 +94,7 @@ const WRONG_UNIT: &str = "newer versions name the unit, 0.25 the whole text";
 
 /// All of them.
 pub(super) const DIFFERENCES: &[Difference] = &[
+    error("template", "the help follows the error"),
     error("alert add foo --annotation='x=~y'", "0.25 speaks of labels where annotations are wrong"),
     output("config show -o extended", ADDRESS),
     output("config -o extended", ADDRESS),

@@ -63,7 +63,7 @@ async fn check_same_batch(mut alerts: Vec<AlertInput>, flag: &str) {
     alerts.push(input("Small/a", epoch()));
 
     let reason = post(&node, alerts).await;
-    assert!(reason.contains(flag) && reason.contains("Runaway{instance} holds"), "{reason}");
+    assert!(reason.contains(flag) && reason.contains("Runaway{instance} uses"), "{reason}");
 
     world.run(&[&node], hms(0, 0, 30)).await;
     assert_eq!(world.heard(), ["30 /a: firing Small/a"]);
