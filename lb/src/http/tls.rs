@@ -56,7 +56,7 @@ fn files(options: &TlsBind) -> Result<Vec<(PathBuf, PathBuf)>, TlsError> {
 fn is_file(path: &Path) -> bool {
     let found = optional::present(path, path.metadata());
     let found = found.map_err(|error| {
-        tracing::warn!(error, "skipped an unreadable TLS file; check its permissions")
+        tracing::warn!(error, "skipped an unreadable TLS file; check its permissions");
     });
     found.is_ok_and(|found| found.is_some_and(|file| file.is_file()))
 }

@@ -265,7 +265,7 @@ fn hide_variables(all: &mut ShownSections, expanded: &Expanded) {
 /// Warns of environment variables that are not expanded. The messages name no variable, because the
 /// text may be part of a secret.
 pub(super) fn warn_of_variables(root: &Section<'_>, keys: &[&'static str], hint: &str) {
-    const CAUSE: &str = "environment variables are not replaced";
+    const CAUSE: &str = "environment variables are not expanded";
 
     for key in keys {
         let Some(field) = root.field(key) else { continue };

@@ -31,7 +31,8 @@ pub fn moment(field: &Field<'_>) -> Option<Timestamp> {
     let text = field.text()?;
     let hint = "write it as 2030-01-31T22:00:00Z or 2030-01-31T22:00:00+01:00";
     let wrong = |_| {
-        field.mistake_with_hint(format!("{text:?} is not a date and time with a UTC offset"), hint)
+        let message = format!("{text:?} is not a date and time with a UTC offset");
+        field.mistake_with_hint(message, hint);
     };
     text.parse().map_err(wrong).ok()
 }
