@@ -2,6 +2,7 @@
 //!
 //! Releases exchange this JSON, so fields are only added, each with a default.
 
+pub mod arrivals;
 mod finding;
 pub mod host;
 pub mod refusals;
@@ -149,6 +150,8 @@ pub struct Process {
     pub received: u64,
     /// Notifications that receivers have accepted since the start.
     pub delivered: u64,
+    /// `None` if an older release has written or passed on the report.
+    pub arrivals: Option<arrivals::Arrivals>,
 }
 
 /// How many alerts are at each stage now. Every node holds all alerts of its cluster.

@@ -14,6 +14,7 @@ use tocsin_service::{
 use tracing::info;
 
 use super::{
+    arrival,
     error::ApiError,
     filter::{alert_query, matchers},
     list::{array, streamed},
@@ -41,7 +42,7 @@ pub(super) async fn post(
     let mut inputs = read_alerts(&super::json::text(&bytes))?;
     let denial = take_forbidden(request.actor, &mut inputs);
     let outdated = take_outdated(app, &mut inputs).await;
-    let posted = app.engine.post_alerts(ApiVersion::V2, inputs).await;
+    let posted = arrival::store(app, request, ApiVersion::V2, inputs).await;
     outdated?;
     let mut answer = if let Some(denial) = denial {
         ApiError::Said {

@@ -2,6 +2,7 @@
 
 mod acknowledgements;
 mod alerts;
+mod arrival;
 mod cluster;
 mod error;
 mod filter;

@@ -23,6 +23,7 @@ use super::{
         listed, mark_degraded, mark_outcome, push_fingerprint, read_body, refuse_abandoned,
         take_forbidden, take_outdated,
     },
+    arrival,
     error::{ApiError, json_response, plain_response},
     filter, json,
     json::{JsonError, JsonReader},
@@ -201,7 +202,7 @@ pub(super) async fn post_alerts(
     let mut inputs = read_alerts(&text, names)?;
     let denial = take_forbidden(request.actor, &mut inputs);
     let outdated = take_outdated(app, &mut inputs).await;
-    let posted = app.engine.post_alerts(ApiVersion::V1, inputs).await;
+    let posted = arrival::store(app, request, ApiVersion::V1, inputs).await;
     outdated?;
     let mut answer = if let Some(denial) = denial {
         ApiError::Forbidden([&[denial], &posted.invalid[..]].concat().join("; ")).response()

@@ -20,6 +20,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tocsin_cluster::{ClusterFacts, MemberState, View};
 use tocsin_service::certificate::Expiry;
+use tocsin_service::health::arrivals::{Arrival, Arrivals};
 use tocsin_service::health::host::{self, HostState};
 use tocsin_service::health::refusals::{self, Refusals};
 use tocsin_service::health::{Code, Finding, Process, Report, merge};
@@ -63,6 +64,7 @@ pub(crate) struct Health {
     /// The findings of each balancer, and when they arrived.
     balancers: Mutex<BTreeMap<IpAddr, (Instant, Vec<Finding>)>>,
     backlog: Mutex<Option<CachedBacklog>>,
+    arrivals: Mutex<Arrivals>,
     refusals: Refusals,
     /// Since when some peer has been unreachable in either direction.
     disconnected_since: Mutex<Option<Instant>>,
@@ -90,6 +92,7 @@ impl Health {
             flags,
             balancers: Mutex::default(),
             backlog: Mutex::default(),
+            arrivals: Mutex::default(),
             refusals: Refusals::default(),
             disconnected_since: Mutex::default(),
         }
@@ -134,6 +137,10 @@ impl Health {
 
         let json = serde_json::to_vec(&report).expect("all keys are strings");
         cluster.publish_report(json.into());
+    }
+
+    pub(crate) fn record_arrival(&self, arrival: Arrival) {
+        self.arrivals.lock().last = Some(arrival);
     }
 
     /// Notes a refused post of alerts.
@@ -195,6 +202,7 @@ impl Health {
     fn own_report(&self, view: &View, facts: &ClusterFacts) -> PeerReport {
         let config = self.engine.config();
         let [received, delivered] = self.engine.throughput();
+        let arrivals = *self.arrivals.lock();
 
         PeerReport {
             findings: self.own_findings(view, facts),
@@ -210,6 +218,7 @@ impl Health {
                 flags: self.flags.clone(),
                 received,
                 delivered,
+                arrivals: Some(arrivals),
             },
         }
     }

@@ -1,6 +1,7 @@
 //! The health report for a terminal: nodes, findings, and the verdict last.
 
-use tocsin_service::health::{Finding, Flow, Member, headline};
+use tocsin_service::clock::{Clock as _, SystemClock};
+use tocsin_service::health::{Finding, Flow, Member, arrivals, headline};
 
 use super::fetch::Diagnosis;
 use crate::amtool::table::{Style, Table};
@@ -22,6 +23,10 @@ pub(super) fn render(Diagnosis { source, report }: &Diagnosis) -> String {
         paragraphs.push(format!(
             "Alerts: {firing} firing ({muted} muted), {pending} pending, {failing} failing\n"
         ));
+    }
+    if let Some(text) = arrivals::sentence(&report.members, SystemClock.now()) {
+        // A line break in a node's name must not start a line that poses as a verdict.
+        paragraphs.push(text.replace(char::is_control, " ") + "\n");
     }
 
     paragraphs.extend(report.findings.iter().map(finding));

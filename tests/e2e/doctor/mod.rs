@@ -1,5 +1,6 @@
 //! `tocsin doctor` names faults that are caused on real processes, and nothing else.
 
+mod arrivals;
 mod balancer;
 mod changes;
 mod delivery;

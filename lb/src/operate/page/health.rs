@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use tocsin_service::health::{Finding, Process, Severity};
+use tocsin_service::health::{Finding, Process, Severity, arrivals};
 
 use super::form::{Forms, Rights};
 use super::format::grouped;
@@ -59,7 +59,7 @@ fn with_code(text: &str) -> String {
         .collect()
 }
 
-/// One tile for each stage from receipt to delivery.
+/// The last arrival of alerts, and one tile for each stage from receipt to delivery.
 pub(super) fn alert_path(out: &mut String, forms: &Forms<'_>, backend: &ObservedBackend) {
     if !backend.servers.iter().any(|server| server.may_be_node()) {
         return;
@@ -68,6 +68,9 @@ pub(super) fn alert_path(out: &mut String, forms: &Forms<'_>, backend: &Observed
     let reports = Vec::from_iter(backend.reports());
     let flow = flow(&reports);
     let mut members = members(&reports);
+    if let Some(text) = arrivals::sentence(&members, forms.lb.now()) {
+        let _ = write!(out, "<p>{}</p>", escape(&text));
+    }
     members.retain(|member| member.is_live());
 
     // A sum that lacks a node is unknown.

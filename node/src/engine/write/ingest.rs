@@ -31,6 +31,8 @@ const REASONS_MAX: usize = 100;
 pub struct Posted {
     /// Why alerts were refused: the limit of alerts, then the first hundred reasons in the order of the batch. All other alerts are stored.
     pub invalid: Vec<String>,
+    /// Whether at least one alert was stored.
+    pub has_stored: bool,
     /// Whether a limit is among the reasons.
     pub is_limited: bool,
     /// The batch is in memory, but neither on disk nor on a peer as promised.
@@ -82,6 +84,7 @@ pub(in crate::engine) async fn post(
                 let stored = || shared.tables.alerts.with(fingerprint, |alert| alert.times());
                 shared.losses.observe_post(fingerprint, &alert, stored, now);
                 store(shared, writer, fingerprint, alert, now, keep);
+                posted.has_stored = true;
                 if let Some(bytes) = reserved_bytes {
                     shared.tables.alerts.reserve(fingerprint, bytes);
                 }

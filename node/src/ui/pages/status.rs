@@ -5,7 +5,7 @@ use std::sync::Arc;
 use askama::Template;
 use http::Response;
 use tocsin_cluster::{ClusterStatus, Member, MemberState, PeerFacts, RankPenalty, View};
-use tocsin_service::health::{Code, Finding, headline};
+use tocsin_service::health::{Code, Finding, arrivals, headline};
 use tocsin_service::web::Body;
 
 use super::heartbeats::{self, HeartbeatList};
@@ -20,6 +20,7 @@ use crate::version::BUILD;
 struct StatusPage {
     f: Frame,
     verdict: String,
+    last_alerts: Option<String>,
     clustered: bool,
     authenticated: bool,
     heartbeats: Option<HeartbeatList>,
@@ -149,11 +150,14 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let (numbers, failed) = (engine.totals(), engine.failed_reloads());
     let heartbeats = heartbeats::list(app, request.now);
     let topics = if heartbeats.is_some() { "alerts cluster log silences" } else { f.topics };
+    let report = app.health.report();
+
     answer(
         request,
         &StatusPage {
             f: Frame { topics, ..f },
-            verdict: verdict(&view, &app.health.findings()),
+            verdict: verdict(&view, &report.findings),
+            last_alerts: arrivals::sentence(&report.members, request.now),
             clustered: view.status != ClusterStatus::Disabled,
             authenticated: facts.authenticated,
             heartbeats,
