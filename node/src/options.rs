@@ -19,6 +19,8 @@ use tocsin_service::duration::flag_duration as duration;
 
 use crate::budget::MemoryBudget;
 
+const PEER_SEPARATORS: [char; 3] = [',', ';', ' '];
+
 /// The directory of a dry run below `--storage.path`, and the prefix of its cluster label.
 const DRY_RUN: &str = "dry-run";
 
@@ -224,6 +226,7 @@ impl Options {
         self.check_cluster()?;
         let features = Features { expand_env: self.config_expand_env, ..features };
         let mut options = Self { features, ..self.clone() };
+        options.cluster.peers = self.single_peers();
 
         // Live nodes would take a dry run's ledgers for notifications that were delivered.
         if self.notify_dry_run {
@@ -231,6 +234,25 @@ impl Options {
             options.cluster.label = format!("{DRY_RUN}:{}", self.cluster.label);
         }
         Ok(options)
+    }
+
+    /// One address for each peer. In a list, a host without a port gets this node's cluster port.
+    fn single_peers(&self) -> Vec<String> {
+        let own_port = self.cluster.listen.rsplit(':').next().unwrap_or_default();
+        let with_port = |peer: &str| match peer.rsplit_once(':') {
+            Some((_, port)) if !port.ends_with(']') => peer.to_owned(),
+            _ => format!("{peer}:{own_port}"),
+        };
+
+        let mut peers = Vec::new();
+        for value in &self.cluster.peers {
+            if value.contains(PEER_SEPARATORS) {
+                peers.extend(listed_peers(value).map(with_port));
+            } else {
+                peers.push(value.clone());
+            }
+        }
+        peers
     }
 
     /// What is asked of posted silences.
@@ -266,6 +288,11 @@ impl Options {
             None => Ok(()),
         }
     }
+}
+
+/// The entries in one value of `--cluster.peer`.
+pub fn listed_peers(value: &str) -> impl Iterator<Item = &str> {
+    value.split(PEER_SEPARATORS).filter(|peer| !peer.is_empty())
 }
 
 /// Upstream's empty text is our absence.

@@ -381,6 +381,14 @@ mod tests {
     }
 
     #[test]
+    fn one_peer_flag_may_hold_a_list() {
+        let flags = node("alertmanager --cluster.peer=a:1,b,[::1], --cluster.peer=c:2;[::2]:3");
+        let peers = flags.options(Features::default()).expect("good").cluster.peers;
+
+        assert_eq!(peers, ["a:1", "b:9094", "[::1]:9094", "c:2", "[::2]:3"]);
+    }
+
+    #[test]
     fn peers_and_listeners_may_be_repeated() {
         let flags = node(
             "alertmanager --cluster.peer=a:1 --cluster.peer b:2 --web.listen-address=:1 --web.listen-address=:2",

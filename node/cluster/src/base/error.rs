@@ -25,12 +25,6 @@ pub enum ClusterError {
         /// Its value.
         value: String,
     },
-    /// Several addresses in one `--cluster.peer`.
-    #[error(
-        "--cluster.peer takes one address, but got {0:?}; repeat the flag for each peer, as in \
-         --cluster.peer=a:9094 --cluster.peer=b:9094"
-    )]
-    PeerList(String),
     /// Secrets or certificates.
     #[error("cluster security: {0}")]
     Trust(String),

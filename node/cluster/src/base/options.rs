@@ -108,7 +108,7 @@ pub struct Options {
     /// Name of this node; by default a random one, kept in the storage directory
     #[arg(long = "cluster.peer-name", value_name = "NAME", default_value = "")]
     pub name: String,
-    /// Address of another node (repeatable)
+    /// Address of another node, or a comma-separated list (repeatable)
     #[arg(long = "cluster.peer", value_name = "ADDRESS", action = ArgAction::Append)]
     pub peers: Vec<String>,
     /// How long a node waits for each higher-ranked node before it sends the notification instead

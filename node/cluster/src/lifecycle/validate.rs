@@ -20,9 +20,6 @@ impl Options {
         }
 
         for peer in &self.peers {
-            if peer.trim().contains([',', ';', ' ']) {
-                return Err(ClusterError::PeerList(peer.clone()));
-            }
             split("--cluster.peer", peer)?;
         }
         self.listen_address()?;
@@ -46,22 +43,4 @@ impl Options {
 
 fn split<'a>(flag: &'static str, value: &'a str) -> Result<(&'a str, u16), ClusterError> {
     address::split(value).ok_or_else(|| ClusterError::Address { flag, value: value.to_owned() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_list_in_one_peer_flag_is_refused() {
-        let validate = |peer: &str| {
-            let peers = vec![peer.to_owned()];
-            Options { listen: ":9094".to_owned(), peers, ..Options::default() }.validate()
-        };
-
-        for list in ["a,b", "a:9094,b:9094", "a:9094 b:9094", "[::1]:1;[::2]:1"] {
-            assert!(matches!(validate(list), Err(ClusterError::PeerList(_))), "{list}");
-        }
-        assert!(validate("[::1]:9094").is_ok());
-    }
 }
