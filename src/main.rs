@@ -10,6 +10,7 @@ mod man;
 mod migrate;
 mod node;
 mod secret;
+mod service;
 mod setup;
 mod unit;
 

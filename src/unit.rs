@@ -29,6 +29,14 @@ pub(crate) struct Assignment {
     pub has_comment: bool,
 }
 
+impl Assignment {
+    /// systemd ignores an assignment to any other name, such as `export NAME`.
+    pub(crate) fn has_valid_name(&self) -> bool {
+        self.name.starts_with(|first: char| !first.is_ascii_digit())
+            && self.name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+    }
+}
+
 /// Source: systemd, `src/basic/env-file.c`.
 pub(crate) fn assignments(text: &str) -> Vec<Assignment> {
     let mut found = Vec::new();
@@ -101,7 +109,8 @@ fn assignment(text: &str, start: usize, name: &str) -> Assignment {
 
 /// The variables of an environment file; the last line of a name holds.
 pub(crate) fn variables(text: &str) -> BTreeMap<String, String> {
-    assignments(text).into_iter().map(|set| (set.name, set.value)).collect()
+    let valid = assignments(text).into_iter().filter(Assignment::has_valid_name);
+    valid.map(|set| (set.name, set.value)).collect()
 }
 
 /// An environment file in which a variable holds these words, on its last line.

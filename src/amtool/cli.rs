@@ -55,7 +55,7 @@ pub(super) struct Global {
     /// Log more, on standard error
     #[arg(global = true, long, short)]
     pub(super) verbose: bool,
-    /// Address of the server, a node or a balancer; http://localhost:9093 if nothing else is set
+    /// Address of the server, a node or a balancer; by default localhost:9093, or this host's service
     #[arg(global = true, long = "alertmanager.url", value_name = "URL")]
     pub(super) alertmanager_url: Option<String>,
     /// Output format: simple, extended or json

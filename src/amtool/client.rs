@@ -2,13 +2,14 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tocsin_node::client::{self, Answer, Request, SendError, report};
 use tocsin_node::config_reader::http::{self as http_config, HttpConfig};
-use url::Url;
+use url::{Position, Url};
 
 use super::failure::Failure;
 use super::wire::Status;
@@ -17,15 +18,19 @@ use super::wire::Status;
 const DEFAULT_SERVER: &str = "localhost:9093";
 /// As much of an answer that is no API's is shown.
 const SHOWN_MAX_CHARS: usize = 300;
+/// A server refuses the wrong scheme at once.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A server.
 #[derive(Clone, Debug)]
-pub(super) struct Client {
+pub(crate) struct Client {
     http: Arc<client::Client>,
     /// With user, password and the path of the API.
     base: Url,
     /// Only speaks HTTP without TLS to this one server, and follows no redirect.
     plain: bool,
+    /// For each request.
+    timeout: Duration,
 }
 
 impl Client {
@@ -33,20 +38,87 @@ impl Client {
     /// # Errors
     /// When the address is none, or the file that says how to speak with it.
     pub(super) fn new(address: &str, http_config: Option<&Path>) -> Result<Self, Failure> {
-        let base = base(address).ok_or_else(|| {
-            format!("invalid server URL {address:?}; write it as http://HOST:9093")
-        })?;
+        let base = valid_base(address)?;
         if http_config.is_some() && (!base.username().is_empty() || base.password().is_some()) {
             let why = "basic authentication and http.config.file are mutually exclusive";
             return Err(why.into());
         }
         let plain = http_config.is_none() && base.scheme() == "http" && !has_proxy();
         let config = match http_config {
-            Some(file) => http_config::load(file).map_err(|mistakes| mistakes.summary())?,
-            None if plain => without_tls(),
+            Some(file) => load(file)?,
+            None if plain => unverified(HttpConfig::default()),
             None => by_default(),
         };
-        Ok(Self { http: Arc::new(build(&config)?), base, plain })
+        Ok(Self { plain, ..Self::with_config(address, &config)? })
+    }
+
+    pub(crate) fn with_config(address: &str, config: &HttpConfig) -> Result<Self, Failure> {
+        let http = Arc::new(build(config)?);
+        Ok(Self { http, base: valid_base(address)?, plain: false, timeout: Duration::MAX })
+    }
+
+    /// A client without credentials and proxy, which accepts any certificate.
+    pub(crate) fn anonymous(address: &str) -> Result<Self, Failure> {
+        Self::with_config(address, &unverified(HttpConfig::default()))
+    }
+
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// The client with the scheme that the server speaks, or `None` if nothing listens. The
+    /// present scheme is tried first, because servers count a request in the wrong one as an error.
+    pub(crate) async fn with_served_scheme(self) -> Option<Self> {
+        let mut other = self.clone();
+        other.base.set_scheme(if self.has_tls() { "http" } else { "https" }).ok()?;
+        other.base.set_port(self.base.port_or_known_default()).ok()?;
+
+        for client in [&self, &other] {
+            let request = Request::new(Method::GET, client.page_url("/-/healthy"));
+            match tokio::time::timeout(PROBE_TIMEOUT, client.http.fetch(request)).await {
+                Ok(Err(error)) if is_refused(&error) => return None,
+                Ok(Err(_) | Ok(Answer { status: 400, .. })) => {}
+                Ok(Ok(_)) | Err(_) => return Some(client.clone()),
+            }
+        }
+
+        // Both fail if the server demands a client certificate.
+        Some(if self.has_tls() { self } else { other })
+    }
+
+    pub(super) fn has_tls(&self) -> bool {
+        self.base.scheme() == "https"
+    }
+
+    /// The server's URL, without credentials.
+    pub(crate) fn address(&self) -> String {
+        format!("{}://{}", self.base.scheme(), self.name())
+    }
+
+    /// Host, port and route prefix.
+    pub(crate) fn name(&self) -> &str {
+        self.base[Position::BeforeHost..Position::AfterPath].trim_end_matches("/api/v2")
+    }
+
+    /// The status of a GET outside the API, such as of `/-/ready`.
+    pub(crate) async fn page_status(&self, path: &str) -> Result<u16, Failure> {
+        Ok(self.exchange(&Method::GET, &self.page_url(path), None).await?.status)
+    }
+
+    /// The text of a successful GET outside the API, such as of `/metrics`.
+    pub(crate) async fn page(&self, path: &str) -> Result<String, Failure> {
+        let body = self.ask(Method::GET, self.page_url(path), None).await?;
+        Ok(String::from_utf8_lossy(&body).into_owned())
+    }
+
+    /// `path` may end with a query.
+    fn page_url(&self, path: &str) -> Url {
+        let (path, query) = path.split_once('?').map_or((path, None), |(a, b)| (a, Some(b)));
+
+        let mut url = self.base.clone();
+        url.set_path(&format!("{}{path}", self.base.path().trim_end_matches("/api/v2")));
+        url.set_query(query);
+        url
     }
 
     /// The answer to a GET, whatever it is.
@@ -99,7 +171,7 @@ impl Client {
     /// The answer to a GET as a value.
     /// # Errors
     /// Also when it is no such value.
-    pub(super) async fn read<T: DeserializeOwned>(
+    pub(crate) async fn read<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &[(&str, &str)],
@@ -130,7 +202,7 @@ impl Client {
     /// The answer to a POST of a JSON document.
     /// # Errors
     /// When there is none, or its status is no success.
-    pub(super) async fn post(&self, path: &str, body: &impl Serialize) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn post(&self, path: &str, body: &impl Serialize) -> Result<Vec<u8>, Failure> {
         let body = serde_json::to_vec(body).map_err(Failure::why)?;
         self.ask(Method::POST, self.url(path)?, Some(body)).await
     }
@@ -138,7 +210,7 @@ impl Client {
     /// Deletes.
     /// # Errors
     /// When there is no answer, or its status is no success.
-    pub(super) async fn delete(&self, path: &str) -> Result<(), Failure> {
+    pub(crate) async fn delete(&self, path: &str) -> Result<(), Failure> {
         self.ask(Method::DELETE, self.url(path)?, None).await.map(|_| ())
     }
 
@@ -173,14 +245,14 @@ impl Client {
             Some(body) => Request::json(method.clone(), url.clone(), body),
             None => Request::new(method.clone(), url.clone()),
         };
-        let mut answer = self.http.fetch(request.clone()).await;
+        let failure = |why: &str| format!("{} \"{}\": {why}", verb(method), shown(url));
+
+        let answer = tokio::time::timeout(self.timeout, self.http.fetch(request.clone())).await;
+        let mut answer = answer.map_err(|_| failure("the request timed out"))?;
         if self.plain && answer.as_ref().is_ok_and(|answer| (300..400).contains(&answer.status)) {
             answer = build(&by_default())?.fetch(request).await;
         }
-        answer.map_err(|error| {
-            let (verb, shown) = (verb(method), shown(url));
-            Failure::Why(format!("{verb} \"{shown}\": {}", network(&error, url)))
-        })
+        answer.map_err(|error| failure(&network(&error, url)).into())
     }
 }
 
@@ -217,12 +289,26 @@ pub(super) fn by_default() -> HttpConfig {
     config
 }
 
-/// For an address without TLS: the system's certificates, which cost more than all else here, are not read.
-/// No connection with TLS is made with it, so that none is trusted blindly.
-fn without_tls() -> HttpConfig {
-    let mut config = HttpConfig { follow_redirects: false, ..HttpConfig::default() };
+/// Reads the file of `--http.config.file`.
+pub(crate) fn load(file: &Path) -> Result<HttpConfig, Failure> {
+    http_config::load(file).map_err(|mistakes| mistakes.summary().into())
+}
+
+/// Accepts any certificate, and therefore follows no redirect. For an address without TLS, this
+/// saves reading the system's certificates, which costs more than the request.
+pub(super) fn unverified(mut config: HttpConfig) -> HttpConfig {
+    config.follow_redirects = false;
     config.tls.insecure_skip_verify = true;
     config
+}
+
+pub(super) fn is_refused(error: &SendError) -> bool {
+    report(error).ends_with("connection refused")
+}
+
+fn valid_base(address: &str) -> Result<Url, String> {
+    base(address)
+        .ok_or_else(|| format!("invalid server URL {address:?}; write it as http://HOST:9093"))
 }
 
 /// Whether requests without TLS may go through a proxy, which may itself want TLS.
@@ -278,7 +364,7 @@ fn verb(method: &Method) -> &'static str {
 /// What the network has said; the most frequent case in the words that people know.
 fn network(error: &SendError, url: &Url) -> String {
     let why = report(error);
-    if why.ends_with("connection refused") {
+    if is_refused(error) {
         let host = url.host_str().unwrap_or("");
         let port = url.port_or_known_default().unwrap_or(0);
         let hint = match url.port() {

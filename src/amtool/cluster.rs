@@ -38,7 +38,7 @@ pub(super) async fn run(flags: &WatchFlags, context: &Context<'_>) -> Result<(),
 /// A line for each fault. Scripts rely on standard output and the exit code, so a server without
 /// a health report, or with a slow one, is no error.
 async fn warnings(context: &Context<'_>) -> Option<String> {
-    let client = context.connect().ok()?;
+    let client = context.connect().await.ok()?;
     let request = client.read::<Report>("/status/health", &[]);
     let report = tokio::time::timeout(context.timeout() / 10, request).await.ok()?.ok()?;
 

@@ -9,6 +9,7 @@ use super::cli::{COMPATIBLE, Global, Output};
 use super::client::Client;
 use super::console::Console;
 use super::failure::Failure;
+use super::local;
 use super::moment::Moment;
 use super::wire::Status;
 use crate::logging::{self, Format, Threshold};
@@ -79,7 +80,7 @@ impl<'a> Context<'a> {
     /// # Errors
     /// When the address is none.
     pub(super) async fn client(&self) -> Result<Client, Failure> {
-        let client = self.connect()?;
+        let client = self.connect().await?;
         if !self.flags.no_version_check
             && let Ok(status) = client.status().await
         {
@@ -92,7 +93,7 @@ impl<'a> Context<'a> {
     /// # Errors
     /// When there is no answer.
     pub(super) async fn status(&self) -> Result<Status, Failure> {
-        let status = self.connect()?.status().await?;
+        let status = self.connect().await?.status().await?;
         if !self.flags.no_version_check {
             self.compare(&status);
         }
@@ -103,13 +104,17 @@ impl<'a> Context<'a> {
     /// # Errors
     /// When there is no answer.
     pub(super) async fn raw_status(&self) -> Result<Vec<u8>, Failure> {
-        self.connect()?.get("/status", &[]).await
+        self.connect().await?.get("/status", &[]).await
     }
 
     /// The server, without a request for its version.
-    pub(super) fn connect(&self) -> Result<Client, Failure> {
-        let url = self.flags.alertmanager_url.as_deref().unwrap_or_default();
-        Client::new(url, self.flags.http_config_file.as_deref())
+    pub(super) async fn connect(&self) -> Result<Client, Failure> {
+        let http_config = self.flags.http_config_file.as_deref();
+
+        match self.flags.alertmanager_url.as_deref() {
+            None | Some("") => local::client(http_config).await,
+            Some(url) => Client::new(url, http_config),
+        }
     }
 
     fn compare(&self, status: &Status) {

@@ -2,7 +2,7 @@
 
 /// The only two ways to fail.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(crate) enum Failure {
     /// One line for standard error, without the program's name.
     Why(String),
     /// Everything has been said already.
@@ -20,6 +20,15 @@ impl Failure {
         match self {
             Self::Why(why) => Self::Why(format!("{what}: {why}")),
             Self::Told => Self::Told,
+        }
+    }
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Why(why) => why,
+            Failure::Told => Self::new(),
         }
     }
 }

@@ -8,11 +8,11 @@ use std::process::Command;
 
 use tocsin_service::optional;
 
-use super::flags_file::{ARGS, Flag};
 use super::merge::SECRET_PATH;
-use super::service::Start;
-use super::{Result, Service, output, own_program, print, warn};
+use super::{Result, output, own_program, print, warn, warn_of_ignored_lines};
 use crate::cli::{self, Refusal};
+use crate::service::flags_file::{ARGS, Flag};
+use crate::service::{Service, Start};
 
 /// The variables in which the units name their files.
 const PATH_VARIABLES: [&str; 5] = [
@@ -46,7 +46,13 @@ pub(crate) struct Check {
 
 impl Check {
     pub(super) fn run(&self) -> Result<()> {
-        let start = self.service.start(&self.service.source()?.text)?;
+        let file = self.service.source()?;
+        // A node's file is the result of `merge`, which has named the lines of the original.
+        if self.service.role == "lb" {
+            warn_of_ignored_lines(&file);
+        }
+
+        let start = self.service.start(&file.text)?;
         if self.allow_missing
             && let Some(path) = self.missing_flags(&start)
         {

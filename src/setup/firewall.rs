@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::{Result, output, warn};
+use super::{Result, output, print, warn, warn_at_end};
 use crate::unit;
 
 const EVERYBODY: &str = "any";
@@ -13,7 +13,7 @@ const UNKNOWN: &str = "unknown";
 /// Zones that other programs create for this host's own guests.
 const GUEST_ZONES: [&str; 4] = ["docker", "libvirt", "libvirt-routed", "nm-shared"];
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Query {
     /// The active firewall
     #[arg(value_parser = ["ufw", "firewalld", "none"])]
@@ -28,11 +28,28 @@ pub(crate) struct Query {
     /// The networks to allow, separated by spaces
     #[arg(long, value_name = "CIDRS", default_value = "")]
     allow_from: String,
+    /// The ports of the service before this run. Unless all are open to everybody, no port is
+    /// opened to everybody
+    #[arg(long, value_name = "PORT", num_args = 0..)]
+    ports_before: Vec<u16>,
+    /// The ports of the service after this run
+    #[arg(long, value_name = "PORT", num_args = 0..)]
+    ports_after: Vec<u16>,
 }
 
+/// A rule that applies to connections from other hosts to the port.
 struct Rule {
     admits: bool,
     source: String,
+    /// The text of the rule, if the rule names no port.
+    portless: Option<String>,
+}
+
+impl Rule {
+    /// A denial without a port, such as a ban by fail2ban, is no decision about the service.
+    fn covers_port(&self) -> bool {
+        self.admits || self.portless.is_none()
+    }
 }
 
 /// Runs the firewall's command with these arguments, and returns the output.
@@ -40,12 +57,54 @@ type Ask<'a> = &'a dyn Fn(&[&str]) -> Result<String>;
 
 impl Query {
     pub(super) fn answer(&self) -> Result<String> {
-        let rules = match self.firewall.as_str() {
-            "ufw" => self.ufw_rules(&|words| output("ufw", words))?,
-            "firewalld" => self.firewalld_rules(&|words| output("firewall-cmd", words))?,
-            _ => Vec::new(),
-        };
-        Ok(self.sources(&rules).iter().map(|source| format!("{source}\n")).collect())
+        let rules = self.rules()?;
+        let would_open = self.allow_from.trim().is_empty() && !rules.iter().any(Rule::covers_port);
+        if would_open && self.was_restricted()? {
+            return self.keep_closed().map(|()| String::new());
+        }
+
+        let sources = self.sources(&rules);
+        self.warn_of_denials(&rules, &sources);
+        Ok(sources.iter().map(|source| format!("{source}\n")).collect())
+    }
+
+    fn rules(&self) -> Result<Vec<Rule>> {
+        match self.firewall.as_str() {
+            "ufw" => self.ufw_rules(&|words| output("ufw", words)),
+            "firewalld" => self.firewalld_rules(&|words| output("firewall-cmd", words)),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    fn was_restricted(&self) -> Result<bool> {
+        if self.firewall == "none" {
+            return Ok(false);
+        }
+
+        for &port in &self.ports_before {
+            if !admit(&Self { port, ..self.clone() }.rules()?, EVERYBODY) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Fails if the port replaces another one, because the clients would be shut out.
+    fn keep_closed(&self) -> Result<()> {
+        const HINT: &str = "add a firewall rule, or add --allow-from to tocsin_setup_options";
+
+        let port = self.port;
+        let loses_port = self.ports_before.iter().any(|old| !self.ports_after.contains(old));
+        if loses_port && !self.ports_before.contains(&port) {
+            print("error=firewall_blocks_port\n")?;
+            return Err(format!(
+                "the firewall is restricted, and blocks the new port {port}; {HINT}"
+            ));
+        }
+
+        let text = format!("port {port} stays closed; to open the port, {HINT}");
+        warn_at_end("port_stays_closed", &text);
+        Ok(())
     }
 
     fn sources(&self, rules: &[Rule]) -> Vec<&str> {
@@ -66,15 +125,26 @@ impl Query {
             return sources;
         }
 
-        if is_open || rules.is_empty() {
+        let covering = Vec::from_iter(rules.iter().filter(|rule| rule.covers_port()));
+        let portless: Option<BTreeSet<&str>> =
+            covering.iter().map(|rule| rule.portless.as_deref()).collect();
+
+        if is_open || covering.is_empty() {
             warn(&format!("port {port} is open to everybody; use --allow-from to restrict access"));
+        } else if let Some(texts) = portless {
+            let text = format!(
+                "port {port} accepts only the clients of `{}`; to admit others, such as \
+                 Prometheus or a balancer, run the setup with --allow-from NETWORK",
+                Vec::from_iter(texts).join("`, `")
+            );
+            warn_at_end("firewall_restricts_port", &text);
         } else {
             warn(&format!(
                 "port {port} already has firewall rules, which were left unchanged; use \
                  --allow-from to allow more clients"
             ));
         }
-        if rules.is_empty() {
+        if covering.is_empty() {
             return vec![EVERYBODY];
         }
 
@@ -85,6 +155,26 @@ impl Query {
             ));
         }
         Vec::new()
+    }
+
+    /// An existing denial takes precedence over a new rule.
+    fn warn_of_denials(&self, rules: &[Rule], sources: &[&str]) {
+        let peers = self.peers.iter().map(String::as_str);
+
+        for source in BTreeSet::from_iter(sources.iter().copied().chain(peers)) {
+            let Some(denial) = deciding(rules, source).filter(|rule| !rule.admits) else {
+                continue;
+            };
+
+            let rule = denial.portless.as_ref().map(|text| format!("`{text}`"));
+            let text = format!(
+                "{} denies connections from {source} to port {}; remove that rule, or put an \
+                 allowance before it",
+                rule.as_deref().unwrap_or("a firewall rule"),
+                self.port
+            );
+            warn_at_end("firewall_restricts_port", &text);
+        }
     }
 
     fn command_to_close(&self) -> String {
@@ -137,9 +227,11 @@ impl Query {
         let mut words = words.iter().map(String::as_str).take_while(|word| *word != "comment");
         let mut admits = false;
         let mut source = EVERYBODY;
-        let mut is_partial = false;
+        let mut has_source_port = false;
         let mut is_destination = true;
         let mut ports = None;
+        let mut interface = None;
+        let mut destination = EVERYBODY;
 
         while let Some(word) = words.next() {
             match word {
@@ -157,14 +249,21 @@ impl Query {
                 }
                 "to" => {
                     is_destination = true;
-                    is_partial |= words.next() != Some(EVERYBODY);
+                    destination = words.next().unwrap_or(UNKNOWN);
                 }
                 "port" | "app" if is_destination => ports = words.next(),
-                "port" | "app" | "on" => is_partial |= words.next().is_some(),
+                "port" | "app" => has_source_port = words.next().is_some(),
+                "on" => interface = words.next(),
                 _ => ports = Some(word),
             }
         }
 
+        if [source, destination].into_iter().chain(interface).any(is_loopback) {
+            return Ok(None);
+        }
+
+        let text = line.split(" comment ").next().unwrap_or(line);
+        let portless = ports.is_none().then(|| format!("ufw {text}"));
         let covers = match ports {
             None => true,
             Some(ports) if is_port_list(ports) => self.is_in(ports),
@@ -172,11 +271,13 @@ impl Query {
                 // A profile's ports are the only indented lines.
                 Ok(info) => info.lines().any(|line| line.starts_with(' ') && self.is_in(line)),
                 // A rule outlives its profile, and may cover any port.
-                Err(_) => return Ok(Some(Rule { admits, source: UNKNOWN.to_owned() })),
+                Err(_) => return Ok(Some(Rule { admits, source: UNKNOWN.to_owned(), portless })),
             },
         };
+
+        let is_partial = has_source_port || interface.is_some() || destination != EVERYBODY;
         let source = if is_partial && source == EVERYBODY { UNKNOWN } else { source };
-        Ok(covers.then(|| Rule { admits, source: source.to_owned() }))
+        Ok(covers.then(|| Rule { admits, source: source.to_owned(), portless }))
     }
 
     /// The runtime and permanent rules of all zones in use.
@@ -190,8 +291,10 @@ impl Query {
         let mut rules = Vec::new();
         for listing in zones.map(|lines| lines.join("\n")) {
             let name = listing.split_whitespace().next().unwrap_or_default();
-            let mut sources = Vec::from_iter(field(&listing, "sources").split_whitespace());
-            let is_bound = !sources.is_empty() || !field(&listing, "interfaces").is_empty();
+            let remote =
+                |key| field(&listing, key).split_whitespace().filter(|it| !is_loopback(it));
+            let mut sources = Vec::from_iter(remote("sources"));
+            let is_bound = !sources.is_empty() || remote("interfaces").next().is_some();
             if is_bound && !GUEST_ZONES.contains(&name) {
                 used.insert(name.to_owned());
             }
@@ -209,12 +312,17 @@ impl Query {
 
     fn zone_rules(&self, listing: &str, sources: &[&str], ask: Ask<'_>) -> Result<Vec<Rule>> {
         let mut rules = Vec::new();
-        let mut add = |admits, sources: &[&str]| {
-            rules.extend(sources.iter().map(|source| Rule { admits, source: (*source).into() }));
+        let mut add = |admits, sources: &[&str], portless: Option<String>| {
+            for &source in sources {
+                rules.push(Rule { admits, source: source.into(), portless: portless.clone() });
+            }
         };
 
-        if field(listing, "target") == "ACCEPT" || self.is_listed(listing, ask)? {
-            add(true, sources);
+        if self.is_listed(listing, ask)? {
+            add(true, sources, None);
+        } else if field(listing, "target") == "ACCEPT" {
+            let zone = listing.split_whitespace().next().unwrap_or_default();
+            add(true, sources, Some(format!("zone {zone}, target ACCEPT")));
         }
 
         // Source: firewalld.richlanguage(5).
@@ -232,9 +340,15 @@ impl Query {
                 (_, _, Some(protocol)) => protocol == "tcp",
                 _ => !has(&["icmp-type"]),
             };
-            if covers && has(&["accept", "reject", "drop"]) {
-                let own = after("source");
-                add(has(&["accept"]), if own.is_some() { own.as_slice() } else { sources });
+            let own = after("source");
+            let is_local = own.into_iter().chain(after("destination")).any(is_loopback);
+            if covers && !is_local && has(&["accept", "reject", "drop"]) {
+                let portless = (!has(&["port", "service"])).then(|| line.trim().to_owned());
+                add(
+                    has(&["accept"]),
+                    if own.is_some() { own.as_slice() } else { sources },
+                    portless,
+                );
             }
         }
         Ok(rules)
@@ -274,9 +388,19 @@ fn field<'a>(listing: &'a str, name: &str) -> &'a str {
     value.unwrap_or_default().trim()
 }
 
-/// The first rule that matches the address decides.
+/// Whether an interface, address or network is only this host's own.
+fn is_loopback(word: &str) -> bool {
+    let address = word.split('/').next().unwrap_or_default();
+    word == "lo" || address.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
 fn admit(rules: &[Rule], address: &str) -> bool {
-    rules.iter().find(|rule| contains(&rule.source, address)).is_some_and(|rule| rule.admits)
+    deciding(rules, address).is_some_and(|rule| rule.admits)
+}
+
+/// The first rule that matches the address decides.
+fn deciding<'a>(rules: &'a [Rule], address: &str) -> Option<&'a Rule> {
+    rules.iter().find(|rule| contains(&rule.source, address))
 }
 
 fn contains(source: &str, address: &str) -> bool {
@@ -307,12 +431,14 @@ mod tests {
             peers: Vec::new(),
             zone: "public".into(),
             allow_from: String::new(),
+            ports_before: Vec::new(),
+            ports_after: Vec::new(),
         }
     }
 
     fn summary(rules: &[Rule]) -> &'static str {
         match rules {
-            [] => NONE,
+            _ if !rules.iter().any(Rule::covers_port) => NONE,
             _ if admit(rules, EVERYBODY) => OPEN,
             _ if admit(rules, "10.0.0.9") => ADMITTED,
             _ => BLOCKED,
@@ -332,6 +458,12 @@ mod tests {
             ("deny 9094\nufw allow from 10.0.0.9", BLOCKED),
             ("allow from 10.0.0.9 to any app 10-nodes", ADMITTED),
             ("allow Removed", BLOCKED),
+            ("reject from 10.0.0.9\nufw allow from 10.0.0.0/8", BLOCKED),
+            ("deny from 10.0.0.9 to any port 9094", BLOCKED),
+            ("reject from 10.0.0.9 comment 'by Fail2Ban'", NONE),
+            ("deny in on eth1", NONE),
+            ("allow in on lo\nufw deny from 127.0.0.0/8\nufw deny from ::1", NONE),
+            ("allow from 127.0.0.1\nufw allow to ::1 port 9094", NONE),
             ("allow OpenSSH", NONE),
             ("allow 19094", NONE),
             ("allow 9094/udp", NONE),
@@ -362,6 +494,10 @@ mod tests {
             ("\trule port port=\"22\" protocol=\"tcp\" accept", NONE),
             ("trusted\n  target: ACCEPT\n  sources: 10.0.0.0/24", ADMITTED),
             ("trusted\n  target: ACCEPT\n  sources: ", NONE),
+            ("trusted\n  target: ACCEPT\n  interfaces: lo\n  sources: 127.0.0.0/8", NONE),
+            ("trusted\n  target: ACCEPT\n  interfaces: lo wg0", BLOCKED),
+            ("\trule source address=\"10.0.0.9\" reject", NONE),
+            ("\trule source address=\"127.0.0.1\" accept", NONE),
             ("work\n  interfaces: eth1\n  ports: 9094/tcp", BLOCKED),
             ("docker\n  target: ACCEPT\n  interfaces: docker0", NONE),
         ] {

@@ -3,13 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
-use tocsin_service::optional;
 use tocsin_service::yaml::{self, Kind, Node, edit::Editor};
 
-use super::flags_file::Flag;
-use super::{Result, Service};
-
-const CONFIG_DIRECTORY: &str = "/etc/tocsin";
+use super::Result;
+use crate::service::Service;
+use crate::service::flags_file::Flag;
+use crate::service::settings::Settings;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Inspection {
@@ -23,56 +22,31 @@ pub(crate) struct Inspection {
 impl Inspection {
     /// A file that is absent or invalid is `null`; `tocsin setup check` names the mistake.
     pub(super) fn json(&self) -> Result<String> {
-        let source = self.service.source()?;
-        let start = self.service.start(&source.text)?;
-        let flags = self.with_included(start.flags)?;
-        let value = |name| flags.iter().rfind(|flag| flag.name() == name).and_then(Flag::value);
+        let settings = Settings::of(&self.service, self.overlay.as_deref())?;
 
-        let mut settings = json!({
-            "flags": Vec::from_iter(flags.iter().map(Flag::as_one_word)),
-            "variables": source.variables(),
-            "environment": start.variables,
+        let mut json = json!({
+            "flags": Vec::from_iter(settings.flags.iter().map(Flag::as_one_word)),
+            "variables": self.service.source()?.variables(),
+            "environment": settings.environment,
+            "ports": Vec::from_iter(settings.listeners()?.iter().map(|listener| listener.port)),
         });
         for (key, flag) in [("web", "web.config.file"), ("access", "web.access-file")] {
-            let text = self.read(value(flag).unwrap_or_default())?;
+            let text = settings.read(settings.value(flag).unwrap_or_default())?;
             let document = yaml::parse(&text, "").ok();
-            settings[key] = document.and_then(|it| it.root().map(as_json)).unwrap_or_default();
+            json[key] = document.and_then(|it| it.root().map(as_json)).unwrap_or_default();
         }
 
         if self.service.role == "lb" {
-            let config = tocsin_lb::config::parse(&self.read("lb.yml")?, "lb.yml").ok();
+            let config = settings.balancer()?;
             let config = config.and_then(|config| serde_json::from_str(&config.to_json()).ok());
-            settings["lb"] = config.unwrap_or_default();
+            json["lb"] = config.unwrap_or_default();
         }
-        Ok(settings.to_string())
+        Ok(json.to_string())
     }
 
-    /// Replaces each `@FILE` by its flags.
-    fn with_included(&self, flags: Vec<Flag>) -> Result<Vec<Flag>> {
-        let mut words = Vec::new();
-        for word in flags.into_iter().flat_map(|flag| flag.words) {
-            match word.strip_prefix('@') {
-                Some(path) => words.extend(self.read(path)?.lines().map(str::to_owned)),
-                None => words.push(word),
-            }
-        }
-
-        words.retain(|word| !word.is_empty() && !word.starts_with('#'));
-        Ok(Flag::list(words))
-    }
-
-    /// An absent file is empty.
-    fn read(&self, name: &str) -> Result<String> {
-        if name.is_empty() {
-            return Ok(String::new());
-        }
-
-        let path = Path::new(CONFIG_DIRECTORY).join(name);
-        let new = self.overlay.as_ref().zip(path.strip_prefix(CONFIG_DIRECTORY).ok());
-        let new = new.map(|(overlay, name)| overlay.join(name));
-        let path =
-            new.filter(|new| optional::may_exist(new)).unwrap_or(self.service.below_root(path));
-        Ok(optional::present(&path, yaml::read_file(&path))?.unwrap_or_default())
+    pub(super) fn ports(&self) -> Result<String> {
+        let listeners = Settings::of(&self.service, self.overlay.as_deref())?.listeners()?;
+        Ok(listeners.iter().map(|listener| format!("{}\n", listener.port)).collect())
     }
 }
 

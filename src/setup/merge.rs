@@ -1,9 +1,11 @@
 //! Merges the options of a run into the node's flags. Omitted options keep their values.
 
+use tocsin_node::options::listed_peers;
 use tocsin_service::optional;
 
-use super::flags_file::{Flag, FlagsFile};
-use super::{Result, Service, warn};
+use super::{Result, warn, warn_of_ignored_lines};
+use crate::service::Service;
+use crate::service::flags_file::{Flag, FlagsFile};
 use crate::{cli, unit};
 
 pub(super) const SECRET_PATH: &str = "/etc/tocsin/cluster.secret";
@@ -59,6 +61,8 @@ impl Wanted {
         if value(&flags, "cluster.tls-config").is_some() {
             flags.retain(|flag| flag.name() != SECRET);
         }
+
+        warn_of_ignored_lines(&source);
         for location in source.overridden() {
             warn(&format!(
                 "{location}: these flags have no effect, because a later line sets ARGS"
@@ -112,7 +116,7 @@ impl Wanted {
 
         let peers = match &self.peers {
             Some(peers) => Vec::from_iter(peers.split_whitespace()),
-            None => named(PEER).filter_map(Flag::value).filter(|peer| !peer.is_empty()).collect(),
+            None => named(PEER).filter_map(Flag::value).flat_map(listed_peers).collect(),
         };
         for (host, own_port) in peers.into_iter().map(split) {
             flags.push(Flag::new(PEER, &join(host, own_port.unwrap_or(port))));

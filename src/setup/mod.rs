@@ -3,30 +3,33 @@
 
 mod check;
 mod firewall;
-mod flags_file;
 mod inspect;
 mod merge;
-mod service;
 mod test_alert;
 mod verify;
 
 use std::io::Write as _;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use service::Service;
+use crate::service::Service;
+use crate::service::flags_file::FlagsFile;
 
 type Result<T> = std::result::Result<T, String>;
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
+/// Names the file in which the script collects the warnings for its last lines.
+const WARNINGS_VARIABLE: &str = "TOCSIN_SETUP_WARNINGS";
 
 /// The commands of `tocsin setup`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Print a service's flags and the names of its file's variables, one on each line
+    /// Print a service's flags, its file's variables and ignored lines, one on each line
     Describe(Service),
     /// Print a service's flags, variables and web settings as JSON, secrets included
     Inspect(inspect::Inspection),
+    /// Print the ports on which a service listens, one on each line
+    Ports(inspect::Inspection),
     /// Print lb.yml with its backends replaced by the JSON on standard input
     Backends {
         /// The balancer's configuration
@@ -46,6 +49,7 @@ pub(crate) fn run(command: &Command) -> ExitCode {
     let result = match command {
         Command::Describe(service) => service.describe().and_then(print),
         Command::Inspect(service) => service.json().and_then(print),
+        Command::Ports(service) => service.ports().and_then(print),
         Command::Backends { file } => inspect::with_backends(file).and_then(print),
         Command::Merge(wanted) => wanted.file().and_then(print),
         Command::Check(check) => check.run(),
@@ -74,19 +78,39 @@ fn warn(text: &str) {
     crate::say(&format!("      warning: {text}\n"));
 }
 
+/// A warning for the run's last lines, with a code for scripts. The script of release 1.1.0
+/// collects no warnings.
+fn warn_at_end(code: &str, text: &str) {
+    let append = |path| std::fs::File::options().append(true).open(path).ok();
+    let file = std::env::var_os(WARNINGS_VARIABLE).and_then(append);
+
+    if file.is_none_or(|mut file| writeln!(file, "{code} {text}").is_err()) {
+        warn(text);
+    }
+}
+
+fn warn_of_ignored_lines(file: &FlagsFile) {
+    for location in file.ignored() {
+        let text = format!(
+            "{location}: systemd ignores this line; to set a variable, write NAME=VALUE without \
+             `export`"
+        );
+        warn_at_end("flags_line_ignored", &text);
+    }
+}
+
 fn own_program() -> Result<std::path::PathBuf> {
     std::env::current_exe()
         .map_err(|error| format!("cannot find the path of the tocsin binary: {error}"))
 }
 
-#[expect(clippy::disallowed_methods, reason = "polls other processes, and has no event loop")]
-fn wait_until(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
-    let start = Instant::now();
-    while !condition() {
+async fn wait_until(timeout: Duration, mut condition: impl AsyncFnMut() -> bool) -> bool {
+    let start = tokio::time::Instant::now();
+    while !condition().await {
         if start.elapsed() >= timeout {
             return false;
         }
-        std::thread::sleep(POLL_EVERY);
+        tokio::time::sleep(POLL_EVERY).await;
     }
     true
 }

@@ -1,84 +1,108 @@
 //! The setup's test alert. Its silence must reach every node first, so that nobody is notified.
 
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
 
-use super::{note, own_program, wait_until, warn};
+use super::{Result, note, wait_until, warn};
+use crate::amtool::client::Client;
 
+const LABEL: &str = "tocsin_setup";
 const REPLICATION_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The first URL receives the alert.
-pub(super) fn run(urls: &[&str]) {
-    let url = urls[0];
-    let label = format!("tocsin_setup={}-{}", Timestamp::now().as_second(), std::process::id());
+pub(super) async fn run(service: &Client, nodes: &[Client]) {
+    let id = format!("{}-{}", Timestamp::now().as_second(), std::process::id());
+    let test = Test { service, nodes, id };
 
-    let comment = "--comment=tocsin-setup checks whether alerts arrive";
-    let add = ["silence", "add", &label, comment, "--author=tocsin-setup", "--duration=10m"];
-    let Some(silence) = amtool(url, &add) else {
-        warn("no test alert was sent, because the silence that mutes it could not be created");
-        return;
+    let silence = match test.add_silence().await {
+        Ok(silence) => silence,
+        Err(error) => {
+            warn(&format!(
+                "no test alert was sent, because the silence that mutes it could not be created: \
+                 {error}"
+            ));
+            return;
+        }
     };
 
-    send(urls, &label);
-    if amtool(url, &["silence", "expire", &silence]).is_none() {
+    if let Err(error) = test.send().await {
+        warn(&format!("the test alert could not be posted: {error}"));
+        // The alert may be firing, so its silence stays.
+        return;
+    }
+
+    if service.delete(&format!("/silence/{silence}")).await.is_err() {
         warn(&format!("the silence {silence} could not be expired; it ends in 10 minutes"));
     }
 }
 
-fn send(urls: &[&str], label: &str) {
-    if !is_everywhere(urls, "silence", &[label]) {
-        warn(
-            "no test alert was sent, because its silence did not reach every node and someone \
-             could have been notified",
-        );
-        return;
-    }
-
-    let add = ["alert", "add", "alertname=TocsinSetup", label];
-    if amtool(urls[0], &add).is_none() {
-        warn("the test alert could not be posted; run `tocsin doctor` to find the cause");
-        return;
-    }
-    is_everywhere(urls, "alert", &["--silenced", label]);
-
-    let now = Timestamp::now();
-    let start = format!("--start={:.0}", now - SignedDuration::from_mins(1));
-    let end = format!("--end={now:.0}");
-    amtool(urls[0], &[&add[..], &[&start, &end]].concat());
+struct Test<'a> {
+    service: &'a Client,
+    nodes: &'a [Client],
+    /// The value of [`LABEL`].
+    id: String,
 }
 
-fn is_everywhere(urls: &[&str], noun: &str, filter: &[&str]) -> bool {
-    let query = [&[noun, "query", "--output=json"], filter].concat();
-    let mut count = 0;
-    for url in urls {
-        if wait_until(REPLICATION_WAIT_MAX, || has_results(url, &query)) {
-            count += 1;
-        } else {
-            warn(&format!(
-                "the test {noun} did not reach {url}; run `tocsin doctor` to find the cause"
-            ));
+impl Test<'_> {
+    async fn add_silence(&self) -> Result<String> {
+        let now = Timestamp::now();
+        let silence = json!({
+            "matchers": [{"name": LABEL, "value": self.id, "isRegex": false}],
+            "startsAt": format!("{now:.3}"),
+            "endsAt": format!("{:.3}", now + SignedDuration::from_mins(10)),
+            "createdBy": "tocsin-setup",
+            "comment": "tocsin-setup checks whether alerts arrive",
+        });
+
+        let response = self.service.post("/silences", &silence).await?;
+        let response: Value = serde_json::from_slice(&response).unwrap_or_default();
+        Ok(response["silenceID"].as_str().unwrap_or_default().to_owned())
+    }
+
+    async fn send(&self) -> Result<()> {
+        if !self.is_everywhere("silence").await {
+            warn(
+                "no test alert was sent, because its silence did not reach every node and someone \
+                 could have been notified",
+            );
+            return Ok(());
         }
+
+        let mut alert = json!({"labels": {"alertname": "TocsinSetup", LABEL: self.id}});
+        self.service.post("/alerts", &[&alert]).await?;
+        self.is_everywhere("alert").await;
+
+        let now = Timestamp::now();
+        alert["startsAt"] = format!("{:.0}", now - SignedDuration::from_mins(1)).into();
+        alert["endsAt"] = format!("{now:.3}").into();
+        self.service.post("/alerts", &[&alert]).await?;
+        Ok(())
     }
 
-    note(&format!("the test {noun} is visible on {count} of {} hosts", urls.len()));
-    count == urls.len()
-}
+    async fn is_everywhere(&self, noun: &str) -> bool {
+        let path = format!("/{noun}s");
+        let filter = format!("{LABEL}=\"{}\"", self.id);
+        let total = self.nodes.len() + 1;
+        let mut count = 0;
 
-fn has_results(url: &str, query: &[&str]) -> bool {
-    let list = amtool(url, query).and_then(|json| serde_json::from_str(&json).ok());
-    list.is_some_and(|list: Vec<serde_json::Value>| !list.is_empty())
-}
+        for host in [self.service].into_iter().chain(self.nodes) {
+            let is_listed = async || {
+                let list = host.read::<Vec<Value>>(&path, &[("filter", &filter)]).await;
+                list.is_ok_and(|list| !list.is_empty())
+            };
 
-/// The output, or `None` after a failure. amtool has its own timeout.
-fn amtool(url: &str, words: &[&str]) -> Option<String> {
-    let mut command = Command::new(own_program().ok()?);
-    command.args(["amtool", &format!("--alertmanager.url={url}")]).args(words);
-    if !words.contains(&"query") {
-        command.stderr(Stdio::inherit());
+            if wait_until(REPLICATION_WAIT_MAX, is_listed).await {
+                count += 1;
+            } else {
+                warn(&format!(
+                    "the test {noun} did not reach {}; run `tocsin doctor` to find the cause",
+                    host.address()
+                ));
+            }
+        }
+
+        note(&format!("the test {noun} is visible on {count} of {total} hosts"));
+        count == total
     }
-
-    let output = command.output().ok().filter(|output| output.status.success())?;
-    Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

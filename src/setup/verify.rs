@@ -1,10 +1,15 @@
 //! Verifies a service that answers: its readiness, its peers or servers, and a test alert.
 
-use std::process::Command;
 use std::time::Duration;
 
-use super::{Result, note, test_alert, wait_until, warn};
+use futures_util::future::join_all;
+use serde_json::Value;
+use url::{Position, Url};
 
+use super::{Result, note, test_alert, wait_until, warn};
+use crate::amtool::client::Client;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The column `status` of the stats dashboard's CSV.
 const STATUS_COLUMN: usize = 17;
 
@@ -32,35 +37,44 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Only a single node that is not ready is an error, because other nodes may be set up later.
     pub(super) fn verify(&self) -> Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.map_err(|error| error.to_string())?.block_on(self.run())
+    }
+
+    async fn run(&self) -> Result<()> {
+        let service = connect(&self.url)?;
         let timeout = Duration::from_secs(self.timeout);
-        if self.role == "node" {
-            self.verify_node(timeout)?;
-        } else if let Some(page) = &self.stats {
-            verify_servers(page, timeout);
+
+        if !matches!(service.page_status("/-/healthy").await, Ok(200)) {
+            note(
+                "the service requires a password, client certificate or route prefix, so the \
+                 remaining checks were skipped and no test alert was sent",
+            );
+            return Ok(());
         }
 
-        if self.test_alert && self.url.starts_with("https:") {
-            note(
-                "no test alert was sent, because the service uses TLS and its certificate may \
-                 not be valid for the local address",
-            );
-        } else if self.test_alert {
-            test_alert::run(&self.answering());
+        if self.role == "node" {
+            self.verify_node(&service, timeout).await?;
+        } else if let Some(page) = &self.stats {
+            verify_servers(page, timeout).await?;
+        }
+
+        if self.test_alert {
+            test_alert::run(&service, &self.responding_nodes().await).await;
         }
         Ok(())
     }
 
-    fn verify_node(&self, timeout: Duration) -> Result<()> {
-        if wait_until(timeout, || fetch(&format!("{}/-/ready", self.url)).is_some()) {
+    /// Only a single node that is not ready is an error, because other nodes may be set up later.
+    async fn verify_node(&self, node: &Client, timeout: Duration) -> Result<()> {
+        if wait_until(timeout, async || node.page("/-/ready").await.is_ok()).await {
             note("the node is ready");
         } else if self.nodes.is_empty() {
             return Err(format!("the node is not ready after {} seconds", self.timeout));
         }
 
-        let status = fetch(&format!("{}/api/v2/status", self.url)).unwrap_or_default();
-        let status: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
+        let status: Value = node.read("/status", &[]).await.unwrap_or_default();
         let members = status["cluster"]["peers"].as_array().cloned().unwrap_or_default();
         for peer in &self.peers {
             if members.iter().any(|member| member["address"] == *peer) {
@@ -75,26 +89,28 @@ impl Running {
         Ok(())
     }
 
-    /// The service and the nodes that answer. All are asked at once, because a firewall lets each
-    /// absent node time out.
-    fn answering(&self) -> Vec<&str> {
-        std::thread::scope(|scope| {
-            let probes = Vec::from_iter(self.nodes.iter().map(|url| {
-                scope.spawn(move || fetch(&format!("{url}/-/healthy")).map(|_| url.as_str()))
-            }));
+    /// All nodes are asked at once, because a firewall lets each absent node time out.
+    async fn responding_nodes(&self) -> Vec<Client> {
+        let probes = self.nodes.iter().map(async |url| {
+            let node = connect(url).ok()?.with_served_scheme().await?;
+            node.page("/-/healthy").await.is_ok().then_some(node)
+        });
 
-            let nodes = probes.into_iter().filter_map(|probe| probe.join().ok().flatten());
-            [self.url.as_str()].into_iter().chain(nodes).collect()
-        })
+        join_all(probes).await.into_iter().flatten().collect()
     }
 }
 
-fn verify_servers(page: &str, timeout: Duration) {
+async fn verify_servers(page: &str, timeout: Duration) -> Result<()> {
+    let url = Url::parse(page).map_err(|error| format!("--stats: {error}"))?;
+    let stats = connect(&url[..Position::BeforePath])?;
+    let path = format!("{};csv", &url[Position::BeforePath..]);
+
     let mut table = String::new();
-    let are_all_up = wait_until(timeout, || {
-        table = fetch(&format!("{page};csv")).unwrap_or_default();
+    let are_all_up = wait_until(timeout, async || {
+        table = stats.page(&path).await.unwrap_or_default();
         !table.is_empty() && servers_down(&table).is_empty()
-    });
+    })
+    .await;
 
     if are_all_up {
         note("all nodes are up");
@@ -109,6 +125,7 @@ fn verify_servers(page: &str, timeout: Duration) {
              connections from this host"
         ));
     }
+    Ok(())
 }
 
 fn servers_down(table: &str) -> Vec<&str> {
@@ -119,12 +136,7 @@ fn servers_down(table: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Uses the program with which the script has found the URL. Hosts are asked by address, so their
-/// certificates need not fit; nothing secret is sent.
-fn fetch(url: &str) -> Option<String> {
-    let wget = ["-qO-", "--no-check-certificate", "--timeout=5", "--tries=1", url];
-    let output = Command::new("curl").args(["-fsSk", "--max-time", "5", url]).output();
-    let output = output.or_else(|_| Command::new("wget").args(wget).output()).ok()?;
-
-    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+/// Hosts are asked by address, so their certificates need not fit; nothing secret is sent.
+fn connect(url: &str) -> Result<Client> {
+    Ok(Client::anonymous(url)?.with_timeout(REQUEST_TIMEOUT))
 }

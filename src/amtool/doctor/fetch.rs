@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use http::{HeaderValue, Method, header};
 use tocsin_node::client::{Answer, Client, Request, report};
-use tocsin_node::config_reader::http as http_config;
+use tocsin_node::config_reader::http::HttpConfig;
 use tocsin_service::health::{self, Code, Finding, Report};
 use url::Url;
 
-use crate::amtool::client::{base, build, by_default};
+use crate::amtool::client::{self, base, build, by_default, is_refused, load};
 use crate::amtool::failure::Failure;
+use crate::amtool::local;
+use crate::service::settings::Purpose;
 
-/// The stats port comes first: a balancer knows more than a node.
-const LOCAL_PORTS: [u16; 2] = [8404, 9093];
 /// A balancer may pass the request to a frozen node, and the next request to another node.
 const TIMEOUT_RETRIES: u32 = 2;
 
@@ -34,61 +34,67 @@ enum Miss {
     NoReport,
 }
 
-pub(super) struct Fetcher {
+/// A server without a report yields a finding; only an unusable address or file is an error.
+pub(super) async fn diagnose(
+    address: Option<&str>,
+    config_file: Option<&Path>,
+    timeout: Duration,
+) -> Result<Diagnosis, Failure> {
+    let Some(address) = address else {
+        return on_this_host(&local::config(config_file)?, timeout).await;
+    };
+
+    let config = config_file.map(load).transpose()?.unwrap_or_else(by_default);
+    let url = server_url(address)?;
+    if config_file.is_some() && !url.username().is_empty() {
+        return Err("a user in the URL and --http.config.file are mutually exclusive".into());
+    }
+
+    Ok(Fetcher::new(&config, timeout)?.at(&url).await.unwrap_or_else(|miss| miss.explain(&url)))
+}
+
+/// The first useful local report, or else the most informative failure. The stats port comes
+/// first, because a balancer knows more than a node.
+async fn on_this_host(config: &HttpConfig, timeout: Duration) -> Result<Diagnosis, Failure> {
+    let fetcher = Fetcher::new(config, timeout)?;
+    let addresses = [Purpose::Stats, Purpose::Api].map(|it| local::urls(Path::new("/"), it));
+    let mut unknown = None;
+    let mut failure = None;
+
+    for address in addresses.concat() {
+        let server = client::Client::with_config(&address, config)?;
+        let Some(server) = server.with_served_scheme().await else { continue };
+
+        let url = server_url(&server.address())?;
+        match fetcher.at(&url).await {
+            Ok(found) if knows_nothing(&found.report) => unknown = Some(found),
+            Ok(found) => return Ok(found),
+            Err(miss) => failure = Some(miss.explain(&url)),
+        }
+    }
+
+    let nobody = Miss::NotListening.explain(&server_url(local::USUAL_URL)?);
+    Ok(unknown.or(failure).unwrap_or(nobody))
+}
+
+fn server_url(address: &str) -> Result<Url, Failure> {
+    // The address is not quoted: it may hold a password.
+    let mut url = base(address).ok_or("the URL is invalid; write it as http://HOST:9093")?;
+
+    let prefix = url.path().trim_end_matches("/api/v2").to_owned();
+    url.set_path(&prefix);
+    Ok(url)
+}
+
+struct Fetcher {
     client: Client,
-    has_config_file: bool,
     timeout: Duration,
 }
 
 impl Fetcher {
-    pub(super) fn new(config_file: Option<&Path>, timeout: Duration) -> Result<Self, Failure> {
-        let mut config = match config_file {
-            Some(file) => http_config::load(file).map_err(|mistakes| mistakes.summary())?,
-            None => by_default(),
-        };
-        config.follow_redirects = false;
-
-        Ok(Self { client: build(&config)?, has_config_file: config_file.is_some(), timeout })
-    }
-
-    /// A server without a report yields a finding; only an unusable address is an error.
-    pub(super) async fn diagnose(&self, address: Option<&str>) -> Result<Diagnosis, Failure> {
-        let Some(address) = address else { return Ok(self.on_this_host().await) };
-
-        // The address is not quoted: it may hold a password.
-        let mut url = base(address).ok_or("the URL is invalid; write it as http://HOST:9093")?;
-        if self.has_config_file && !url.username().is_empty() {
-            return Err("a user in the URL and --http.config.file are mutually exclusive".into());
-        }
-        let prefix = url.path().trim_end_matches("/api/v2").to_owned();
-        url.set_path(&prefix);
-
-        Ok(self.at(&url).await.unwrap_or_else(|miss| miss.explain(&url)))
-    }
-
-    /// The first local useful report, or else the most informative failure.
-    async fn on_this_host(&self) -> Diagnosis {
-        let mut unknown = None;
-        let mut failure = None;
-
-        for port in LOCAL_PORTS {
-            let mut url = local_url("http", port);
-            let mut result = self.at(&url).await;
-            if matches!(result, Err(Miss::Network(_) | Miss::Status(400))) {
-                url = local_url("https", port);
-                result = self.at(&url).await;
-            }
-
-            match result {
-                Ok(found) if knows_nothing(&found.report) => unknown = Some(found),
-                Ok(found) => return found,
-                Err(Miss::NotListening) => {}
-                Err(miss) => failure = Some(miss.explain(&url)),
-            }
-        }
-
-        let nobody = || Miss::NotListening.explain(&local_url("http", LOCAL_PORTS[1]));
-        unknown.or(failure).unwrap_or_else(nobody)
+    fn new(config: &HttpConfig, timeout: Duration) -> Result<Self, Failure> {
+        let config = HttpConfig { follow_redirects: false, ..config.clone() };
+        Ok(Self { client: build(&config)?, timeout })
     }
 
     async fn at(&self, url: &Url) -> Result<Diagnosis, Miss> {
@@ -141,7 +147,7 @@ impl Fetcher {
         let result = tokio::time::timeout(self.timeout, self.client.fetch(request)).await;
 
         result.map_err(late)?.map_err(|error| match report(&error) {
-            why if why.ends_with("connection refused") => Miss::NotListening,
+            _ if is_refused(&error) => Miss::NotListening,
             why => Miss::Network(why.rsplit("<redacted>: ").next().unwrap_or_default().to_owned()),
         })
     }
@@ -159,10 +165,6 @@ fn stats_link(frontend: &Url, page: &str) -> Option<Url> {
 
     let is_as_secure = link.scheme() == "https" || link.scheme() == frontend.scheme();
     (link.host() == frontend.host() && is_as_secure).then_some(link)
-}
-
-fn local_url(scheme: &str, port: u16) -> Url {
-    Url::parse(&format!("{scheme}://localhost:{port}")).expect("a fixed URL")
 }
 
 fn origin(url: &Url) -> String {
@@ -189,7 +191,10 @@ impl Miss {
 
     fn remedy(&self) -> &'static str {
         match self {
-            Self::NotListening => "Start the service, or give the URL of another node or balancer.",
+            Self::NotListening => {
+                "Start the service, or give the URL of another node or balancer. Without a URL, \
+                 finding a service on another port may require sudo."
+            }
             Self::Timeout(_) => {
                 "Check the host and its firewall, or ask another node or the stats port (8404)."
             }

@@ -16,7 +16,7 @@ use super::cli::{Cli, existing_file, positive};
 use super::console::Console;
 use super::failure::Failure;
 use super::settings;
-use fetch::{Diagnosis, Fetcher};
+use fetch::Diagnosis;
 
 /// The flags of `tocsin doctor`.
 #[derive(Debug, Args)]
@@ -30,7 +30,7 @@ Examples:
   tocsin doctor http://balancer.example:8404
   tocsin doctor https://alerts.example --http.config.file=login.yml -o json > report.json")]
 pub(crate) struct Flags {
-    /// A node, a balancer or its stats port; by default port 8404 of this host, then port 9093
+    /// A node, a balancer or its stats port; by default this host's balancer or node
     url: Option<String>,
     /// Output format
     #[arg(long, short, value_name = "FORMAT", default_value = "simple", value_enum)]
@@ -74,9 +74,8 @@ fn examine(flags: &Flags, console: &Console) -> Result<Verdict, Failure> {
     let file = flags.http_config_file.as_deref().or(default("http.config.file").map(Path::new));
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let diagnosis = runtime
-        .map_err(Failure::why)?
-        .block_on(async { Fetcher::new(file, flags.timeout)?.diagnose(url).await })?;
+    let diagnosis =
+        runtime.map_err(Failure::why)?.block_on(fetch::diagnose(url, file, flags.timeout))?;
 
     console.print(&match flags.output {
         Format::Simple => text::render(&diagnosis),

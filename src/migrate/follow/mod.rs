@@ -11,7 +11,7 @@ mod server;
 mod silences;
 mod verdict;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use tocsin_service::duration::{flag_duration, format_duration};
 use tocsin_service::terminal::printable;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::amtool::client;
 use crate::fail;
 use comparison::Comparison;
 use server::Server;
@@ -36,6 +37,10 @@ pub(super) struct Flags {
     /// The Tocsin node that --follow copies silences to
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9093")]
     to: String,
+    /// With --follow: file with settings for HTTP (TLS, credentials, proxy), as for amtool; it
+    /// applies to both servers
+    #[arg(long = "http.config.file", value_name = "FILE", requires = "follow")]
+    http_config_file: Option<PathBuf>,
     /// With --follow: also report differences between the two; add --state to compare notifications
     #[arg(long, requires = "follow")]
     compare: bool,
@@ -105,8 +110,10 @@ struct Follower {
 impl Follower {
     /// The new server must keep annotations, or each poll would make another copy of a silence.
     async fn connect(flags: &Flags) -> Result<Self, String> {
-        let old = Server::new(flags.follow.as_deref().unwrap_or_default())?;
-        let new = Server::new(&flags.to)?;
+        let config = flags.http_config_file.as_deref().map(client::load).transpose()?;
+        let config = config.unwrap_or_default();
+        let old = Server::new(flags.follow.as_deref().unwrap_or_default(), &config)?;
+        let new = Server::new(&flags.to, &config)?;
 
         old.get::<Value>("status").await?;
         let status: Value = new.get("status").await?;

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use http::Method;
 use serde_json::{Value, json};
 use tocsin_core::silence::rules::{COPIED_CHANGE, COPY_OF};
 
@@ -44,12 +43,12 @@ impl Follower {
         if lives(silence) && !copies.iter().any(|copy| lives(copy) || is_known(copy)) {
             self.say(&format!(
                 "created {} as a copy of {old}",
-                self.post(&copy_of(silence)).await?
+                self.new.save_silence(&copy_of(silence)).await?
             ));
         }
         for copy in copies.iter().filter(|copy| lives(copy)) {
             if !lives(silence) {
-                self.expire(id(copy)).await?;
+                self.new.expire_silence(id(copy)).await?;
                 self.say(&format!("expired {}, the copy of {old}", id(copy)));
             } else if copy["annotations"][COPIED_CHANGE] != silence["updatedAt"] {
                 let mut body = copy_of(silence);
@@ -58,19 +57,13 @@ impl Follower {
                     // With another start it would be another silence.
                     body["startsAt"] = copy["startsAt"].clone();
                 }
-                self.say(&format!("updated {}, the copy of {old}", self.post(&body).await?));
+                self.say(&format!(
+                    "updated {}, the copy of {old}",
+                    self.new.save_silence(&body).await?
+                ));
             }
         }
         Ok(())
-    }
-
-    async fn post(&self, body: &Value) -> Result<String, String> {
-        let made: Value = self.new.request(Method::POST, "silences", Some(body)).await?;
-        Ok(made["silenceID"].as_str().unwrap_or("").to_owned())
-    }
-
-    async fn expire(&self, id: &str) -> Result<(), String> {
-        self.new.request::<Value>(Method::DELETE, &format!("silence/{id}"), None).await.map(drop)
     }
 }
 

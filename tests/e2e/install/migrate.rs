@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::harness::node::{Node, QUIET};
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, from_now, http};
 use tocsin_testkit::Process;
@@ -525,4 +526,29 @@ fn silences_are_followed_while_both_run() {
 
     let mut backwards = follow(to, from);
     assert!(!backwards.wait_end(limit).success(), "Alertmanager 0.25 keeps no annotations");
+}
+
+#[test]
+fn follow_trusts_the_ca_of_its_http_settings() {
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
+    let mut node = Node::solo(&[
+        QUIET,
+        ("node.crt", &made.cert.pem()),
+        ("node.key", &made.signing_key.serialize_pem()),
+        ("web.yml", "tls_server_config: {cert_file: node.crt, key_file: node.key}"),
+        ("http.yml", "tls_config: {ca_file: node.crt}"),
+    ]);
+    node.command.arg("--web.config.file=web.yml");
+    node.start();
+    node.wait_port();
+
+    let url = format!("https://localhost:{}", node.port);
+    let mut follow = tocsin();
+    follow.args(["migrate", "--for=1ms", "--follow", &url, "--to", &url]);
+    let refused = follow.output().expect("the binary runs");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("--http.config.file"), "{refused:?}");
+
+    follow.arg(node.path_flag("--http.config.file", "http.yml"));
+    let trusted = follow.output().expect("the binary runs");
+    assert!(trusted.status.success(), "{trusted:?}");
 }

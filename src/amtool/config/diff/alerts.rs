@@ -56,7 +56,7 @@ impl KnownAlert {
 impl KnownAlerts {
     /// The server's firing alerts, muted or not, and the alerts of its history.
     pub(super) async fn fetch(context: &Context<'_>) -> Result<Self, Failure> {
-        let client = context.connect()?;
+        let client = context.connect().await?;
         let now = context.now();
         let mut alerts: Vec<KnownAlert> = client.read("/alerts", &[]).await?;
 

@@ -140,7 +140,7 @@ async fn running(limits: &mut Vec<String>, context: &Context<'_>) -> Result<Befo
         config_leads: Option<bool>,
     }
 
-    let client = context.connect()?;
+    let client = context.connect().await?;
     let mut side = Side::read(&client.status().await?.config.original, context.features)?;
     let Some(cluster) = client.find::<Cluster>("/status/ha", &[]).await? else {
         side.complete_settings()?;

@@ -199,3 +199,85 @@ fn a_preview_writes_only_its_file_and_backups_go_to_their_directory() {
     let directory = preview.trim_end_matches("/preview");
     host.ends_with(&["--no-start", "--backup-dir", directory], 0, "kept/tocsin-node.bak-");
 }
+
+#[test]
+fn an_allowance_without_a_port_is_named_at_the_end() {
+    let host = Host::debian();
+    std::fs::write(host.path("ufw"), "in on lo\n").expect("writable");
+    host.ends_with(&["--dry-run"], 0, "firewall=9093,any\n");
+
+    std::fs::write(host.path("ufw"), "in on lo\nin on wg0 comment 'VPN'\n").expect("writable");
+    let said = host.succeeds(&["--dry-run"]);
+    let last = said.lines().last().expect("output");
+    assert!(last.contains("`ufw allow in on wg0`;") && last.contains("--allow-from"), "{said}");
+    assert!(said.contains("\nwarning=firewall_restricts_port\n"), "{said}");
+    assert!(!said.contains("firewall=9093"), "{said}");
+}
+
+#[test]
+fn a_denial_that_overrides_the_new_rule_is_named() {
+    let host = Host::debian();
+    host.stub("ufw", "#!/bin/sh\necho 'Status: active'\necho 'ufw reject from 203.0.113.12'\n");
+
+    let arguments = [&GUIDE[..], &["--dry-run"]].concat();
+    host.ends_with(&arguments, 0, "firewall=9094,any\n");
+    host.ends_with(&arguments, 0, "`ufw reject from 203.0.113.12` denies connections");
+}
+
+#[test]
+fn a_restricted_service_is_not_opened_to_everybody() {
+    const NARROW: &str = "from 203.0.113.0/24 to any port 9093\n";
+
+    for (rules, port, expected) in [
+        ("9093/tcp\n9094/tcp\n", "9193", "firewall=9193,any"),
+        (NARROW, "9093", "warning=port_stays_closed"),
+        (NARROW, "9193", "error=firewall_blocks_port"),
+    ] {
+        let host = Host::debian();
+        std::fs::write(host.path("ufw"), rules).expect("writable");
+
+        let mut command = host.command(&["--dry-run", "--listen-port", port]);
+        let output = command.env("TOCSIN_SETUP_PORTS_BEFORE", "9093 9094").output();
+        let output = output.expect("a shell");
+        let said = text(&output);
+
+        assert!(said.lines().any(|line| line == expected), "{said}");
+        assert_eq!(said.contains(",any\n"), rules != NARROW, "{said}");
+        assert_eq!(output.status.success(), !expected.starts_with("error"), "{said}");
+    }
+}
+
+#[test]
+fn a_flags_file_of_the_first_release_is_accepted() {
+    let host = Host::debian();
+    host.put(FLAGS_FILE, "export https_proxy=hunter2\nARGS=--cluster.peer=127.0.0.2:1,127.0.0.3\n");
+
+    let said = host.succeeds(&["--no-start"]);
+    assert!(said.contains("tocsin-node:1: systemd ignores") && !said.contains("hunter2"), "{said}");
+
+    let file = host.read(FLAGS_FILE);
+    assert!(file.starts_with("export https_proxy=hunter2\n"), "{file}");
+    assert!(file.contains("--cluster.peer=127.0.0.2:1 --cluster.peer=127.0.0.3:9094"), "{file}");
+}
+
+#[test]
+fn a_stopped_service_that_starts_at_boot_gets_a_warning() {
+    let host = Host::debian();
+    let warns = || host.succeeds(&["--dry-run"]).contains("warning=old_service_enabled");
+    assert!(!warns());
+
+    std::fs::write(host.path("enabled"), "haproxy\n").expect("writable");
+    assert!(warns());
+
+    std::fs::write(host.path("active"), "haproxy\n").expect("writable");
+    assert!(!warns());
+}
+
+#[test]
+fn a_balancer_that_responds_with_503_reaches_no_node() {
+    let host = Host::debian();
+    host.stub("curl", "#!/bin/sh\n[ $1 = -skI ] && echo 'HTTP/1.1 503 Service Unavailable'\n");
+
+    let arguments = ["lb", "--peers", "127.0.0.2:1", "--timeout", "1"];
+    host.ends_with(&arguments, 1, "reaches no node (127.0.0.2:1)");
+}

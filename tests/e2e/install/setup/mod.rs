@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use crate::harness::node::{Node, QUIET};
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port};
 use tocsin_testkit::Process;
@@ -225,7 +226,7 @@ case $1 in
     start | restart) [ ! -e "$HOST/broken" ] || exit 1; echo "$unit" >"$HOST/active" ;;
     stop) rm -f "$HOST/active" ;;
     is-active) grep -qs "$unit" "$HOST/active" ;;
-    is-enabled) grep -qs "$unit" "$HOST/enabled" ;;
+    is-enabled) grep -qs "$unit" "$HOST/enabled" && { [ "$2" = --quiet ] || echo enabled; } ;;
 esac
 "#
         }
@@ -436,14 +437,34 @@ fn addresses_that_a_run_is_not_told_stay() {
 fn balancer_gets_a_file_that_loads() {
     let host = Host::debian();
     std::fs::create_dir_all(host.path("root/etc/tocsin")).expect("writable");
-    host.stub("curl", "#!/bin/sh\ncase $* in *';csv'*) echo '# pxname'; echo b,n1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,UP,;; esac\n");
-    let said = host.succeeds(&["lb", "--peers", "203.0.113.10,n2:9193,[2001:db8::1]:9093"]);
-    assert!(said.contains("all nodes are up"), "{said}");
+    host.succeeds(&["lb", "--peers", "203.0.113.10,n2:9193,[2001:db8::1]:9093"]);
     let file = host.read("etc/tocsin/lb.yml");
     for address in ["203.0.113.10:9093", "n2:9193", "[2001:db8::1]:9093"] {
         assert!(file.contains(&format!("address: \"{address}\"")), "{file}");
     }
     assert!(std::fs::read_to_string(host.path("ufw")).expect("rules").contains("8404/tcp"));
+}
+
+#[test]
+fn a_balancer_is_verified_with_its_nodes() {
+    let mut node = Node::solo(&[QUIET]);
+    node.start();
+    node.wait_ready();
+
+    let peer = format!("127.0.0.1:{}", node.port);
+    let [port, stats] = [free_port(), free_port()].map(|port| port.to_string());
+    let mut balancer = tocsin();
+    balancer.args(["lb", "--admin.socket=", "--backend", &peer]);
+    balancer.arg(format!("--listen-address=127.0.0.1:{port}"));
+    balancer.arg(format!("--stats.listen-address=127.0.0.1:{stats}"));
+    let _balancer = Process::start("balancer", &mut balancer);
+
+    let host = Host::debian();
+    host.link("curl");
+    let said =
+        host.succeeds(&["lb", "--peers", &peer, "--listen-port", &port, "--stats-port", &stats]);
+    assert!(said.contains("all nodes are up"), "{said}");
+    assert!(said.contains("the test alert is visible on 2 of 2"), "{said}");
 }
 
 #[test]
@@ -517,7 +538,7 @@ fn guarded_node_is_found_alive() {
     let cases = [
         (USERS.to_owned(), "", "requires a password"),
         (String::new(), below, "the test silence is visible"),
-        (format!("tls_server_config: {{{TLS}}}\n"), below, "no test alert"),
+        (format!("tls_server_config: {{{TLS}}}\n"), below, "the test alert is visible on 1 of 1"),
         (format!("tls_server_config: {{{TLS}}}\n{USERS}"), "", "requires a password"),
         (
             format!("tls_server_config: {{{TLS}, client_auth_type: RequireAnyClientCert}}\n"),
@@ -710,7 +731,7 @@ fn wrong_words_and_hosts_are_refused_by_code() {
     let taken = "LISTEN 0 128 0.0.0.0:9093 0.0.0.0:* users:((\"alertmanager\",pid=77,fd=3))\n";
     std::fs::write(host.path("ports"), taken).expect("writable");
     host.ends_with(&GUIDE, 1, "port 9093 is taken by alertmanager (process 77)");
-    host.ends_with(&["--no-start"], 0, "stop that program before you start tocsin-node");
+    host.ends_with(&["--no-start"], 0, "stop and disable that program before you start tocsin-node");
     host.stub("id", "#!/bin/sh\necho 1000\n");
     host.ends_with(&GUIDE, 5, "root");
 }

@@ -1,5 +1,5 @@
-//! A file such as `/etc/default/tocsin-node`. A line that systemd would skip or misread is an
-//! error, because a rewrite would lose its flags. No error quotes a line, which may hold a secret.
+//! A file such as `/etc/default/tocsin-node`. A line is an error if systemd would misread it, or
+//! would skip settings of Tocsin in it. No message quotes a line, which may hold a secret.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,32 +10,39 @@ use super::Result;
 use crate::unit::{self, Assignment};
 
 /// The variable that holds the flags.
-pub(super) const ARGS: &str = "ARGS";
+pub(crate) const ARGS: &str = "ARGS";
 
 const NOT_UTF8: &str = "systemd cannot read this encoding; save the file as UTF-8 without a BOM";
 const NO_ASSIGNMENT: &str = "systemd ignores this line; write ARGS=\"--FLAG ...\", NAME=VALUE without `export`, or # COMMENT";
 
-pub(super) struct FlagsFile {
+pub(crate) struct FlagsFile {
     path: PathBuf,
     pub bytes: Vec<u8>,
     /// With Unix line endings.
     pub text: String,
+    /// The offsets of the harmless lines that systemd ignores.
+    ignored: Vec<usize>,
 }
 
 impl FlagsFile {
     /// An absent file is empty.
-    pub(super) fn read(path: &Path) -> Result<Self> {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
         Self::parse(path, optional::present(path, std::fs::read(path))?.unwrap_or_default())
     }
 
     fn parse(path: &Path, bytes: Vec<u8>) -> Result<Self> {
         let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n").replace('\r', "\n");
-        let file = Self { path: path.to_owned(), bytes, text };
+        let file = Self { path: path.to_owned(), bytes, text, ignored: Vec::new() };
 
-        match first_mistake(&file.text) {
-            Some((offset, mistake)) => Err(format!("{}: {mistake}", file.location(offset))),
-            None => Ok(file),
+        match ignored_lines(&file.text) {
+            Ok(ignored) => Ok(Self { ignored, ..file }),
+            Err((offset, mistake)) => Err(format!("{}: {mistake}", file.location(offset))),
         }
+    }
+
+    /// `FILE:LINE` of the harmless lines that systemd ignores.
+    pub(crate) fn ignored(&self) -> impl Iterator<Item = String> {
+        self.ignored.iter().map(|offset| self.location(*offset))
     }
 
     fn location(&self, offset: usize) -> String {
@@ -47,13 +54,13 @@ impl FlagsFile {
     }
 
     /// `FILE:LINE` of a flag in force.
-    pub(super) fn location_of(&self, flag: &Flag) -> String {
+    pub(crate) fn location_of(&self, flag: &Flag) -> String {
         let place = self.flag_assignments().pop().map_or(0..0, |set| set.place);
         self.location(place.start + self.text[place].find(flag.name()).unwrap_or(0))
     }
 
     /// `FILE:LINE` of the flags that a later line overrides.
-    pub(super) fn overridden(&self) -> Vec<String> {
+    pub(crate) fn overridden(&self) -> Vec<String> {
         let mut earlier = self.flag_assignments();
         earlier.pop();
         earlier.retain(|set| !set.value.is_empty());
@@ -61,14 +68,14 @@ impl FlagsFile {
     }
 
     /// All variables except the flags.
-    pub(super) fn variables(&self) -> BTreeMap<String, String> {
+    pub(crate) fn variables(&self) -> BTreeMap<String, String> {
         let mut variables = unit::variables(&self.text);
         variables.remove(ARGS);
         variables
     }
 
     /// The file with other flags. Comments keep their encoding.
-    pub(super) fn with_words(&self, words: &[String]) -> Vec<u8> {
+    pub(crate) fn with_words(&self, words: &[String]) -> Vec<u8> {
         let lines = self.bytes.split(|byte| b"\r\n".contains(byte));
         let originals =
             BTreeMap::from_iter(lines.map(|line| (String::from_utf8_lossy(line), line)));
@@ -80,18 +87,21 @@ impl FlagsFile {
     }
 }
 
-/// The offset and the description.
-fn first_mistake(text: &str) -> Option<(usize, &'static str)> {
+/// The offsets of the harmless ignored lines, or the offset and description of the first mistake.
+fn ignored_lines(text: &str) -> std::result::Result<Vec<usize>, (usize, &'static str)> {
     if let Some(offset) = text.find('\0') {
-        return Some((offset, NOT_UTF8));
+        return Err((offset, NOT_UTF8));
     }
 
+    let mut ignored = Vec::new();
     let mut assignments = unit::assignments(text).into_iter().peekable();
     let mut offset = 0;
     let mut continues_comment = false;
     while let Some(line) = text[offset..].split_inclusive('\n').next() {
         let assignment = assignments.next_if(|set| set.place.start == offset);
         let content = line.trim_start_matches('\u{feff}').trim();
+        let is_comment = content.starts_with(['#', ';']);
+        let end = assignment.as_ref().map_or(offset + line.len(), |set| set.place.end);
 
         let mistake = match &assignment {
             Some(_) if continues_comment => Some(
@@ -99,30 +109,44 @@ fn first_mistake(text: &str) -> Option<(usize, &'static str)> {
                  remove the backslash at the end of that comment",
             ),
             Some(set) => mistake_in(set, &text[set.place.clone()]),
-            None if content.is_empty() || content.starts_with(['#', ';']) => None,
+            None if content.is_empty() || is_comment => None,
             None => Some(NO_ASSIGNMENT),
         };
-        if let Some(mistake) = mistake {
-            return Some((offset, mistake));
+        match mistake {
+            Some(NO_ASSIGNMENT) if !has_settings(&text[offset..end]) => ignored.push(offset),
+            Some(mistake) => return Err((offset, mistake)),
+            None => {}
         }
 
-        continues_comment = assignment.is_none() && line.ends_with("\\\n");
-        offset = assignment.map_or(offset + line.len(), |set| set.place.end);
+        continues_comment = is_comment && line.ends_with("\\\n");
+        offset = end;
     }
-    None
+    Ok(ignored)
+}
+
+/// Whether a line was meant to configure Tocsin.
+fn has_settings(line: &str) -> bool {
+    let is_flag = |word: &str| {
+        let name = word.strip_prefix("--");
+        name.is_some_and(|name| name.starts_with(|first: char| first.is_ascii_alphabetic()))
+    };
+    let mut words = line.split(|letter: char| letter.is_whitespace() || "=\"'".contains(letter));
+
+    line.contains(ARGS)
+        || line.contains("TOCSIN_")
+        || line.trim_start().starts_with('@')
+        || words.any(is_flag)
 }
 
 fn mistake_in(set: &Assignment, written: &str) -> Option<&'static str> {
-    let is_name = set.name.starts_with(|first: char| !first.is_ascii_digit())
-        && set.name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
     let is_unicode_space = |letter: char| letter.is_whitespace() && !letter.is_ascii();
 
     if written.contains(['\u{feff}', char::REPLACEMENT_CHARACTER]) {
         Some(NOT_UTF8)
-    } else if !is_name {
-        Some(NO_ASSIGNMENT)
     } else if set.has_open_quote {
         Some("a quote is never closed; add the closing quote")
+    } else if !set.has_valid_name() {
+        Some(NO_ASSIGNMENT)
     } else if set.name != ARGS {
         set.name
             .eq_ignore_ascii_case(ARGS)
@@ -142,16 +166,16 @@ fn mistake_in(set: &Assignment, written: &str) -> Option<&'static str> {
 
 /// A flag as it is written: one word, or a name and a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Flag {
+pub(crate) struct Flag {
     pub words: Vec<String>,
 }
 
 impl Flag {
-    pub(super) fn new(name: &str, value: &str) -> Self {
+    pub(crate) fn new(name: &str, value: &str) -> Self {
         Self { words: vec![format!("--{name}={value}")] }
     }
 
-    pub(super) fn list(words: impl IntoIterator<Item = String>) -> Vec<Self> {
+    pub(crate) fn list(words: impl IntoIterator<Item = String>) -> Vec<Self> {
         let mut flags = Vec::<Self>::new();
         for word in words {
             let is_value = !word.starts_with("--") && !word.starts_with('@');
@@ -164,22 +188,22 @@ impl Flag {
     }
 
     /// The flags among a service's variables.
-    pub(super) fn list_in(variables: &BTreeMap<String, String>) -> Vec<Self> {
+    pub(crate) fn list_in(variables: &BTreeMap<String, String>) -> Vec<Self> {
         Self::list(unit::words(variables.get(ARGS).map_or("", String::as_str)))
     }
 
     /// Without `--` or `--no-`.
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         let name = self.words[0].split('=').next().unwrap_or_default();
         name.trim_start_matches("--no-").trim_start_matches("--")
     }
 
-    pub(super) fn value(&self) -> Option<&str> {
+    pub(crate) fn value(&self) -> Option<&str> {
         let attached = self.words[0].split_once('=').map(|(_, value)| value);
         attached.or(self.words.get(1).map(String::as_str))
     }
 
-    pub(super) fn as_one_word(&self) -> String {
+    pub(crate) fn as_one_word(&self) -> String {
         self.words.join("=")
     }
 
@@ -216,7 +240,10 @@ mod tests {
         for (text, line, hint) in [
             ("\nexport ARGS=--hunter2", 2, "ignores"),
             ("ARGS=--a\n--b=hunter2", 2, "ignores"),
-            ("A='1\n2'\nhunter2", 3, "ignores"),
+            ("A='1\n2'\n  --hunter2", 3, "ignores"),
+            ("export TOCSIN_KEY=hunter2", 1, "ignores"),
+            ("export OPTIONS='--hunter2'", 1, "ignores"),
+            ("export A='hunter2\n", 1, "never closed"),
             ("\u{a0}ARGS=--a", 1, "ignores"),
             ("\u{feff}ARGS=--a", 1, "UTF-8"),
             ("A\0R\0", 1, "UTF-8"),
@@ -232,6 +259,16 @@ mod tests {
             assert!(error.starts_with(&format!("flags:{line}: ")), "{text}: {error}");
             assert!(error.contains(hint) && !error.contains("hunter2"), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn a_harmless_ignored_line_is_named_and_kept() {
+        let lines = "export https_proxy=http://xn--a:3128\n# Mine.\nulimit -n 4096\n-----\n";
+        let file = parse(format!("{lines}ARGS=--a\n").as_bytes()).unwrap();
+
+        assert_eq!(Vec::from_iter(file.ignored()), ["flags:1", "flags:3", "flags:4"]);
+        assert!(file.variables().is_empty());
+        assert_eq!(file.with_words(&["--b".into()]), format!("{lines}ARGS=\"--b\"\n").as_bytes());
     }
 
     #[test]

@@ -1,30 +1,34 @@
 //! How systemd would start a service: its unit, drop-ins and environment files.
 
+pub(crate) mod flags_file;
+pub(crate) mod settings;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use tocsin_service::optional;
 
-use super::Result;
-use super::flags_file::{Flag, FlagsFile};
 use crate::unit;
+use flags_file::{Flag, FlagsFile};
+
+type Result<T> = std::result::Result<T, String>;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Service {
     /// The service
     #[arg(value_parser = ["node", "lb"])]
-    pub(super) role: String,
+    pub(crate) role: String,
     /// The service's flags file, such as /etc/default/tocsin-node
     file: PathBuf,
     /// Use this file in place of the service's flags file
     #[arg(long, value_name = "FILE")]
-    pub(super) flags_file: Option<PathBuf>,
+    pub(crate) flags_file: Option<PathBuf>,
     /// Read the host's files below this directory instead of /
     #[arg(long, value_name = "DIR", default_value = "/")]
     root: PathBuf,
 }
 
-pub(super) struct Start {
+pub(crate) struct Start {
     /// Also those that a drop-in adds to the command.
     pub flags: Vec<Flag>,
     pub variables: BTreeMap<String, String>,
@@ -34,21 +38,38 @@ pub(super) struct Start {
 }
 
 impl Service {
-    pub(super) fn describe(&self) -> Result<String> {
+    /// The services that systemd runs now, the balancer first.
+    pub(crate) fn running(root: &Path) -> Vec<Self> {
+        let runtime_directories = [("lb", "run/tocsin-lb"), ("node", "run/tocsin")];
+
+        runtime_directories
+            .into_iter()
+            .filter(|(_, directory)| optional::may_exist(&root.join(directory)))
+            .map(|(role, _)| Self {
+                role: role.to_owned(),
+                file: format!("/etc/default/tocsin-{role}").into(),
+                flags_file: None,
+                root: root.to_owned(),
+            })
+            .collect()
+    }
+
+    pub(crate) fn describe(&self) -> Result<String> {
         let file = self.source()?;
         let flags = self.start(&file.text)?.flags;
 
         let flags = flags.iter().map(|flag| flag.as_one_word().replace('\n', " ") + "\n");
         let names = file.variables().into_keys().map(|name| format!("variable={name}\n"));
-        Ok(flags.chain(names).collect())
+        let ignored = file.ignored().map(|location| format!("ignored={location}\n"));
+        Ok(flags.chain(names).chain(ignored).collect())
     }
 
-    pub(super) fn installed(&self) -> Result<FlagsFile> {
+    pub(crate) fn installed(&self) -> Result<FlagsFile> {
         FlagsFile::read(&self.below_root(&self.file))
     }
 
     /// The file of `--flags-file`, or else the installed file.
-    pub(super) fn source(&self) -> Result<FlagsFile> {
+    pub(crate) fn source(&self) -> Result<FlagsFile> {
         match &self.flags_file {
             Some(path) if optional::may_exist(path) => FlagsFile::read(path),
             Some(path) => Err(format!("--flags-file: {} does not exist", path.display())),
@@ -57,7 +78,7 @@ impl Service {
     }
 
     /// The start if the flags file had this text.
-    pub(super) fn start(&self, text: &str) -> Result<Start> {
+    pub(crate) fn start(&self, text: &str) -> Result<Start> {
         let unit = self.unit()?;
         let last = |name| unit::directives(&unit, name).pop().unwrap_or_default();
         let file = self.below_root(&self.file);
@@ -100,7 +121,7 @@ impl Service {
         Ok(unit::expanded(&text, &name, &host.nodename().to_string_lossy()).unwrap_or(text))
     }
 
-    pub(super) fn below_root(&self, path: impl AsRef<Path>) -> PathBuf {
+    pub(crate) fn below_root(&self, path: impl AsRef<Path>) -> PathBuf {
         let path = path.as_ref();
         self.root.join(path.strip_prefix("/").unwrap_or(path))
     }
