@@ -34,19 +34,23 @@ pub(super) fn config(file: Option<&Path>) -> Result<HttpConfig, Failure> {
     let mut config = file.map(client::load).transpose()?.unwrap_or_default();
     config.proxy.from_environment = false;
 
-    Ok(if config.proxy.url.is_some() { config } else { client::unverified(config) })
+    let names_server = config.proxy.url.is_some() || !config.tls.server_name.is_empty();
+    Ok(if names_server { config } else { client::unverified(config) })
 }
 
-/// The URLs to try, each with its likely scheme. The usual port comes first, so that a trial
-/// beside Alertmanager redirects no script. It also stands in for settings that the user may not
-/// read.
+/// The URLs to try, each with its likely scheme. The usual port comes first, because scripts rely
+/// on it. It also stands in for settings that the user may not read.
 pub(super) fn urls(root: &Path, purpose: Purpose) -> Vec<String> {
     let usual_port = if purpose == Purpose::Stats { USUAL_STATS_PORT } else { USUAL_API_PORT };
 
     let mut listeners = Vec::new();
     for service in Service::running(root) {
-        let found = Settings::of(&service, None).and_then(|settings| settings.listeners());
-        listeners.extend(found.unwrap_or_default());
+        let Ok(settings) = Settings::of(&service, None) else { continue };
+
+        // While Alertmanager restarts, its silences must not go to a trial beside it.
+        if !settings.is_dry_run() {
+            listeners.extend(settings.listeners().unwrap_or_default());
+        }
     }
     listeners.retain(|listener| listener.purpose == purpose && is_on_this_host(listener));
 
@@ -98,6 +102,9 @@ mod tests {
 
         check(&files, Purpose::Api, &["http://localhost:9093/", "https://localhost:9193/am"]);
         check(&files[1..], Purpose::Api, &["http://localhost:9093/"]);
+
+        let trial = [files[0], files[1], ("etc/tocsin/more", "--notify.dry-run")];
+        check(&trial, Purpose::Api, &["http://localhost:9093/"]);
     }
 
     #[test]

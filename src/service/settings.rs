@@ -61,6 +61,11 @@ impl<'a> Settings<'a> {
         self.flags.iter().rfind(|flag| flag.name() == name).and_then(Flag::value)
     }
 
+    pub(crate) fn is_dry_run(&self) -> bool {
+        let mut words = self.flags.iter().map(Flag::as_one_word);
+        words.any(|word| word.trim_end_matches("=true") == "--notify.dry-run")
+    }
+
     /// An absent file is empty.
     pub(crate) fn read(&self, name: &str) -> Result<String> {
         if name.is_empty() {

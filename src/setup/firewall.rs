@@ -130,7 +130,11 @@ impl Query {
             covering.iter().map(|rule| rule.portless.as_deref()).collect();
 
         if is_open || covering.is_empty() {
-            warn(&format!("port {port} is open to everybody; use --allow-from to restrict access"));
+            if is_open || obstacle(rules, EVERYBODY).is_none() {
+                warn(&format!(
+                    "port {port} is open to everybody; use --allow-from to restrict access"
+                ));
+            }
         } else if let Some(texts) = portless {
             let text = format!(
                 "port {port} accepts only the clients of `{}`; to admit others, such as \
@@ -159,18 +163,17 @@ impl Query {
 
     /// An existing denial takes precedence over a new rule.
     fn warn_of_denials(&self, rules: &[Rule], sources: &[&str]) {
-        let peers = self.peers.iter().map(String::as_str);
+        if sources.is_empty() {
+            return;
+        }
 
-        for source in BTreeSet::from_iter(sources.iter().copied().chain(peers)) {
-            let Some(denial) = deciding(rules, source).filter(|rule| !rule.admits) else {
-                continue;
-            };
-
-            let rule = denial.portless.as_ref().map(|text| format!("`{text}`"));
+        let clients = sources.iter().copied().chain(self.peers.iter().map(String::as_str));
+        let denials = clients.filter_map(|client| obstacle(rules, client));
+        for denial in BTreeSet::from_iter(denials.map(|rule| rule.portless.as_ref())) {
+            let rule = denial.map_or("an existing denial".to_owned(), |text| format!("`{text}`"));
             let text = format!(
-                "{} denies connections from {source} to port {}; remove that rule, or put an \
-                 allowance before it",
-                rule.as_deref().unwrap_or("a firewall rule"),
+                "{rule} precedes the new rule for port {}, and may block its clients; if so, \
+                 remove the denial or put an allowance before it",
                 self.port
             );
             warn_at_end("firewall_restricts_port", &text);
@@ -394,13 +397,16 @@ fn is_loopback(word: &str) -> bool {
     word == "lo" || address.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
+/// The first rule that matches the address decides.
 fn admit(rules: &[Rule], address: &str) -> bool {
-    deciding(rules, address).is_some_and(|rule| rule.admits)
+    rules.iter().find(|rule| contains(&rule.source, address)).is_some_and(|rule| rule.admits)
 }
 
-/// The first rule that matches the address decides.
-fn deciding<'a>(rules: &'a [Rule], address: &str) -> Option<&'a Rule> {
-    rules.iter().find(|rule| contains(&rule.source, address))
+/// A denial that matches the address first, or may do so.
+fn obstacle<'a>(rules: &'a [Rule], address: &str) -> Option<&'a Rule> {
+    let may_match =
+        |rule: &&Rule| contains(&rule.source, address) || (!rule.admits && rule.source == UNKNOWN);
+    rules.iter().find(may_match).filter(|rule| !rule.admits)
 }
 
 fn contains(source: &str, address: &str) -> bool {

@@ -38,7 +38,7 @@ pub(super) struct Flags {
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9093")]
     to: String,
     /// With --follow: file with settings for HTTP (TLS, credentials, proxy), as for amtool; it
-    /// applies to both servers
+    /// applies to both servers, or to the only one with TLS
     #[arg(long = "http.config.file", value_name = "FILE", requires = "follow")]
     http_config_file: Option<PathBuf>,
     /// With --follow: also report differences between the two; add --state to compare notifications
@@ -111,9 +111,16 @@ impl Follower {
     /// The new server must keep annotations, or each poll would make another copy of a silence.
     async fn connect(flags: &Flags) -> Result<Self, String> {
         let config = flags.http_config_file.as_deref().map(client::load).transpose()?;
-        let config = config.unwrap_or_default();
-        let old = Server::new(flags.follow.as_deref().unwrap_or_default(), &config)?;
-        let new = Server::new(&flags.to, &config)?;
+        let urls = [flags.follow.as_deref().unwrap_or_default(), &flags.to];
+
+        // Credentials for a server with TLS must not go to the other server in plain text.
+        let has_tls = |url: &str| url.to_ascii_lowercase().starts_with("https:");
+        let connect = |url| {
+            let applies = has_tls(url) || !urls.into_iter().any(has_tls);
+            Server::new(url, &config.clone().filter(|_| applies).unwrap_or_default())
+        };
+        let old = connect(urls[0])?;
+        let new = connect(urls[1])?;
 
         old.get::<Value>("status").await?;
         let status: Value = new.get("status").await?;

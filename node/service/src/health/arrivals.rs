@@ -44,12 +44,15 @@ pub fn sentence(members: &[Member], now: Timestamp) -> Option<String> {
         Some(last) if unknown.is_empty() => last.describe(now),
         Some(last) => format!("{}; unknown for {}", last.describe(now), listed(&unknown)),
         None if unknown.is_empty() => {
-            format!("none since {}; test alerts do not count", last_start(members, now))
+            format!("none since {}; test alerts do not count", describe_start(members, now))
         }
         None if unknown.len() == members.len() => "unknown".to_owned(),
         None => format!("unknown for {}; no other node has received any", listed(&unknown)),
     };
-    Some(format!("Last alerts: {text}"))
+
+    let may_be_outdated = last.is_some_and(|last| latest_start(members) > Some(last.at));
+    let caveat = if may_be_outdated { "; a node has restarted since" } else { "" };
+    Some(format!("Last alerts: {text}{caveat}"))
 }
 
 impl Arrival {
@@ -60,12 +63,15 @@ impl Arrival {
 }
 
 /// A restart clears a node's arrivals, so only the time since the latest start is fully known.
-fn last_start(members: &[Member], now: Timestamp) -> String {
-    let starts = members.iter().filter_map(|one| one.process.as_ref()?.started_at.parse().ok());
-    let ago = starts.max().map(|at| format!(" {} ago", age(at, now))).unwrap_or_default();
+fn describe_start(members: &[Member], now: Timestamp) -> String {
+    let ago = latest_start(members).map(|at| format!(" {} ago", age(at, now))).unwrap_or_default();
     let node = if members.len() == 1 { "the node" } else { "the last node" };
 
     format!("{node} started{ago}")
+}
+
+fn latest_start(members: &[Member]) -> Option<Timestamp> {
+    members.iter().filter_map(|one| one.process.as_ref()?.started_at.parse().ok()).max()
 }
 
 /// Zero if the node's clock is ahead.
@@ -112,6 +118,10 @@ mod tests {
 
         check(&nodes, "2m ago (2026-01-01T12:08:00Z) from 10.0.0.8");
         check(&[Some(posted_at(11))], "0s ago (2026-01-01T12:11:00Z) from 10.0.0.11");
+        check(
+            &[Some(posted_at(8)), Some(quiet_since(9))],
+            "2m ago (2026-01-01T12:08:00Z) from 10.0.0.8; a node has restarted since",
+        );
     }
 
     #[test]

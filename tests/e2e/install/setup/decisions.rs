@@ -221,7 +221,15 @@ fn a_denial_that_overrides_the_new_rule_is_named() {
 
     let arguments = [&GUIDE[..], &["--dry-run"]].concat();
     host.ends_with(&arguments, 0, "firewall=9094,any\n");
-    host.ends_with(&arguments, 0, "`ufw reject from 203.0.113.12` denies connections");
+    host.ends_with(
+        &arguments,
+        0,
+        "`ufw reject from 203.0.113.12` precedes the new rule for port 9094",
+    );
+
+    host.stub("ufw", "#!/bin/sh\necho 'Status: active'\necho 'ufw deny in on eth0'\n");
+    let said = host.succeeds(&arguments);
+    assert!(said.contains("on eth0` precedes") && !said.contains("open to everybody"), "{said}");
 }
 
 #[test]

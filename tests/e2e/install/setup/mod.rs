@@ -731,7 +731,11 @@ fn wrong_words_and_hosts_are_refused_by_code() {
     let taken = "LISTEN 0 128 0.0.0.0:9093 0.0.0.0:* users:((\"alertmanager\",pid=77,fd=3))\n";
     std::fs::write(host.path("ports"), taken).expect("writable");
     host.ends_with(&GUIDE, 1, "port 9093 is taken by alertmanager (process 77)");
-    host.ends_with(&["--no-start"], 0, "stop and disable that program before you start tocsin-node");
+    host.ends_with(
+        &["--no-start"],
+        0,
+        "stop and disable that program before you start tocsin-node",
+    );
     host.stub("id", "#!/bin/sh\necho 1000\n");
     host.ends_with(&GUIDE, 5, "root");
 }
