@@ -11,6 +11,9 @@ use tocsin_service::optional;
 use super::watchers::{FILE_MAX, Search, Watcher, names};
 use crate::unit;
 
+/// Only connects, so it passes with the old programs and with Tocsin, whatever the scheme or login.
+pub(super) const RECOMMENDED_CHECK: &str = r#"script "/bin/bash -c '</dev/tcp/127.0.0.1/9093'""#;
+
 const UNIT: &str = "keepalived.service";
 const CONFIG_FILES: [&str; 2] =
     ["/etc/keepalived/keepalived.conf", "/usr/local/etc/keepalived/keepalived.conf"];
@@ -261,6 +264,14 @@ mod tests {
         check("vrrp_track_process up { process prometheus-aler }", &[], true);
         check("vrrp_script up { script \"test -S /run/haproxy-master.sock\" }", &[], true);
         check("$P=haproxy\nvrrp_track_process up {\n process ${P}\n}", &[], true);
+    }
+
+    #[test]
+    fn the_recommended_check_is_the_packaged_one_and_does_not_count() {
+        let example = include_str!("../../packaging/examples/keepalived.conf");
+
+        assert!(example.contains(RECOMMENDED_CHECK));
+        check(example, &[], false);
     }
 
     #[test]

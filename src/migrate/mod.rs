@@ -243,9 +243,10 @@ fn tracked(flags: &Flags, programs: &[&'static str]) -> Option<&'static str> {
     for watchers::Watcher { file, line, program } in &watchers {
         say(&format!(
             "warning: {}:{line}: keepalived tracks {program}, and may withdraw the virtual IP \
-             address when that program stops; make keepalived check a URL such as \
-             http://127.0.0.1:9093/-/healthy instead",
-            file.display()
+             address when that program stops; track a vrrp_script that connects to the senders' \
+             port instead: {}",
+            file.display(),
+            keepalived::RECOMMENDED_CHECK
         ));
     }
 
@@ -272,9 +273,7 @@ fn watched(flags: &Flags, programs: &[&'static str]) {
     for watchers::Watcher { file, line, program } in &watchers {
         say(&format!("  {}: line {line} mentions {program}", file.display()));
     }
-    say(
-        "  Update these checks before stopping the old services: use /-/ready on the node, and on the balancer's stats port",
-    );
+    say("  Checks that look for these programs fail after the switch");
 }
 
 type Step = fn(&Flags, &Found, &Target, &mut Outcome) -> Result<(), String>;
