@@ -6,7 +6,10 @@ from typing import List
 
 from . import unit
 from .endpoint import Endpoint
-from .host import Failure, Json, warn
+from .host import STAGE, Failure, Json, warn
+
+# This node's servers by balancer, from before its restart until they have passed a check.
+AWAITED = STAGE / "awaited.json"
 
 
 def check(present: Endpoint, future: Endpoint, name: str, described: Json, address: str) -> Json:

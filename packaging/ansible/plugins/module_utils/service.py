@@ -33,6 +33,7 @@ REFUSED = re.compile(
     "error=|result=unchecked$|warning=(file_missing|file_unusable|template_fails|team_broken)$"
 )
 RESULT = re.compile("(result|error|warning|firewall)=")
+CODED_WARNING = re.compile(r"(?m)^Warning \[(\w+)\]: (.*)$")
 # apt waits five minutes for its lock, twice.
 SETUP_SECONDS = 1200
 # Shorter values occur in any message.
@@ -47,6 +48,8 @@ class Service:
         self.options: List[str] = wanted["options"]
         self.deletions: List[str] = wanted["delete"]
         self.program = program_of(self.package)
+        # With the installed service's ports, tocsin-setup keeps a restricted firewall restricted.
+        self.ports_before: List[int] = []
 
         # Python removes the directory when the module ends.
         self._temporary = tempfile.TemporaryDirectory(dir=STAGE)
@@ -94,8 +97,11 @@ class Service:
 
         BACKUPS.mkdir(mode=0o700, exist_ok=True)
         words += [f"--backup-dir={BACKUPS}", *self.options, *options]
-        unpacked = {"TOCSIN_SETUP_PROGRAM": str(OUTSIDE_STAGE)} if OUTSIDE_STAGE.exists() else {}
-        done = run([*wrapper, *words], variables=unpacked, timeout=SETUP_SECONDS)
+
+        variables = {"TOCSIN_SETUP_PORTS_BEFORE": " ".join(map(str, self.ports_before))}
+        if OUTSIDE_STAGE.exists():
+            variables["TOCSIN_SETUP_PROGRAM"] = str(OUTSIDE_STAGE)
+        done = run([*wrapper, *words], variables=variables, timeout=SETUP_SECONDS)
 
         # The other lines of standard output have the values of flags.
         results = [line for line in done.stdout.splitlines() if RESULT.match(line)]
@@ -117,15 +123,19 @@ class SetupRun:
         lines = [line for line in self.results if line.startswith("firewall=")]
         return [line.partition("=")[2].split(",") for line in lines]
 
-    def report(self, needs_complete_files: bool = False) -> None:
-        """Fails, or passes the warnings on."""
+    def report(self, needs_complete_files: bool = False, expected: Sequence[str] = ()) -> None:
+        """Fails, or passes the warnings on, except those whose code is `expected`."""
         refused = [line for line in self.results if needs_complete_files and REFUSED.match(line)]
         if self.code != 0 or refused:
             raise Failure("\n".join([self.stderr.strip(), *refused]))
 
-        for message in re.split(r"(?m)^ +warning: ", self.stderr):
+        for message in re.split(r"(?m)^ +warning: ", CODED_WARNING.sub("", self.stderr)):
             if message.strip():
                 warn(message.strip())
+
+        for code, message in CODED_WARNING.findall(self.stderr):
+            if code not in expected:
+                warn(f"[{code}] {message}")
 
 
 def flags_option(file: Optional[Path]) -> List[str]:

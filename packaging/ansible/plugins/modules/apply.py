@@ -51,7 +51,8 @@ def set_up(service: Service, plan: Json) -> bool:
     if not plan["needs_setup"]:
         return False
 
-    setup = service.set_up([f"--package={service.package}", *plan["options"]])
+    service.ports_before = plan["ports_before"]
+    setup = service.set_up([f"--package={service.package}"])
     setup.report()
     return setup.has("changed")
 

@@ -8,7 +8,7 @@ import json
 from pathlib import Path
 from typing import Dict, Iterator, List
 
-from ..module_utils import balancer, bridge, contact, exposure, links, package, tree, unit
+from ..module_utils import balancer, bridge, contact, links, package, tree, unit
 from ..module_utils.endpoint import Endpoint
 from ..module_utils.host import CONFIG, INSTALLED, Failure, Json, output, read, run, serve
 from ..module_utils.service import (
@@ -34,13 +34,16 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
     is_running = unit.is_running(wanted.role)
     present = wanted.present_settings()
 
+    is_guarded = keeps_firewall_restricted(wanted)
+    if is_guarded:
+        wanted.ports_before = present.get("ports") or []
+
     wrapper = future_view(wanted, present) if is_installed else []
-    setup = preview(wanted, wrapper, [])
+    setup = preview(wanted, wrapper)
     future = wanted.future_settings()
 
-    options = exposure.firewall_options(wanted, setup, present, future)
-    if options:
-        setup = preview(wanted, wrapper, options)
+    if is_guarded and not wanted.ports_before:
+        refuse_unguarded_rules(setup)
     setup.report(needs_complete_files=is_installed)
 
     files = tree.changes(wanted.files, wanted.deletions)
@@ -55,7 +58,7 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
         "action": action,
         "needs_setup": setup.has("changed"),
         "has_new_flags": setup.has("flags_changed"),
-        "options": options,
+        "ports_before": wanted.ports_before,
         "changes": changes + ([f"{action} tocsin-{wanted.role}"] if action else []),
     }
 
@@ -65,6 +68,22 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
 
     routes = routes_diff(wanted, future, wrapper, address) if compare_routes else []
     return {**result, "routes": routes, **node_facts(wanted, present, future, address, balancers)}
+
+
+def keeps_firewall_restricted(service: Service) -> bool:
+    if any(option.startswith("--firewall") for option in service.options):
+        return False
+    return unit.is_running(service.role) or unit.show(service.role, "UnitFileState") == "enabled"
+
+
+def refuse_unguarded_rules(setup: SetupRun) -> None:
+    """The present ports are unknown with release 1.1.0, and with an invalid lb.yml."""
+    for port, source in setup.firewall_rules():
+        if source == "any":
+            raise Failure(
+                f"this run would open port {port} to everybody; add a firewall rule, or add "
+                "--allow-from or --firewall to tocsin_setup_options"
+            )
 
 
 def future_view(service: Service, present: Json) -> List[object]:
@@ -92,10 +111,10 @@ def bound(source: Path, target: Path) -> List[object]:
     return ["sh", "-c", 'mount --bind -o ro "$0" "$1" && shift && exec "$@"', source, target]
 
 
-def preview(service: Service, wrapper: List[object], options: List[str]) -> SetupRun:
+def preview(service: Service, wrapper: List[object]) -> SetupRun:
     """A dry run, whose generated file becomes a part of the service's future."""
     generated = service.scratch / "generated"
-    options = [f"--package={service.package}", f"--preview={generated}", *options]
+    options = [f"--package={service.package}", f"--preview={generated}"]
     if service.role == "node" and not INSTALLED.exists():
         options.append("--generate-cluster-secret")
 
@@ -188,6 +207,8 @@ def node_facts(
         "changes_endpoint": unit.is_running("node") and before.differs_from(after),
         "has_secret": (CONFIG / SECRET).exists(),
         "addresses": [address, advertised],
+        "ports": before.ports,
+        "is_awaited": links.AWAITED.exists(),
         "links": {
             name: links.check(before, after, name, json.loads(base64.b64decode(packed)), address)
             for name, packed in balancers.items()

@@ -1,12 +1,15 @@
 """Single steps of a setup, for the playbooks that start the nodes themselves."""
 
 from pathlib import Path
-from typing import Optional
+from typing import Optional, Sequence
 
 from ..module_utils import tree
 from ..module_utils.host import CONFIG, INSTALLED, Json, serve
 from ..module_utils.package import is_recent
 from ..module_utils.service import SERVICE, Service
+
+# The playbook migrate disables the old services itself.
+MIGRATION_WARNINGS = ("old_service_enabled",)
 
 
 def check_host(service: Service) -> bool:
@@ -28,15 +31,20 @@ def install_files(service: Service) -> bool:
 
 def preview_flags(service: Service) -> bool:
     options = [f"--package={service.package}", f"--preview={service.scratch / 'generated'}"]
-    service.set_up([*options, "--no-start", "--generate-cluster-secret"]).report()
+    setup = service.set_up([*options, "--no-start", "--generate-cluster-secret"])
+    setup.report(expected=MIGRATION_WARNINGS)
     return True
 
 
 def write_flags(service: Service) -> bool:
+    return merge_flags(service, MIGRATION_WARNINGS)
+
+
+def merge_flags(service: Service, expected: Sequence[str] = ()) -> bool:
     """Release 1.0.0 cannot merge flags, so such a host is upgraded."""
     upgrade = [] if is_recent(INSTALLED) else [f"--package={service.package}"]
     setup = service.set_up(["--no-start", *upgrade])
-    setup.report()
+    setup.report(expected=expected)
     return setup.has("changed")
 
 
@@ -48,7 +56,7 @@ def restore_flags(service: Service) -> bool:
         config.replace(aside)
 
     try:
-        return write_flags(service)
+        return merge_flags(service)
     finally:
         if aside.exists():
             aside.replace(config)
