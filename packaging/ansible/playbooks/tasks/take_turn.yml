@@ -26,6 +26,23 @@
           Run tocsin doctor as root on the other nodes.
         quiet: true
 
+# Balancers outside --limit count too, unless they are down.
+- name: Ask the balancers which servers are up
+  tocsin.cluster.up_servers:
+  delegate_to: "{{ item }}"
+  loop: "{{ tocsin_all_balancers | difference(tocsin_bridged_balancers) }}"
+  register: tocsin_up
+  ignore_unreachable: true
+
+# The record makes a repeated run stop here again, instead of taking down the next node.
+- name: Record the servers of this node
+  tocsin.cluster.own_servers:
+    answers: "{{ tocsin_up.results | default([]) }}"
+    host: "{{ inventory_hostname }}"
+    address: "{{ tocsin_own_address }}"
+    ports: "{{ tocsin_node_plan.ports }}"
+  register: tocsin_own
+
 - name: Apply the changes
   tocsin.cluster.apply:
     service: "{{ tocsin_node_service }}"
@@ -35,8 +52,16 @@
   tocsin.cluster.ready:
     address: "{{ tocsin_own_address }}"
 
-- name: Wait until the balancers use the node
+# In a bridge, the servers with the old settings go down on purpose.
+- name: Wait until the node passes a new check of each balancer
   tocsin.cluster.await_servers:
-    names: "{{ tocsin_node_plan.links[item].serving }}"
+    names: "{{ tocsin_own.awaited[item] if item in tocsin_own.awaited else tocsin_node_plan.links[item].serving }}"
   delegate_to: "{{ item }}"
-  loop: "{{ tocsin_bridged_balancers }}"
+  loop: "{{ tocsin_bridged_balancers + tocsin_own.awaited | list }}"
+
+- name: Remove the record
+  ansible.builtin.file:
+    path: "{{ tocsin_own.record }}"
+    state: absent
+  changed_when: false
+  diff: false

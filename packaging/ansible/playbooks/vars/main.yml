@@ -8,6 +8,10 @@ tocsin_left_out: >-
   {{ (tocsin_all_nodes + tocsin_all_balancers) | unique | reject('in', ansible_play_hosts_all) | list }}
 tocsin_is_node: "{{ inventory_hostname in tocsin_all_nodes }}"
 tocsin_is_balancer: "{{ inventory_hostname in tocsin_all_balancers }}"
+# Connects to this balancer in place of a sender.
+tocsin_other_host: >-
+  {{ (ansible_play_hosts_all + tocsin_all_nodes + tocsin_all_balancers)
+  | reject('eq', inventory_hostname) | first | default(inventory_hostname) }}
 
 # On the control machine.
 tocsin_source: "{{ [inventory_dir, tocsin_config_dir | default('tocsin') | expanduser] | path_join }}"
@@ -57,7 +61,8 @@ tocsin_bridged_balancers: >-
   | map('default', false)) | selectattr(1) | map('first') | list }}
 tocsin_takes_turns: >-
   {{ tocsin_node_plan.is_running
-  and (tocsin_node_plan.action == 'restart' or tocsin_bridged_balancers | length > 0) }}
+  and (tocsin_node_plan.action == 'restart' or tocsin_node_plan.is_awaited
+  or tocsin_bridged_balancers | length > 0) }}
 tocsin_shows_changes: "{{ ansible_check_mode or ansible_diff_mode }}"
 
 # Whether a host has set `tocsin_failure` in a rescue, or has become unreachable.

@@ -1,43 +1,69 @@
-"""Waits until the servers of a balancer's bridge pass their health checks."""
+"""Waits until servers of this host's balancer pass a health check that begins after this call."""
 
-import json
-from pathlib import Path
-from typing import List
+import time
+from typing import Dict, List
 
-from ..module_utils import balancer, unit
-from ..module_utils.host import INSTALLED, Failure, Json, output, serve, wait_until
-from ..module_utils.package import unpacked_path
+from ..module_utils import balancer, bridge, checks
+from ..module_utils.host import Failure, Json, serve, wait_until
 
-SECONDS = 45
 # A node may use its previous web.yml for two more seconds.
-STABLE_SECONDS = 4
+RELOAD_SECONDS = 3
+# Beyond the checks that a server needs to come up.
+GRACE_SECONDS = 15
 
 
 def await_servers(names: List[str]) -> Json:
-    program = unpacked_path() if unpacked_path().exists() else INSTALLED
-    config = json.loads(output([program, "setup", "inspect", "lb", unit.flags_file("lb")]))["lb"]
+    config = checks.running_config()
+    awaited = health_checks(config, names) if config else {}
+    if not awaited:
+        return {}
+
+    # The balancer does not report when it has checked, so the result must have had time to change.
+    pause = max(map(checks.longest_pause, awaited.values()))
+    time.sleep(RELOAD_SECONDS + pause)
+
+    failing: Dict[str, Json] = {}
+
+    def have_passed() -> bool:
+        nonlocal failing
+        rows = checks.results(config).items()
+        failing = {name: it for name, it in rows if name in awaited and not checks.has_passed(it)}
+        return not failing
+
+    rise = max(check["rise"] for check in awaited.values())
+    if not wait_until(rise * pause + GRACE_SECONDS, have_passed):
+        raise Failure(explanation(failing))
+    return {}
+
+
+def health_checks(config: Json, names: List[str]) -> Dict[str, Json]:
+    """The settings by `BACKEND/SERVER`. A server that was added at run time has its backend's."""
+    servers = dict(balancer.servers(config["backends"]))
+    backends = {backend["name"]: backend for backend in config["backends"]}
 
     # The bridge keeps the present names of the backends.
-    servers = dict(balancer.servers(config["backends"]))
-    renamed = [name.partition("/")[2] for name in names if name not in servers]
-    awaited = [name for name in servers if name in names or servers[name]["name"] in renamed]
+    renamed = [name.partition("/")[2] for name in names if name not in servers and bridge.exists()]
 
-    def is_up(name: str) -> bool:
-        states = balancer.states(config)
-        if states is None:
-            return balancer.responds(servers[name], Path)
-        return bool(states[name]["status"].startswith(("UP", "DRAIN", "MAINT")))
+    found = {}
+    for name in checks.results(config):
+        backend, _, server = name.partition("/")
+        if name in names or server in renamed:
+            settings = servers.get(name) or backends.get(backend) or config["backends"][0]
+            found[name] = settings["health_check"]
+    return found
 
-    def stay_up() -> bool:
-        return not wait_until(STABLE_SECONDS, lambda: not all(map(is_up, awaited)))
 
-    if not wait_until(SECONDS, stay_up):
-        raise Failure(
-            f"The balancer cannot use {', '.join(awaited)} with the new settings, so no further "
-            "node is changed. Run `tocsin doctor` on the balancer to find the cause. Correct or "
-            "revert the change, and run the playbook again."
-        )
-    return {}
+def explanation(failing: Dict[str, Json]) -> str:
+    sentences = ["The balancer cannot use this node, so no further node is changed."]
+    for name, row in failing.items():
+        result = " ".join(filter(None, map(row.get, ["check_status", "check_code", "last_chk"])))
+        sentences.append(f"Last check of {name} at {row['addr']}: {result}.")
+
+    if any(row.get("check_code") == "421" for row in failing.values()):
+        sentences.append("--web.allowed-hosts must list every node as lb.yml names it.")
+    else:
+        sentences.append("Run `tocsin doctor` on the balancer to find the cause.")
+    return " ".join([*sentences, "Correct or revert the change, and run the playbook again."])
 
 
 if __name__ == "__main__":
