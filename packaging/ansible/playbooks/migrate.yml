@@ -61,8 +61,8 @@
           or tocsin_accept_keepalived | default(false) | bool
         fail_msg: >-
           keepalived may withdraw its virtual IP when the old services stop; the check above shows
-          the line. No service was touched. Change that line and reload keepalived, or accept the risk
-          with -e tocsin_accept_keepalived=true.
+          the line and its replacement. No service was touched. Replace the check and reload
+          keepalived, or accept the risk with -e tocsin_accept_keepalived=true.
         quiet: true
 
     - name: Stop here in check mode
@@ -82,6 +82,9 @@
         name: write_flags
         service: "{{ tocsin_migrated_node }}"
       when: tocsin_is_node
+
+    - name: Note the balancers' addresses
+      ansible.builtin.import_tasks: tasks/note_addresses.yml
 
 # Each block ends on all hosts before the next begins. A failure on any host skips the later blocks.
 # Alerting pauses once, from the first task until the balancers start, so these tasks are few.
@@ -223,6 +226,9 @@
 
     - name: Check the health
       ansible.builtin.import_tasks: tasks/doctor.yml
+
+    - name: Fail if a balancer has lost an address
+      ansible.builtin.import_tasks: tasks/require_addresses.yml
 
     - name: Fail if the cluster is unhealthy
       ansible.builtin.import_tasks: tasks/require_health.yml

@@ -21,6 +21,11 @@
       failed_when: tocsin_haproxy.status.LoadState != 'loaded'
       when: tocsin_is_balancer
 
+    # A fault in this check must not prevent the rollback.
+    - name: Note the balancers' addresses # noqa: ignore-errors
+      ansible.builtin.import_tasks: tasks/note_addresses.yml
+      ignore_errors: true
+
 - name: Roll back to Alertmanager and HAProxy
   hosts: tocsin_nodes:tocsin_balancers
   become: true
@@ -40,3 +45,6 @@
             Acknowledgements are now plain silences. Expire those whose comment begins with
             "I'm on it", or they also mute the next outage.
       run_once: true
+
+    - name: Fail if a balancer has lost an address
+      ansible.builtin.import_tasks: tasks/require_addresses.yml

@@ -54,6 +54,9 @@
       ansible.builtin.meta: end_play
       when: ansible_check_mode
 
+    - name: Note the balancers' addresses
+      ansible.builtin.import_tasks: tasks/note_addresses.yml
+
     - name: Install the package, and repeat the checks
       ansible.builtin.include_tasks: tasks/{{ tocsin_step }}.yml
       loop: [install, plan]
@@ -140,6 +143,13 @@
 
     - name: Repeat the warning about senders
       ansible.builtin.import_tasks: tasks/show_senders.yml
+
+    - name: Fail if a balancer has lost an address
+      ansible.builtin.import_tasks: tasks/require_addresses.yml
+      vars:
+        tocsin_may_move_addresses: >-
+          {{ tocsin_lb_plans | map(attribute='action') is any or tocsin_is_bridged
+          or 'restart' in tocsin_node_plans | map(attribute='action') }}
 
     - name: Fail if the cluster is unhealthy
       ansible.builtin.import_tasks: tasks/require_health.yml
