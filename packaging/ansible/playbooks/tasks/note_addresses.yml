@@ -10,6 +10,7 @@
     addresses: "{{ tocsin_listeners.addresses }}"
   delegate_to: "{{ tocsin_other_host }}"
   register: tocsin_reached
+  failed_when: false
   ignore_unreachable: true
   any_errors_fatal: false
   when: tocsin_listeners.addresses | default([]) | length > 0

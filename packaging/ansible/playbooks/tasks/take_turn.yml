@@ -33,6 +33,7 @@
   loop: "{{ tocsin_all_balancers | difference(tocsin_bridged_balancers) }}"
   register: tocsin_up
   ignore_unreachable: true
+  any_errors_fatal: false
 
 # The record makes a repeated run stop here again, instead of taking down the next node.
 - name: Record the servers of this node
