@@ -1,5 +1,6 @@
 //! Backends: their servers, and which of them takes the next request. Time is milliseconds of uptime; sockets are not known here.
 
+pub(crate) mod backlog;
 pub(crate) mod balance;
 pub(crate) mod failure;
 pub(crate) mod health;
@@ -15,6 +16,7 @@ pub(crate) mod stats;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::backend::backlog::Backlog;
 use crate::backend::balance::{Candidate, RoundRobin, better_of_two, least_busy};
 use crate::backend::queue::Queue;
 use crate::backend::series::History;
@@ -73,6 +75,8 @@ pub(crate) struct Backend {
     pub counters: Arc<Counters>,
     /// Requests that wait for any of its servers.
     pub queue: Arc<Queue>,
+    /// Posts of alerts that no server has taken yet.
+    pub backlog: Arc<Backlog>,
     pub history: Arc<History>,
     turns: Mutex<RoundRobin>,
     draws: AtomicU64,
@@ -120,6 +124,7 @@ impl Backend {
             servers,
             counters: Arc::new(Counters::new(workers)),
             queue: Arc::default(),
+            backlog: Arc::default(),
             history: Arc::new(History::of_answers()),
             turns: Mutex::default(),
             draws: AtomicU64::new(0x9e37_79b9_7f4a_7c15),
@@ -141,6 +146,7 @@ impl Backend {
             servers,
             counters: self.counters.clone(),
             queue: self.queue.clone(),
+            backlog: self.backlog.clone(),
             history: self.history.clone(),
             turns: Mutex::default(),
             draws: AtomicU64::new(self.draw()),

@@ -333,6 +333,16 @@ impl Server {
         self.usable.load(Relaxed)
     }
 
+    /// Whether it would take traffic if its health checks passed.
+    pub(crate) fn is_in_service(&self) -> bool {
+        let state = self.lock();
+
+        state.admin == AdminState::Ready
+            && !state.refuses_load
+            && self.weight() > 0
+            && self.target.load().address.is_some()
+    }
+
     fn lock(&self) -> MutexGuard<'_, ServerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -677,7 +687,7 @@ impl Server {
         }
     }
 
-    pub(super) fn is_full(&self, now_ms: u64) -> bool {
+    pub(crate) fn is_full(&self, now_ms: u64) -> bool {
         let limit = self.limit(now_ms);
         limit > 0 && self.active() >= limit
     }

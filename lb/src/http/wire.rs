@@ -29,25 +29,38 @@ use crate::http::watch::{Phase, Watch};
 
 /// A stream other than plain TCP.
 pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Sync + Unpin + 'static {
-    /// The connection to the client below the stream.
-    fn client_socket(&self) -> Option<&TcpStream> {
+    /// The connection below the stream.
+    fn socket(&self) -> Option<&TcpStream> {
         None
     }
 }
 
 impl Duplex for tokio_rustls::server::TlsStream<TcpStream> {
-    fn client_socket(&self) -> Option<&TcpStream> {
+    fn socket(&self) -> Option<&TcpStream> {
         Some(self.get_ref().0)
     }
 }
 
-impl Duplex for tokio_rustls::client::TlsStream<TcpStream> {}
+impl Duplex for tokio_rustls::client::TlsStream<TcpStream> {
+    fn socket(&self) -> Option<&TcpStream> {
+        Some(self.get_ref().0)
+    }
+}
 
 impl Duplex for tokio::io::DuplexStream {}
 
 enum Io {
     Tcp(TcpStream),
     Other(Box<dyn Duplex>),
+}
+
+impl Io {
+    fn socket(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Tcp(socket) => Some(socket),
+            Self::Other(io) => io.socket(),
+        }
+    }
 }
 
 /// A connection; clones share it.
@@ -63,12 +76,8 @@ impl WeakWire {
     pub(crate) fn has_hung_up(&self) -> bool {
         let Some(wire) = self.0.upgrade().map(Wire) else { return false };
         let state = wire.lock();
-        let socket = match &state.io {
-            Io::Tcp(socket) => Some(socket),
-            Io::Other(io) => io.client_socket(),
-        };
 
-        socket.is_some_and(|socket| {
+        state.io.socket().is_some_and(|socket| {
             let mut events = [PollFd::new(socket, PollFlags::RDHUP)];
             rustix::event::poll(&mut events, Some(&Timespec::default())) == Ok(1)
         })
@@ -85,6 +94,16 @@ struct WireState {
     first_bytes: Vec<u8>,
     /// The sending side is closed.
     is_closed: bool,
+    /// See [`Wire::reset_unless_answered`].
+    is_unanswered: bool,
+}
+
+impl Drop for WireState {
+    fn drop(&mut self) {
+        if let Some(socket) = self.io.socket().filter(|_| self.is_unanswered) {
+            let _ = socket2::SockRef::from(socket).set_linger(Some(Duration::ZERO));
+        }
+    }
 }
 
 /// Limits and progress of the request header that is being read.
@@ -120,6 +139,7 @@ impl Wire {
             written_bytes: 0,
             first_bytes: Vec::new(),
             is_closed: false,
+            is_unanswered: false,
         })))
     }
 
@@ -251,6 +271,12 @@ impl Wire {
         }
     }
 
+    /// Resets the connection if it is dropped before the peer sends anything more. After an orderly
+    /// close, the kernel would keep retransmitting the request, which could arrive minutes later.
+    pub(crate) fn reset_unless_answered(&self) {
+        self.lock().is_unanswered = true;
+    }
+
     /// Closes the sending side.
     pub(crate) async fn close(&self) {
         let _ = poll_fn(|cx| self.lock().poll_shutdown(cx)).await;
@@ -308,6 +334,7 @@ impl WireState {
         }
         let n = out.filled().len() - before;
         if n > 0 {
+            self.is_unanswered = false;
             self.read_bytes += n as u64;
             let room = captured::CAPTURE_BYTES_MAX.saturating_sub(self.first_bytes.len());
             if room > 0 {

@@ -84,6 +84,10 @@ impl Request<'_> {
         upstream: &Upstream,
         plan: Plan<'_>,
     ) -> Result<Keep, Failure> {
+        if self.is_alert_post {
+            upstream.wire.reset_unless_answered();
+        }
+
         self.record.reused = upstream.reused;
         self.client.watch.served_by(visit.server().key);
         let mut head = std::mem::take(&mut self.client.out);

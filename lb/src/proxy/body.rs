@@ -84,7 +84,7 @@ pub(super) fn is_malformed(error: &BError) -> bool {
     !matches!(error.etype(), ConnectionClosed | ReadError)
 }
 
-/// Memory for bodies that are kept; given back when dropped.
+/// A share of a limit, such as the memory for bodies; given back when dropped.
 pub(super) struct Reserved<'a> {
     all: &'a AtomicU64,
     most: u64,
@@ -97,7 +97,7 @@ impl<'a> Reserved<'a> {
         Reserved { all, most, own: 0 }
     }
 
-    /// Takes `n` bytes more, if there is room.
+    /// Takes `n` more, if there is room.
     pub(super) fn take(&mut self, n: u64) -> bool {
         let before = self.all.fetch_add(n, Relaxed);
         let fits = before.saturating_add(n) <= self.most;

@@ -11,8 +11,9 @@ use tokio::time::Instant;
 use super::Worker;
 use super::attempt::header_failure;
 use super::client::Keep;
-use super::policy::{Policy, connect_limit, pause};
+use super::policy::{Policy, UNABLE, connect_limit, pause};
 use super::request::{Request, Turn};
+use super::rounds::Arrival;
 use super::upstream::ServerLease;
 use crate::backend::failure::Failure;
 use crate::backend::{Backend, Server};
@@ -22,13 +23,13 @@ use crate::http::wire::Wire;
 use crate::state::clock::us;
 
 /// How long the others may take once one has accepted.
-const AFTER_FIRST: Duration = Duration::from_secs(1);
+pub(super) const AFTER_FIRST: Duration = Duration::from_secs(1);
 /// Bytes of an answer that are kept.
 const ANSWER_MAX: usize = 1 << 20;
 
 /// An answer of one server.
-struct Copied {
-    server: Arc<Server>,
+pub(super) struct Copied {
+    pub server: Arc<Server>,
     reused: bool,
     connect_us: u64,
     response_us: u64,
@@ -36,7 +37,20 @@ struct Copied {
 }
 
 impl Copied {
-    fn status(&self) -> u16 {
+    pub(super) fn has_response(&self) -> bool {
+        self.answer.is_ok()
+    }
+
+    pub(super) fn is_accepted(&self) -> bool {
+        (200..300).contains(&self.status())
+    }
+
+    /// Whether the server has responded with a status that is not retried.
+    pub(super) fn is_final(&self) -> bool {
+        self.has_response() && !UNABLE.contains(&self.status())
+    }
+
+    pub(super) fn status(&self) -> u16 {
         match &self.answer {
             Ok((status, ..)) => *status,
             Err(Failure::Timeout | Failure::ConnectTimeout) => 504,
@@ -45,7 +59,7 @@ impl Copied {
     }
 
     /// The first 2xx is best, then a 400, which says what is wrong with the alerts, then the highest status.
-    fn rank(&self) -> (u8, u16) {
+    pub(super) fn rank(&self) -> (u8, u16) {
         match self.status() {
             200..=299 => (2, 0),
             400 => (1, 0),
@@ -57,19 +71,18 @@ impl Copied {
 impl Request<'_> {
     /// Sends the post to every server that is up, and passes on the best answer. If none was connected to, a further turn may follow: they may
     /// have been started again a moment ago.
-    pub(super) async fn ask_all(&mut self, policy: Policy, began: Instant) -> Turn {
+    pub(super) async fn ask_all(&mut self, policy: Policy, arrival: Arrival) -> Turn {
         self.client.watch.enter(Phase::Free, Duration::ZERO);
-        self.record.queue_us = Some(0);
         self.record.copies.clear();
         let backend = self.backend;
         let mut copies = JoinSet::new();
-        let mut send = |server: &&Arc<Server>| self.send_copy(server, &mut copies);
+        let mut send = |server: &&Arc<Server>| self.send_copy(backend, server, &mut copies);
         let wanted = |s: &&Arc<Server>| s.weight() > 0 && !s.options.backup;
         let mut asked: Vec<_> = backend.usable().filter(wanted).filter(&mut send).collect();
         if asked.is_empty() {
             asked = backend.preferred().filter(send).collect();
         }
-        let (best, sent) = gather(&mut copies, &mut self.record.copies).await;
+        let Gathered { best, sent, is_final } = gather(&mut copies, &mut self.record.copies).await;
         for server in asked {
             let answer = self.record.copies.iter().find(|(name, ..)| name == server.name());
             let shard = server.counters.shard(self.client.worker.id);
@@ -77,40 +90,56 @@ impl Request<'_> {
         }
         // What is still on its way is closed.
         copies.abort_all();
-        let Some(best) = best else {
-            return Turn::Answered(self.refuse(true, 503, *b"SC").await);
-        };
-        self.record.server = Some(best.server);
-        self.record.connect_us = Some(best.connect_us);
-        self.record.reused = best.reused;
-        let failure = match best.answer {
-            Ok((status, answer, body)) => {
-                self.record.response_us = Some(best.response_us);
-                return Turn::Answered(self.pass_on(&answer, status, &body).await);
-            }
+        let Some(best) = best else { return Turn::NO_SERVER };
+        self.record.queue_us = Some(0);
+
+        if best.has_response() && !is_final && self.may_wait(policy, arrival) {
+            return Turn::Failed(Failure::RetryStatus, None);
+        }
+
+        let failure = match self.pass_on_copy(best).await {
+            Ok(keep) => return Turn::Answered(keep),
+            Err(failure) if is_final => return Turn::Answered(self.fail(true, failure).await),
             Err(failure) => failure,
         };
         let pause = pause(backend);
         let again = !sent
             && self.record.retries < backend.options.retries
-            && pause < policy.time_left(backend, began.elapsed());
+            && pause < policy.time_left(backend, arrival.at.elapsed());
         self.record.retries += u32::from(again);
         Turn::Failed(failure, again.then_some(pause))
     }
 
+    /// Passes a copy's response on to the client, if there is one.
+    pub(super) async fn pass_on_copy(&mut self, copied: Copied) -> Result<Keep, Failure> {
+        self.record.server = Some(copied.server);
+        self.record.connect_us = Some(copied.connect_us);
+        self.record.reused = copied.reused;
+
+        let (status, header, body) = copied.answer?;
+        self.record.response_us = Some(copied.response_us);
+        Ok(self.pass_on(&header, status, &body).await)
+    }
+
     /// Begins to send one copy, if the server has a place for it.
-    fn send_copy(&self, server: &Arc<Server>, copies: &mut JoinSet<Copied>) -> bool {
-        let Some(slot) = self.backend.slot_on(server) else { return false };
+    pub(super) fn send_copy(
+        &self,
+        backend: &Arc<Backend>,
+        server: &Arc<Server>,
+        copies: &mut JoinSet<Copied>,
+    ) -> bool {
+        let Some(slot) = backend.slot_on(server) else { return false };
         let length = self.body.iter().map(|piece| piece.len() as u64).sum();
         let target = server.target();
         let mut head = Vec::with_capacity(1024);
         self.client.head.forward(&self.raw, &self.forward(&target.text, Some(length)), &mut head);
         let worker = self.client.worker.clone();
         let visit = ServerLease::begin(slot, &worker);
-        for counters in [&*self.backend.counters, &server.counters] {
+        for counters in [&*backend.counters, &server.counters] {
             counters.shard(worker.id).chosen.add(1);
         }
-        let (backend, pieces) = (self.backend.clone(), self.body.clone());
+        let backend = backend.clone();
+        let pieces = self.body.clone();
         copies.spawn(async move { copy(&worker, &backend, &visit, &head, &pieces).await });
         true
     }
@@ -143,13 +172,18 @@ impl Request<'_> {
     }
 }
 
-/// The best answer: of all, or of those that came within a second of the first success. Says also whether any server was connected to, and
-/// may have the post.
-async fn gather(
-    copies: &mut JoinSet<Copied>,
-    log: &mut Vec<(String, u16, u64)>,
-) -> (Option<Copied>, bool) {
-    let (mut best, mut sent) = (None::<Copied>, false);
+#[derive(Default)]
+struct Gathered {
+    best: Option<Copied>,
+    /// Whether any server was connected to, and may have the post.
+    sent: bool,
+    /// Whether any response is final.
+    is_final: bool,
+}
+
+/// Waits for all responses, or for those that come within a second of the first success.
+async fn gather(copies: &mut JoinSet<Copied>, log: &mut Vec<(String, u16, u64)>) -> Gathered {
+    let mut all = Gathered::default();
     let mut until = None;
     loop {
         let next = async {
@@ -158,16 +192,17 @@ async fn gather(
                 None => Some(copies.join_next().await),
             }
         };
-        let Some(Some(copied)) = next.await else { return (best, sent) };
+        let Some(Some(copied)) = next.await else { return all };
         let Ok(copied) = copied else { continue };
         let took_us = copied.connect_us + copied.response_us;
         log.push((copied.server.name().to_owned(), copied.status(), took_us));
-        if copied.rank().0 == 2 && until.is_none() {
+        if copied.is_accepted() && until.is_none() {
             until = Some(Instant::now() + AFTER_FIRST);
         }
-        sent |= !matches!(&copied.answer, Err(failure) if failure.is_connect());
-        if best.as_ref().is_none_or(|best| copied.rank() > best.rank()) {
-            best = Some(copied);
+        all.is_final |= copied.is_final();
+        all.sent |= !matches!(&copied.answer, Err(failure) if failure.is_connect());
+        if all.best.as_ref().is_none_or(|best| copied.rank() > best.rank()) {
+            all.best = Some(copied);
         }
     }
 }
@@ -223,13 +258,16 @@ async fn exchange(
     pieces: &[Bytes],
     copied: &mut Copied,
 ) -> Result<(u16, Bytes, Vec<u8>), Failure> {
-    let limit = || connect_limit(backend, true, 0);
+    // The kernel's own retries would find a returning host only after seconds.
+    let longest = if copied.server.usable() { Duration::MAX } else { backend.options.connect_try };
+    let limit = || connect_limit(backend, true, 0).min(longest);
     let (upstream, spent) = worker.open(backend, &copied.server, watch, reuse, limit).await?;
     copied.reused = upstream.reused;
     copied.connect_us = us(spent);
     let began = Instant::now();
     let options = &backend.options;
     watch.enter(Phase::Server, options.alerts.deadline.min(options.timeouts.server));
+    upstream.wire.reset_unless_answered();
     // A server that answers early may cut what is sent; then its answer counts.
     let _ = upstream.wire.send(head, pieces).await;
 

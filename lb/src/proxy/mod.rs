@@ -12,6 +12,7 @@ mod h2;
 mod policy;
 mod record;
 mod request;
+mod rounds;
 mod slow;
 mod unavailable;
 mod upstream;

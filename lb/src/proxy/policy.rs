@@ -9,7 +9,7 @@ use crate::backend::failure::{self, Attempt, Failure};
 use crate::config::AlertMode;
 
 /// What a node answers that cannot take alerts now.
-const UNABLE: [u16; 2] = [502, 503];
+pub(super) const UNABLE: [u16; 2] = [502, 503];
 /// A connection gets at least this long, however near the deadline is.
 const CONNECT_MIN: Duration = Duration::from_millis(100);
 /// Longest pause before the same server is tried again.

@@ -12,8 +12,9 @@ use tokio::time::Instant;
 use super::attempt::{Plan, Progress};
 use super::body::{Pieces, Reserved, Rest};
 use super::client::{Arrived, Client, Keep};
-use super::policy::{Kind, Policy, pause};
+use super::policy::{Kind, Policy, UNABLE, pause};
 use super::record::Record;
+use super::rounds::Arrival;
 use super::slow::{LateResponse, SERVER_ERRORS, SlowAttempt, SlowAttempts};
 use super::upstream::{ServerLease, Upstream};
 use crate::backend::failure::{self, Failure};
@@ -27,7 +28,7 @@ use crate::state::proxies::Frontend;
 /// Bytes of a streamed request that are kept so that it can be sent again.
 const KEPT_MAX: u64 = 64 << 10;
 /// A post of alerts must get past several frozen servers before a stop cuts it.
-const TRY_WHILE_STOPPING: Duration = Duration::from_millis(500);
+pub(super) const TRY_WHILE_STOPPING: Duration = Duration::from_millis(500);
 
 /// A request while it is served.
 pub(super) struct Request<'c> {
@@ -43,6 +44,7 @@ pub(super) struct Request<'c> {
     pub record: Record,
     /// Whether the client was sent `100 Continue`.
     pub continued: bool,
+    pub is_alert_post: bool,
     /// Why its header is refused, if it is.
     judged: Result<(), Refusal>,
 }
@@ -59,9 +61,22 @@ pub(super) enum Turn {
     Overtaken(LateResponse),
 }
 
+impl Turn {
+    pub(super) const NO_SERVER: Self = Self::Unplaced(503, *b"SC");
+
+    /// Whether no server has taken the request, and no other server can be tried at once.
+    fn lacks_server(&self) -> bool {
+        match self {
+            Self::Failed(failure, pause) => !failure.is_clients() && *pause != Some(Duration::ZERO),
+            Self::Unplaced(_, term) => term == b"SC",
+            Self::Answered(_) | Self::Overtaken(_) => false,
+        }
+    }
+}
+
 /// What the turns so far leave for the next.
 struct Tries {
-    began: Instant,
+    arrival: Arrival,
     /// Servers that were asked.
     servers: Vec<u32>,
     /// The only server that may be asked.
@@ -98,6 +113,7 @@ impl<'c> Request<'c> {
             rest: Rest::default(),
             record: Record::new(first_byte),
             continued: false,
+            is_alert_post: false,
             judged: Ok(()),
         }
     }
@@ -116,7 +132,8 @@ impl<'c> Request<'c> {
         backend.counters.shard(id).requests.add(1);
 
         let head = &self.client.head;
-        let keep = match is_alert_post(head.method(&self.raw), head.target(&self.raw)) {
+        self.is_alert_post = is_alert_post(head.method(&self.raw), head.target(&self.raw));
+        let keep = match self.is_alert_post {
             true => self.alerts().await,
             false => self.stream().await,
         };
@@ -188,16 +205,29 @@ impl<'c> Request<'c> {
             // It may have said something newer elsewhere since, which this would undo.
             return self.fail(false, Failure::Client).await;
         }
-        match read {
-            Ok(true) => self.ask(Policy::alerts(self.backend)).await,
-            // Memory is short.
-            Ok(false) => self.ask(Policy::stream(false)).await,
+
+        let arrival = self.arrival();
+        let backlog = &self.backend.backlog;
+        let keep = match read {
+            Ok(true) => self.ask(Policy::alerts(self.backend), arrival).await,
+            // Memory is short. This post cannot wait, and must not overtake the posts that do.
+            Ok(false) if backlog.has_posts() => self.refuse(false, 503, *b"SC").await,
+            Ok(false) => self.ask(Policy::stream(false), arrival).await,
             Err(failure) => {
                 let shard = self.backend.counters.shard(self.client.worker.id);
                 shard.client_aborts.add(1);
                 self.fail(false, failure).await
             }
+        };
+
+        if (200..300).contains(&self.record.status) {
+            backlog.note_accepted(arrival.uptime_ms);
         }
+        keep
+    }
+
+    fn arrival(&self) -> Arrival {
+        Arrival { at: Instant::now(), uptime_ms: self.client.worker.lb.clock.about_now_ms() }
     }
 
     /// Serves any other request. Its body is kept only where the configuration asks for repeats that need it.
@@ -214,7 +244,7 @@ impl<'c> Request<'c> {
                 Err(failure) => return self.fail(false, failure).await,
             };
         }
-        self.ask(Policy::stream(replayable)).await
+        self.ask(Policy::stream(replayable), self.arrival()).await
     }
 
     /// Reads the body as long as `reserve` finds room for it. Says whether that is all.
@@ -253,19 +283,29 @@ impl<'c> Request<'c> {
     }
 
     /// Asks servers by these rules until one has answered.
-    async fn ask(&mut self, policy: Policy) -> Keep {
+    async fn ask(&mut self, policy: Policy, arrival: Arrival) -> Keep {
         let reuse = policy.may_reuse(self.client.head.method(&self.raw));
-        let began = Instant::now();
-        let mut tries = Tries { began, servers: Vec::new(), bound: None, reuse, slow: None };
+        let mut tries = Tries { arrival, servers: Vec::new(), bound: None, reuse, slow: None };
         let mut slow = SlowAttempts::default();
+        let is_behind = policy.kind != Kind::Stream && self.backend.backlog.has_posts();
 
         loop {
             let mut turn = match policy.kind {
-                Kind::Copies => self.ask_all(policy, tries.began).await,
+                _ if is_behind => Turn::NO_SERVER,
+                Kind::Copies => self.ask_all(policy, arrival).await,
                 Kind::Stream | Kind::Alerts => self.race(policy, &mut tries, &mut slow).await,
             };
             if let Some(attempt) = tries.slow.take() {
                 slow.add(attempt, self.client.worker.clone(), self.backend.clone());
+            }
+
+            if is_behind || (turn.lacks_server() && self.may_wait(policy, arrival)) {
+                let failure = match turn {
+                    Turn::Failed(Failure::RetryStatus, _) => Turn::NO_SERVER,
+                    Turn::Failed(failure, _) => Turn::Failed(failure, None),
+                    other => other,
+                };
+                turn = Box::pin(self.wait_for_server(arrival, &mut slow)).await.unwrap_or(failure);
             }
 
             if matches!(turn, Turn::Failed(_, None) | Turn::Unplaced(..)) {
@@ -288,7 +328,7 @@ impl<'c> Request<'c> {
                 return self.fail(whole, failure).await;
             };
             if !pause.is_zero() {
-                let left = policy.time_left(self.backend, tries.began.elapsed());
+                let left = policy.time_left(self.backend, tries.arrival.at.elapsed());
                 tokio::time::sleep(pause.min(left)).await;
                 if self.is_client_gone(failure) {
                     return self.fail(true, Failure::Client).await;
@@ -326,7 +366,7 @@ impl<'c> Request<'c> {
             Err((status, term)) => return Turn::Unplaced(status, term),
         };
         let limit = || {
-            let left = policy.time_left(backend, tries.began.elapsed());
+            let left = policy.time_left(backend, tries.arrival.at.elapsed());
             policy.connect_limit(backend, others, avoided.len(), left)
         };
         let upstream = self.connect(&visit, tries.reuse, limit).await;
@@ -334,13 +374,17 @@ impl<'c> Request<'c> {
         let connected = Instant::now();
         let attempted = match &upstream {
             Ok(upstream) => {
-                let left = policy.time_left(backend, connected - tries.began);
+                let left = policy.time_left(backend, connected - tries.arrival.at);
                 let limit = policy.answer_limit(backend, others, avoided.len(), left);
                 let is_hurried = policy.kind == Kind::Alerts && others && self.is_stopping();
                 let limit = if is_hurried { limit.min(TRY_WHILE_STOPPING) } else { limit };
                 let method = self.client.head.method(&self.raw);
                 let repeated = policy.repeated(backend, method, self.record.retries, left);
-                let repeated = if has_rivals { &SERVER_ERRORS } else { repeated };
+                let repeated = match repeated {
+                    _ if has_rivals => &SERVER_ERRORS[..],
+                    [] if self.may_wait(policy, tries.arrival) => &UNABLE,
+                    _ => repeated,
+                };
                 let length = policy.length(&self.body);
                 let plan = Plan { began: connected, length, limit, repeated, progress };
                 self.attempt(&mut visit, upstream, plan).await
@@ -365,7 +409,7 @@ impl<'c> Request<'c> {
                                                servers are preferred until it passes a health \
                                                check");
         }
-        let left = policy.time_left(backend, tries.began.elapsed());
+        let left = policy.time_left(backend, tries.arrival.at.elapsed());
         let method = self.client.head.method(&self.raw);
         let may = policy.may_repeat(backend, method, failure, reused, left);
         let pause = self.again(&visit, failure, may);
@@ -390,7 +434,7 @@ impl<'c> Request<'c> {
         Turn::Failed(failure, pause)
     }
 
-    fn is_stopping(&self) -> bool {
+    pub(super) fn is_stopping(&self) -> bool {
         let process = &self.client.worker.lb.process;
         process.closed.is_cancelled() && !process.handed_over.is_cancelled()
     }

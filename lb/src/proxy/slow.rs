@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::Worker;
@@ -39,15 +39,20 @@ pub(super) struct LateResponse {
     body: Vec<u8>,
 }
 
-/// Dropping them closes their connections.
+/// Dropping them resets their connections.
 #[derive(Default)]
-pub(super) struct SlowAttempts(Option<JoinSet<Option<LateResponse>>>);
+pub(super) struct SlowAttempts {
+    tasks: Option<JoinSet<Option<LateResponse>>>,
+    /// Each task, with the key of its server.
+    servers: Vec<(u64, AbortHandle)>,
+}
 
 impl SlowAttempts {
     pub(super) fn add(&mut self, attempt: SlowAttempt, worker: Arc<Worker>, backend: Arc<Backend>) {
         let SlowAttempt { visit, wire, began, limit } = attempt;
+        let key = visit.server().key;
 
-        self.0.get_or_insert_default().spawn(async move {
+        let task = self.tasks.get_or_insert_default().spawn(async move {
             let registered = worker.lb.threads.registers[worker.id].add();
             let watch = &registered.watch;
             let server = visit.server().clone();
@@ -59,16 +64,21 @@ impl SlowAttempts {
                 read_whole(&worker, &backend, &server, wire, watch).await.ok()?;
             Some(LateResponse { server, took: began.elapsed(), status, header, body })
         });
+        self.servers.push((key, task));
+    }
+
+    pub(super) fn is_open_at(&self, server: &Server) -> bool {
+        self.servers.iter().any(|(key, task)| *key == server.key && !task.is_finished())
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.as_ref().is_none_or(JoinSet::is_empty)
+        self.tasks.as_ref().is_none_or(JoinSet::is_empty)
     }
 
     /// The first response that is no failure of its server; `None` once all have failed.
     pub(super) async fn first_response(&mut self) -> Option<LateResponse> {
         loop {
-            match self.0.as_mut()?.join_next().await? {
+            match self.tasks.as_mut()?.join_next().await? {
                 Ok(Some(response)) if response.status < 500 => return Some(response),
                 _ => {}
             }

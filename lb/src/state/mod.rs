@@ -78,6 +78,8 @@ pub(crate) struct Threads {
 pub(crate) struct AlertPosts {
     /// Bytes of those that are kept.
     pub kept_bytes: AtomicU64,
+    /// How many of them wait for a server.
+    pub waiting: AtomicU64,
     /// Uptime in ms at the last one.
     pub last_ms: AtomicU64,
     /// Those that the balancer itself has refused.

@@ -115,7 +115,10 @@ fn when_all_fail_the_last_answer_is_told() {
     let lb = Lb::over(&[&fakes[0], &fakes[1]]);
     let reply = lb.post("/api/v2/alerts", "[]");
     assert_eq!((reply.status, reply.body.as_str()), (503, "full"));
-    assert_eq!(fakes.iter().map(|f| f.seen().len()).sum::<usize>(), 4);
+
+    // Four attempts, and then at most ten rounds to both servers.
+    let attempts: usize = fakes.iter().map(|fake| fake.seen().len()).sum();
+    assert!((6..=24).contains(&attempts), "{attempts}");
 }
 
 #[test]

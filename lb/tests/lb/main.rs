@@ -26,3 +26,4 @@ mod stop;
 mod timing;
 mod tls;
 mod traffic;
+mod waiting;

@@ -256,3 +256,18 @@ fn an_added_server_may_use_tls_and_a_reload_names_it_when_it_is_dropped() {
     assert!(file.say("show events").contains("b/lost was added at run time"));
     assert_eq!(file.say("reload").trim(), "Success=1");
 }
+
+#[test]
+fn a_waiting_post_goes_to_the_server_that_a_reload_adds() {
+    const PATIENT: &str = "    alerts: {deadline: 1h}\n";
+
+    let file = File { directory: tempfile::tempdir().unwrap() };
+    let old = Fake::new(|_| answer(503, "old"));
+    let new = Fake::new(|_| ok("new"));
+    let lb = Lb::from_file(&file.write(&[("old", &old)], PATIENT));
+    let mut client = crate::waiting::begin_post(&lb, "[]");
+
+    file.write(&[("new", &new)], PATIENT);
+    file.say("reload");
+    assert_eq!(client.reply(false).body, "new");
+}

@@ -231,7 +231,12 @@ fn answered_with_404(stage: &Stage) {
     *stage.servers[0].check.lock().unwrap() = Some(served(404, "none"));
     stage.servers[1].kill();
     stage.wait_field("alertmanager2", "status", "DOWN");
-    let text = stage.between_checks("alertmanager1");
+
+    // On a busy machine, server 1 may still be on its way up or down.
+    let text = eventually("a settled state", || {
+        let text = stage.between_checks("alertmanager1");
+        (!super::stage::field_of(&text, "alertmanager1", "status").contains('/')).then_some(text)
+    });
     let fields = ["status", "check_status", "check_code", "check_desc"];
     let value = |f| super::stage::field_of(&text, "alertmanager1", f);
     stage.fact(fields.map(|f| format!("{f}={}", value(f))).join(" "));

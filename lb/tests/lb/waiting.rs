@@ -1,0 +1,175 @@
+//! Posts of alerts that wait for a server, and attempts that the balancer abandons.
+
+use std::io::{ErrorKind, Read as _};
+use std::net::TcpListener;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use tocsin_lb::config::{AlertMode, Config};
+
+use crate::harness::*;
+
+const MODES: [AlertMode; 2] = [AlertMode::Balance, AlertMode::Fanout];
+const NEVER: Duration = Duration::from_secs(3_600);
+
+/// Only the first check runs, and no deadline passes.
+fn patient(fakes: &[&Fake]) -> Config {
+    let mut config = config(&Vec::from_iter(fakes.iter().map(|fake| fake.address)));
+    config.backends[0].alerts.deadline = NEVER;
+    config.backends[0].check.interval = NEVER;
+    config
+}
+
+fn dead() -> Fake {
+    let fake = Fake::new(|_| ok(""));
+    fake.kill();
+    fake
+}
+
+fn until_down(lb: &Lb) {
+    eventually("n1 is down", || lb.field("n1", "status").starts_with("DOWN").then_some(()));
+}
+
+/// Returns when the balancer has the post.
+pub(crate) fn begin_post(lb: &Lb, body: &str) -> RawClient {
+    let before = lb.field("BACKEND", "stot");
+    let mut client = lb.connect();
+    client.send(&format!(
+        "POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    ));
+
+    eventually("the post arrives", || (lb.field("BACKEND", "stot") != before).then_some(()));
+    client
+}
+
+fn bodies(fake: &Fake) -> Vec<String> {
+    fake.seen().into_iter().map(|seen| String::from_utf8(seen.body).unwrap()).collect()
+}
+
+#[test]
+fn a_server_that_is_down_gets_alerts_but_no_other_requests() {
+    for mode in MODES {
+        let refusals = count();
+        let fake = Fake::new(move |_| match refusals.fetch_add(1, SeqCst) {
+            0 => answer(404, "starting"),
+            _ => ok("taken"),
+        });
+        fake.healthy.store(false, SeqCst);
+        let mut config = patient(&[&fake]);
+        config.backends[0].alerts.mode = mode;
+        let lb = Lb::start(config);
+        until_down(&lb);
+
+        assert_eq!(lb.post("/api/v2/silences", "{}").status, 503);
+        assert_eq!(lb.post("/api/v2/alerts", "[]").body, "taken");
+    }
+}
+
+#[test]
+fn posts_outlive_a_restart_in_the_order_of_their_arrival() {
+    for (mode, retries) in MODES.into_iter().flat_map(|mode| [(mode, 0), (mode, 3)]) {
+        let fake = dead();
+        let mut config = patient(&[&fake]);
+        config.backends[0].servers[0].check = false;
+        config.backends[0].alerts.mode = mode;
+        config.backends[0].retries = retries;
+        let lb = Lb::start(config);
+
+        let older = ["1", "2", "3"].map(|body| begin_post(&lb, body));
+        fake.revive(|_| ok(""));
+        assert_eq!(lb.post("/api/v2/alerts", "4").status, 200);
+
+        assert_eq!(older.map(|mut client| client.reply(false).status), [200; 3]);
+        assert_eq!(bodies(&fake), ["1", "2", "3", "4"], "{mode:?}, {retries} retries");
+    }
+}
+
+#[test]
+fn only_502_and_503_prolong_the_wait() {
+    for mode in MODES {
+        let asked = count();
+        let fake = Fake::new(move |_| answer([503, 502, 500][asked.fetch_add(1, SeqCst)], ""));
+        let mut config = patient(&[&fake]);
+        config.backends[0].alerts.mode = mode;
+        config.backends[0].retries = 0;
+
+        assert_eq!(Lb::start(config).post("/api/v2/alerts", "[]").status, 500);
+    }
+}
+
+#[test]
+fn a_server_has_one_open_attempt_and_none_if_it_is_out_of_service() {
+    let fakes = [(); 4].map(|()| Fake::new(|_| Act::Hang));
+    fakes[0].healthy.store(false, SeqCst);
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("s");
+
+    let mut config = patient(&fakes.each_ref());
+    let admin = config.admin_socket.as_mut().unwrap();
+    admin.path.clone_from(&socket);
+    admin.given = true;
+    config.backends[0].alerts.deadline = SHORT;
+    config.backends[0].servers[1].weight = 0;
+    config.backends[0].servers[2].disabled = true;
+    let lb = Lb::start(config);
+    say(&socket, "set server alertmanager_backend/n4 state drain");
+    until_down(&lb);
+
+    assert_eq!(lb.post("/api/v2/alerts", "[]").status, 503);
+    assert_eq!(fakes.each_ref().map(|fake| fake.seen().len()), [1, 0, 0, 0]);
+}
+
+#[test]
+fn a_post_whose_sender_has_left_is_dropped() {
+    let fake = dead();
+    let lb = Lb::start(patient(&[&fake]));
+    until_down(&lb);
+
+    drop(begin_post(&lb, "old"));
+    lb.log(1);
+    fake.revive(|_| ok(""));
+
+    assert_eq!(lb.post("/api/v2/alerts", "new").status, 200);
+    assert_eq!(bodies(&fake), ["new"]);
+}
+
+#[test]
+fn waiting_posts_are_bounded_and_delay_no_stop() {
+    let fake = dead();
+    let mut config = patient(&[&fake]);
+    config.frontends[0].maxconn = 4;
+    config.backends[0].alerts.memory = 100;
+    let lb = Lb::start(config);
+    until_down(&lb);
+
+    let first = begin_post(&lb, "[]");
+    assert_eq!(lb.post("/api/v2/alerts", &" ".repeat(100)).status, 503);
+    let second = begin_post(&lb, "[]");
+    assert_eq!(lb.post("/api/v2/alerts", "[]").status, 503);
+    assert_eq!(lb.page("/stats").status, 200);
+
+    // The hard stop would close the connections without a response.
+    lb.stop();
+    assert_eq!([first, second].map(|mut client| client.reply(false).status), [503; 2]);
+}
+
+#[test]
+fn an_abandoned_attempt_is_reset() {
+    for mode in MODES {
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let working = Fake::new(|_| ok(""));
+        let mut config = config(&[silent.local_addr().unwrap(), working.address]);
+        config.backends[0].servers[0].check = false;
+        config.backends[0].alerts.mode = mode;
+        let lb = Lb::start(config);
+        assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
+
+        let end = silent.incoming().find_map(|stream| {
+            let mut bytes = Vec::new();
+            let end = stream.unwrap().read_to_end(&mut bytes);
+            (!bytes.starts_with(b"GET")).then_some(end.map_err(|error| error.kind()))
+        });
+        assert_eq!(end, Some(Err(ErrorKind::ConnectionReset)), "{mode:?}");
+    }
+}
