@@ -336,6 +336,7 @@ impl Engine {
             LoopEvent::Upkeep => {
                 self.update_listed();
                 self.rejoin_needed();
+                self.deliveries.fill_extra_slots();
                 self.deliveries.record_stalls(self.shared.options.notify_fallback_after);
                 self.heartbeats.update(&self.shared, self.shared.clock.now());
             }

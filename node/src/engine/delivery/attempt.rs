@@ -16,6 +16,7 @@ use tracing::{error, warn};
 
 use super::claim::{Permission, turns};
 use super::fallback::Watch;
+use super::lane::Slot;
 use super::overdue::ResponseTimes;
 use super::record::RecordedAttempt;
 use crate::client::{FailureReason, SendError, report};
@@ -49,6 +50,7 @@ pub(super) struct AttemptTask {
     /// When this node took its turn.
     pub(super) decided_at: Instant,
     pub(super) response_times: Arc<ResponseTimes>,
+    pub(super) slot: Arc<Slot>,
     pub(super) series: Option<Box<Series>>,
 }
 
@@ -306,10 +308,9 @@ impl AttemptTask {
         let began = Instant::now();
         let age = || series.context.request_age(began);
         let peer_timeout = self.flush.shared.options.cluster.peer_timeout;
-        let mut is_overdue = false;
         let release_when_overdue = async {
             self.response_times.wait_overdue(age, peer_timeout).await;
-            is_overdue = true;
+            self.slot.mark_overdue();
             permission.mark_overdue();
 
             let group_key = &self.flush.batch.key;
@@ -327,7 +328,7 @@ impl AttemptTask {
             error = self.interruption(attempt) => Err(error.uncertain()),
             never = release_when_overdue => never,
         };
-        attempt.is_overdue = is_overdue;
+        attempt.is_overdue = self.slot.is_overdue();
         if result.is_ok() {
             self.response_times.add(age());
         }

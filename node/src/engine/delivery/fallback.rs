@@ -140,10 +140,16 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
         Stall::NoResponse(waited) => (waited, "no response to earlier requests"),
         Stall::RateLimit => (Duration::ZERO, "too many requests"),
     };
+
+    // A peer may have delivered what was owed when the stall began.
+    let stalled_at = time::sub(state.now, waited);
+    let debts = firing.iter().filter_map(|hash| view.ledger.due_since(*hash, route.group_interval));
+    let since = debts.min().map_or(stalled_at, |oldest| oldest.clamp(stalled_at, state.now));
+
     view.ledger.extend_streak(Streak {
         moment,
         until: state.now,
-        since: time::sub(state.now, waited),
+        since,
         firing: firing.into_iter().collect(),
         is_rate_limited: matches!(stall, Stall::RateLimit),
         cause: cause.to_owned(),

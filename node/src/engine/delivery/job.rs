@@ -15,6 +15,7 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use super::attempt::{AttemptOutcome, AttemptReport, AttemptTask, Request, Shape, due};
 use super::claim::turns;
 use super::fallback::{Stall, Watch, has_fallback, record_stall};
+use super::lane::Slot;
 use super::order::Class;
 use super::overdue::{OVERDUE_MIN, ResponseTimes};
 use super::progress::{Next, Position, Progress, Retryable, Standing};
@@ -147,7 +148,11 @@ impl Job {
         }
     }
 
-    pub(super) fn attempt(&mut self, response_times: Arc<ResponseTimes>) -> AttemptTask {
+    pub(super) fn attempt(
+        &mut self,
+        response_times: Arc<ResponseTimes>,
+        slot: Arc<Slot>,
+    ) -> AttemptTask {
         self.has_correction = false;
 
         AttemptTask {
@@ -157,6 +162,7 @@ impl Job {
             takeover: self.progress.takeover(),
             decided_at: Instant::now(),
             response_times,
+            slot,
             series: self.tally.series.take(),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use tocsin_core::route::RouteIndex;
 use tokio::time::Instant;
@@ -12,6 +13,24 @@ use super::overdue::ResponseTimes;
 
 /// Attempts per integration that may be under way: a crash repeats no more than these.
 const REQUESTS_MAX: usize = 64;
+/// From this many attempts on, overdue requests occupy their route's extra slot like others.
+const REQUESTS_WITH_OVERDUE_MAX: usize = 4 * REQUESTS_MAX;
+
+/// The slot of an attempt under way.
+pub(in crate::engine) struct Slot {
+    route: RouteIndex,
+    is_overdue: AtomicBool,
+}
+
+impl Slot {
+    pub(super) fn mark_overdue(&self) {
+        self.is_overdue.store(true, Relaxed);
+    }
+
+    pub(super) fn is_overdue(&self) -> bool {
+        self.is_overdue.load(Relaxed)
+    }
+}
 
 #[derive(Default)]
 pub(super) struct RequestLane {
@@ -25,7 +44,7 @@ pub(super) struct RequestLane {
     pub(super) response_times: Arc<ResponseTimes>,
     running: usize,
     /// Only routes with attempts under way.
-    running_by_route: BTreeMap<RouteIndex, usize>,
+    running_by_route: BTreeMap<RouteIndex, Vec<Arc<Slot>>>,
 }
 
 impl RequestLane {
@@ -33,29 +52,66 @@ impl RequestLane {
         self.running == 0
     }
 
-    /// Gives a slot to the next delivery. A route without an attempt under way gets a slot even if
-    /// other routes hold all of them, unless the service forbids that.
-    pub(super) fn start_next(&mut self) -> Option<(DeliveryId, RouteIndex)> {
+    /// Gives a slot to the next delivery. If all slots are taken, a route gets an extra slot while
+    /// it has no attempt under way, or only overdue ones, unless the service forbids that.
+    pub(super) fn start_next(&mut self) -> Option<(DeliveryId, Arc<Slot>)> {
         if self.service_max.is_some_and(|max| self.running >= max) {
             return None;
         }
 
         let has_room = self.running < REQUESTS_MAX;
-        let admits = |route| has_room || !self.running_by_route.contains_key(&route);
+        let are_overdue = |slots: &Vec<Arc<Slot>>| {
+            self.running < REQUESTS_WITH_OVERDUE_MAX && slots.iter().all(|slot| slot.is_overdue())
+        };
+        let admits = |route| has_room || self.running_by_route.get(&route).is_none_or(are_overdue);
         let (place, id) = self.queue.pop(admits)?;
 
+        // Beside overdue requests, this one will probably hang too, and must not delay a fallback.
+        let slots = self.running_by_route.entry(place.route).or_default();
+        if has_room || slots.is_empty() {
+            self.held_up.remove(&id);
+        }
+
+        let slot = Arc::new(Slot { route: place.route, is_overdue: AtomicBool::new(false) });
+        slots.push(Arc::clone(&slot));
         self.running += 1;
-        *self.running_by_route.entry(place.route).or_default() += 1;
-        self.held_up.remove(&id);
-        Some((id, place.route))
+        Some((id, slot))
     }
 
-    pub(super) fn finish(&mut self, id: DeliveryId, route: RouteIndex) {
+    pub(super) fn finish(&mut self, id: DeliveryId, slot: &Arc<Slot>) {
         self.running -= 1;
         self.held_up.remove(&id);
 
-        if let Some(count) = self.running_by_route.remove(&route).filter(|count| *count > 1) {
-            self.running_by_route.insert(route, count - 1);
+        let slots = self.running_by_route.entry(slot.route).or_default();
+        slots.retain(|other| !Arc::ptr_eq(other, slot));
+        if slots.is_empty() {
+            self.running_by_route.remove(&slot.route);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_core::group::GroupId;
+    use tocsin_core::notification::Urgency;
+
+    use super::super::order::{Class, Place};
+    use super::*;
+
+    #[test]
+    fn overdue_requests_stay_bounded_and_within_the_limit_of_the_service() {
+        for (service_max, expected) in [(None, REQUESTS_WITH_OVERDUE_MAX), (Some(3), 3)] {
+            let mut lane = RequestLane { service_max, ..RequestLane::default() };
+            for number in 0..1_000 {
+                let place =
+                    Place { class: Class::Due(Urgency::News), route: RouteIndex(0), number };
+                lane.queue.insert(place, (GroupId(number), 0));
+            }
+
+            while let Some((_, slot)) = lane.start_next() {
+                slot.mark_overdue();
+            }
+            assert_eq!(lane.running, expected);
         }
     }
 }

@@ -25,7 +25,6 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tocsin_core::group::GroupId;
 use tocsin_core::notification::Urgency;
-use tocsin_core::route::RouteIndex;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::error;
@@ -38,7 +37,7 @@ use crate::engine::state::losses::LossKind;
 use attempt::{AttemptReport, SLOW_REQUEST_MIN};
 use gates::{GateKey, Gates, Ticket};
 use job::Job;
-use lane::RequestLane;
+use lane::{RequestLane, Slot};
 use order::{Class, Order, Place};
 use progress::Next;
 
@@ -97,7 +96,7 @@ pub(super) enum Finished {
     Attempt {
         id: DeliveryId,
         lane: u64,
-        route: RouteIndex,
+        slot: Arc<Slot>,
         report: AttemptReport,
     },
     /// `group` is `None` after a panic.
@@ -239,6 +238,15 @@ impl Deliveries {
         });
     }
 
+    /// Starts the deliveries whose route's requests have become overdue.
+    pub(super) fn fill_extra_slots(&mut self) {
+        let crowded = self.lanes.iter().filter(|(_, lane)| !lane.queue.is_empty());
+
+        for key in Vec::from_iter(crowded.map(|(key, _)| *key)) {
+            self.fill_slots(key);
+        }
+    }
+
     /// Lets the fallbacks know of messages that wait for an integration which does not respond.
     pub(super) fn record_stalls(&mut self, fallback_after: Duration) {
         let patience = fallback_after.max(SLOW_REQUEST_MIN);
@@ -315,8 +323,8 @@ impl Deliveries {
 
     pub(super) fn conclude(&mut self, task: Finished) {
         match task {
-            Finished::Attempt { id, lane, route, report } => {
-                self.conclude_attempt(id, lane, route, report);
+            Finished::Attempt { id, lane, slot, report } => {
+                self.conclude_attempt(id, lane, &slot, report);
             }
             Finished::Evaluation { id, flush, group } => {
                 self.conclude_evaluation(id, &flush, group);
@@ -356,11 +364,11 @@ impl Deliveries {
         &mut self,
         id: DeliveryId,
         lane: u64,
-        route: RouteIndex,
+        slot: &Arc<Slot>,
         report: AttemptReport,
     ) {
         if let Some(lane) = self.lanes.get_mut(&lane) {
-            lane.finish(id, route);
+            lane.finish(id, slot);
             if report.is_answered() {
                 lane.silent_since = None;
             }
@@ -493,16 +501,16 @@ impl Deliveries {
 
     fn fill_slots(&mut self, key: u64) {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
-        while let Some((id, route)) = lane.start_next() {
+        while let Some((id, slot)) = lane.start_next() {
             let Some(delivery) = self.rows.get_mut(&id) else {
-                lane.finish(id, route);
+                lane.finish(id, &slot);
                 continue;
             };
 
             delivery.stage = Stage::Running;
-            let attempt = delivery.job.attempt(Arc::clone(&lane.response_times));
+            let attempt = delivery.job.attempt(Arc::clone(&lane.response_times), Arc::clone(&slot));
             self.tasks.spawn(async move {
-                Finished::Attempt { id, lane: key, route, report: attempt.run().await }
+                Finished::Attempt { id, lane: key, slot, report: attempt.run().await }
             });
         }
 

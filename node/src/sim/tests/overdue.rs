@@ -165,3 +165,28 @@ fn the_ends_of_a_cut_link_send_if_the_third_node_cannot() {
         assert!((0..GROUPS).all(is_sent), "{requests:?}");
     }
 }
+
+#[test]
+fn a_new_group_is_attempted_although_overdue_requests_hold_all_slots() {
+    let mut scenario = firing(1, 65, 5 * MINUTE);
+    scenario.posts =
+        vec![post(20, 0..64, seconds(20, 3_600)), post(30, 64..65, seconds(30, 3_600))];
+    scenario.faults = towards(0..1, Behaviour::Stuck, &seconds(0, 25));
+
+    let requests = run(&scenario).requests;
+    let page = requests.iter().find(|request| request.firing == [64]).expect("an attempt");
+    assert!(page.is_accepted() && seconds(52, 54).contains(&page.at), "{}", page.at);
+}
+
+#[test]
+fn a_stuck_request_starts_no_fallback_for_a_later_alert_that_a_peer_delivers() {
+    let mut scenario = firing(3, 1, 5 * SECOND);
+    scenario.config.add_fallback(40 * SECOND);
+    scenario.posts.extend([post(55, 0..1, seconds(20, 55)), post(65, 0..1, seconds(65, 3_600))]);
+    scenario.faults = towards(0..3, Behaviour::Stuck, &seconds(22, 23));
+    scenario.faults.extend(towards(0..3, Behaviour::Slow(2 * SECOND), &seconds(23, 120)));
+
+    let requests = delivered(scenario);
+    assert!(story(&requests).contains(&(67, true)), "{:?}", story(&requests));
+    assert!(requests.iter().all(|request| !request.key.is_fallback));
+}
