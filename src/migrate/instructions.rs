@@ -64,6 +64,13 @@ pub(super) fn text(found: &Found) -> String {
             "In prometheus.yml, set `job_name: tocsin-lb` on the job that scrapes the balancer"
                 .to_owned(),
         );
+        switch.push(
+            "If Prometheus can reach the nodes, list them as a second entry of `alertmanagers`, \
+             and set `timeout: 750ms` on both entries. This bypasses the balancer's passwords and \
+             TLS: see \"Choose the targets\" in \
+             /usr/share/doc/tocsin/manual/getting-started/install.md"
+                .to_owned(),
+        );
         back.push(format!("Balancer: {}", swap("tocsin-lb", "haproxy")));
     }
 
