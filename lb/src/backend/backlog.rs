@@ -9,11 +9,13 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// For this long after a server has accepted a post again, each post awaits the response to the
+/// For this long after the servers take posts again, each post awaits the response to the
 /// previous one. Without such a limit, the backlog of busy senders would never end.
 const ONE_AT_A_TIME_FOR: Duration = Duration::from_secs(2);
 /// So close to its deadline, a post no longer awaits that response either.
 const URGENT_WITHIN: Duration = Duration::from_secs(1);
+/// Late releases are made up for by this much, or scheduling delays would add up.
+const CATCH_UP_MAX: Duration = Duration::from_millis(100);
 /// Posts that arrive within this time race each other even when all servers work.
 const CONCURRENT_MS: u64 = 500;
 
@@ -34,6 +36,7 @@ pub(crate) struct Backlog {
 struct State {
     posts: BTreeMap<Key, Arc<Notify>>,
     accepting_since: Option<Instant>,
+    last_release: Option<Instant>,
 }
 
 /// A post's position in the backlog. The post leaves when the ticket is dropped.
@@ -83,20 +86,22 @@ impl Ticket<'_> {
 
     /// When the next post may follow this one, which is sent `now`, without awaiting the response.
     /// Half of their original distance lets the backlog shrink at any rate of arrivals.
-    pub(crate) fn releases_at(&self, now: Instant, deadline: Duration) -> Option<Instant> {
-        let state = self.backlog.lock();
+    pub(crate) fn plan_release(&self, now: Instant, deadline: Duration) -> Option<Instant> {
+        let mut state = self.backlog.lock();
         let patience_ends = state.accepting_since? + ONE_AT_A_TIME_FOR;
 
         let arrived = self.key.0;
         let next = state.posts.keys().find(|key| **key > self.key).map_or(arrived, |key| key.0);
         let urgent_at = next + deadline.saturating_sub(URGENT_WITHIN);
 
-        Some(patience_ends.min(urgent_at).max(now + (next - arrived) / 2))
+        let due_at = state.last_release.map_or(now, |last| last.clamp(now - CATCH_UP_MAX, now));
+        state.last_release = Some(patience_ends.min(urgent_at).max(due_at + (next - arrived) / 2));
+        state.last_release
     }
 
-    /// A server has accepted this post.
-    pub(crate) fn succeed(&self, now: Instant) {
-        self.backlog.lock().accepting_since.get_or_insert(now);
+    /// A server has accepted the post that was sent then, or all servers are working on it.
+    pub(crate) fn pass(&self, sent_at: Instant) {
+        self.backlog.lock().accepting_since.get_or_insert(sent_at);
         self.leave();
     }
 
@@ -166,12 +171,12 @@ mod tests {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let [first, second, _third] = [0, 100, 300].map(|ms| backlog.join(at(ms)));
-        let release = |ms, deadline| second.releases_at(at(ms), Duration::from_secs(deadline));
+        let release = |ms, deadline| second.plan_release(at(ms), Duration::from_secs(deadline));
         assert_eq!(release(3_000, 9), None);
 
-        first.succeed(at(3_000));
+        first.pass(at(3_000));
         assert_eq!(release(3_000, 9), Some(at(5_000)));
-        assert_eq!(release(6_000, 9), Some(at(6_100)));
+        assert_eq!(release(5_020, 9), Some(at(5_100)));
         assert_eq!(release(3_000, 4), Some(at(3_300)));
 
         second.stall();

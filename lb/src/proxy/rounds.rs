@@ -1,6 +1,7 @@
 //! A post of alerts that no server has taken waits until its deadline. When it has its turn in the
 //! backlog, it is offered once a second to every server in service, whatever the server's health.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -14,10 +15,13 @@ use super::request::{Request, TRY_WHILE_STOPPING, Turn};
 use super::slow::SlowAttempts;
 use crate::backend::backlog::Ticket;
 use crate::backend::failure::Failure;
+use crate::backend::{Backend, Server};
 use crate::http::watch::Phase;
 use crate::state::clock::us;
 
 const ROUND_EVERY: Duration = Duration::from_secs(1);
+/// How often a post looks for room on a server that is at its `maxconn`.
+const ROOM_POLL_EVERY: Duration = Duration::from_millis(10);
 const LAST_ROUND_BEFORE: Duration = Duration::from_millis(100);
 /// How long beyond the deadline a response is awaited. A post's turn may come only at the deadline
 /// of the post before it.
@@ -37,8 +41,11 @@ pub(super) struct Arrival {
 #[derive(Default)]
 struct Attempts {
     open: JoinSet<Copied>,
-    /// The keys of the servers with an open attempt.
-    servers: Vec<u64>,
+    /// The servers with an open attempt.
+    servers: Vec<Arc<Server>>,
+    /// The keys of the servers whose attempts have ended in this round.
+    ended: Vec<u64>,
+    last_sent_at: Option<Instant>,
     best: Option<Copied>,
 }
 
@@ -47,7 +54,8 @@ impl Attempts {
     async fn collect(&mut self) -> bool {
         let Some(joined) = self.open.join_next().await else { return false };
         let Ok(copied) = joined else { return true };
-        self.servers.retain(|key| *key != copied.server.key);
+        self.servers.retain(|server| server.key != copied.server.key);
+        self.ended.push(copied.server.key);
 
         // A server that fails its checks may be misconfigured, so its refusal decides nothing.
         let counts = copied.is_accepted() || (copied.has_response() && copied.server.usable());
@@ -56,6 +64,14 @@ impl Attempts {
             self.best = Some(copied);
         }
         true
+    }
+
+    fn has_asked(&self, server: &Server) -> bool {
+        self.ended.contains(&server.key) || self.servers.iter().any(|open| open.key == server.key)
+    }
+
+    fn awaits_healthy_server(&self) -> bool {
+        self.servers.iter().any(|server| server.usable())
     }
 
     fn is_accepted(&self) -> bool {
@@ -124,7 +140,10 @@ impl Request<'_> {
         };
         let late = tokio::select! {
             late = wait => late,
-            () = stop => None,
+            () = stop => {
+                self.finish_at_stop(arrival, &mut attempts, slow).await;
+                None
+            }
         };
 
         attempts.open.abort_all();
@@ -141,6 +160,23 @@ impl Request<'_> {
         self.pass_on_copy(best).await.ok().map(Turn::Answered)
     }
 
+    /// A stop waits for no server to return. It waits for healthy servers as for any request.
+    async fn finish_at_stop(
+        &mut self,
+        arrival: Arrival,
+        attempts: &mut Attempts,
+        slow: &SlowAttempts,
+    ) {
+        if attempts.last_sent_at.is_none() && self.may_send(arrival) {
+            self.send_round(attempts, slow);
+        }
+
+        while !attempts.is_accepted()
+            && attempts.awaits_healthy_server()
+            && attempts.collect().await
+        {}
+    }
+
     async fn rounds(
         &mut self,
         arrival: Arrival,
@@ -148,16 +184,17 @@ impl Request<'_> {
         attempts: &mut Attempts,
         slow: &mut SlowAttempts,
     ) -> End {
-        let limit = self.backend.options.alerts.deadline;
-        let deadline = arrival.at + limit;
+        let options = &self.backend.options.alerts;
+        let deadline = arrival.at + options.deadline;
         let end = deadline + GRACE;
         let mut round_at = Instant::now();
         let mut release_at = None;
         let mut leaves_at = end;
+        let mut lacks_room = false;
 
         loop {
             let round = async {
-                reach(round_at).await;
+                reach(if lacks_room { Instant::now() + ROOM_POLL_EVERY } else { round_at }).await;
                 ticket.turn().await;
             };
 
@@ -175,23 +212,35 @@ impl Request<'_> {
                         return End::Until(end);
                     }
 
+                    if !lacks_room || now >= round_at {
+                        attempts.ended.clear();
+                        round_at = next_round(now, deadline);
+                    }
                     self.record.queue_us = Some(us(now - arrival.at));
-                    self.send_round(attempts, slow);
-                    release_at = release_at.or(ticket.releases_at(now, limit));
-                    round_at = next_round(now, deadline);
+                    lacks_room = self.send_round(attempts, slow);
                     leaves_at = deadline;
+
+                    if !lacks_room && release_at.is_none() {
+                        release_at = ticket.plan_release(now, options.deadline);
+                    }
                 }
                 () = reach(leaves_at) => return End::Until(end),
             }
 
-            if attempts.is_accepted() {
-                ticket.succeed(Instant::now());
-            }
-            if attempts.best.as_ref().is_some_and(Copied::is_final) {
-                return End::Until(end);
+            // If all servers are only slow, newer posts must not wait for this one.
+            let sent_at = attempts.last_sent_at.unwrap_or(arrival.at);
+            let is_slow = attempts.ended.is_empty()
+                && attempts.awaits_healthy_server()
+                && sent_at.elapsed() >= options.try_timeout;
+            if attempts.is_accepted() || is_slow {
+                ticket.pass(sent_at);
             }
 
-            if attempts.open.is_empty() {
+            if attempts.best.as_ref().is_some_and(Copied::is_final) {
+                let is_done = attempts.is_accepted() && !needs_copies(self.backend);
+                return End::Until(if is_done { Instant::now() } else { end });
+            }
+            if attempts.open.is_empty() && !lacks_room {
                 release_at = None;
                 ticket.stall();
             }
@@ -199,31 +248,41 @@ impl Request<'_> {
     }
 
     /// A sender that has left may have posted newer alerts elsewhere. But a sender may also close
-    /// only its own side, so a post that was never sent gets one round.
+    /// only its own side, so a fresh post that was never sent gets one round.
     fn may_send(&mut self, arrival: Arrival) -> bool {
-        let clock = &self.client.worker.lb.clock;
-        let is_first = self.record.queue_us.is_none()
+        let is_fresh = self.record.queue_us.is_none()
             && self.client.watch.fired().is_none()
-            && !clock.has_just_woken(clock.now_ms());
+            && arrival.at.elapsed() < ROUND_EVERY;
 
         !self.backend.backlog.is_overtaken(arrival.uptime_ms)
-            && (is_first || !self.is_client_gone(Failure::Empty))
+            && (is_fresh || !self.is_client_gone(Failure::Empty))
     }
 
-    fn send_round(&mut self, attempts: &mut Attempts, slow: &SlowAttempts) {
+    /// Returns whether only `maxconn` keeps the post from a server.
+    fn send_round(&mut self, attempts: &mut Attempts, slow: &SlowAttempts) -> bool {
         let lb = &self.client.worker.lb;
         let backend = lb.successor(self.backend);
-        let ignores_maxconn = Policy::alerts(&backend).kind == Kind::Copies;
+        let ignores_maxconn = needs_copies(&backend);
+        let mut is_any_full = false;
 
-        for server in backend.servers.iter().filter(|server| server.is_in_service()) {
-            let is_asked = attempts.servers.contains(&server.key) || slow.is_open_at(server);
-            let has_room = ignores_maxconn || !server.is_full(lb.clock.about_now_ms());
+        for server in &backend.servers {
+            if !server.is_in_service() || attempts.has_asked(server) || slow.is_open_at(server) {
+                continue;
+            }
 
-            if !is_asked && has_room && self.send_copy(&backend, server, &mut attempts.open) {
-                attempts.servers.push(server.key);
+            if !ignores_maxconn && server.is_full(lb.clock.about_now_ms()) {
+                is_any_full = true;
+            } else if self.send_copy(&backend, server, &mut attempts.open) {
+                attempts.servers.push(Arc::clone(server));
+                attempts.last_sent_at = Some(Instant::now());
             }
         }
+        is_any_full && !attempts.awaits_healthy_server()
     }
+}
+
+fn needs_copies(backend: &Backend) -> bool {
+    Policy::alerts(backend).kind == Kind::Copies
 }
 
 /// The last round is shortly before the deadline, so that its response precedes the next post.

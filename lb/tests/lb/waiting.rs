@@ -173,3 +173,31 @@ fn an_abandoned_attempt_is_reset() {
         assert_eq!(end, Some(Err(ErrorKind::ConnectionReset)), "{mode:?}");
     }
 }
+
+#[test]
+fn a_post_that_hangs_at_every_server_does_not_block_the_next() {
+    let fake = dead();
+    let mut config = patient(&[&fake]);
+    config.backends[0].servers[0].check = false;
+    let lb = Lb::start(config);
+
+    let _hanging = begin_post(&lb, "hang");
+    fake.revive(|seen| if seen.body == b"hang" { Act::Hang } else { ok("") });
+
+    assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
+}
+
+#[test]
+fn an_old_post_whose_sender_has_left_gets_no_first_round() {
+    let refusals = count();
+    let fake =
+        Fake::new(move |_| answer(if refusals.fetch_add(1, SeqCst) < 9 { 503 } else { 200 }, ""));
+    let lb = Lb::start(patient(&[&fake]));
+
+    let _first = begin_post(&lb, "first");
+    eventually("the rounds begin", || (fake.seen().len() > 4).then_some(()));
+    drop(begin_post(&lb, "left"));
+
+    assert_eq!(lb.post("/api/v2/alerts", "last").status, 200);
+    assert!(!bodies(&fake).contains(&"left".to_owned()));
+}
