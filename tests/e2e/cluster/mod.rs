@@ -7,6 +7,7 @@ mod fallback;
 mod guide;
 mod jira;
 mod mail;
+mod names;
 mod node_death;
 pub(crate) mod on_call;
 mod outages;

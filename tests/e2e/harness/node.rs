@@ -218,9 +218,18 @@ pub(crate) fn until(nodes: &[Node], what: &str, holds: impl Fn(&Node) -> bool) {
 
 /// Waits until these nodes are ready and are all that is live in their cluster.
 #[track_caller]
-pub(crate) fn until_joined(nodes: &[Node]) {
+pub(crate) fn until_live(nodes: &[Node]) {
     until(nodes, "the nodes are one cluster", |node| {
         let peers = node.json("/api/v2/status")["cluster"]["peers"].as_array().map(Vec::len);
         peers == Some(nodes.len()) && node.get("/-/ready") == "OK"
+    });
+}
+
+/// Waits until these nodes are the whole cluster, and none of them misses a member.
+#[track_caller]
+pub(crate) fn until_joined(nodes: &[Node]) {
+    until_live(nodes);
+    until(nodes, "no node reports a split", |node| {
+        node.get("/metrics").contains("\ntocsin_cluster_split 0\n")
     });
 }

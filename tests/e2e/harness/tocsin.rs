@@ -71,6 +71,10 @@ impl Topology {
                     http::request(node.port, "GET", "/api/v2/status", login, "").ok()?.json();
                 (status["cluster"]["peers"].as_array()?.len() == count).then_some(())
             });
+            eventually("no node reports a split", Duration::from_secs(30), || {
+                let metrics = http::request(node.port, "GET", "/metrics", login, "").ok()?.body;
+                metrics.contains("\ntocsin_cluster_split 0\n").then_some(())
+            });
         }
         let (port, stats) = (free_port(), free_port());
         let balancer = start_balancer(directory.path(), port, stats, &nodes, check_interval);

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{LIMIT, config, with_alerts};
 use crate::harness::eventually;
-use crate::harness::node::{Node, until, until_joined};
+use crate::harness::node::{Node, until, until_joined, until_live};
 use crate::harness::sink::Sink;
 
 fn stored_peers(node: &Node) -> String {
@@ -44,7 +44,7 @@ fn a_dead_member_is_forgotten_everywhere_and_may_return() {
         forget(&nodes[0], "c", 1, objection);
         nodes[index].kill();
         nodes[index].start();
-        until_joined(&nodes[..2]);
+        until_live(&nodes[..2]);
     }
     assert!(nodes[..2].iter().all(|node| knows(node, 3)));
 

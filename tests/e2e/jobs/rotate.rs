@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use tocsin_testkit::{Issued, Process};
 
 use super::{LIMIT, SECRET, config, with_alerts};
-use crate::harness::node::{self, Node, QUIET, until, until_joined};
+use crate::harness::node::{self, Node, QUIET, until, until_live};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::tocsin;
 use crate::harness::{eventually, free_port, http};
@@ -63,7 +63,7 @@ fn the_secret_is_rotated_and_the_old_one_is_shut_out() {
 
     // The third node stays connected only if connections outlive their secret.
     write(&nodes[..2], &[SECRET]);
-    until_joined(&nodes[..2]);
+    until_live(&nodes[..2]);
 }
 
 fn ending_in(year: i32) -> impl FnOnce(&mut rcgen::CertificateParams) {

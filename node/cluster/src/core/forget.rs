@@ -87,7 +87,7 @@ impl Core {
         let mut response = ForgetResponse { id: *id, ..ForgetResponse::default() };
 
         let unused = self.with_members(|members, now| {
-            response.addresses.extend(members.addresses_of(name));
+            response.addresses.extend(members.addresses_of(name, now));
             response.heard_seconds_ago = members.heard_recently(name, now).map(|ago| ago.as_secs());
             (*commit && response.heard_seconds_ago.is_none())
                 .then(|| members.forget(name, addresses))
@@ -97,7 +97,8 @@ impl Core {
         response.is_configured = self.options.peers.iter().any(|peer| unused.contains(peer));
         for address in unused.iter().filter_map(|address| address.parse().ok()) {
             let is_recent = |listed_at| mono::now() < listed_at + RESOLVED_WITHIN;
-            response.is_configured |= self.net.addresses.forget(address, is_recent);
+            response.is_configured |=
+                self.with_members(|members, _| members.addresses.forget(address, is_recent));
         }
 
         // Has the stored peers written again, even if the view no longer counted the member.

@@ -7,6 +7,7 @@ use tracing::{error, info};
 use super::Core;
 use crate::base::error::ClusterError;
 use crate::base::lock::lock;
+use crate::base::mono;
 use crate::base::options::Trust;
 use crate::members::credentials::Credentials;
 use crate::members::member::Status;
@@ -88,8 +89,7 @@ impl Core {
                 MemberState::Left => {}
             }
         }
-        members.extend(all.unreached().map(|address| (address.to_string(), None)));
-        members.extend(all.unresolved().map(|name| (name.to_owned(), None)));
+        members.extend(all.missing(mono::now()).into_iter().map(|name| (name, None)));
         members.sort_by(|a, b| a.0.cmp(&b.0));
 
         Credentials { error, expiries, members }

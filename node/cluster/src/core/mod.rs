@@ -1,6 +1,5 @@
 //! State that all parts of a node's cluster share. Runs no loop and opens no socket.
 
-mod addresses;
 pub(crate) mod forget;
 mod keyring;
 pub(crate) mod net;

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::addresses::Addresses;
 use super::keyring::Keyring;
 use super::refusals::Refusals;
 use super::rounds::Rounds;
 use crate::base::lock::lock;
 use crate::base::mono;
+use crate::members::addresses::Addresses;
 use crate::wire::bridge::Bridge;
 use crate::wire::message::{ClaimAnswer, ForgetResponse, Message};
 use crate::wire::network::Network;
@@ -26,7 +26,7 @@ const SLOW_FOR: Duration = Duration::from_secs(5);
 pub(crate) struct Net {
     /// Outgoing control connections by node id, with their numbers.
     pub(crate) controls: Mutex<BTreeMap<String, (u64, mpsc::Sender<Message>)>>,
-    pub(crate) addresses: Addresses,
+    pub(crate) addresses: Arc<Addresses>,
     /// This node's health report, which Pings carry.
     pub(crate) report: Mutex<Bytes>,
     pub(crate) rounds: Rounds,
@@ -54,11 +54,11 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    pub(crate) fn new(network: Arc<dyn Network>) -> Self {
+    pub(crate) fn new(network: Arc<dyn Network>, addresses: Arc<Addresses>) -> Self {
         Self {
             network,
             controls: Mutex::default(),
-            addresses: Addresses::default(),
+            addresses,
             report: Mutex::default(),
             rounds: Rounds::default(),
             refusals: Mutex::default(),

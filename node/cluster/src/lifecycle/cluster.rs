@@ -466,7 +466,7 @@ mod tests {
         let port = tocsin_testkit::Port::reserve();
         let gone = port.address;
         let core = &cluster.core;
-        core.net.addresses.list(gone, mono::now());
+        core.net.addresses.list("gone", &[gone], mono::now());
         crate::mesh::ensure(core, gone, false);
         let given_up = async {
             while core.net.addresses.listed_at(gone).is_some() {

@@ -2,6 +2,7 @@
 //! Reports are opaque here, and are never stored on disk.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -101,17 +102,20 @@ impl Cluster {
         let members = lock(&self.core.members);
 
         let mut unreached = BTreeMap::new();
-        for address in members.unreached() {
-            unreached.insert(address.to_string(), "no response yet".to_owned());
-        }
-        if let Some(name) = members.unresolved() {
-            unreached.insert(name.to_owned(), "the name cannot be resolved".to_owned());
+        for missing in members.missing(mono::now()) {
+            let is_address = missing.parse::<SocketAddr>().is_ok();
+            let why = if is_address { "no response yet" } else { "the name cannot be resolved" };
+            unreached.insert(missing, why.to_owned());
         }
 
+        // A configured peer that was stopped, or is absent for over an hour, is no split. But the
+        // cluster still lacks a node.
         for (address, failure) in failures {
-            // An address that has left DNS is still dialled for hours, but is not missing.
-            let is_listed = failure.expected_at.is_some_and(|at| age(at) < RESOLVE_EVERY * 2);
-            if is_listed || unreached.contains_key(&address.to_string()) {
+            let member = failure.answered_by.and_then(|id| members.peers.get(&id));
+            let is_vacant = member.is_none_or(|member| member.state == MemberState::Left)
+                && failure.expected_at.is_some_and(|at| age(at) < RESOLVE_EVERY * 2);
+
+            if is_vacant || unreached.contains_key(&address.to_string()) {
                 unreached.insert(address.to_string(), failure.error);
             }
         }

@@ -28,10 +28,12 @@ pub(super) async fn bind(core: &Arc<Core>) -> Result<Box<dyn Listener>, ClusterE
     }
     core.with_members(|members, now| {
         members.me.address = mine.to_string();
+        members.listening_since = Some(now);
         for peer in &options.peers {
             match peer.parse() {
-                Ok(address) if address == mine => {}
-                Ok(address) => members.expect(address, None, now),
+                Ok(address) => {
+                    core.counts.refresh_joins.add(members.addresses.list(peer, &[address], now))
+                }
                 Err(_) => members.expect_name(peer, now),
             }
         }

@@ -1,6 +1,5 @@
 //! Decides when this node is ready.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,7 +67,7 @@ fn waits_for(core: &Core, elapsed: Duration) -> Option<String> {
     let live: Vec<_> =
         members.peers.iter().filter(|(_, peer)| peer.state == MemberState::Live).collect();
     let synced = |id: &String| core.net.rounds.is_synced(id);
-    let unreached: Vec<SocketAddr> = members.unreached().collect();
+    let unreached = members.missing_addresses(mono::now());
     let untried = unreached.iter().find(|it| !core.net.addresses.is_attempted(**it));
     let connecting = members
         .peers

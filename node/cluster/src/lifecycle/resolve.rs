@@ -1,6 +1,5 @@
 //! Looks up the configured peers, and has their addresses dialled.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,22 +14,16 @@ use crate::mesh;
 
 /// Interval of name lookups.
 pub(super) const RESOLVE_EVERY: Duration = Duration::from_secs(15);
-/// The same while readiness waits for a name that has never resolved.
+/// The same while a starting node waits for a name that has never resolved.
 const RESOLVE_SOON: Duration = Duration::from_secs(1);
-
-/// Dials an address, and counts it as a missing member until it responds.
-pub(super) fn expect(core: &Arc<Core>, address: SocketAddr, id: Option<&str>) {
-    let mine = lock(&core.members).me.address == address.to_string();
-    if !mine && !core.net.addresses.is_own(address) {
-        core.with_members(|members, now| members.expect(address, id, now));
-        mesh::ensure(core, address, false);
-    }
-}
+/// Peers that start together get their names within this time.
+const STARTING_FOR: Duration = Duration::from_secs(60);
 
 pub(super) async fn periodically(core: &Arc<Core>) {
     let mut warned_at = mono::now();
     loop {
-        let is_awaited = !core.status().ready && lock(&core.members).unresolved().is_some();
+        let is_starting = !core.status().ready || mono::now() < core.started_at + STARTING_FOR;
+        let is_awaited = is_starting && lock(&core.members).unresolved().is_some();
         tokio::time::sleep(if is_awaited { RESOLVE_SOON } else { RESOLVE_EVERY }).await;
         once(core).await;
         if Duration::from_secs(3600) <= mono::now().saturating_sub(warned_at) {
@@ -51,14 +44,14 @@ pub(super) async fn once(core: &Arc<Core>) {
     while let Some(Ok((found, peer))) = lookups.join_next().await {
         match found {
             Ok(found) => {
+                core.with_members(|members, now| {
+                    core.counts.refresh_joins.add(members.addresses.list(&peer, &found, now));
+                    members.resolved(&peer);
+                });
+
                 for address in found {
-                    if core.net.addresses.list(address, mono::now()) {
-                        core.counts.refresh_joins.inc();
-                        expect(core, address, None);
-                    }
                     mesh::ensure(core, address, false);
                 }
-                core.with_members(|members, _| members.resolved(&peer));
             }
             Err(error) => {
                 core.counts.refresh_joins_failed.inc();

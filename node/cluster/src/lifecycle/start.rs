@@ -131,6 +131,7 @@ impl Cluster {
         let (unreachable, forget) = (options.unreachable_after(), options.reconnect_timeout);
         let mut members = Members::new(me, has_network, unreachable, forget);
         members.stored = stored_peers::load(&options, &identity);
+        let addresses = Arc::clone(&members.addresses);
         let stored_ingest_gap = options.storage.as_deref().and_then(IngestGap::read);
         let stop = stop.child_token();
         let core = Arc::new_cyclic(|core: &Weak<Core>| {
@@ -162,7 +163,7 @@ impl Cluster {
                 status_changed: watch::Sender::new(0),
                 claims: Arc::new(Claims::new(node, Box::new(on_release))),
                 cadence: Cadence::of_process(),
-                net: Net::new(network),
+                net: Net::new(network, addresses),
                 stop: stop.clone(),
             }
         });

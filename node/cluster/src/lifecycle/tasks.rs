@@ -55,8 +55,8 @@ async fn join(
     let Some(listener) = listener else { return std::future::pending().await };
     let begun = mono::now();
     let accept = core.spawn(mesh::accept(Arc::clone(core), listener));
-    for (id, address) in &stored {
-        resolve::expect(core, *address, Some(id));
+    for (_, address) in &stored {
+        mesh::ensure(core, *address, false);
     }
     resolve::once(core).await;
     let gossip = async {

@@ -19,11 +19,10 @@ impl Members {
     }
 
     /// The member's addresses; empty if it is unknown.
-    pub(crate) fn addresses_of(&self, name: &str) -> BTreeSet<String> {
+    pub(crate) fn addresses_of(&self, name: &str, now: Duration) -> BTreeSet<String> {
         let met = self.called(name).map(|peer| peer.address.clone());
         let stored = self.stored.iter().filter(|(id, at)| id == name || at.to_string() == name);
-        let unnamed = self.unreached().map(|address| address.to_string());
-        let unnamed = unnamed.chain(self.unresolved.keys().cloned());
+        let unnamed = self.missing(now).into_iter();
 
         met.chain(stored.map(|(_, address)| address.to_string()))
             .chain(unnamed.filter(|address| address == name))
@@ -38,7 +37,7 @@ impl Members {
 
         let mut unused = addresses.to_vec();
         unused.retain(|address| *address != self.me.address && self.called(address).count() == 0);
-        self.expected.retain(|address, _| !unused.contains(&address.to_string()));
+        self.stored.retain(|(_, address)| !unused.contains(&address.to_string()));
         unused
     }
 
@@ -71,7 +70,7 @@ mod tests {
         assert_eq!(members.heard_recently("b", secs(400)), None);
         assert!(members.view(secs(400)).split);
 
-        let addresses = Vec::from_iter(members.addresses_of("b"));
+        let addresses = Vec::from_iter(members.addresses_of("b", secs(400)));
         assert_eq!(members.forget("b", &addresses), ["127.0.0.1:2"]);
         assert!(!members.view(secs(400)).split);
 

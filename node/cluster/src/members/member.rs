@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::addresses::Addresses;
 use super::credentials::CredentialDigests;
 use super::ingest_gap::IngestGap;
 use super::owner;
@@ -92,15 +94,6 @@ pub(crate) struct Peer {
     pub(crate) was_live: bool,
 }
 
-/// An address that was configured or stored and belongs to no known member yet.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ExpectedAddress {
-    /// The member that had it during the previous run.
-    id: Option<String>,
-    since: Duration,
-    reached: bool,
-}
-
 /// A change of a member's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StatusChange {
@@ -119,7 +112,9 @@ pub(crate) struct Members {
     pub(crate) peers: BTreeMap<String, Peer>,
     /// Members that the previous run stored and that have not connected since.
     pub(crate) stored: Vec<(String, SocketAddr)>,
-    pub(super) expected: BTreeMap<SocketAddr, ExpectedAddress>,
+    /// `None` without a cluster port.
+    pub(crate) listening_since: Option<Duration>,
+    pub(crate) addresses: Arc<Addresses>,
     /// Configured names that have never resolved, with the time of the start.
     pub(super) unresolved: BTreeMap<String, Duration>,
     next_line: u64,
@@ -137,17 +132,12 @@ impl Members {
             forget_after: forget,
             peers: BTreeMap::new(),
             stored: Vec::new(),
-            expected: BTreeMap::new(),
+            listening_since: None,
+            addresses: Arc::default(),
             unresolved: BTreeMap::new(),
             next_line: 0,
             restarted: Vec::new(),
         }
-    }
-
-    /// Adds an address that should belong to a member. `id`: the member that had it during the previous run.
-    pub(crate) fn expect(&mut self, address: SocketAddr, id: Option<&str>, now: Duration) {
-        let id = id.map(str::to_owned);
-        self.expected.entry(address).or_insert(ExpectedAddress { id, since: now, reached: false });
     }
 
     /// Adds a configured name that should resolve to a member's address.
@@ -158,13 +148,6 @@ impl Members {
     /// The name has resolved: its addresses count from now on.
     pub(crate) fn resolved(&mut self, name: &str) {
         self.unresolved.remove(name);
-    }
-
-    /// The address has answered: it belongs to a member or to this node.
-    pub(crate) fn address_answered(&mut self, address: SocketAddr) {
-        if let Some(expected) = self.expected.get_mut(&address) {
-            expected.reached = true;
-        }
     }
 
     /// Whether the name is in use: by this node, or by another incarnation whose connections are alive.
@@ -199,9 +182,6 @@ impl Members {
         }
         self.next_line += 1;
         let number = self.next_line;
-        // A member that has moved is not missing at its old address.
-        let former = self.expected.values_mut().filter(|it| it.id.as_ref() == Some(&info.id));
-        former.for_each(|expected| expected.reached = true);
         let peer = self.peers.entry(info.id.clone()).or_insert_with(|| Peer::new(info, now));
         if peer.incarnation != info.incarnation {
             // A restart: status and connections of the previous incarnation are void.
@@ -332,7 +312,6 @@ impl Members {
         self.peers.retain(|_, peer| {
             !peer.lines.is_empty() || now.saturating_sub(peer.last_live) < forget
         });
-        self.expected.retain(|_, expected| now.saturating_sub(expected.since) < SPLIT_FOR);
         self.unresolved.retain(|_, since| now.saturating_sub(*since) < SPLIT_FOR);
         changes
     }
@@ -353,7 +332,7 @@ impl Members {
         let live: Vec<_> =
             members.iter().filter(|member| member.state == MemberState::Live).collect();
         let position = live.iter().position(|member| member.me).unwrap_or(0);
-        let unreached = self.unreached().count() + self.unresolved.len();
+        let unreached = self.missing(now).len();
         let staying = members.iter().filter(|member| member.state != MemberState::Left).count();
         let missing = |peer: &Peer| {
             !matches!(peer.state, MemberState::Live | MemberState::Left)
@@ -392,11 +371,6 @@ impl Members {
         };
         let rival = members.iter().find(is_rival).filter(|_| is_here(member));
         rival.map(|rival| rival.name.clone())
-    }
-
-    /// Addresses at which no node has answered yet.
-    pub(crate) fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
-        self.expected.iter().filter(|(_, expected)| !expected.reached).map(|(address, _)| *address)
     }
 
     /// This node's clock minus the median of all live ones, in milliseconds; `None` with fewer than three clocks.
@@ -686,16 +660,6 @@ mod tests {
     }
 
     #[test]
-    fn configured_addresses_count_as_known_until_reached() {
-        let mut members = members();
-        let address = "127.0.0.1:9".parse().unwrap();
-        members.expect(address, None, secs(0));
-        assert_eq!((members.view(secs(0)).known, members.view(secs(0)).split), (2, true));
-        members.address_answered(address);
-        assert_eq!((members.view(secs(0)).known, members.view(secs(0)).split), (1, false));
-    }
-
-    #[test]
     fn a_name_counts_as_known_until_it_resolves() {
         let mut members = members();
         members.expect_name("b.example:9094", secs(0));
@@ -721,15 +685,6 @@ mod tests {
         assert_eq!(state(&members), Some(MemberState::Left));
         let view = members.view(secs(5));
         assert_eq!((view.live, view.known, view.split), (2, 2, false));
-    }
-
-    #[test]
-    fn a_member_that_moved_is_not_missing_at_its_old_address() {
-        let mut members = members();
-        members.expect("127.0.0.1:9".parse().unwrap(), Some("b"), secs(0));
-        assert!(members.view(secs(0)).split);
-        members.opened(ConnectionKind::ControlIn, &info(1), secs(1));
-        assert_eq!(members.unreached().count(), 0);
     }
 
     #[test]

@@ -69,8 +69,9 @@ async fn dial(core: &Arc<Core>, address: SocketAddr, retry_now: &Notify) {
         match connect(core, address, false).await {
             Ok(opened) => {
                 let is_own = opened.peer.id == core.identity.id;
-                core.net.addresses.reach(address, is_own);
-                core.with_members(|members, _| members.address_answered(address));
+                core.with_members(|members, _| {
+                    members.addresses.reach(address, &opened.peer.id, is_own);
+                });
                 refusals = 0;
                 if is_own {
                     return;

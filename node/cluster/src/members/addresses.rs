@@ -9,7 +9,7 @@
 //!
 //! An address leaves the table when it is idle and no longer listed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,6 +27,12 @@ struct Entry {
     membership: Membership,
     /// When a flag or a name lookup last yielded the address.
     listed_at: Option<Duration>,
+    /// The values of `--cluster.peer` whose latest successful lookup has the address.
+    listed_by: BTreeSet<String>,
+    /// Since when `listed_by` has had a value.
+    listed_since: Duration,
+    /// The node that last answered there.
+    answered_by: Option<String>,
     /// Ends the dialer's pause.
     retry_now: Arc<Notify>,
 }
@@ -59,14 +65,43 @@ enum Membership {
 /// An address whose last attempt failed.
 pub(crate) struct DialFailure {
     pub(crate) error: String,
-    /// When the address was last listed; `None` if it is retired.
+    /// When the address was last listed; `None` if it is retired or has left DNS.
     pub(crate) expected_at: Option<Duration>,
+    pub(crate) answered_by: Option<String>,
 }
 
 impl Addresses {
-    /// A flag or a name lookup yields the address. Returns whether it was not listed before.
-    pub(crate) fn list(&self, address: SocketAddr, now: Duration) -> bool {
-        self.change(address, |entry| entry.listed_at.replace(now).is_none())
+    /// Replaces the addresses of one value of `--cluster.peer`. Returns how many are new.
+    pub(crate) fn list(&self, peer: &str, found: &[SocketAddr], now: Duration) -> u64 {
+        let mut entries = lock(&self.0);
+        entries.retain(|address, entry| {
+            if !found.contains(address) {
+                entry.listed_by.remove(peer);
+            }
+            entry.is_needed()
+        });
+
+        let mut new = 0;
+        for address in found {
+            let entry = entries.entry(*address).or_default();
+            if entry.listed_by.is_empty() {
+                entry.listed_since = now;
+            }
+            entry.listed_by.insert(peer.to_owned());
+            new += u64::from(entry.listed_at.replace(now).is_none());
+        }
+        new
+    }
+
+    /// The addresses at which a node is expected, each with the time since when.
+    pub(super) fn expected(&self) -> Vec<(SocketAddr, Duration)> {
+        let entries = lock(&self.0);
+        let expected = entries.iter().filter(|(_, entry)| entry.is_expected());
+        expected.map(|(address, entry)| (*address, entry.listed_since)).collect()
+    }
+
+    pub(super) fn has_answered(&self, address: SocketAddr) -> bool {
+        lock(&self.0).get(&address).is_some_and(|entry| entry.answered_by.is_some())
     }
 
     /// The dialer gives the address up.
@@ -91,9 +126,10 @@ impl Addresses {
     }
 
     /// An attempt has succeeded.
-    pub(crate) fn reach(&self, address: SocketAddr, is_own: bool) {
+    pub(crate) fn reach(&self, address: SocketAddr, node: &str, is_own: bool) {
         self.change(address, |entry| {
             entry.leave(&Membership::Retired);
+            entry.answered_by = Some(node.to_owned());
             entry.state = if is_own { DialState::Own } else { DialState::Reached };
         });
     }
@@ -118,6 +154,9 @@ impl Addresses {
         self.change(address, |entry| {
             let is_listed = entry.listed_at.is_some_and(is_recent);
             entry.membership = if is_listed { Membership::Retired } else { Membership::Forgotten };
+            if !is_listed {
+                entry.listed_by.clear();
+            }
             is_listed
         })
     }
@@ -137,16 +176,13 @@ impl Addresses {
             .is_some_and(|entry| !matches!(entry.state, DialState::Idle | DialState::Connecting))
     }
 
-    pub(crate) fn is_own(&self, address: SocketAddr) -> bool {
-        lock(&self.0).get(&address).is_some_and(|entry| entry.state == DialState::Own)
-    }
-
     pub(crate) fn failures(&self) -> BTreeMap<SocketAddr, DialFailure> {
         let entries = lock(&self.0);
         let failures = entries.iter().filter_map(|(address, entry)| {
             let DialState::Failing(error) = &entry.state else { return None };
-            let expected_at = entry.listed_at.filter(|_| entry.membership != Membership::Retired);
-            Some((*address, DialFailure { error: error.clone(), expected_at }))
+            let expected_at = entry.listed_at.filter(|_| entry.is_expected());
+            let answered_by = entry.answered_by.clone();
+            Some((*address, DialFailure { error: error.clone(), expected_at, answered_by }))
         });
         failures.collect()
     }
@@ -156,7 +192,7 @@ impl Addresses {
         let entry = entries.entry(address).or_default();
         let result = transition(entry);
 
-        if entry.state == DialState::Idle && entry.listed_at.is_none() {
+        if !entry.is_needed() {
             entries.remove(&address);
         }
         result
@@ -164,6 +200,14 @@ impl Addresses {
 }
 
 impl Entry {
+    fn is_expected(&self) -> bool {
+        !self.listed_by.is_empty() && self.membership != Membership::Retired
+    }
+
+    fn is_needed(&self) -> bool {
+        self.state != DialState::Idle || !self.listed_by.is_empty()
+    }
+
     /// Returns from `membership` to `Expected`; false if the entry has another membership.
     fn leave(&mut self, membership: &Membership) -> bool {
         let applies = self.membership == *membership;
@@ -184,7 +228,7 @@ mod tests {
         let table = Addresses::default();
         let address = SocketAddr::from(([192, 0, 2, 1], 9094));
 
-        assert!(table.list(address, NOW));
+        assert_eq!(table.list("b:9094", &[address], NOW), 1);
         assert!(table.start(address, false).is_some());
         (table, address)
     }
@@ -198,7 +242,7 @@ mod tests {
         table.fail(address, "refused".into());
         assert!(table.is_attempted(address));
 
-        table.unlist(address);
+        table.list("b:9094", &[], NOW);
         table.stop(address);
         assert!(lock(&table.0).is_empty());
     }
@@ -206,10 +250,9 @@ mod tests {
     #[test]
     fn own_address_is_not_dialled_again() {
         let (table, address) = dialled();
-        table.reach(address, true);
+        table.reach(address, "b", true);
         table.stop(address);
 
-        assert!(table.is_own(address));
         assert!(table.start(address, true).is_none());
     }
 
@@ -222,7 +265,7 @@ mod tests {
         assert!(!table.take_forgotten(address));
         assert_eq!(table.failures()[&address].expected_at, None);
 
-        table.reach(address, false);
+        table.reach(address, "b", false);
         table.fail(address, "refused".into());
         assert_eq!(table.failures()[&address].expected_at, Some(NOW));
     }
