@@ -32,6 +32,9 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
     let Ok(options) = options(flags) else { return ExitCode::FAILURE };
 
     info!(version = tocsin_node::VERSION, "Starting Alertmanager");
+    let [config_file, storage_path] = [&options.config_file, &options.storage_path]
+        .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
+    info!(config_file = %config_file.display(), storage_path = %storage_path.display(), "paths in use");
     info!(budget = %options.memory, "memory is limited");
     for feature in flags.feature_names() {
         warn!(feature, "feature enabled by flag");

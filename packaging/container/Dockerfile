@@ -1,18 +1,24 @@
-# Tocsin in a container: docker build -f packaging/container/Dockerfile -t tocsin . (after packaging/build)
-# docs/getting-started/containers.md says how to run it.
-FROM --platform=$BUILDPLATFORM debian:13-slim AS files
+# The image of a release, with the binary of the package:
+#   packaging/build && docker build -f packaging/container/Dockerfile -t tocsin .
+FROM docker.io/library/busybox:1.37-uclibc AS tools
+
+FROM --platform=$BUILDPLATFORM docker.io/library/debian:13-slim AS files
 ARG TARGETARCH
 COPY target/packages/tocsin_*_${TARGETARCH}.deb /tmp/tocsin.deb
+RUN dpkg-deb -x /tmp/tocsin.deb /package
+COPY --from=tools /bin/ /tools/
 COPY packaging/container/layout /tmp/layout
-RUN dpkg-deb -x /tmp/tocsin.deb /package && /tmp/layout /package /image
+RUN sh /tmp/layout /package /image /tools
 
-# Has glibc and certificates; no shell.
+# Has glibc, certificates and time zones.
 FROM gcr.io/distroless/base-nossl-debian13
 COPY --from=files /image/ /
-ENV TOCSIN_CONFIG_FILE=/etc/tocsin/alertmanager.yml TOCSIN_STORAGE_PATH=/data TOCSIN_LB_CONFIG_FILE=/etc/tocsin/lb.yml
-# Any user will do, as long as it may write /data.
+# With TOCSIN_IN_IMAGE, a node chooses its default paths by what is mounted.
+ENV TOCSIN_IN_IMAGE=1 TOCSIN_LB_CONFIG_FILE=/etc/tocsin/lb.yml
+# This is nobody, as in Alertmanager's image. Any other user works too.
 USER 65534:65534
-VOLUME /data
+VOLUME /alertmanager
+WORKDIR /alertmanager
 EXPOSE 9093 9094 8404
 ENTRYPOINT ["/usr/bin/tocsin"]
 CMD ["node"]

@@ -1,10 +1,10 @@
 # Three nodes and the balancer on one Docker host. The manual's page "Containers" explains how to
-# build the image, and how to create config/alertmanager.yml, cluster.secret and .env.
+# create config/alertmanager.yml, cluster.secret and .env.
 name: tocsin
 
 x-container: &container
   image: tocsin
-  # The image is built locally. Remove this line if you name an image in your registry.
+  # The image is built locally. For an image in your registry, remove this line and `build`.
   pull_policy: never
   restart: unless-stopped
   read_only: true
@@ -19,6 +19,8 @@ x-node: &node
 services:
   node1:
     <<: *node
+    # The root of the repository. All four services use the resulting image.
+    build: ../..
     command:
       - node
       - --cluster.peer-name=node1

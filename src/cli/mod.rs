@@ -3,6 +3,7 @@
 
 mod arguments;
 mod ignored;
+mod image;
 mod node;
 
 use std::ffi::OsString;
@@ -122,7 +123,8 @@ pub(crate) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Mode, R
     if called == Called::Alertmanager || begins_with_node_flag(&words) {
         words.insert(1, "node".into());
     }
-    let matches = command.try_get_matches_from_mut(words);
+
+    let matches = image::with_defaults(command, words.len() > 2).try_get_matches_from(words);
     let parsed = matches.and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
     parsed.map(|cli| cli.mode).map_err(|error| refusal(&error, called))
 }

@@ -60,3 +60,14 @@ fn flags_of_the_helm_values_pass_the_check() {
     let flags = Vec::from_iter(items(field(spec, &["additionalArgs"])).iter().map(flag));
     check(&flags, &format!("/etc/alertmanager/secrets/{secret}/secret"));
 }
+
+#[test]
+fn both_dockerfiles_assemble_the_image_alike() {
+    let [source, release] = [
+        include_str!("../../../Dockerfile"),
+        include_str!("../../../packaging/container/Dockerfile"),
+    ]
+    .map(|text| text.split_once("COPY --from=tools").expect("the common part").1);
+
+    assert_eq!(source, release);
+}

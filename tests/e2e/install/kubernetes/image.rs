@@ -178,3 +178,26 @@ fn flags_of_the_manuals_resources_are_taken() {
         assert!(output.status.success() && !flags.is_empty(), "{flags:?}: {output:?}");
     }
 }
+
+#[test]
+fn the_image_has_the_paths_of_alertmanagers_image() {
+    if !needs::is_met(probe_chroot()) {
+        return;
+    }
+
+    let mut pod = Node::without_flags(&[
+        ("etc/alertmanager/alertmanager.yml", QUIET.1),
+        ("package/etc/tocsin/alertmanager.yml", QUIET.1),
+    ]);
+    unpack(&pod);
+    assert!(pod.directory.path().join("alertmanager").is_dir());
+
+    let web = pod.web_flag();
+    pod.command = inside(&pod, entry_point());
+    pod.command.args([&web, "--cluster.listen-address="]);
+    pod.command.env("TOCSIN_IN_IMAGE", "1").env("TOCSIN_STORAGE_PATH", "/alertmanager");
+    pod.start();
+
+    pod.wait_line("config_file=/etc/alertmanager/alertmanager.yml storage_path=/alertmanager");
+    pod.wait_ready();
+}
