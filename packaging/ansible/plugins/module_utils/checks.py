@@ -31,6 +31,7 @@ def results(config: Json) -> Dict[str, Json]:
     """The rows of `show stat` for the servers that are being checked, by `BACKEND/SERVER`."""
     rows = balancer.states(config)
     if rows is None:
+        warn("the balancer has no admin socket, so its servers are probed from its host instead")
         servers = balancer.servers(config["backends"])
         return {name: probed(it) for name, it in servers if it["check"] and not it["disabled"]}
 
