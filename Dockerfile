@@ -13,6 +13,8 @@ RUN RUSTFLAGS= CARGO_PROFILE_DIST_DEBUG=false CARGO_PROFILE_DIST_STRIP=symbols \
     && install -D -m 644 packaging/etc/lb.yml /package/etc/tocsin/lb.yml \
     && install -D -m 644 LICENSE /package/usr/share/doc/tocsin/copyright \
     && rm -r target
+# Unlike the packaged binary, this one needs libgcc, which the base lacks.
+RUN install -D -t /image/usr/lib /lib/*-linux-gnu/libgcc_s.so.1
 COPY --from=tools /bin/ /tools/
 COPY packaging/container/layout /tmp/layout
 RUN sh /tmp/layout /package /image /tools
