@@ -32,7 +32,7 @@ pub(super) async fn bind(core: &Arc<Core>) -> Result<Box<dyn Listener>, ClusterE
         for peer in &options.peers {
             match peer.parse() {
                 Ok(address) => {
-                    core.counts.refresh_joins.add(members.addresses.list(peer, &[address], now))
+                    core.counts.refresh_joins.add(members.addresses.list(peer, &[address], now));
                 }
                 Err(_) => members.expect_name(peer, now),
             }

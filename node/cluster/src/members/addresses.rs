@@ -86,6 +86,8 @@ impl Addresses {
             let entry = entries.entry(*address).or_default();
             if entry.listed_by.is_empty() {
                 entry.listed_since = now;
+                // The address may have gone to another pod since it was last listed.
+                entry.answered_by.take_if(|_| matches!(entry.state, DialState::Failing(_)));
             }
             entry.listed_by.insert(peer.to_owned());
             new += u64::from(entry.listed_at.replace(now).is_none());

@@ -76,6 +76,10 @@ mod tests {
         members.addresses.reach(at(2), "b", false);
         members.addresses.fail(at(2), "refused".into());
         assert_eq!((members.view(NOW).known, members.view(NOW).split), (1, false));
+
+        members.addresses.list("peers", &[], NOW);
+        members.addresses.list("peers", &[at(2)], NOW);
+        check(&members, &[2]);
     }
 
     #[test]
