@@ -33,7 +33,7 @@ def serve(work: Callable[..., Json], **arguments: Json) -> None:
         result = {"failed": True, "msg": str(error)}
 
     # Ansible names no host, and prints equal warnings once.
-    for text in _warnings:
+    for text in dict.fromkeys(_warnings):
         module.warn(f"{socket.gethostname()}: {text}")
     (module.fail_json if result.get("failed") else module.exit_json)(**result)
 
