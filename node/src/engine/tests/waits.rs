@@ -68,7 +68,8 @@ async fn groups_whose_receiver_hangs_fail_at_their_timeout_and_make_room() {
     let node = world.node().await;
     fire(&node, 100).await;
     world.run(&[&node], hms(0, 1, 29)).await;
-    assert_eq!(counts(&node, "contextDeadlineExceeded"), (64, 0));
+    // One more request has begun when the first 64 became overdue.
+    assert_eq!(counts(&node, "contextDeadlineExceeded"), (64 + 1, 0));
     world.run(&[&node], hms(0, 0, 2)).await;
     assert_eq!(counts(&node, "contextDeadlineExceeded"), (2 * 64, 64));
 }
