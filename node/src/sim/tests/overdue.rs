@@ -180,13 +180,14 @@ fn a_new_group_is_attempted_although_overdue_requests_hold_all_slots() {
 
 #[test]
 fn a_stuck_request_starts_no_fallback_for_a_later_alert_that_a_peer_delivers() {
-    let mut scenario = firing(3, 1, 5 * SECOND);
-    scenario.config.add_fallback(40 * SECOND);
-    scenario.posts.extend([post(55, 0..1, seconds(20, 55)), post(65, 0..1, seconds(65, 3_600))]);
+    let mut scenario = firing(3, 2, 40 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.add_fallback(35 * SECOND);
+    scenario.posts = vec![post(20, 0..1, seconds(20, 3_600)), post(58, 1..2, seconds(58, 3_600))];
     scenario.faults = towards(0..3, Behaviour::Stuck, &seconds(22, 23));
     scenario.faults.extend(towards(0..3, Behaviour::Slow(2 * SECOND), &seconds(23, 120)));
 
     let requests = delivered(scenario);
-    assert!(story(&requests).contains(&(67, true)), "{:?}", story(&requests));
+    assert!(story(&requests).contains(&(62, true)), "{:?}", story(&requests));
     assert!(requests.iter().all(|request| !request.key.is_fallback));
 }
