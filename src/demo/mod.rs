@@ -390,8 +390,19 @@ fn balancer_file(ports: Ports) -> String {
     let servers: Vec<String> = (1..=3)
         .map(|n| format!("  - {{name: node{n}, address: \"127.0.0.1:{}\"}}\n", ports.node(n)))
         .collect();
+
+    // One check and one refresh show a killed node within three seconds. Draining needs no
+    // sign-in, so `hosts` keeps other websites from reaching the dashboard under their own name.
     format!(
-        "backends:\n- name: alertmanager_backend\n  health_check: {{interval: 1s}}\n  servers:\n{}",
+        "stats:
+  refresh: 2s
+  hosts: [127.0.0.1, localhost]
+  admin: {{mode: any}}
+backends:
+- name: alertmanager_backend
+  health_check: {{interval: 500ms}}
+  servers:
+{}",
         servers.concat()
     )
 }

@@ -21,7 +21,7 @@ async function act(page, server, action, force = false) {
   await page.goto(`${stats};norefresh;change`);
   await page.getByRole('checkbox', { name: server, exact: true }).check();
   await page.getByRole('combobox', { name: 'Action' }).selectOption(action);
-  if (force) await page.getByRole('checkbox', { name: /last usable server/ }).check();
+  if (force) await page.getByRole('checkbox', { name: /last usable node/ }).check();
   await page.getByRole('button', { name: 'Apply' }).click();
   return said(page);
 }
@@ -65,11 +65,11 @@ await test(async (t) => {
   assert.match(answer.headers()['content-security-policy'], /default-src 'none'.*frame-ancestors 'self'/);
   assert.equal(answer.headers().refresh, '2');
   const tile = (title) => page.locator('.tile', { hasText: title }).locator('dd').first().textContent();
-  assert.equal(await tile('Servers up'), '2 of 2');
+  assert.equal(await tile('Nodes up'), '2 of 2');
   assert.match(await tile('Response time'), /ms · .*ms/);
-  assert.equal(await tile('Errors'), '0');
+  assert.equal(await tile('Failed requests'), '0');
   assert.equal(await page.locator('main > *').first().textContent(), 'Healthy: no problems found.');
-  assert.equal(await servers(page).textContent(), '2 of 2 nodes up, 0 errors in the last 5 minutes');
+  assert.equal(await servers(page).textContent(), '2 of 2 nodes up, 0 failed requests in the last 5 minutes');
   for (const minutes of [5, 15, 60]) {
     await page.getByRole('link', { name: `${minutes} min`, exact: true }).click();
     await eventually('nine charts', async () => (await page.locator(`svg[aria-label*="last ${minutes} minutes"]`).count()) === 9);
@@ -117,7 +117,7 @@ await test(async (t) => {
   assert.equal(await state('n1'), 'DRAIN');
   assert.match(await servers(page).textContent(), /^1 of 2 nodes up: n1 has been draining for \d+ (s|min);/);
   assert.equal(await page.locator('.warn, .down').count(), 0);
-  assert.match(await press(page, 'Maintenance: n2'), /refused: n2 is the last usable server/);
+  assert.match(await press(page, 'Maintenance: n2'), /refused: n2 is the last usable node/);
   assert.equal(await state('n2'), 'UP');
   assert.equal(await press(page, 'Take n2 out anyway'), 'n2 is in maintenance.');
   assert.match(await servers(page).textContent(), /^No node accepts requests/);
@@ -140,7 +140,7 @@ await test(async (t) => {
   assert.match(await press(page, 'Apply'), /Nothing was changed/);
   assert.equal(await act(page, 'n1', 'maint'), 'n1 is in maintenance.');
   assert.equal(await state('n1'), 'MAINT');
-  assert.equal(await tile('Servers up'), '1 of 2');
+  assert.equal(await tile('Nodes up'), '1 of 2');
   assert.match(await act(page, 'n2', 'maint'), /refused/);
   assert.equal(await state('n2'), 'UP');
   assert.ok(await page.getByRole('checkbox', { name: 'n2', exact: true }).isChecked());

@@ -3,6 +3,7 @@
 
 mod cluster;
 mod observation;
+mod problems;
 mod servers;
 
 use std::collections::BTreeMap;

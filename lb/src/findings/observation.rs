@@ -41,6 +41,8 @@ pub(crate) struct ObservedServer {
     pub name: String,
     /// What the node behind the server calls itself; the server's name if that is not known.
     pub node_name: String,
+    /// The node's last account of itself. The node may be down now.
+    pub last_member: Option<Member>,
     pub(super) state: ServerSnapshot,
     pub(super) is_resolved: bool,
     pub(super) check_path: String,
@@ -86,6 +88,10 @@ impl Observation {
 }
 
 impl ObservedBackend {
+    pub(crate) fn may_have_nodes(&self) -> bool {
+        self.servers.iter().any(ObservedServer::may_be_node)
+    }
+
     /// See [`ObservedServer::node_name`].
     pub(crate) fn node_name<'a>(&'a self, server: &'a str) -> &'a str {
         let known = self.servers.iter().find(|one| one.name == server);
@@ -117,6 +123,7 @@ impl ObservedServer {
 
         Self {
             name: server.name().to_owned(),
+            last_member: member.clone(),
             node_name: member.map_or_else(|| server.name().to_owned(), |node| node.display_name),
             is_resolved: server.target().address.is_some(),
             check_path: server.check_path().to_owned(),

@@ -75,7 +75,7 @@ fn failed_check(server: &ObservedServer) -> Finding {
     };
 
     let summary = match node_name == name {
-        true => format!("Server {name} {problem}."),
+        true => format!("Node {name} {problem}."),
         false => format!("Node {node_name} (server {name}) {problem}."),
     };
     let cause = format!("The last check of {check_path} returned {}.", last_check(server));

@@ -61,10 +61,12 @@ fn one_failed_request_is_shown_below_the_verdict() {
         let line = format!("found.</p><p class=\"servers {class}\">1 of 1 nodes up, {text}");
         lb.page("/stats").body.contains(&line).then_some(())
     };
-    eventually("it is known to be no alert node", || is("up", "0 errors in the last 5 minutes"));
+    eventually("it is known to be no alert node", || {
+        is("up", "0 failed requests in the last 5 minutes")
+    });
     assert_eq!(lb.get("/bad").status, 500);
     (0..50).for_each(|_| assert_eq!(lb.get("/").status, 200));
-    eventually("it is told", || is("warn", "1 error in the last 5 minutes"));
+    eventually("it is told", || is("warn", "1 failed request in the last 5 minutes"));
 }
 
 #[test]

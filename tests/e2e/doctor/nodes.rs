@@ -103,9 +103,9 @@ fn a_failing_receiver_shows_everywhere_and_no_node_leaves_the_rotation() {
     }
     shows(site.stats, "/stats", r#"verdict down" role="status">Unhealthy: 1 problem found.</p>"#);
     shows(site.stats, "/stats", &format!("<a href=\"{}/\">n1</a>", url(node)));
-    for (name, count) in
-        [("Received", 3), ("Firing", 3), ("Pending", 1), ("Delivered", 0), ("Failing", 2)]
-    {
+    shows(site.stats, "/stats", ">Alerts are arriving.<");
+    shows(site.stats, "/stats", ">Notifications are failing.<");
+    for (name, count) in [("Firing", 3), ("Pending", 1), ("Failing", 2)] {
         tile(name, count);
     }
 
@@ -118,7 +118,7 @@ fn a_failing_receiver_shows_everywhere_and_no_node_leaves_the_rotation() {
 
     reload(&site, [&working, &working]);
     site.wait_healthy();
-    tile("Delivered", sinks[1].count());
+    shows(site.stats, "/stats", ">Notifications are going out.<");
     tile("Failing", 0);
 }
 

@@ -133,6 +133,24 @@ fn demo_takes_an_alert_shows_it_and_leaves_nothing() {
 }
 
 #[test]
+fn the_dashboard_drains_a_node_and_leads_to_the_web_ui() {
+    let base = port_base();
+    let mut demo = start(base);
+
+    let form = "b=alertmanager_backend&s=node2&action=drain";
+    http::request(base + 4, "POST", "/stats", &[], form).expect("a response");
+
+    let page = http::get(base + 4, "/stats").expect("a response");
+    assert_eq!(page.header("refresh"), Some("2"));
+    for text in ["node2 has been draining", &format!("127.0.0.1:{base}/\">Web UI"), "As of <time"] {
+        assert!(page.body.contains(text), "{text}: {}", page.body);
+    }
+
+    demo.write_line("q");
+    assert!(demo.wait_end(TIMEOUT).success());
+}
+
+#[test]
 fn busy_port_is_named() {
     let base = port_base();
     let _taken = TcpListener::bind(("127.0.0.1", base)).expect("just seen free");

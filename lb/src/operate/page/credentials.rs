@@ -21,7 +21,7 @@ pub(super) struct Credentials {
     cookie: String,
     /// `Origin` without the scheme.
     origin: Option<String>,
-    host: String,
+    pub host: String,
     client: String,
     /// The user whose password was given.
     pub user: Option<String>,

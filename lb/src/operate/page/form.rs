@@ -101,7 +101,7 @@ impl Forms<'_> {
         if !self.view.has_form || self.rights == Rights::Read {
             return;
         }
-        out.push_str("<section class=\"panel\"><h2>Drain or disable servers</h2>");
+        out.push_str("<section class=\"panel\"><h2>Drain or disable nodes</h2>");
         if self.rights == Rights::SignIn {
             out.push_str(
                 "<p id=\"where\">On the balancer\u{2019}s host, <code>sudo tocsin lb token</code> \
@@ -127,7 +127,7 @@ impl Forms<'_> {
         let (ticked, chosen) = (query_values(last, "s"), query_value(last, "action"));
         self.open(out, "all", Some(backend));
         let _ =
-            write!(out, "<fieldset class=\"fields\"><legend>Servers of {}</legend>", escape(name));
+            write!(out, "<fieldset class=\"fields\"><legend>Nodes of {}</legend>", escape(name));
         for server in &backend.servers {
             let checked = flag(ticked.iter().any(|s| s == server.name()), "checked");
             let server = escape(server.name());
@@ -145,7 +145,7 @@ impl Forms<'_> {
         }
         out.push_str(
             "</select></label><label><input type=\"checkbox\" name=\"force\" value=\"1\"> allow taking out the \
-             last usable server</label><button>Apply</button></div></form>",
+             last usable node</label><button>Apply</button></div></form>",
         );
     }
 
@@ -194,7 +194,7 @@ impl Forms<'_> {
 /// CSS classes and words for a code of HAProxy other than `DONE`.
 fn failure(code: &str) -> (&'static str, &'static str) {
     match code {
-        "PART" => ("verdict warn", "The change was made on some of the servers only"),
+        "PART" => ("verdict warn", "The change was made on some of the nodes only"),
         "NONE" => ("result off", "Nothing was changed"),
         "DENY" => ("verdict down", "The change was refused"),
         "ERRP" => ("verdict down", "The request was invalid"),
@@ -210,11 +210,11 @@ fn explained(cause: Cause, servers: &str) -> String {
         Cause::WrongToken => "that is not the admin token",
         Cause::SignedOut => "you are not signed in, or the admin token has changed since",
         Cause::OldForm => "the balancer has restarted since the page was loaded. Try again",
-        Cause::Unknown => "a selected server no longer exists",
-        Cause::NotChosen => "tick a server and choose an action",
+        Cause::Unknown => "a selected node no longer exists",
+        Cause::NotChosen => "tick a node and choose an action",
         Cause::LastServer => {
             let server = if servers.is_empty() { "it" } else { servers };
-            return format!("{server} is the last usable server. Without it no alerts get through");
+            return format!("{server} is the last usable node. Without it no alerts get through");
         }
     };
     text.to_owned()

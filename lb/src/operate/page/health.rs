@@ -1,9 +1,9 @@
-//! The parts of the stats page that come from the health report: findings, the path of an alert,
+//! The parts of the stats page that come from the health report: findings, counts of alerts,
 //! and the nodes' names.
 
 use std::fmt::Write;
 
-use tocsin_service::health::{Finding, Process, Severity, arrivals};
+use tocsin_service::health::{Finding, Severity, arrivals};
 
 use super::form::{Forms, Rights};
 use super::format::grouped;
@@ -59,35 +59,26 @@ fn with_code(text: &str) -> String {
         .collect()
 }
 
-/// The last arrival of alerts, and one tile for each stage from receipt to delivery.
-pub(super) fn alert_path(out: &mut String, forms: &Forms<'_>, backend: &ObservedBackend) {
-    if !backend.servers.iter().any(|server| server.may_be_node()) {
+/// The last arrival of alerts, and how many are firing, pending and failing now.
+pub(super) fn alert_counts(out: &mut String, forms: &Forms<'_>, backend: &ObservedBackend) {
+    if !backend.may_have_nodes() {
         return;
     }
 
     let reports = Vec::from_iter(backend.reports());
     let flow = flow(&reports);
-    let mut members = members(&reports);
+    let members = members(&reports);
     if let Some(text) = arrivals::sentence(&members, forms.lb.now()) {
         let _ = write!(out, "<p>{}</p>", escape(&text));
     }
-    members.retain(|member| member.is_live());
-
-    // A sum that lacks a node is unknown.
-    let sum = |count: fn(&Process) -> u64| {
-        let mut processes = members.iter().map(|member| member.process.as_ref());
-        flow.and(processes.try_fold(0, |sum, process| count(process?).checked_add(sum)))
-    };
 
     let muted = grouped(&flow.unwrap_or_default().muted.to_string());
     let failing = flow.map(|flow| flow.failing);
     let failing_class = if failing == Some(0) { "up" } else { "down" };
 
-    out.push_str("<dl class=\"tiles path\">");
-    tile(out, "Received", sum(|one| one.received), "off", "alerts since the nodes started");
+    out.push_str("<dl class=\"tiles counts\">");
     tile(out, "Firing", flow.map(|flow| flow.firing), "off", &format!("{muted} of them muted"));
     tile(out, "Pending", flow.map(|flow| flow.pending), "off", "alerts about to be notified");
-    tile(out, "Delivered", sum(|one| one.delivered), "off", "notifications since the start");
     tile(out, "Failing", failing, failing_class, "alerts held up by a receiver");
     out.push_str("</dl>");
 

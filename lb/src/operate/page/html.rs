@@ -6,9 +6,10 @@ use tocsin_service::health::headline;
 
 use super::form::Forms;
 use super::format::{counted, grouped, spoken};
+use super::headline::answers;
 use super::summary::{Condition, Summary};
 use super::view::View;
-use super::{chart, health, overview, table};
+use super::{chart, health, overview, table, web_ui};
 use crate::backend::{Backend, Server};
 use crate::findings::{Observation, ObservedBackend};
 use crate::operate::figures::info::info_fields;
@@ -18,9 +19,13 @@ use crate::text::escape;
 
 pub(super) const STYLE: &str = include_str!("style.css");
 /// Path of the style, to be changed with it: browsers keep it for a year.
-pub(super) const STYLE_PATH: &str = "/stats-0.1-7.css";
+pub(super) const STYLE_PATH: &str = "/stats-0.1-8.css";
 /// `Content-Security-Policy`: only the style may be loaded.
 pub(super) const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; form-action 'self'; frame-ancestors 'self'; base-uri 'none'";
+
+const LOGO: &str = "<svg viewBox=\"0 0 24 24\" aria-hidden=\"true\"><path d=\"M12 2a2 2 0 0 0-2 2v.6\
+    A6 6 0 0 0 6 10.4V15l-2 3v1h16v-1l-2-3v-4.6a6 6 0 0 0-4-5.8V4a2 2 0 0 0-2-2z\
+    m-2.5 18a2.5 2.5 0 0 0 5 0z\"/></svg>";
 
 const EVENTS_SHOWN: usize = 200;
 
@@ -30,6 +35,7 @@ pub(super) fn page(
     observation: &Observation,
     rows: &[Row],
     result: Option<&str>,
+    host: &str,
 ) -> String {
     let Forms { lb, view, .. } = *forms;
     let mut out = String::with_capacity(16 << 10);
@@ -38,7 +44,9 @@ pub(super) fn page(
     let now_ms = lb.clock.now_ms();
     let servers = Summary::new(&backends, &observation.backends, now_ms);
     let Summary { up, all, .. } = servers;
-    let findings = observation.report().findings;
+
+    let report = observation.report();
+    let findings = observation.problems(&report.findings);
     let class = health::verdict_class(&findings);
     let colour = match class {
         "up" => "2f9e5b",
@@ -55,11 +63,23 @@ pub(super) fn page(
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
          <link rel=\"stylesheet\" href=\"{style}\">\
          <link rel=\"icon\" href=\"data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' \
-         viewBox='0 0 16 16'%3E%3Ccircle cx='8' cy='8' r='7' fill='%23{colour}'/%3E%3C/svg%3E\"></head><body><header>\
-         <h1>Tocsin balancer <span class=\"dim\">{}</span></h1></header><main>",
-        env!("CARGO_PKG_VERSION"),
+         viewBox='0 0 16 16'%3E%3Ccircle cx='8' cy='8' r='7' fill='%23{colour}'/%3E%3C/svg%3E\"></head><body>",
     );
+    header(&mut out, forms, observation, host);
+
+    out.push_str("<main>");
     result.into_iter().for_each(|code| forms.result(&mut out, code));
+    if observation.backends.iter().any(ObservedBackend::may_have_nodes) {
+        let observed = observation.backends.iter().flat_map(|backend| &backend.servers);
+        let last_seen = Vec::from_iter(observed.flat_map(|server| &server.last_member));
+
+        out.push_str("<div class=\"answers\">");
+        for (class, text) in answers(&report, &last_seen, lb.now()) {
+            let _ = write!(out, "<p class=\"{class}\">{text}</p>");
+        }
+        out.push_str("</div>");
+    }
+
     let _ = write!(
         out,
         "<p class=\"verdict {class}\" role=\"status\">{}</p><p class=\"servers {}\">{}</p>",
@@ -85,6 +105,28 @@ pub(super) fn page(
     footer(&mut out, lb, view, rows);
     out.push_str("</body></html>\n");
     out
+}
+
+fn header(out: &mut String, forms: &Forms<'_>, observation: &Observation, host: &str) {
+    let version = env!("CARGO_PKG_VERSION");
+    let _ =
+        write!(out, "<header><h1>{LOGO}Tocsin balancer <span class=\"dim\">{version}</span></h1>");
+
+    let clusters = Vec::from_iter(observation.backends.iter().filter(|one| one.may_have_nodes()));
+    for backend in &clusters {
+        let Some(url) = web_ui::url(forms, backend, host) else { continue };
+        let suffix =
+            if clusters.len() > 1 { format!(" of {}", backend.name) } else { String::new() };
+        let _ = write!(out, "<a href=\"{}\">Web UI{}</a>", escape(&url), escape(&suffix));
+    }
+
+    // The style sheet counts the seconds since the page was loaded.
+    let now = forms.lb.now();
+    let _ = write!(
+        out,
+        "<p class=\"age dim\">As of <time datetime=\"{now:.0}\">{}</time></p></header>",
+        now.strftime("%F %T UTC"),
+    );
 }
 
 fn footer(out: &mut String, lb: &Balancer, view: &View<'_>, rows: &[Row]) {
@@ -142,8 +184,8 @@ fn navigation(out: &mut String, view: &View<'_>, shown_minutes: usize) {
         link(view.with(|v| (v.is_paused, v.has_form) = (false, false)), "Refresh automatically");
     }
     match view.hides_down {
-        true => link(view.with(|v| v.hides_down = false), "Show servers that are down"),
-        false => link(view.with(|v| v.hides_down = true), "Hide servers that are down"),
+        true => link(view.with(|v| v.hides_down = false), "Show nodes that are down"),
+        false => link(view.with(|v| v.hides_down = true), "Hide nodes that are down"),
     }
     if !view.scope.is_empty() {
         link(view.with(|v| v.scope.clear()), "Show all names");
@@ -170,7 +212,7 @@ fn backend(
     minutes: usize,
 ) {
     let _ = write!(out, "<h2>{}</h2>", escape(&backend.options.name));
-    health::alert_path(out, forms, observed);
+    health::alert_counts(out, forms, observed);
 
     out.push_str("<ul class=\"cards\">");
     for row in servers_of(rows, total) {

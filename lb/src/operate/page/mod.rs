@@ -7,6 +7,7 @@ mod chart;
 mod credentials;
 mod form;
 mod format;
+mod headline;
 mod health;
 mod html;
 mod listen;
@@ -16,5 +17,6 @@ mod route;
 mod summary;
 mod table;
 mod view;
+mod web_ui;
 
 pub(crate) use listen::listen;

@@ -34,7 +34,7 @@ fn servers_tile(servers: &[Condition]) -> Tile {
         true => "all of them".to_owned(),
         false => others.chunk_by(|a, b| a == b).map(count).collect::<Vec<_>>().join(", "),
     };
-    Tile { class, title: "Servers up", value: format!("{up} of {}", servers.len()), note }
+    Tile { class, title: "Nodes up", value: format!("{up} of {}", servers.len()), note }
 }
 
 fn tiles(backend: &Row, servers: &[Condition], span: &Span) -> [Tile; 5] {
@@ -55,7 +55,7 @@ fn tiles(backend: &Row, servers: &[Condition], span: &Span) -> [Tile; 5] {
         },
         Tile {
             class: errors,
-            title: "Errors",
+            title: "Failed requests",
             value: span.errors.to_string(),
             note: format!("{} {over}", percent(span.errors, span.requests)),
         },
@@ -69,7 +69,7 @@ fn tiles(backend: &Row, servers: &[Condition], span: &Span) -> [Tile; 5] {
             class: if queued == 0 { "off" } else { "warn" },
             title: "Requests in progress",
             value: backend.get("scur").to_owned(),
-            note: format!("{queued} waiting for a server"),
+            note: format!("{queued} waiting for a node"),
         },
     ]
 }
@@ -100,7 +100,7 @@ pub(super) fn charts(out: &mut String, series: &Series, minutes: usize, class: &
     // A step is ten seconds long, so its count is a rate in tenths per second.
     let charts: [(&str, &[ChartLine], FormatValue); 3] = [
         ("Requests", &[("good", |p| p.requests)], rate),
-        ("Errors", &[("bad", |p| p.errors)], rate),
+        ("Failed requests", &[("bad", |p| p.errors)], rate),
         ("Time p50 / p99", &[("good", |p| p.p50_us), ("slow", |p| p.p99_us)], milliseconds),
     ];
     for (title, lines, format) in charts {

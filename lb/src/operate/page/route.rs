@@ -205,7 +205,7 @@ fn page(
     };
     let forms = Forms { lb, view: &view, rights, last: request.query };
     let observation = Observation::for_visitor(lb, credentials.is_signed_in(lb));
-    let page = html::page(&forms, &observation, rows, result);
+    let page = html::page(&forms, &observation, rows, result, &credentials.host);
     let answer = StatsAnswer::new(200, "text/html; charset=utf-8", page)
         .with("Cache-Control", "no-store")
         .with("Content-Security-Policy", html::POLICY)

@@ -137,7 +137,7 @@ impl Summary {
         if all - up > NAMED_MAX {
             clauses.push(format!("and {} more", all - up - NAMED_MAX));
         }
-        let errors = format!("{} in the last 5 minutes", counted(errors, "error"));
+        let errors = format!("{} in the last 5 minutes", counted(errors, "failed request"));
         let text = match clauses.is_empty() {
             true => format!("{head}, {errors}"),
             false => format!("{head}: {}; {errors}", clauses.join(", ")),
@@ -177,7 +177,7 @@ mod tests {
     #[track_caller]
     fn check(words: &[&str], class: &str, beginning: &str) {
         let summary = Summary::new(&[backend("b", words)], &[], 26_000);
-        let text = format!("{beginning} 0 errors in the last 5 minutes");
+        let text = format!("{beginning} 0 failed requests in the last 5 minutes");
         assert_eq!((summary.class, summary.text), (class, text));
     }
 
