@@ -58,6 +58,7 @@ await test(async (t) => {
 
   const page = await t.page();
   await page.goto(`${base}/alerts`);
+  await page.locator('.more-filters > summary').click();
   await page.locator('.sevs .sev.warning').first().click();
   await page.locator('.chosen').waitFor();
   await page.locator('#views summary').click();

@@ -29,10 +29,10 @@ await test(async (t) => {
   await goes('The configuration file could not be loaded');
 
   await ask('kill a peer');
-  await appears('lost peer', /Peer .* (is down|does not respond)/);
+  await appears('lost peer', /Node .* (is down|does not respond)/);
   await page.reload();
   assert.match(await page.locator('#banners strong').first().innerText(), /notification/i);
-  assert.match(await page.locator('header .cluster').innerText(), /2 of 3 peers/);
+  assert.match(await page.locator('header .cluster').innerText(), /2 of 3 nodes/);
   await ask('start the peer');
   await goes(/Peer .* (is down|does not respond)/);
 

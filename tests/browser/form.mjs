@@ -221,6 +221,7 @@ async function acknowledgementForms(page, me) {
   await me.choose('[name=duration]', '30 min');
   await me.press('.acts [name=takeover]');
   await owns('eve', 30);
+  await me.press('.episode summary');
   await me.see('dd:has-text("acknowledged by eve until")');
   assert.doesNotMatch(await page.locator('main').innerText(), /UTC/, 'all times are in one zone');
 
@@ -238,6 +239,7 @@ async function acknowledgementForms(page, me) {
 async function otherForms(page, me) {
   for (const path of ['silences', 'acknowledgements', 'groups', 'history', 'report', 'alerts']) {
     await me.open(path);
+    if (['history', 'alerts'].includes(path)) await me.press('.more-filters > summary');
     await me.type('#filter', 'nothing');
     await me.press('.filters button');
     await page.waitForURL(/filter=nothing/);

@@ -88,7 +88,7 @@ await test(async (t) => {
     await page.locator('nav a:text-is("History")').click();
     await page.locator(`.outages a:text-is("${name}")`).click();
     await page.locator(`h1:text-is("${name}")`).waitFor();
-    assert.match(await page.locator('main').innerText(), /needs attention[^]*notified chat by slack/);
+    assert.match(await page.locator('main').innerText(), /needs attention[^]*Fired for .*; notified chat/);
   }
 
   await page.goto(`${base}/history`);

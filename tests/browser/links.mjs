@@ -39,6 +39,7 @@ await test(async (t) => {
   assert.equal(await form.locator('[name=creator]').inputValue(), 'me');
   // The browser's own back button leads to the view before.
   await form.goto(`${base}/alerts`);
+  await form.locator('.more-filters > summary').click();
   await form.locator('.toggle.silenced').click();
   await form.waitForURL(/silenced=true/);
   await form.locator('.toggle.silenced[data-on]').waitFor();

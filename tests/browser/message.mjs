@@ -64,7 +64,7 @@ await test(async (t) => {
       await look('over');
 
       await phone.locator('main a:text-is("Silence")').click();
-      await phone.locator(`#reach-own:has-text("0 firing; ${count} last week")`).waitFor();
+      await phone.locator(`#reach-own:has-text("Matches ${count} alert"):has-text("0 firing")`).waitFor();
     }
     await t.close(phone);
   }

@@ -49,25 +49,34 @@ async function checkList(page) {
   assert.match(await page.locator('.outages').innerText(), /node=worker-07/);
 }
 
-async function checkHostSilence(page) {
+async function checkHostSilence(page, script) {
   await page.goto(`${base}/alerts?filter=alertname%3DHostSlow`);
   await page.locator('.alert a.act').click();
 
   const scopes = page.locator('.scopes label');
   await scopes.first().waitFor();
-  assert.deepEqual(await scopes.allInnerTexts(), ['Only these alerts', 'HostSlow in shop (prod-eu-1)', 'Everything on worker-07 (prod-eu-1)']);
+  assert.deepEqual(await scopes.allInnerTexts(), ['Only HostSlow worker-07', 'Everything on worker-07 (prod-eu-1)']);
   assert.ok(await page.locator('[name=scope][value=own]').isChecked());
   await assertAbove(page, '[value=save]', PHONE.height - await page.evaluate(() => scrollY));
 
   await page.locator('[name=creator]').fill('ann');
   await page.locator('[name=scope][value=host]').check();
   await page.locator('[value=save]').click();
-  await page.waitForURL(/silences$/);
+  await page.waitForURL(/done=created/);
 
   const active = (await json('silences')).filter(({ status }) => status.state === 'active');
   const texts = active.map(({ matchers }) => matchers.map(({ name, value }) => `${name}=${value}`).join());
   assert.deepEqual(texts.sort(), ['host', 'hostname', 'instance', 'node'].map((name) => `${name}=worker-07(:[0-9]+)?,cluster=prod-eu-1`));
-  for (const { id } of active) await fetch(`${base}/api/v2/silence/${id}`, { method: 'DELETE' });
+
+  assert.match(await page.locator('h1').innerText(), /Everything on worker-07 \(prod-eu-1\)$/);
+  await page.locator('.parts summary').click();
+  assert.deepEqual(await scrollingSideways(page), []);
+  if (script) assert.deepEqual(await violations(page), []);
+
+  await page.locator('.ask summary').click();
+  await page.locator('[value=expire]').click();
+  await page.waitForURL(/done=expired/);
+  assert.ok((await json('silences')).every(({ status }) => status.state === 'expired'));
 }
 
 await test(async (t) => {
@@ -84,7 +93,7 @@ await test(async (t) => {
       assert.deepEqual(await scrollingSideways(page), [], path);
     }
 
-    await checkHostSilence(page);
+    await checkHostSilence(page, script);
     await t.close(page);
   }
 

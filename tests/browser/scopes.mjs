@@ -37,7 +37,7 @@ async function openForm(page, alerts, pod) {
 
 async function checkScopes(page, alerts) {
   await openForm(page, alerts, nodeDown.pod);
-  assert.deepEqual(await texts(page, '.scopes label'), ['Only these alerts', 'NodeStoppedReporting in monitoring (prod-north)', 'Everything on mx-03 (prod-north)']);
+  assert.deepEqual(await texts(page, '.scopes label'), ['Only NodeStoppedReporting mx-03', 'Everything on mx-03 (prod-north)']);
   assert.ok(await page.locator('[value=own]').isChecked());
 
   const bottom = await page.locator('[value=save]').evaluate((button) => button.getBoundingClientRect().bottom + scrollY);
@@ -45,7 +45,7 @@ async function checkScopes(page, alerts) {
   assert.equal(await page.locator(':is([name=starts], [name=ends], [name=annotation]):visible').count(), 0);
 
   await page.locator('#reach-host summary').click();
-  assert.match(await page.locator('#reach-host').innerText(), /^0 firing; 2 last week, 1 of them critical\s+critical\s+1 × SpoolAlmostFull/i);
+  assert.match(await page.locator('#reach-host').innerText(), /^Matches 2 alerts of the last week: 0 firing, 1 critical\s+critical\s+1 × SpoolAlmostFull/i);
 }
 
 async function checkHint(page) {
@@ -56,19 +56,20 @@ async function checkHint(page) {
 
   await page.locator('[name=value]').first().fill('mx-03:9100');
   await page.locator('button:text-is("Preview")').click();
-  await page.locator('text=0 firing; 1 last week, 1 of them critical').waitFor();
+  await page.locator('text=Matches 1 alert of the last week: 0 firing, 1 critical').waitFor();
   assert.equal(await page.locator('#scopes .hint').count(), 0);
+  assert.deepEqual(await texts(page, '.scopes label'), ['Only these matchers', 'Everything on mx-03']);
 }
 
 async function checkReplacedPod(page, alerts) {
   await openForm(page, alerts, 'relay-a');
-  assert.deepEqual(await texts(page, '.reach summary'), ['0 firing; 1 last week', '0 firing; 3 last week, 1 of them critical']);
+  assert.deepEqual(await texts(page, '.reach summary'), ['Matches 1 alert of the last week: 0 firing', 'Matches 2 alerts of the last week: 0 firing']);
   await page.locator('[name=creator]').fill('ann');
-  await page.locator('[name=scope][value=namespace]').check();
+  await page.locator('[name=scope][value=pod]').check();
   await page.locator('[value=save]').click();
   await page.waitForURL(/done=created/);
 
-  const later = await fireAndResolve([restarts('relay-d'), restarts('relay-t', { cluster: 'staging' }), restarts('till-0', { namespace: 'shop' })]);
+  const later = await fireAndResolve([restarts('relay-d'), restarts('relay-e', { severity: 'critical' }), restarts('relay-t', { cluster: 'staging' }), restarts('till-0', { namespace: 'shop' })]);
   assert.deepEqual(later.filter(({ status }) => status.silencedBy.length).map(({ labels }) => labels.pod), ['relay-d']);
 
   await fetch(`${base}/api/v2/silence/${page.url().match(/[0-9a-f-]{36}/)[0]}`, { method: 'DELETE' });

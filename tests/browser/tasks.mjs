@@ -22,6 +22,7 @@ const tasks = {
   async 'see what fires and why it was told or not'(page, me) {
     await page.goto(base);
     await page.locator('.group >> text=DiskFull').first().waitFor();
+    await me.click('.more-filters > summary');
     await me.click('.toggle.inhibited');
     await me.click('.group:has-text("SlowQueries") .alert.inhibited a.name');
     await page.waitForURL(/alerts\/[0-9a-f]{16}$/);
@@ -30,7 +31,7 @@ const tasks = {
     assert.match(text, /While \{severity="critical"\} fires/);
     assert.match(text, /was not notified of this alert\. This alert is inhibited, so db-chat is not notified\./);
     assert.match(text, /Integrations, route and next flush/);
-    return 2;
+    return 3;
   },
   async 'silence one alert for an hour'(page, me) {
     await page.goto(base);
@@ -49,13 +50,13 @@ const tasks = {
     await expire(base, id);
     return 4;
   },
-  async 'silence a whole service until tomorrow morning and see what it covers'(page, me) {
+  async 'silence a whole service until the morning and see what it covers'(page, me) {
     await page.goto(`${base}/alerts?silenced=true&inhibited=true`);
     await me.click('button.chip:has-text("checkout")');
     await page.locator('.chosen').first().waitFor();
     await me.click('text=Silence these alerts');
     const length = await page.locator('[name=length]').inputValue();
-    await me.click('button:has-text("tomorrow 9:00")');
+    await me.click('button:has-text("until 9:00")');
     await eventually('the length follows', async () => (await page.locator('[name=length]').inputValue()) !== length);
     await eventually('both alerts are previewed', async () => /Affected alerts: 2/.test(await page.locator('#preview').innerText()));
     await me.fill('[name=creator]', 'nina');
@@ -81,10 +82,10 @@ const tasks = {
   },
   async 'see whether all three peers agree'(page, me) {
     await page.goto(base);
-    assert.match(await page.locator('header .cluster').innerText(), /3 of 3 peers/);
+    assert.match(await page.locator('header .cluster').innerText(), /3 of 3 nodes/);
     await me.click('header .cluster');
     await page.waitForURL(/status$/);
-    assert.match(await page.locator('.verdict').innerText(), /3 of 3 peers are live, ready, and run the same configuration/);
+    assert.match(await page.locator('.verdict').innerText(), /3 of 3 nodes are live, ready, and run the same configuration/);
     assert.equal(await page.locator('.peers tbody tr').count(), 3);
     return 1;
   },
@@ -100,6 +101,7 @@ const tasks = {
   },
   async 'share exactly this view'(page, me) {
     await page.goto(base);
+    await me.click('.more-filters > summary');
     await me.click('.sevs .sev.warning');
     await page.locator('.chosen').first().waitFor();
     const link = await page.locator('a:has-text("Link to this view")').getAttribute('href');
@@ -110,7 +112,7 @@ const tasks = {
     await other.goto(page.url());
     assert.deepEqual(await other.locator('.alert .name').allInnerTexts(), shown);
     await other.close();
-    return 1;
+    return 2;
   },
   async 'silence from a phone'(page, me) {
     await page.setViewportSize({ width: 360, height: 740 });

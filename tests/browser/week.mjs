@@ -18,7 +18,7 @@ const alert = (alertname, severity, summary, labels) => ({
   labels: { alertname, severity, cluster: 'prod-eu1', prometheus: 'monitoring/k8s', ...labels },
   annotations: { summary },
 });
-const LAG = alert('PostgresReplicationLag', 'critical', 'A replica lags.', { namespace: 'databases', instance: 'pg-2:9187', job: 'postgres' });
+const LAG = alert('PostgresReplicationLag', 'critical', 'The replica of orders lags.', { datid: '16384', datname: 'orders', namespace: 'databases', instance: 'pg-2:9187', job: 'postgres' });
 const STEADY = [
   alert('Watchdog', 'critical', 'Always fires.', {}),
   alert('CPUThrottlingHigh', 'info', 'A container is throttled.', { namespace: 'shop', pod: 'cart-0' }),
@@ -61,7 +61,7 @@ async function checkHistory(page, later) {
   const rows = await texts(page, '.outages tbody tr');
   assert.equal(rows.length, 4, rows.join('\n'));
   assert.match(rows.find((row) => row.includes('deployment=cart')), /chat by slack; pager by webhook/);
-  assert.match(rows.find((row) => row.includes('instance=pg-2')), /chat, pager/);
+  assert.match(rows.find((row) => row.includes('instance=pg-2')), /datname=orders.*chat, pager/s);
   assert.doesNotMatch(rows.join(), /kube-state-metrics|10\.244/);
   assert.equal(await page.locator('.lane:has-text("PostgresReplicationLag") .unknown').count(), 1);
   assert.match(await page.locator('.folded').innerText(), /2 in the background\s+CPUThrottlingHigh, Watchdog/);
@@ -81,7 +81,10 @@ async function checkResolvedAlert(page, link) {
   assert.match(await page.locator('main').innerText(), new RegExp(`${EPISODES} times this week`));
   assert.deepEqual(await texts(page, 'main h2'), ['What happened']);
 
-  const lines = await texts(page, '.facts dd');
+  const episodes = await texts(page, '.episode summary');
+  assert.equal(episodes.filter((line) => /Fired for .*; notified chat, pager$/.test(line)).length, 5);
+
+  const lines = await page.locator('.facts dd').allTextContents();
   assert.match(lines[0], /^notified .*: resolved$/);
   assert.equal(lines.filter((line) => line === 'fired again').length, 5);
   assert.match(lines.at(-1), /^fired; .* no longer known$/);
@@ -94,7 +97,7 @@ async function checkResolvedAlert(page, link) {
 }
 
 async function checkNoisiest(page) {
-  const messages = () => texts(page, '[data-label="Messages sent"]');
+  const messages = () => texts(page, '[data-label="Messages without repeats"]');
   await open(page, '/report');
   assert.equal((await messages())[0], `${4 * EPISODES}`);
 
@@ -122,6 +125,7 @@ await test(async (t) => {
 
     await open(page, '/alerts');
     assert.ok((await texts(page, '.gist .lead')).includes('A deployment lacks replicas. · namespace=shop'));
+    assert.match(await page.locator('.group:has-text("KubeJobFailed") .place').innerText(), /backup-2938/);
     await t.close(page);
   }
 });

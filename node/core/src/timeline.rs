@@ -63,6 +63,8 @@ pub struct Timeline {
     days: Days,
     /// The alert's summary at the last event, cut short.
     summary: Box<str>,
+    /// Indexes of the labels that the alert's texts quoted at the last event.
+    quoted: Vec<u32>,
 }
 
 /// One event; none is earlier than the one before it.
@@ -205,6 +207,17 @@ impl Timeline {
     /// Keeps the beginning of the alert's summary.
     pub fn set_summary(&mut self, summary: &str) {
         self.summary = shortened(cut(summary, 2 * TEXT_MAX_BYTES).into());
+    }
+
+    /// Indexes of the labels that the alert's texts quote; empty in records of older releases.
+    #[must_use]
+    pub fn quoted(&self) -> &[u32] {
+        &self.quoted
+    }
+
+    /// Sets the result of [`Timeline::quoted`].
+    pub fn set_quoted(&mut self, quoted: Vec<u32>) {
+        self.quoted = quoted;
     }
 
     /// Whether any message has listed the alert.

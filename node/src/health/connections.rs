@@ -74,7 +74,7 @@ fn down(name: &str, address: &str) -> Finding {
     Finding::new(
         Code::PeerDown,
         name,
-        &format!("Peer {name} is down."),
+        &format!("Node {name} is down."),
         &format!(
             "{address} refuses connections: the process has stopped, or a firewall rejects them. \
              The other nodes have taken over its notifications."
@@ -87,7 +87,7 @@ fn unreachable(name: &str, address: &str, error: Option<&str>) -> Finding {
     Finding::new(
         Code::PeerUnreachable,
         name,
-        &format!("Peer {name} does not respond."),
+        &format!("Node {name} does not respond."),
         &format!(
             "{address}: {}. Its host is down or frozen, or a firewall or network partition has \
              split the cluster. Both sides of a split notify, which causes duplicates.",
@@ -125,7 +125,7 @@ fn not_joined(name: &str, address: &str, error: &str) -> Finding {
     Finding::new(
         Code::PeerNotJoined,
         name,
-        &format!("The expected peer {name} is not in the cluster."),
+        &format!("The expected node {name} is not in the cluster."),
         &format!(
             "{address}: {error}. The node is stopped or refused, a firewall blocks the cluster \
              port, or the address is wrong. A node outside the cluster sends duplicate notifications."

@@ -110,10 +110,12 @@ impl Markup {
 
     /// What stands between two links.
     pub(super) fn link_break(self) -> &'static str {
-        match self.dialect {
-            Dialect::Plain | Dialect::Backslashed(_) | Dialect::Wiki => "\n",
-            _ => " | ",
-        }
+        if self.hides_urls() { " | " } else { "\n" }
+    }
+
+    /// Whether a link shows only its label.
+    pub(super) fn hides_urls(self) -> bool {
+        !matches!(self.dialect, Dialect::Plain | Dialect::Backslashed(_) | Dialect::Wiki)
     }
 }
 

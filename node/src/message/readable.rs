@@ -11,11 +11,16 @@ use tocsin_core::time;
 use url::form_urlencoded;
 
 use super::cut::{TextLimit, is_blank, listed, short_line};
+use super::labels::is_opaque;
 use super::markup::fits_a_message;
 use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
-use super::{Alert, Data, Kv, Markup, Relevance, is_internal, is_web, severity_rank};
+use super::{
+    Alert, Data, Kv, Markup, Relevance, is_internal, is_mild, is_web, severity_rank, without_port,
+};
 
-const TITLE_MAX_CHARS: usize = 80;
+/// A title takes further labels up to the first length, and the leading labels up to the second.
+const TITLE_USUAL_CHARS: usize = 80;
+const TITLE_MAX_CHARS: usize = 130;
 /// Distinct descriptions in one message, and the characters that they share.
 const PROBLEMS_MAX: usize = 3;
 const PROBLEMS_MAX_CHARS: usize = 600;
@@ -26,6 +31,9 @@ const VALUES_MAX: usize = 3;
 const LABELS_MAX_CHARS: usize = 400;
 /// Some services cut longer links.
 const LINK_MAX_BYTES: usize = 500;
+/// A graph's URL holds a whole query. In plain text, a long one would crowd out the message.
+const PLAIN_SOURCE_MAX_BYTES: usize = 250;
+const EMAIL_SOURCE_MAX_BYTES: usize = 8000;
 
 /// Labels that a title has anyway, or that describe only the monitoring.
 const NOT_IN_TITLE: [&str; 8] = [
@@ -48,6 +56,7 @@ pub(crate) const SUMMARY_NAMES: [&str; 5] = ["summary", "message", "title", "des
 pub(crate) struct Readable {
     pub(crate) title: String,
     is_live: bool,
+    is_mild: bool,
     /// The alerts that a follow-up adds.
     news: Option<String>,
     problems: Vec<String>,
@@ -56,6 +65,8 @@ pub(crate) struct Readable {
     /// The resolved alerts of a firing message.
     resolved: Option<String>,
     references: Vec<(&'static str, String)>,
+    /// The graph of the most severe alert that has one.
+    source: Option<String>,
     link_label: &'static str,
     /// Leads to the alerts of the message.
     pub(crate) link: String,
@@ -81,12 +92,14 @@ impl Readable {
         Self {
             title: title(data, &alerts, &shared),
             is_live: data.is_live(),
+            is_mild: is_mild(&data.alerts),
             news: news(data, &alerts, &shared),
             problems: problems(&alerts),
             period: period(data, &alerts, now, zone),
             differences: differences(&alerts, &shared),
             resolved: resolved(&others, &shared),
             references: references(&alerts),
+            source: source(&alerts),
             link_label: acknowledge_link.map_or("View alerts", |_| ACKNOWLEDGE_LABEL),
             link: acknowledge_link.map_or_else(|| alerts_link(data), str::to_owned),
             labels: short_line(&Vec::from_iter(labels).join(", "), LABELS_MAX_CHARS),
@@ -131,6 +144,13 @@ impl Readable {
     fn links(&self, markup: Markup) -> String {
         let references = self.references.iter().map(|(label, url)| markup.link(label, url));
         let links = references.chain([markup.link(self.link_label, &self.link)]);
+
+        // Last, so that a service's limit cuts the source before the other links.
+        let source = self.source.iter().filter(|url| {
+            url.len() <= PLAIN_SOURCE_MAX_BYTES || (markup.hides_urls() && fits_a_message(url))
+        });
+        let links = links.chain(source.map(|url| markup.link("Source", url)));
+
         Vec::from_iter(links).join(markup.link_break())
     }
 
@@ -171,7 +191,7 @@ fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
     let (state, mut values) = match (data.fires(), severity.is_empty()) {
         (true, false) => (severity.to_uppercase(), Vec::new()),
         (true, true) => ("FIRING".to_owned(), Vec::new()),
-        (false, _) => ("RESOLVED".to_owned(), vec![severity]),
+        (false, _) => ("RESOLVED".to_owned(), vec![(severity, TITLE_MAX_CHARS)]),
     };
 
     let names = distinct(alerts.iter().map(|alert| alert.labels.get("alertname")));
@@ -180,22 +200,18 @@ fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
         title += &format!(" ({} alerts)", alerts.len());
     }
 
-    let mut labels = Vec::from_iter(shared.iter().filter(|(name, _)| !NOT_IN_TITLE.contains(name)));
-    let relevance = relevance_of_first(alerts);
-    let rank = |(name, _): &(&str, &str)| match relevance.rank(name) {
-        (3 | 4, _) if data.group_labels.has(name) => (2, 0),
-        rank => rank,
-    };
-    labels.retain(|label| rank(label).0 < 5);
-    labels.sort_by_key(rank);
-    let count = labels.iter().filter(|label| rank(label).0 < 4).count().max(2);
-    values.extend(labels.iter().take(count).map(|(_, value)| short_line(value, 40)));
+    if let Some(first) = alerts.first() {
+        values.extend(title_values(data, &relevance(first), shared));
+    }
 
     let mut added: Vec<String> = Vec::new();
-    for value in values.into_iter().filter(|value| !value.is_empty()) {
+    for (value, max_chars) in values.into_iter().filter(|(value, _)| !value.is_empty()) {
         // `worker-07:9100` adds nothing to `worker-07`.
-        let is_known = added.iter().any(|known| value.split(':').next() == Some(known));
-        let fits = title.chars().count() + 2 + value.chars().count() <= TITLE_MAX_CHARS;
+        let is_known = added.iter().any(|known| {
+            *known == value || without_port(&value) == known || without_port(known) == value
+        });
+        let fits = title.chars().count() + 2 + value.chars().count() <= max_chars;
+
         if !is_known && (fits || added.is_empty()) {
             title = format!("{title}{} {value}", if added.is_empty() { ':' } else { ',' });
             added.push(value);
@@ -204,8 +220,44 @@ fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
     title + data.catch_up_mark()
 }
 
-fn relevance_of_first<'a>(alerts: &[&'a Alert]) -> Relevance<'a> {
-    Relevance::of(alerts.iter().take(1).flat_map(|alert| alert.labels.iter()))
+/// Values of shared labels in order, each with the length up to which a title takes the value.
+fn title_values(data: &Data, relevance: &Relevance<'_>, shared: &Kv) -> Vec<(String, usize)> {
+    let rank = |(name, _): &(&str, &str)| match relevance.rank(name) {
+        (3 | 4, _) if data.group_labels.has(name) => (2, 0),
+        rank => rank,
+    };
+
+    let mut labels = Vec::from_iter(shared.iter());
+    labels.retain(|(name, _)| suits_a_title(relevance, name) && !relevance.is_minor(name));
+    labels.sort_by_key(rank);
+
+    let mut guesses = relevance.guesses();
+    guesses.retain(|guess| labels.contains(guess) && rank(guess).0 == 4);
+    guesses.truncate(VALUES_MAX);
+
+    let known = labels.iter().filter(|label| rank(label).0 < 4).count();
+    let others = labels.split_off(known).into_iter();
+    let others =
+        others.filter(|label| !guesses.contains(label) && (known == 0 || !is_opaque(label.1)));
+    labels.extend(&guesses);
+    labels.extend(others.take(2_usize.saturating_sub(labels.len())));
+
+    let mut important = relevance.leading();
+    important.extend(guesses.first());
+
+    let with_limit = |label: (&str, &str)| match important.contains(&label) {
+        true => (short_line(label.1, 60), TITLE_MAX_CHARS),
+        false => (short_line(label.1, 40), TITLE_USUAL_CHARS),
+    };
+    labels.into_iter().map(with_limit).collect()
+}
+
+fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
+    !NOT_IN_TITLE.contains(&name) || relevance.is_quoted(name)
+}
+
+fn relevance(alert: &Alert) -> Relevance<'_> {
+    Relevance::of(alert.labels.iter()).with_texts(alert.annotations.iter())
 }
 
 /// The texts that are not blank, each once, in their order.
@@ -221,8 +273,9 @@ fn news(data: &Data, alerts: &[&Alert], shared: &Kv) -> Option<String> {
 
     let describe = |alert: &Alert, count| {
         let name = short_line(alert.labels.get("alertname"), 50);
-        let labels = own_labels(alert, shared).into_iter();
-        let labels = labels.filter(|(name, _)| !NOT_IN_TITLE.contains(name)).take(count);
+        let relevance = relevance(alert);
+        let labels = ranked_labels(alert, shared).into_iter();
+        let labels = labels.filter(|(name, _)| suits_a_title(&relevance, name)).take(count);
 
         match Vec::from_iter(labels.map(|(_, value)| short_line(value, 50))).join(", ") {
             values if values.is_empty() || name.is_empty() => name + &values,
@@ -300,8 +353,13 @@ fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
     if labels.iter().any(|(name, _)| *name == "pod") {
         labels.retain(|(name, _)| *name != "uid");
     }
+    labels
+}
 
-    let relevance = Relevance::of(alert.labels.iter());
+fn ranked_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
+    let relevance = relevance(alert);
+    let mut labels = own_labels(alert, shared);
+
     labels.sort_by_cached_key(|(name, _)| relevance.rank(name));
     labels
 }
@@ -309,7 +367,7 @@ fn own_labels<'a>(alert: &'a Alert, shared: &Kv) -> Vec<(&'a str, &'a str)> {
 fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
     if alerts.len() <= LINES_MAX {
         let line = |alert: &&Alert| {
-            let labels = own_labels(alert, shared).into_iter();
+            let labels = ranked_labels(alert, shared).into_iter();
             let labels = labels.map(|(name, value)| format!("{name}={value}"));
             short_line(&Vec::from_iter(labels).join(", "), LINE_MAX_CHARS)
         };
@@ -321,7 +379,7 @@ fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
         by_name.entry(name).or_default().push(value);
     }
 
-    let relevance = relevance_of_first(alerts);
+    let relevance = relevance(alerts[0]);
     let mut by_name = Vec::from_iter(by_name);
     by_name.sort_by_cached_key(|(name, _)| relevance.rank(name));
 
@@ -334,7 +392,7 @@ fn differences(alerts: &[&Alert], shared: &Kv) -> Vec<String> {
 
 fn resolved(alerts: &[&Alert], shared: &Kv) -> Option<String> {
     let label = |alert: &&Alert| {
-        own_labels(alert, shared).first().map(|(name, value)| format!("{name}={value}"))
+        ranked_labels(alert, shared).first().map(|(name, value)| format!("{name}={value}"))
     };
     let names = Vec::from_iter(alerts.iter().filter_map(label));
     let names = listed(distinct(names.iter().map(String::as_str)).into_iter(), VALUES_MAX);
@@ -359,6 +417,11 @@ fn references(alerts: &[&Alert]) -> Vec<(&'static str, String)> {
     let kinds: [(_, &[_]); 2] =
         [("Runbook", &["runbook", "playbook"]), ("Dashboard", &["dashboard", "grafana"])];
     kinds.into_iter().filter_map(find).collect()
+}
+
+fn source(alerts: &[&Alert]) -> Option<String> {
+    let mut urls = alerts.iter().map(|alert| &alert.generator_url);
+    urls.find(|url| url.len() <= EMAIL_SOURCE_MAX_BYTES && is_web(url)).cloned()
 }
 
 /// The page of the only alert, or the list of the group's alerts.
@@ -514,6 +577,62 @@ mod tests {
 
         let message = read(&Data::new(&Group::default(), vec![alert], ""));
         assert_eq!(message.title, "[FIRING] JobFailed: digest-41, mail");
+    }
+
+    #[test]
+    fn titles_and_lists_begin_with_what_the_description_quotes() {
+        let container = |name: &str| Alert {
+            labels: [
+                ("alertname", "Gone"),
+                ("digest", &*format!("9f86d081884c{name}")),
+                ("name", name),
+            ]
+            .into_iter()
+            .collect(),
+            annotations: [("description", &*format!("{name} has stopped."))].into_iter().collect(),
+            ..disk(1, false)
+        };
+
+        let one = read(&Data::new(&Group::default(), vec![container("web")], ""));
+        assert_eq!(one.title, "[FIRING] Gone: web");
+
+        let two = read(&Data::new(&Group::default(), ["db", "web"].map(container).into(), ""));
+        assert_eq!(
+            two.differences,
+            ["name=db, digest=9f86d081884cdb", "name=web, digest=9f86d081884cweb"]
+        );
+    }
+
+    #[test]
+    fn without_a_telling_quote_a_title_adds_the_likeliest_labels() {
+        let labels =
+            "alertname=Unit env=prod id=7 instance=a:9100 job=node name=backup state=failed";
+        let alert = Alert {
+            labels: labels.split(' ').filter_map(|pair| pair.split_once('=')).collect(),
+            annotations: [("summary", "It has failed (instance a:9100)")].into_iter().collect(),
+            ..disk(1, false)
+        };
+
+        let message = read(&Data::new(&Group::default(), vec![alert], ""));
+        assert_eq!(message.title, "[FIRING] Unit: a:9100, failed, prod, backup");
+    }
+
+    #[test]
+    fn the_graph_is_linked_where_its_url_fits() {
+        let slack = Markup { dialect: Dialect::Slack, chat: None };
+
+        for (url, expected) in [
+            ("http://prom/graph".to_owned(), [true, true, true]),
+            (format!("http://prom/{}", "q".repeat(600)), [true, true, false]),
+            (format!("http://prom/{}", "q".repeat(3000)), [true, false, false]),
+            ("javascript:alert".to_owned(), [false, false, false]),
+        ] {
+            let alert = Alert { generator_url: url.clone(), ..disk(1, true) };
+            let message = read(&Data::new(&Group::default(), vec![alert], ""));
+
+            let texts = [message.page(), message.body(slack), message.body(Markup::default())];
+            assert_eq!(texts.map(|text| text.contains(&url)), expected);
+        }
     }
 
     #[test]

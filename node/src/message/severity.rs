@@ -19,6 +19,12 @@ pub(crate) fn severity_rank(word: &str) -> u8 {
     }
 }
 
+/// Whether the most severe firing alert is a warning or only informs.
+pub(crate) fn is_mild(alerts: &[Alert]) -> bool {
+    let firing = alerts.iter().filter(|alert| alert.status == AlertStatus::Firing);
+    matches!(firing.map(|alert| severity_rank(alert.labels.get("severity"))).min(), Some(2 | 3))
+}
+
 /// Firing alerts before resolved ones, each by severity. Equal alerts keep their order.
 pub(crate) fn most_severe_first(alerts: &[Alert]) -> impl Iterator<Item = &Alert> {
     let mut ranks = BTreeMap::<_, Vec<_>>::new();

@@ -56,6 +56,19 @@ pub(crate) fn subject<'a>(
     AlertLabels(Vec::from_iter(labels)).subject()
 }
 
+/// The names of the labels that identify the alert's pod; `None` unless a pod is the subject.
+pub(crate) fn pod_labels<'a>(
+    labels: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Option<Vec<&'a str>> {
+    let labels = AlertLabels(Vec::from_iter(labels));
+
+    match labels.subject()?.0 {
+        "pod" if labels.is_scraped_from_its_pod() => Some(vec!["pod", "uid", "instance"]),
+        name @ ("pod" | "exported_pod") => Some(vec![name, "uid"]),
+        _ => None,
+    }
+}
+
 pub(crate) fn without_port(address: &str) -> &str {
     let is_host = |host: &str| host.ends_with(']') || !host.contains(':');
 
@@ -148,6 +161,20 @@ impl<'a> AlertLabels<'a> {
         self.is_from(STATE_METRICS) || (self.is_from_kubernetes() && is_internal && !is_on_host)
     }
 
+    /// Whether `instance` is the address of `pod`, and not of a program that reports on pods.
+    fn is_scraped_from_its_pod(&self) -> bool {
+        let instance = self.get("instance");
+        let is_reported =
+            self.is_from("kubelet") || EXPORTERS.iter().any(|name| self.is_from(name));
+
+        // The control plane and agents that watch disks use their host's network.
+        let may_be_host =
+            self.get("namespace") == "kube-system" || self.has("mountpoint") || self.has("device");
+
+        instance.split(['.', ':']).next() == Some(self.get("pod"))
+            || (instance.parse().is_ok_and(may_be_pod) && !is_reported && !may_be_host)
+    }
+
     /// Prometheus adds the pod of the scraped target to every series that names no pod.
     fn has_exporter_pod(&self) -> bool {
         let pod = self.get("pod");
@@ -177,6 +204,16 @@ impl<'a> AlertLabels<'a> {
     fn get(&self, name: &str) -> &'a str {
         self.0.iter().find(|(own, _)| *own == name).map_or("", |(_, value)| value)
     }
+}
+
+fn may_be_pod(address: SocketAddr) -> bool {
+    const KUBELET_PORT: u16 = 10250;
+
+    address.port() != KUBELET_PORT
+        && match address.ip() {
+            IpAddr::V4(ip) => ip.is_private() || matches!(ip.octets(), [100, 64..128, ..]),
+            IpAddr::V6(ip) => !ip.is_loopback(),
+        }
 }
 
 fn is_exporter(name: &str) -> bool {

@@ -1,6 +1,6 @@
 //! The silence form, for more alerts or silences than a link can list.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tocsin_core::message_id::{MessageId, group_sum};
 
 use crate::client::{ask, get, post};
@@ -10,6 +10,8 @@ const CONFIG: &str = "
 route: {receiver: chat, group_wait: 0s, routes: [{matchers: [severity=critical], receiver: pager}]}
 receivers: [{name: chat}, {name: pager}]
 ";
+const HOST_FORM: &str =
+    "name=host&op=%3D&value=w7&scope=host&length=1h&creator=ann&comment=disks&do=save";
 
 #[tokio::test]
 async fn the_form_of_a_large_message_spares_other_alerts() {
@@ -30,7 +32,7 @@ async fn the_form_of_a_large_message_spares_other_alerts() {
 
     let form = get(format!("/silences/new?message={message}"));
     let page = form.until(node.address, |page| page.body.contains("Affected alerts: 150<")).await;
-    assert!(page.body.contains("Unready in mail"), "{page:?}");
+    assert!(page.body.contains("Any pod with these labels"), "{page:?}");
     node.stop().await;
 }
 
@@ -39,11 +41,108 @@ async fn the_command_line_creates_each_silence_of_a_scope() {
     let node = Node::plain().await;
     let form = ask("POST", "/silences/new")
         .header("Content-Type", "application/x-www-form-urlencoded")
-        .body("length=1h&scope=host&host=node%3Dw7&host=instance%3Dw7");
+        .body("length=1h&chosen=alert%3D1&scope=host&host=node%3Dw7&host=instance%3Dw7");
     let page = form.to(node.address).await.body;
 
     for (text, count) in [("amtool silence add", 2), ("curl -H", 2), ("Link to this form", 0)] {
         assert_eq!(page.matches(text).count(), count, "{text}: {page}");
     }
+    node.stop().await;
+}
+
+/// Posts a form, and returns the path that the response leads to.
+async fn submit(node: &Node, path: &str, fields: &str) -> String {
+    let form = ask("POST", path).header("Content-Type", "application/x-www-form-urlencoded");
+    let response = form.body(fields).to(node.address).await;
+
+    assert_eq!(response.status, 303, "{response:?}");
+    format!("/{}", response.header("location").trim_start_matches("../"))
+}
+
+async fn active(node: &Node) -> Vec<Value> {
+    let all = get("/api/v2/silences").to(node.address).await.json();
+    all.as_array()
+        .unwrap()
+        .iter()
+        .filter(|one| one["status"]["state"] == "active")
+        .cloned()
+        .collect()
+}
+
+async fn silence_host(node: &Node) -> Vec<Value> {
+    submit(node, "/silences/new", HOST_FORM).await;
+    active(node).await
+}
+
+fn id(silence: &Value) -> &str {
+    silence["id"].as_str().unwrap()
+}
+
+#[tokio::test]
+async fn the_silences_of_one_submission_are_listed_extended_and_expired_as_one() {
+    let node = Node::plain().await;
+    let parts = silence_host(&node).await;
+    assert_eq!(parts.len(), 4);
+
+    submit(&node, &format!("/silences/{}", id(&parts[0])), "do=extend&by=1h").await;
+    assert!(active(&node).await.iter().all(|one| one["endsAt"] != parts[0]["endsAt"]));
+
+    assert_eq!(silence_host(&node).await.len(), 8);
+    let list = get("/silences?filter=hostname").to(node.address).await.body;
+    assert_eq!(list.matches(">Everything on w7<").count(), 2, "{list}");
+
+    submit(&node, "/silences", &format!("do=expire&id={}", id(&parts[1]))).await;
+    assert_eq!(active(&node).await.len(), 4);
+
+    let form = get(format!("/silences/new?recreate={}", id(&parts[2]))).to(node.address).await;
+    assert!(
+        form.body.contains(r#"value="host" checked"#) && !form.body.contains("tocsin_submission")
+    );
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_separately_edited_part_stays_single_and_is_mentioned() {
+    for (field, value) in
+        [("/matchers/0/value", "w8"), ("/comment", "mine"), ("/endsAt", "2099-01-01T00:00:00Z")]
+    {
+        let node = Node::plain().await;
+        let mut parts = silence_host(&node).await;
+        *parts[0].pointer_mut(field).unwrap() = value.into();
+        assert_eq!(post("/api/v2/silences", &parts[0]).to(node.address).await.status, 200);
+
+        assert!(get("/silences").to(node.address).await.body.contains("w7, 3 of 4 parts"));
+
+        let page = submit(&node, &format!("/silences/{}", id(&parts[1])), "do=expire").await;
+        let page = get(page).to(node.address).await.body;
+
+        let left = active(&node).await;
+        assert_eq!(left.len(), 1, "{field}");
+        assert!(page.contains(id(&left[0])), "{page}");
+        node.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn extending_revives_no_expired_part() {
+    let node = Node::plain().await;
+    let parts = silence_host(&node).await;
+    ask("DELETE", format!("/api/v2/silence/{}", id(&parts[0]))).to(node.address).await;
+
+    for part in &parts[..2] {
+        submit(&node, &format!("/silences/{}", id(part)), "do=extend&by=1h").await;
+        assert_eq!(active(&node).await.len(), 3);
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_refused_part_leaves_no_other_in_effect() {
+    let node = Node::start(CONFIG, |options, _| options.silences_max = 3).await;
+    let form =
+        ask("POST", "/silences/new").header("Content-Type", "application/x-www-form-urlencoded");
+
+    assert_eq!(form.body(HOST_FORM).to(node.address).await.status, 400);
+    assert_eq!(active(&node).await.len(), 0);
     node.stop().await;
 }

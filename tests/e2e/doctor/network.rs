@@ -36,7 +36,7 @@ fn a_wrong_secret_a_wrong_address_and_a_missing_node_are_named() {
     assert!(healthy.status.success() && healthy.stderr.is_empty(), "{healthy:?}");
 
     site.stop(1);
-    site.finds(first, "peer_not_joined", "peer n1");
+    site.finds(first, "peer_not_joined", "node n1");
 
     site.write("n1.secret", &SECRET.replace('0', "x"));
     site.restart(1, &[]);
@@ -55,8 +55,10 @@ fn a_wrong_secret_a_wrong_address_and_a_missing_node_are_named() {
     site.finds(first, "peer_down", "n1");
     site.finds(site.stats, "server_down", "L4CON");
     shows(site.stats, "/stats", ">n1</a>");
+    shows(site.stats, "/stats", "<code>peer_down, server_down</code>");
+    shows(site.stats, "/stats", "Unhealthy: 1 problem found.");
 
     let faulty = site.amtool(&["cluster", "show"]);
     assert_eq!((faulty.status, faulty.stdout), (healthy.status, healthy.stdout));
-    assert!(String::from_utf8_lossy(&faulty.stderr).contains("Warning: Peer n1 is down."));
+    assert!(String::from_utf8_lossy(&faulty.stderr).contains("Warning: Node n1 is down."));
 }

@@ -26,7 +26,7 @@ use crate::engine::tables::alerts::AlertRef;
 use crate::engine::tables::body;
 use crate::engine::tables::timeline::{Seen, days, events, timeline_key};
 use crate::engine::tables::timeline_body::{TimelineBody, TimelineStory};
-use crate::message::SUMMARY_NAMES;
+use crate::message::{Relevance, SUMMARY_NAMES};
 
 /// Timelines in one write, for which posts wait.
 pub(super) const NOTED_TOGETHER: usize = 128;
@@ -274,6 +274,7 @@ impl ObservedGroup<'_> {
             thinned: timeline.thinned(),
             days: days(timeline),
             summary: timeline.summary().to_owned(),
+            quoted: Relevance::of(alert.labels()).with_texts(alert.annotations()).quoted(),
         };
         let Route { receiver, key, .. } = self.route;
         TimelineBody::encode_parts(alert.labels(), receiver, key, &story.encode_to_vec())

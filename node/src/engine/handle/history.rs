@@ -93,10 +93,10 @@ impl Handle {
         earlier
     }
 
-    /// The labels of an alert of an outage; `None` if its timeline has expired meanwhile.
+    /// The timeline of an alert of an outage; `None` if it has expired meanwhile.
     #[must_use]
-    pub fn labels_in(&self, outage: &Outage, alert: Fingerprint) -> Option<Labels> {
-        Some(self.timelines().get(&timeline_key(alert, outage.group))?.labels)
+    pub fn timeline_in(&self, outage: &Outage, alert: Fingerprint) -> Option<AlertTimeline> {
+        self.timelines().get(&timeline_key(alert, outage.group))
     }
 
     /// `None` if the timeline of its most severe alert has expired meanwhile.

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tocsin_core::label::Fingerprint;
 use tocsin_core::ownership::AckRequest;
@@ -54,6 +55,16 @@ impl Handle {
         Ok(set)
     }
 
+    /// Extends those of the silences that have not expired, and returns their number.
+    pub(crate) async fn extend_silences_as(
+        &self,
+        actor: &Actor,
+        ids: &[&str],
+        by: Duration,
+    ) -> Result<usize, SilenceError> {
+        silence_edits::extend(&self.shared, actor, ids, by).await
+    }
+
     fn stored_silence(&self, id: &str) -> Option<Arc<Silence>> {
         self.shared.tables.silences.get(id, self.shared.silences_since())
     }
@@ -63,7 +74,11 @@ impl Handle {
     }
 
     /// Ends silences, and announces the acknowledgements among them.
-    async fn expire(&self, actor: &Actor, ids: &[&str]) -> Result<SilenceWritten, SilenceError> {
+    pub(crate) async fn expire_silences_as(
+        &self,
+        actor: &Actor,
+        ids: &[&str],
+    ) -> Result<SilenceWritten, SilenceError> {
         let stored = ids.iter().filter_map(|id| self.stored_silence(id));
         let mut ended = Vec::from_iter(stored.filter(|one| self.is_active(one)));
         ended.retain(|silence| actor.rights.covers_silence(silence));
@@ -129,7 +144,7 @@ impl Handle {
         alerts: &[AcknowledgedAlert],
     ) -> Result<SilenceWritten, SilenceError> {
         let ids = Vec::from_iter(alerts.iter().map(|one| &*one.silence.id));
-        match self.expire(actor, &ids).await {
+        match self.expire_silences_as(actor, &ids).await {
             Err(SilenceError::NotFound) => Ok(SilenceWritten { degraded: false }),
             result => result,
         }
@@ -143,7 +158,7 @@ impl Handle {
         actor: &Actor,
         id: &str,
     ) -> Result<SilenceWritten, SilenceError> {
-        self.expire(actor, &[id]).await
+        self.expire_silences_as(actor, &[id]).await
     }
 }
 

@@ -226,21 +226,20 @@ impl TimelineTable {
         })
     }
 
-    /// The alerts whose stored events name a silence.
-    pub(crate) fn silenced_by(&self, id: &str) -> Vec<Fingerprint> {
+    /// A timeline of each alert whose stored events name one of these silences.
+    pub(crate) fn silenced_by(&self, ids: &[&str]) -> Vec<TimelineKey> {
         let keys = Vec::from_iter(self.lock().rows.keys().copied());
-        let stories = self.copies(keys, |rows, key| {
-            Some((alert_of(key)?, rows.rows.get(key)?.data.parts().1.to_vec()))
-        });
+        let stories = self
+            .copies(keys, |rows, key| Some((*key, rows.rows.get(key)?.data.parts().1.to_vec())));
         let names_silence = |(_, story): &(_, Vec<u8>)| {
             let story: TimelineStory = body::decode(&story[..]).unwrap_or_default();
-            story.events.iter().any(|event| event.silence == id)
+            story.events.iter().any(|event| ids.contains(&&*event.silence))
         };
 
-        let mut alerts = Vec::from_iter(stories.filter(names_silence).map(|(alert, _)| alert));
-        alerts.sort_unstable();
-        alerts.dedup();
-        alerts
+        let mut keys = Vec::from_iter(stories.filter(names_silence).map(|(key, _)| key));
+        keys.sort_unstable_by_key(alert_of);
+        keys.dedup_by_key(|key| alert_of(key));
+        keys
     }
 
     /// Copies from a few rows at a time, so that the caller works without the lock.
@@ -481,6 +480,7 @@ fn read(story: TimelineStory) -> Result<Timeline, Malformed> {
         Timeline::new(events, story.dropped, Days(story.days.into_iter().map(day).collect()))
             .with_thinned(story.thinned);
     timeline.set_summary(&story.summary);
+    timeline.set_quoted(story.quoted);
     Ok(timeline)
 }
 
@@ -542,7 +542,9 @@ mod tests {
 
         let down = Labels::from([("alertname", "Down")]);
         assert_eq!(table.labels(|alert| alert.0 > 0).filter(|one| one.0 == down).count(), 1499);
-        assert_eq!(table.silenced_by("mine"), [Fingerprint(7)]);
+
+        let muted = table.silenced_by(&["mine"]);
+        assert_eq!(Vec::from_iter(muted.iter().filter_map(alert_of)), [Fingerprint(7)]);
     }
 
     #[test]

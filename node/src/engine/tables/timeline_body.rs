@@ -56,6 +56,9 @@ pub(in crate::engine) struct TimelineStory {
     /// How many of the dropped events were minor events of an episode that was kept.
     #[prost(uint32, tag = "6")]
     pub(in crate::engine) thinned: u32,
+    /// Which labels the summary or description quotes, counted from 0; the most telling first.
+    #[prost(uint32, repeated, tag = "7")]
+    pub(in crate::engine) quoted: Vec<u32>,
 }
 
 /// The tally of a day.

@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use tocsin_cluster::{Durability, Outcome, Writer};
 use tocsin_core::label::Fingerprint;
 use tocsin_core::silence::rules::original;
-use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput};
+use tocsin_core::silence::{self, Edit, InvalidSilence, Limits, Silence, SilenceInput, State};
+use tocsin_core::time;
 use tocsin_service::host;
 use tracing::info;
 
@@ -81,6 +82,40 @@ pub(in crate::engine) async fn set(
     report_edit(shared, &edit);
     let degraded = degraded(outcome)?;
     Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
+}
+
+/// See [`crate::engine::Handle::extend_silences_as`].
+pub(in crate::engine) async fn extend(
+    shared: &Shared,
+    actor: &Actor,
+    ids: &[&str],
+    by: Duration,
+) -> Result<usize, SilenceError> {
+    wait_ready(shared).await;
+    let mut audit = SilenceAudit::new(actor);
+    let mut edits = Vec::new();
+
+    // An edit of an expired silence would create a new one, so the state is read under the lock.
+    let write = |writer: &mut Writer<'_>| -> Result<(), InvalidSilence> {
+        let now = shared.clock.now();
+        let stored =
+            ids.iter().filter_map(|id| shared.tables.silences.get(id, shared.silences_since()));
+
+        for silence in stored.filter(|silence| silence.state(now) != State::Expired) {
+            let ends_at = Some(time::add(silence.ends_at, by));
+            let input = SilenceInput { ends_at, ..SilenceInput::from(&*silence) };
+            edits.push(store(shared, writer, &mut audit, input, now, &mut None)?);
+        }
+        Ok(())
+    };
+    let (result, outcome) = shared.cluster.write(Durability::Silences, write).await;
+
+    edits.iter().for_each(|edit| report_edit(shared, edit));
+    result?;
+    if !edits.is_empty() {
+        degraded(outcome)?;
+    }
+    Ok(edits.len())
 }
 
 /// Checks and stores one edit. `count` caches the number of silences between edits of one write.

@@ -54,6 +54,7 @@ const USERNAME_MAX: TextLimit = TextLimit::chars(80);
 /// Old versions of the API name milliseconds where new ones name seconds.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 const RED: u32 = 0x99_2D_22;
+const AMBER: u32 = 0xD9_8E_04;
 const GREEN: u32 = 0x2E_CC_71;
 
 pub(crate) struct Sender {
@@ -102,7 +103,7 @@ impl Notify for Sender {
         let mut embed = Embed {
             description: call.main_text("message", &text, &title, DESCRIPTION_MAX),
             title,
-            color: if call.fires() { RED } else { GREEN },
+            color: call.colour(RED, AMBER, GREEN),
         };
         if is_blank(&embed.title) && is_blank(&embed.description) {
             embed.title = call.replaced("title", TITLE_MAX.cut(&call.headline(), ""));

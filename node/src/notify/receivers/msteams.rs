@@ -45,6 +45,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
 }
 
 const RED: &str = "8C1A1A";
+const AMBER: &str = "D98E04";
 const GREEN: &str = "2DC72D";
 
 pub(crate) struct Sender {
@@ -103,7 +104,7 @@ impl Notify for Sender {
             text: call.main_text("text", &text, &title, limit),
             title,
             summary,
-            theme_color: if call.fires() { RED } else { GREEN },
+            theme_color: call.colour(RED, AMBER, GREEN),
             ..BLANK_CARD
         };
         teams::post(&call, &self.client, &config.webhook_url, card).await

@@ -134,7 +134,7 @@ impl Sender {
             size: "Medium",
             wrap: true,
             style: "heading",
-            color: if call.fires() { "Attention" } else { "Good" },
+            color: call.colour("Attention", "Warning", "Good"),
         };
         let text = call.body("text", &self.config.text);
         let text = if is_blank(&heading.text) { call.required("text", text) } else { text };

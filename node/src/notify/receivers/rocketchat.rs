@@ -20,6 +20,8 @@ use crate::notify::support::render::TextFormat;
 use crate::notify::support::style::Part;
 use crate::notify::{BuildError, FailureReason, NotifierEnv, Notify, SendError, Sent, parse_url};
 
+const DEFAULT_COLOUR: &str = r#"{{ if eq .Status "firing" }}red{{ else }}green{{ end }}"#;
+
 /// Settings of a Rocket.Chat integration.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "the names are those of the file")]
@@ -88,7 +90,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         token_id,
         token,
         channel: block.text("channel", ""),
-        color: block.text("color", r#"{{ if eq .Status "firing" }}red{{ else }}green{{ end }}"#),
+        color: block.text("color", DEFAULT_COLOUR),
         title: default(block, "title", "title"),
         title_link: default(block, "title_link", "titlelink"),
         text: default(block, "text", "text"),
@@ -269,7 +271,10 @@ impl Sender {
             title,
             image_url: call.optional("image_url", &config.image_url),
             thumb_url: call.optional("thumb_url", &config.thumb_url),
-            color: call.optional("color", &config.color),
+            color: match &*config.color {
+                DEFAULT_COLOUR => call.colour("red", "orange", "green").to_owned(),
+                template => call.optional("color", template),
+            },
             fields: self.fields(call),
             actions: self.actions(call),
         };

@@ -371,6 +371,7 @@ impl Notify for Sender {
         ("title_link", Part::Link),
         ("text", Part::Body),
         ("fallback", Part::Line),
+        ("color", Part::Colour),
     ];
 
     fn build(config: &Config, parts: &NotifierEnv) -> Result<Self, BuildError> {

@@ -3,7 +3,7 @@
 use tocsin_service::clock::local_zone;
 
 use super::call::Call;
-use crate::message::{Markup, Readable};
+use crate::message::{Markup, Readable, is_mild};
 use crate::options::Style;
 
 /// What a key holds in the readable style.
@@ -19,6 +19,8 @@ pub(crate) enum Part {
     TitleAndBody,
     Link,
     Page,
+    /// A colour word of Slack's attachments.
+    Colour,
 }
 
 /// How the texts of one integration are written.
@@ -32,6 +34,16 @@ pub(crate) struct Wording {
 impl Call<'_> {
     pub(crate) fn is_styled(&self, field: &str, template: &str) -> bool {
         self.part(field, template).is_some()
+    }
+
+    /// The colour of the message. Only the readable style tells warnings from critical alerts.
+    pub(crate) fn colour<T>(&self, critical: T, warning: T, resolved: T) -> T {
+        if !self.fires() {
+            return resolved;
+        }
+
+        let is_warning = self.parts.style == Style::Readable && is_mild(&self.data.alerts);
+        if is_warning { warning } else { critical }
     }
 
     /// The text that takes the place of a default template.
@@ -51,6 +63,7 @@ impl Call<'_> {
             }
             Part::Link => message.link.clone(),
             Part::Page => message.page(),
+            Part::Colour => self.colour("danger", "warning", "good").to_owned(),
         })
     }
 

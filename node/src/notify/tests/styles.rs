@@ -223,3 +223,28 @@ async fn every_chat_and_no_other_integration_takes_a_line() {
     let expected = "discord mattermost msteams msteamsv2 rocketchat slack telegram webex wechat";
     assert_eq!(chats.join(" "), expected);
 }
+
+#[tokio::test]
+async fn only_the_readable_style_gives_warnings_their_own_colour() {
+    for (name, amber) in [
+        ("discord", r#""color":14257668"#),
+        ("email", "#d98e04"),
+        ("mattermost", r#""color":"warning""#),
+        ("msteams", "D98E04"),
+        ("msteamsv2", r#""color":"Warning""#),
+        ("rocketchat", r#""color":"orange""#),
+        ("slack", r#""color":"warning""#),
+    ] {
+        for (style, severity, expected) in [
+            (Style::Readable, "warning", true),
+            (Style::Readable, "critical", false),
+            (Style::Alertmanager, "warning", false),
+        ] {
+            let labels = || Kv::from_iter([("alertname", "Lag"), ("severity", severity)]);
+            let batch = changed(firing(), |alert| Alert { labels: labels(), ..alert });
+
+            let json = received(&styled(style), name, &[], &batch).await.json.to_string();
+            assert_eq!(json.contains(amber), expected, "{name}, {severity}: {json}");
+        }
+    }
+}

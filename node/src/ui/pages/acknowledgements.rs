@@ -62,7 +62,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     });
     let names = HashSet::<_>::from_iter(found.iter().map(|one| &*one.silence.created_by));
 
-    let silences = silences::find(app, &params, now);
+    let silences = silences::find(app, request, &params);
     let tab_link = |state| silences::link_to(&params, false, "", state, 0);
     let first = params.page * SHOWN_MAX;
     let has_next = found.len() > first + SHOWN_MAX;

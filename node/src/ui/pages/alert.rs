@@ -13,11 +13,12 @@ use tocsin_service::web::Body;
 use crate::app::{App, HttpRequest};
 use crate::config::preview::NotificationPreview;
 use crate::engine::{AlertQuery, AlertTimeline, GroupQuery, GroupView, UpcomingNotification};
+use crate::message::{Relevance, is_internal};
 use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::explanation::AlertFacts;
 use crate::ui::parts::frame::{Frame, not_found, page as answer, sandboxed};
 use crate::ui::parts::group_state::{DueReceiver, GroupState, group_state, upcoming};
-use crate::ui::parts::labels::{self, AlertRow, Chip};
+use crate::ui::parts::labels::{self, AlertRow, Chip, Note};
 use crate::ui::parts::link;
 use crate::ui::parts::owners::{LengthChoice, lengths};
 use crate::ui::parts::timeline::{self, ShownTimeline};
@@ -29,6 +30,9 @@ struct AlertPage {
     f: Frame,
     row: AlertRow,
     labels: Vec<Chip>,
+    /// Internal labels and those of the exporter, which are folded like internal annotations.
+    minor_labels: Vec<Chip>,
+    internal_notes: Vec<Note>,
     starts: When,
     updated: When,
     ends: When,
@@ -102,11 +106,16 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
     let query = link::query(filters.iter().map(|text| ("filter", text.as_str())));
     let json = format!("api/v2/alerts{query}");
     let attempts = format!("history{query}&view=notifications");
+
+    let (minor_labels, labels) = label_chips(&set, &row);
+    let internal_notes = row.notes.extract_if(.., |note| is_internal(&note.name)).collect();
     answer(
         request,
         &AlertPage {
             f,
-            labels: set.iter().map(|(name, value)| Chip::whole(name, value)).collect(),
+            labels,
+            minor_labels,
+            internal_notes,
             starts: When::moment(times.starts_at),
             updated: When::distance(times.updated_at, request.now),
             ends: When::distance(times.ends_at, request.now),
@@ -128,6 +137,15 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>, text: &str) -> Res
             row,
         },
     )
+}
+
+/// The minor labels and the others, uncut. The heading already has the name and the severity.
+fn label_chips(labels: &Labels, row: &AlertRow) -> (Vec<Chip>, Vec<Chip>) {
+    let texts = row.notes.iter().map(|note| (&*note.name, &*note.value));
+    let relevance = Relevance::of(labels).with_texts(texts);
+
+    let chips = row.chips.iter().map(|chip| Chip::whole(&chip.name, labels.get(&chip.name)));
+    chips.partition(|chip| relevance.is_minor(&chip.name))
 }
 
 /// The groups of an alert, each with the sentences about this alert: of its labels, its silences, and whether it is inhibited.

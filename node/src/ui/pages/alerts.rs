@@ -21,12 +21,12 @@ use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state};
 use crate::ui::parts::labels::{self, AlertRow, Chip, severity_class};
-use crate::ui::parts::link;
 use crate::ui::parts::owners::{AlertOwner, owners};
 use crate::ui::parts::params::{Age, AlertsParams, Sort};
 use crate::ui::parts::survey::{self, GroupRoute, LabelCounts, Severity, Survey, SurveyGroup};
 use crate::ui::parts::timeline::{LastEvent, last_events};
 use crate::ui::parts::when::When;
+use crate::ui::parts::{link, place};
 
 /// Bounds of one page.
 struct Room {
@@ -145,6 +145,8 @@ struct ShownGroup {
     /// What else a collapsed group says: the first summary and its other labels, or the names of
     /// its alerts and the first summary.
     lead: String,
+    /// What its first alerts are about, without the labels of the title.
+    place: Vec<Chip>,
     chips: Vec<Chip>,
     shared: Vec<Chip>,
     /// The worst severity and its rank.
@@ -408,11 +410,13 @@ fn shown_group(
     let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(4);
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
-    let (title, lead) = heading(params, group, &rows);
+    let place = group_place(group, &rows, &shared);
+    let (title, lead) = heading(params, group, &rows, &place);
     let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
     ShownGroup {
         title,
         lead,
+        place,
         chips,
         shared,
         is_even: group.facts.iter().all(|fact| fact.rank == rank)
@@ -434,9 +438,25 @@ fn shown_group(
     }
 }
 
+fn group_place(group: &SurveyGroup, rows: &[AlertRow], shared: &[Chip]) -> Vec<Chip> {
+    let samples = &rows[..rows.len().min(place::SAMPLES_MAX)];
+    let is_in_title = |name: &str| group.labels.has(name) && !group.labels.has("alertname");
+    let is_shared =
+        |name: &str| group.labels.has(name) || shared.iter().any(|chip| chip.name == name);
+
+    let chips = samples.iter().flat_map(|row| &row.place).filter(|chip| !is_in_title(&chip.name));
+    place::joined(chips, |name| group.facts.len() > samples.len() && !is_shared(name))
+}
+
 /// See [`ShownGroup::title`] and [`ShownGroup::lead`].
-fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (String, String) {
-    let labels = group.labels.iter().filter(|(name, _)| *name != "alertname");
+fn heading(
+    params: &AlertsParams,
+    group: &SurveyGroup,
+    rows: &[AlertRow],
+    place: &[Chip],
+) -> (String, String) {
+    let is_shown = |name: &str| name == "alertname" || place.iter().any(|chip| chip.name == name);
+    let labels = group.labels.iter().filter(|(name, _)| !is_shown(name));
     let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
     let summary = rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty());
 

@@ -13,7 +13,7 @@ use crate::app::{App, HttpRequest};
 use crate::config_reader::Warning;
 use crate::engine::AlertQuery;
 use crate::ui::parts::frame::{Frame, page as answer};
-use crate::ui::parts::labels::names;
+use crate::ui::parts::place::firing_titles;
 
 /// Pairs of alerts shown for a rule.
 const PAIRS_MAX: usize = 20;
@@ -87,7 +87,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     }
     let shown: Vec<Fingerprint> =
         rules.iter().flat_map(|(_, found)| found).flat_map(|(a, b)| [*a, *b]).collect();
-    let names = names(engine, &shown);
+    let names = firing_titles(engine, &shown);
     let name = |key: &Fingerprint| names.get(key).cloned().unwrap_or_else(|| key.to_string());
     for (rule, found) in &mut rules {
         rule.pairs = found

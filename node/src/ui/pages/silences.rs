@@ -1,6 +1,7 @@
 //! `/silences` and `/silences/ID`: silences, and the alerts that they match or have muted.
 
-use std::collections::HashMap;
+use std::cmp::Ordering;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use hyper::body::Incoming;
 use jiff::Timestamp;
 use tocsin_core::label::Fingerprint;
 use tocsin_core::matcher::Matcher;
-use tocsin_core::silence::{Logins, Silence, SilenceInput, Silencer, State};
+use tocsin_core::silence::{Logins, Silence, Silencer, State};
 use tocsin_core::time;
 use tocsin_service::web::Body;
 
@@ -20,9 +21,10 @@ use crate::engine::{AlertQuery, SilenceError};
 use crate::ui::parts::command::{arguments, shell};
 use crate::ui::parts::frame::{Frame, error, page as answer, see_other};
 use crate::ui::parts::labels::{self, AlertRow};
-use crate::ui::parts::link;
 use crate::ui::parts::params::AlertsParams;
+use crate::ui::parts::submission::{ANNOTATION, Submission};
 use crate::ui::parts::when::{When, span};
+use crate::ui::parts::{link, place};
 
 /// Silences on one page.
 pub(super) const SHOWN_MAX: usize = 50;
@@ -67,7 +69,7 @@ pub(super) struct Tab {
 /// The tabs for the states of `silences`, and for acknowledgements, whose `current` is `None`.
 pub(super) fn tabs(
     params: &AlertsParams,
-    silences: &[Arc<Silence>],
+    silences: &[Submission],
     acknowledgements: usize,
     current: Option<State>,
     now: Timestamp,
@@ -75,7 +77,7 @@ pub(super) fn tabs(
 ) -> Vec<Tab> {
     let of_state = |state: State| Tab {
         name: state.as_str(),
-        count: silences.iter().filter(|silence| silence.state(now) == state).count(),
+        count: silences.iter().filter(|one| one.first().state(now) == state).count(),
         on: current == Some(state),
         to: link(state),
     };
@@ -90,18 +92,28 @@ pub(super) fn tabs(
 }
 
 /// The silences that pass the filter. Acknowledgements have their own tab once they have begun.
-pub(super) fn find(app: &App, params: &AlertsParams, now: Timestamp) -> Vec<Arc<Silence>> {
+pub(super) fn find(app: &App, request: &HttpRequest<'_>, params: &AlertsParams) -> Vec<Submission> {
+    let now = request.now;
     let text = params.words.join(" ").to_lowercase();
-    app.engine.find_silences(|one| {
-        (!one.is_acknowledgement() || one.state(now) == State::Pending)
-            && contains(one, &params.matchers)
-            && holds_text(one, &text)
-    })
+    let silences = app
+        .engine
+        .find_silences(|one| !one.is_acknowledgement() || one.state(now) == State::Pending);
+
+    let mut all = Submission::all(&silences, &request.actor.rights, now);
+    all.retain(|one| {
+        let is_named = || one.name().is_some_and(|name| name.to_lowercase().contains(&text));
+        one.parts()
+            .iter()
+            .any(|part| contains(part, &params.matchers) && (holds_text(part, &text) || is_named()))
+    });
+    all
 }
 
-/// A silence as a row.
+/// A silence, or the silences of one submission, as a row.
 pub(super) struct ShownSilence {
     pub(super) id: String,
+    /// The name of the scope, if there are several parts.
+    scope: Option<String>,
     pub(super) state: &'static str,
     pub(super) sets: Vec<Vec<String>>,
     pub(super) comment: String,
@@ -125,7 +137,16 @@ pub(super) struct ShownSilence {
     pub(super) to: String,
 }
 
-fn shown(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> ShownSilence {
+fn shown(submission: &Submission, request: &HttpRequest<'_>, affects: usize) -> ShownSilence {
+    let first = shown_part(submission.first(), request, affects);
+
+    match submission.name() {
+        None => first,
+        scope => ShownSilence { scope, to: format!("silences/{}#h-aff", first.id), ..first },
+    }
+}
+
+fn shown_part(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> ShownSilence {
     let now = request.now;
     let length = time::since(silence.ends_at, silence.starts_at).as_secs().max(1);
     let passed = time::since(now, silence.starts_at).as_secs();
@@ -141,6 +162,7 @@ fn shown(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> ShownS
     ];
     ShownSilence {
         id: silence.id.to_string(),
+        scope: None,
         state: silence.state(now).as_str(),
         sets: sets.collect(),
         comment: silence.comment.to_string(),
@@ -159,23 +181,32 @@ fn shown(silence: &Silence, request: &HttpRequest<'_>, affects: usize) -> ShownS
         annotations: silence
             .annotations
             .iter()
+            .filter(|(name, _)| *name != ANNOTATION)
             .map(|(n, v)| (n.to_owned(), v.to_owned()))
             .collect(),
         to: format!("alerts{}", link::query(pairs)),
     }
 }
 
-/// The number of firing alerts that each silence matches, in any state.
-fn affected_counts(app: &App, silences: &[&Arc<Silence>]) -> Vec<usize> {
+/// The number of firing alerts that each row matches, in any state.
+fn affected_counts(app: &App, rows: &[&Submission]) -> Vec<usize> {
     let mut index = Silencer::default();
-    silences.iter().for_each(|one| index.put(Arc::clone(one)));
-    let mut counts: HashMap<&str, usize> = HashMap::new();
+    let mut row_of = HashMap::new();
+    for (row, submission) in rows.iter().enumerate() {
+        for part in submission.parts() {
+            index.put(Arc::clone(part));
+            row_of.insert(&*part.id, row);
+        }
+    }
+
+    let mut counts = vec![0; rows.len()];
     app.engine.each_alert(&app.engine.find_alerts(&AlertQuery::default()), |view| {
-        for silence in index.all_matching(&view.alert) {
-            *counts.entry(&silence.id).or_default() += 1;
+        let matching = index.all_matching(&view.alert).into_iter();
+        for row in BTreeSet::from_iter(matching.map(|silence| row_of[&*silence.id])) {
+            counts[row] += 1;
         }
     });
-    silences.iter().map(|one| counts.get(&*one.id).copied().unwrap_or(0)).collect()
+    counts
 }
 
 /// Whether a silence has exactly these matchers among its own.
@@ -196,7 +227,7 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let params = AlertsParams::read(query, app.engine.matcher_mode());
     let text = params.words.join(" ");
     let idle = query.last("affects") == "none";
-    let mut all = find(app, &params, request.now);
+    let mut all = find(app, request, &params);
     let state =
         STATES.into_iter().find(|one| one.as_str() == query.last("state")).unwrap_or(State::Active);
     let sort = SORTS.iter().map(|(value, _)| *value).find(|one| *one == query.last("sort"));
@@ -205,18 +236,11 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     let acknowledged = app.engine.acknowledged();
     let acknowledged = acknowledged.iter().filter(|one| params.passes_acknowledged(one)).count();
     let tabs = tabs(&params, &all, acknowledged, Some(state), request.now, |one| turned(one, 0));
-    all.retain(|one| one.state(request.now) == state);
-    match state {
-        State::Active => all.sort_by_key(|one| (one.ends_at, one.id.clone())),
-        State::Pending => all.sort_by_key(|one| (one.starts_at, one.id.clone())),
-        State::Expired => all.sort_by_key(|one| (std::cmp::Reverse(one.ends_at), one.id.clone())),
-    }
-    match sort {
-        "creator" => all.sort_by(|a, b| a.created_by.cmp(&b.created_by)),
-        "changed" => all.sort_by_key(|one| std::cmp::Reverse(one.updated_at)),
-        _ => {}
-    }
-    let mut rows: Vec<&Arc<Silence>> = all.iter().collect();
+
+    all.retain(|one| one.first().state(request.now) == state);
+    all.sort_by(|one, other| order(one.first(), other.first(), state, sort));
+
+    let mut rows = Vec::from_iter(&all);
     if idle {
         let counts = affected_counts(app, &rows);
         let mut counts = counts.into_iter();
@@ -256,6 +280,21 @@ pub(crate) fn page(app: &Arc<App>, request: &HttpRequest<'_>) -> Response<Body> 
     )
 }
 
+fn order(one: &Silence, other: &Silence, state: State, sort: &str) -> Ordering {
+    let chosen = match sort {
+        "creator" => one.created_by.cmp(&other.created_by),
+        "changed" => other.updated_at.cmp(&one.updated_at),
+        _ => Ordering::Equal,
+    };
+    let by_time = match state {
+        State::Active => one.ends_at.cmp(&other.ends_at),
+        State::Pending => one.starts_at.cmp(&other.starts_at),
+        State::Expired => other.ends_at.cmp(&one.ends_at),
+    };
+
+    chosen.then(by_time).then_with(|| one.id.cmp(&other.id))
+}
+
 pub(super) fn link_to(
     params: &AlertsParams,
     idle: bool,
@@ -287,6 +326,7 @@ fn done(query: &Query<'_>) -> String {
         "expired" => format!("{} expired.", silences(&count)),
         "extended" => format!("{} extended.", silences(&count)),
         "imported" => format!("{} imported.", silences(&count)),
+        "over" => "Not extended: the silence had already expired.".to_owned(),
         "none" => "Nothing was selected.".to_owned(),
         _ => String::new(),
     }
@@ -297,6 +337,9 @@ fn done(query: &Query<'_>) -> String {
 struct SilencePage {
     f: Frame,
     s: ShownSilence,
+    parts: Vec<ShownSilence>,
+    /// Unexpired silences of the same submission that this page does not change.
+    separate: Vec<ShownSilence>,
     done: String,
     affected: Vec<AlertRow>,
     /// The titles of the first alerts whose history names the silence, and the number of all.
@@ -307,24 +350,35 @@ struct SilencePage {
 
 pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Response<Body> {
     let f = Frame::new(app, request, "silences", "silences alerts");
-    let Some(silence) = app.engine.silence(id) else { return gone(app, request) };
-    let (affected, count) = affected(app, request, |view| silence.matches(&view.alert));
+    let Some((submission, separate)) = Submission::find(app, request, id) else {
+        return gone(app, request);
+    };
 
-    let all_muted = app.engine.timelines().silenced_by(id);
-    let first = app.engine.labels_of(all_muted.get(..AFFECTED_MAX).unwrap_or(&all_muted));
-    let mut muted = Vec::from_iter(first.iter().map(|one| (labels::title(one), one.fingerprint())));
+    let parts = submission.parts();
+    let (affected, count) =
+        affected(app, request, |view| parts.iter().any(|part| part.matches(&view.alert)));
+
+    let all_muted = app.engine.timelines().silenced_by(&submission.ids());
+    let first = all_muted.iter().take(AFFECTED_MAX).filter_map(|key| app.engine.timeline(key));
+    let mut muted =
+        Vec::from_iter(first.map(|one| (place::stored_title(&one), one.labels.fingerprint())));
     muted.sort();
 
     answer(
         request,
         &SilencePage {
             f,
-            s: shown(&silence, request, count),
+            s: shown(&submission, request, count),
+            parts: parts.iter().map(|part| shown_part(part, request, 0)).collect(),
+            separate: separate.iter().map(|one| shown(one, request, 0)).collect(),
             done: done(request.query),
             affected,
             muted,
             muted_count: all_muted.len(),
-            amtool: format!("amtool silence expire{}", arguments([shell(id)])),
+            amtool: format!(
+                "amtool silence expire{}",
+                arguments(submission.ids().into_iter().map(shell))
+            ),
         },
     )
 }
@@ -381,7 +435,11 @@ pub(crate) async fn act(
         Err(answer) => return answer,
     };
     let form = Query::parse(&text);
-    match change(app, request, id, &form).await {
+    let Some((submission, _)) = Submission::find(app, request, id) else {
+        return gone(app, request);
+    };
+
+    match change(app, request, &submission, &form).await {
         Ok(done) => see_other(&format!("../silences/{id}?done={done}")),
         Err(SilenceError::NotFound) => gone(app, request),
         Err(mistake) => refused(app, request, &mistake),
@@ -401,11 +459,18 @@ pub(crate) async fn bulk(
     let form = Query::parse(&text);
     let (mut count, mut did) = (0, "none");
     let mut denial = None;
-    for id in form.all("id") {
-        match change(app, request, id, &form).await {
-            Ok(done) => (count, did) = (count + 1, done),
+
+    let ticked = BTreeSet::from_iter(form.all("id"));
+    let mut chosen =
+        Submission::all(&app.engine.find_silences(|_| true), &request.actor.rights, request.now);
+    chosen.retain(|one| one.parts().iter().any(|part| ticked.contains(&*part.id)));
+
+    for submission in &chosen {
+        match change(app, request, submission, &form).await {
+            Ok("over") if count == 0 => did = "over",
             // Somebody else has ended it.
-            Err(SilenceError::NotFound) => {}
+            Ok("over") | Err(SilenceError::NotFound) => {}
+            Ok(done) => (count, did) = (count + 1, done),
             Err(mistake) if mistake.is_forbidden() => denial = Some(mistake),
             Err(mistake) => return refused(app, request, &mistake),
         }
@@ -430,19 +495,15 @@ fn refused(app: &Arc<App>, request: &HttpRequest<'_>, mistake: &SilenceError) ->
 async fn change(
     app: &App,
     request: &HttpRequest<'_>,
-    id: &str,
+    submission: &Submission,
     form: &Query<'_>,
 ) -> Result<&'static str, SilenceError> {
     if form.last("do") != "extend" {
-        app.engine.expire_silence_as(request.actor, id).await?;
+        app.engine.expire_silences_as(request.actor, &submission.ids()).await?;
         return Ok("expired");
     }
-    let silence = app.engine.silence(id).ok_or(SilenceError::NotFound)?;
+
     let by = time::natural::span(form.last("by")).unwrap_or(Duration::from_secs(3600));
-    let input = SilenceInput {
-        ends_at: Some(time::add(silence.ends_at, by)),
-        ..SilenceInput::from(&*silence)
-    };
-    app.engine.set_silence_as(request.actor, input).await?;
-    Ok("extended")
+    let count = app.engine.extend_silences_as(request.actor, &submission.ids(), by).await?;
+    Ok(if count == 0 { "over" } else { "extended" })
 }

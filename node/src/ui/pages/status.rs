@@ -128,7 +128,7 @@ fn verdict(view: &View, findings: &[Finding]) -> String {
         [Code::NodeStarting, Code::ConfigDiffers, Code::SecretsDiffer, Code::StatusUnknown];
     let is_uniform = !findings.iter().any(|finding| doubts.iter().any(|code| finding.is(*code)));
 
-    let live = format!("{} of {} peers are live", view.live, view.known);
+    let live = format!("{} of {} nodes are live", view.live, view.known);
     let cluster = if view.status == ClusterStatus::Disabled {
         "This node runs alone. Clustering is disabled".to_owned()
     } else if is_uniform && view.live == view.known {

@@ -58,8 +58,8 @@ impl Frame {
         let all = view.live >= view.known && view.status == ClusterStatus::Ready;
         let (health, peers) = match view.status {
             ClusterStatus::Disabled => ("alone", "single node".to_owned()),
-            _ if all => ("well", format!("{} of {} peers", view.live, view.known)),
-            _ => ("ill", format!("{} of {} peers", view.live, view.known)),
+            _ if all => ("well", format!("{} of {} nodes", view.live, view.known)),
+            _ => ("ill", format!("{} of {} nodes", view.live, view.known)),
         };
         let is_slashed = request.head.uri.path().ends_with('/') && !request.path.is_empty();
         let up = request.path.len().saturating_sub(1) + usize::from(is_slashed);

@@ -1,18 +1,18 @@
 //! Alerts as rows of a page: labels, severity, annotations, and what suppresses them.
 
-use std::collections::HashMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
-use tocsin_core::label::{Fingerprint, Labels};
+use tocsin_core::label::Fingerprint;
 use tocsin_core::matcher::{MatchOp, Matcher};
 use tocsin_core::silence::Silence;
 use tocsin_go::regex::quote_meta;
 
-use super::link;
 use super::when::{When, span};
+use super::{link, place, submission};
 use crate::app::HttpRequest;
 use crate::engine::{AlertQuery, AlertView, Handle};
-use crate::message::{Relevance, SUMMARY_NAMES, severity_rank, subject};
+use crate::message::{SUMMARY_NAMES, is_internal, severity_rank};
 
 const CHIP_MAX_CHARS: usize = 500;
 
@@ -101,8 +101,8 @@ pub(crate) struct Note {
     pub(crate) is_link: bool,
 }
 
-/// The labels that are shown at once, and those that are folded.
-pub(crate) fn folded(chips: &[Chip]) -> (Vec<&Chip>, Vec<&Chip>) {
+/// Splits ranked labels into those shown at once, which include the `place`, and the folded ones.
+pub(crate) fn folded<'a>(chips: &'a [Chip], place: &[Chip]) -> (Vec<&'a Chip>, Vec<&'a Chip>) {
     /// Up to this many short labels are all shown. Of more, the most telling ones are.
     const FEW: usize = 4;
     const FEW_MAX_BYTES: usize = 72;
@@ -114,10 +114,9 @@ pub(crate) fn folded(chips: &[Chip]) -> (Vec<&Chip>, Vec<&Chip>) {
         return (shown, Vec::new());
     }
 
-    let relevance = Relevance::of(chips.iter().map(|chip| (&*chip.name, &*chip.value)));
-    shown.sort_by_cached_key(|chip| relevance.rank(&chip.name));
-    let mut others = shown.split_off(TELLING);
-    others.sort();
+    let last = chips.iter().rposition(|chip| place.iter().any(|one| one.name == chip.name));
+    let mut others = shown.split_off(last.map_or(0, |index| index + 1).max(TELLING));
+    others.sort_by_key(|chip| (is_internal(&chip.name), *chip));
     (shown, others)
 }
 
@@ -135,6 +134,9 @@ pub(crate) struct AlertRow {
     pub(crate) severity_class: &'static str,
     pub(crate) summary: String,
     pub(crate) chips: Vec<Chip>,
+    /// See [`place::chips`].
+    pub(crate) place: Vec<Chip>,
+    /// Internal annotations come last.
     pub(crate) notes: Vec<Note>,
     pub(crate) links: Vec<AlertLink>,
     pub(crate) since: When,
@@ -180,7 +182,7 @@ pub(crate) fn row(
         name => name.to_owned(),
     };
     let severity = view.alert.label("severity").to_owned();
-    let notes: Vec<Note> = view
+    let mut notes: Vec<Note> = view
         .alert
         .annotations()
         .map(|(name, value)| Note {
@@ -189,14 +191,15 @@ pub(crate) fn row(
             is_link: link::is_web(value),
         })
         .collect();
+    notes.sort_by_key(|note| is_internal(&note.name));
+
     let summary = SUMMARY_NAMES
         .into_iter()
         .find_map(|wanted| notes.iter().find(|note| note.name == wanted && !note.value.is_empty()));
 
-    let relevance = Relevance::of(view.alert.labels());
-    let mut chips =
-        chips(view.alert.labels().filter(|(name, _)| !matches!(*name, "alertname" | "severity")));
-    chips.sort_by_cached_key(|chip| relevance.rank(&chip.name));
+    let relevance = place::of_firing(view);
+    let labels = relevance.sorted().into_iter();
+    let chips = chips(labels.filter(|(name, _)| !matches!(*name, "alertname" | "severity")));
 
     let (acks, held) = held(engine, view, muted, now);
     AlertRow {
@@ -206,6 +209,7 @@ pub(crate) fn row(
         severity,
         summary: summary.map(|note| note.value.clone()).unwrap_or_default(),
         chips,
+        place: place::chips(&relevance),
         links: links(&notes, view.alert.generator_url()),
         since: When::distance(view.alert.times().starts_at, now),
         is_permitted: request.actor.responds_to(&view.alert),
@@ -245,12 +249,22 @@ fn held(
     now: Timestamp,
 ) -> (Vec<ShownAck>, Vec<Held>) {
     let (mut acks, mut held) = (Vec::new(), Vec::new());
+    let mut listed: Vec<Arc<Silence>> = Vec::new();
+
     for id in view.silenced_by {
         let silence = engine.silence(id);
         if let Some(silence) = silence.as_deref().filter(|silence| silence.is_acknowledgement()) {
             acks.push(shown_ack(silence, now));
             continue;
         }
+
+        if let Some(silence) = &silence {
+            if listed.iter().any(|other| submission::are_linked(other, silence, now)) {
+                continue;
+            }
+            listed.push(Arc::clone(silence));
+        }
+
         let (by, more) = silence.map_or_else(Default::default, |silence| {
             let left = span(tocsin_core::time::since(silence.ends_at, now));
             (silence.created_by.to_string(), format!("{} ({left} left)", silence.comment))
@@ -289,27 +303,12 @@ pub(crate) fn name_inhibitors<'a>(engine: &Handle, rows: impl Iterator<Item = &'
     let mut held: Vec<&mut Held> =
         rows.flat_map(|row| &mut row.held).filter(|held| held.kind == "inhibited").collect();
     let wanted: Vec<Fingerprint> = held.iter().filter_map(|held| held.by.parse().ok()).collect();
-    let names = names(engine, &wanted);
+    let names = place::firing_titles(engine, &wanted);
     for held in &mut held {
         if let Some(name) = held.by.parse::<Fingerprint>().ok().and_then(|key| names.get(&key)) {
             held.by.clone_from(name);
         }
     }
-}
-
-/// An alert's name and subject, such as `DiskFull db-1:9100`.
-pub(crate) fn title(alert: &Labels) -> String {
-    let subject = subject(alert).map_or("", |(_, value)| value);
-    format!("{} {subject}", alert.get("alertname")).trim().to_owned()
-}
-
-/// The [`title`] of each firing alert.
-pub(crate) fn names(engine: &Handle, wanted: &[Fingerprint]) -> HashMap<Fingerprint, String> {
-    let mut names = HashMap::new();
-    engine.each_alert(wanted, |view| {
-        names.insert(view.alert.fingerprint(), title(&Labels::new(view.alert.labels())));
-    });
-    names
 }
 
 /// Removes the labels that all rows share, and returns them without the `known` ones. `all` alerts of their group must have

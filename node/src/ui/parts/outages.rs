@@ -4,18 +4,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_core::label::Labels;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::outages::{Outage, Period};
 use tocsin_core::time;
 
 use super::chart::{Chart, Draft, DraftBar, LANES_MAX, UNKNOWN};
 use super::labels::{Chip, chips, severity_class};
-use super::link;
 use super::story::{Story, stories};
 use super::when::{When, exact};
+use super::{link, place};
 use crate::engine::{FoundOutages, Handle, OutageView};
-use crate::message::{Relevance, is_internal, subject};
+use crate::message::is_descriptive;
 
 const ROWS_MAX: usize = 50;
 /// This many outages of one name share a row, unless their starts are further apart than the gap.
@@ -24,8 +23,6 @@ const FOLDED_GAP: Duration = Duration::from_secs(15 * 60);
 /// Bars in one lane; closer outages share a bar.
 const BARS_MAX: u32 = 200;
 const CHIPS_MAX: usize = 3;
-/// Alerts whose subjects a row names.
-const SUBJECTS_MAX: usize = 3;
 /// Alert names in the line of the background outages.
 const NAMES_MAX: usize = 8;
 
@@ -232,43 +229,30 @@ fn unfolded(name: Option<&str>, period: Period, options: &ListOptions) -> String
     format!("history{}", link::query(pairs.chain(kept)))
 }
 
-/// The subjects of a row's first alerts, and the labels of its group.
+/// The places of a row's first alerts, and the labels of its group.
 fn row_chips(engine: &Handle, run: &[&Outage], view: &OutageView) -> Vec<Chip> {
     let alerts =
         run.iter().flat_map(|outage| outage.alerts.iter().map(move |alert| (outage, *alert)));
-    let samples: Vec<Labels> = alerts
-        .take(SUBJECTS_MAX)
-        .filter_map(|(outage, alert)| engine.labels_in(outage, alert))
-        .collect();
+    let samples = alerts.take(place::SAMPLES_MAX);
+    let samples =
+        Vec::from_iter(samples.filter_map(|(outage, alert)| engine.timeline_in(outage, alert)));
     let Some(first) = samples.first() else { return Vec::new() };
 
-    let mut subjects = BTreeMap::<&str, BTreeSet<&str>>::new();
-    for (name, value) in samples.iter().filter_map(subject_or_label) {
-        subjects.entry(name).or_default().insert(value);
-    }
-
-    let relevance = Relevance::of(first.iter());
-    let grouped = view.labels.iter().map(|(name, value)| (&**name, &**value));
-    let mut grouped =
-        chips(grouped.filter(|(name, _)| is_chip(name) && !subjects.contains_key(name)));
-    grouped.sort_by_key(|chip| relevance.rank(&chip.name));
-
-    let subjects = subjects.into_iter().map(|(name, values)| {
-        let has_more = view.alerts > SUBJECTS_MAX && !view.labels.contains_key(name);
-        Chip::short(name, &(Vec::from_iter(values).join(", ") + if has_more { ", …" } else { "" }))
+    let places =
+        Vec::from_iter(samples.iter().flat_map(|one| place::chips(&place::of_stored(one))));
+    let mut shown = place::joined(&places, |name| {
+        view.alerts > place::SAMPLES_MAX && !view.labels.contains_key(name)
     });
-    subjects.chain(grouped).take(CHIPS_MAX).collect()
-}
 
-/// An `instance` that is not the subject names an exporter.
-fn subject_or_label(labels: &Labels) -> Option<(&str, &str)> {
-    let relevance = Relevance::of(labels.iter());
-    let others = labels.iter().filter(|(name, _)| is_chip(name) && *name != "instance");
-    subject(labels.iter()).or_else(|| others.min_by_key(|(name, _)| relevance.rank(name)))
-}
+    let mut grouped = place::of_stored(first).sorted();
+    grouped.retain(|(name, _)| {
+        view.labels.contains_key(*name)
+            && is_descriptive(name)
+            && shown.iter().all(|chip| chip.name != *name)
+    });
 
-fn is_chip(name: &str) -> bool {
-    !matches!(name, "alertname" | "severity") && !is_internal(name)
+    shown.extend(chips(grouped.into_iter().take(CHIPS_MAX.saturating_sub(shown.len()))));
+    shown
 }
 
 /// Turns the view of one outage into that of all of a row.

@@ -1,28 +1,41 @@
 //! What happened to alerts: on the page of one alert, and as rows of the history.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use askama::Template;
 use http::Response;
 use jiff::Timestamp;
+use tocsin_core::history::DRY_RUN;
 use tocsin_core::label::{Fingerprint, Labels};
 use tocsin_core::time;
-use tocsin_core::timeline::{EventKind, MutedBy, TimelineLine};
+use tocsin_core::timeline::{EXPIRED, EventKind, MutedBy, TimelineLine, of_fallback};
 use tocsin_service::web::Body;
 
 use super::frame::{Frame, page as answer};
 use super::labels::{Chip, chips};
+use super::place;
 use super::when::When;
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertTimeline;
-use crate::message::Relevance;
 
 /// What happened to an alert in all its groups.
 pub(crate) struct ShownTimeline {
     /// The newest first.
-    pub(crate) lines: Vec<ShownLine>,
+    pub(crate) episodes: Vec<ShownEpisode>,
     /// Episodes that began this week.
     fired: u32,
+}
+
+/// One time from firing to resolved as a line, which unfolds to its events.
+pub(crate) struct ShownEpisode {
+    /// Lets a live update keep the right episode unfolded.
+    pub(crate) key: String,
+    pub(crate) start: When,
+    /// Such as `Fired for 11 min; notified chat, pager; acknowledged by ann`.
+    pub(crate) text: String,
+    /// The newest first.
+    pub(crate) lines: Vec<ShownLine>,
 }
 
 /// A [`TimelineLine`] whose times the script can show in the reader's zone.
@@ -51,18 +64,28 @@ impl ShownTimeline {
         let mut all = Vec::from_iter(timelines.iter().enumerate().flat_map(entries));
         all.sort_by_key(|entry| entry.line.at);
 
-        let mut lines = distinct(all);
-        if let Some(first) = lines.first_mut()
+        let mut all = distinct(all);
+        if let Some(first) = all.first_mut()
             && timelines.iter().any(|one| one.timeline.dropped() > 0)
         {
-            first.suffix += "; some later events are no longer known";
+            first.line.suffix += "; some later events are no longer known";
         }
 
+        let has_gap = timelines.iter().any(|one| one.timeline.has_gap());
+        let episodes = all.chunk_by(|_, next| next.role != Role::Start).enumerate();
+        let mut episodes = Vec::from_iter(episodes.map(|(index, entries)| ShownEpisode {
+            key: format!("{index}-{}", entries[0].line.at),
+            start: When::recent(entries[0].line.at, now),
+            text: match index == 0 && has_gap {
+                true => "Fired; the next episodes are no longer known".to_owned(),
+                false => episode_text(entries),
+            },
+            lines: entries.iter().rev().map(|entry| entry.line.clone().into()).collect(),
+        }));
+        episodes.reverse();
+
         let fired = timelines.iter().map(|one| one.timeline.week(now, false).fired).max();
-        Self {
-            lines: lines.into_iter().rev().map(ShownLine::from).collect(),
-            fired: fired.unwrap_or_default(),
-        }
+        Self { episodes, fired: fired.unwrap_or_default() }
     }
 
     pub(crate) fn frequency(&self) -> String {
@@ -74,9 +97,63 @@ impl ShownTimeline {
     }
 }
 
+fn episode_text(entries: &[Entry]) -> String {
+    let start = &entries[0].line;
+    let end = entries.iter().find(|entry| entry.role == Role::End).map(|entry| &entry.line);
+    let length = end.map(|end| format!(" for {}", time::span(time::since(end.at, start.at))));
+
+    let mut receivers = BTreeSet::new();
+    let mut mutes = Vec::from_iter(start.text.split_once(" while ").map(|(_, mute)| mute));
+    for entry in entries {
+        match &entry.role {
+            Role::Page(receiver) => _ = receivers.insert(&**receiver),
+            Role::Mute if !mutes.contains(&&*entry.line.text) => mutes.push(&entry.line.text),
+            _ => {}
+        }
+    }
+
+    let mut clauses = vec![format!("Fired{}", length.unwrap_or_default())];
+    if !receivers.is_empty() {
+        clauses.push(format!("notified {}", Vec::from_iter(receivers).join(", ")));
+    }
+    clauses.extend(mutes.into_iter().map(str::to_owned));
+    clauses.extend(end.filter(|end| end.is_expiry).map(|_| EXPIRED.to_owned()));
+    clauses.join("; ")
+}
+
+/// What an event adds to the line of its episode.
+#[derive(PartialEq, Eq)]
+enum Role {
+    Start,
+    End,
+    /// A firing notification to this receiver.
+    Page(String),
+    Mute,
+    Detail,
+}
+
+impl Role {
+    fn of(event: &EventKind, receiver: &str) -> Self {
+        match event {
+            EventKind::Fired => Self::Start,
+            EventKind::Ended(_) => Self::End,
+            EventKind::Muted(_) => Self::Mute,
+            EventKind::Notified { resolved: true, .. } | EventKind::Unmuted { .. } => Self::Detail,
+            EventKind::Notified { integration, .. } => match of_fallback(integration) {
+                Some(_) => Self::Page(format!("the fallback of {receiver}")),
+                None if integration.contains(DRY_RUN) => {
+                    Self::Page(format!("{receiver} ({DRY_RUN})"))
+                }
+                None => Self::Page(receiver.to_owned()),
+            },
+        }
+    }
+}
+
 /// An event, with the numbers of the groups that have recorded the event.
 struct Entry {
     line: TimelineLine,
+    role: Role,
     topic: Topic,
     /// Equal for one event in all groups, although the groups may record different times.
     fact: String,
@@ -117,16 +194,17 @@ fn entries((group, stored): (usize, &AlertTimeline)) -> Vec<Entry> {
             _ => (Topic::Mute, line.text.clone()),
         };
 
+        let role = Role::of(&event.kind, receiver);
         match entries.last_mut().and_then(|last| Some((joined(&last.line, &line)?, last))) {
             Some((text, last)) => last.line.text = text,
-            None => entries.push(Entry { line, topic, fact, groups: vec![group] }),
+            None => entries.push(Entry { line, role, topic, fact, groups: vec![group] }),
         }
     }
     entries
 }
 
 /// Drops each event that repeats another group's latest or simultaneous event of the same topic.
-fn distinct(entries: Vec<Entry>) -> Vec<TimelineLine> {
+fn distinct(entries: Vec<Entry>) -> Vec<Entry> {
     let mut kept: Vec<Entry> = Vec::new();
 
     for entry in entries {
@@ -140,7 +218,7 @@ fn distinct(entries: Vec<Entry>) -> Vec<TimelineLine> {
             None => kept.push(entry),
         }
     }
-    kept.into_iter().map(|entry| entry.line).collect()
+    kept
 }
 
 /// One line for two integrations that got the same message within a minute.
@@ -185,7 +263,7 @@ pub(crate) fn ended(
         f,
         name: name(labels, alert),
         summary: latest?.timeline.summary().to_owned(),
-        labels: subject_first(labels).collect(),
+        labels: ranked_chips(latest?),
         alert,
         is_permitted: request.actor.responds_to(labels),
         timeline: ShownTimeline::new(timelines, request.now),
@@ -212,13 +290,16 @@ pub(crate) fn last_events(
 ) -> Vec<LastEvent> {
     let found = app.engine.find_timelines(places.end, wanted);
     let found = found.iter().skip(places.start).filter_map(|key| app.engine.timeline(key));
-    let event = |AlertTimeline { labels, receiver, timeline, .. }: AlertTimeline| {
+    let event = |stored: AlertTimeline| {
+        let chips = ranked_chips(&stored);
+        let AlertTimeline { labels, receiver, timeline, .. } = stored;
+
         let line = timeline.lines(&receiver).last()?;
         let alert = labels.fingerprint();
         Some(LastEvent {
             when: When::distance(line.at, now),
             name: name(&labels, alert),
-            chips: subject_first(&labels).filter(|chip| chip.name != "alertname").collect(),
+            chips,
             to: format!("alerts/{alert}"),
             receiver: receiver.into(),
             line: line.into(),
@@ -227,11 +308,9 @@ pub(crate) fn last_events(
     found.filter_map(event).collect()
 }
 
-fn subject_first(labels: &Labels) -> impl Iterator<Item = Chip> {
-    let relevance = Relevance::of(labels.iter());
-    let mut chips = chips(labels.iter());
-    chips.sort_by_key(|chip| relevance.rank(&chip.name));
-    chips.into_iter()
+fn ranked_chips(stored: &AlertTimeline) -> Vec<Chip> {
+    let labels = place::of_stored(stored).sorted().into_iter();
+    chips(labels.filter(|(name, _)| *name != "alertname"))
 }
 
 pub(crate) fn name(labels: &Labels, alert: Fingerprint) -> String {
@@ -277,7 +356,8 @@ mod tests {
     #[track_caller]
     fn check(chat: &[(i64, &str)], pager: &[(i64, &str)], expected: &[&str]) {
         let shown = ShownTimeline::new(vec![group("pager", pager), group("chat", chat)], at(60));
-        let texts = Vec::from_iter(shown.lines.into_iter().map(|line| line.text + &line.suffix));
+        let lines = shown.episodes.into_iter().flat_map(|episode| episode.lines);
+        let texts = Vec::from_iter(lines.map(|line| line.text + &line.suffix));
         assert_eq!(texts, expected);
     }
 
@@ -303,6 +383,17 @@ mod tests {
         check(&both, &both, &expected);
         check(&[(0, "fire"), (9, "end")], &both, &expected);
         check(&[(5, "fire"), (9, "end")], &both, &expected);
+    }
+
+    #[test]
+    fn an_episode_is_summarised_in_one_line() {
+        let chat = [(0, "fire"), (1, "slack"), (3, "inhibit"), (5, "end"), (9, "fire")];
+        let pager = [(0, "fire"), (2, "fallback sns"), (5, "end")];
+        let shown = ShownTimeline::new(vec![group("chat", &chat), group("pager", &pager)], at(60));
+
+        let texts = Vec::from_iter(shown.episodes.into_iter().map(|episode| episode.text));
+        let first = "Fired for 5 min; notified chat, the fallback of pager; inhibited by NodeDown";
+        assert_eq!(texts, ["Fired; inhibited by NodeDown", first]);
     }
 
     #[test]

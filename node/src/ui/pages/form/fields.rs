@@ -6,10 +6,11 @@ use tocsin_core::silence::rules::SilenceRule;
 use tocsin_core::silence::{self, RawMatcher, Silence};
 use tocsin_service::clock::time_zone;
 
-use super::scopes::{SILENCES_MAX, Scope};
 use super::times::follow;
 use crate::app::{App, Query};
+use crate::message::HOSTS;
 use crate::ui::parts::params::TOO_COSTLY;
+use crate::ui::parts::scopes::{SILENCES_MAX, Scope, of_typed_host};
 
 /// Matchers of one form.
 pub(super) const ROWS_MAX: usize = 64;
@@ -73,6 +74,24 @@ impl SilenceForm {
         form
     }
 
+    /// Offers the host scope of a new silence whose matchers were typed, or came with a link.
+    pub(super) fn offer_typed_host(&mut self) {
+        if !self.chosen.is_empty() || !self.further.is_empty() {
+            return;
+        }
+
+        // Each silence of the scope compiles all expressions again.
+        let texts = Vec::from_iter(self.filled().map(|row| raw(row).to_string()));
+        if !silence::are_affordable(HOSTS.iter().flat_map(|_| texts.iter().map(String::as_str))) {
+            return;
+        }
+
+        let typed: Option<Vec<_>> = self.rows.iter().map(compile).collect();
+        let silences = typed.and_then(|typed| of_typed_host(&typed));
+        let texts = silences.map(|all| all.iter().map(ToString::to_string).collect());
+        self.wider = Vec::from_iter(texts.map(|texts| (Scope::Host, texts)));
+    }
+
     /// A form for each of the further silences.
     pub(super) fn further_forms(&self, app: &App) -> Vec<Self> {
         let form = |text: &String| Self {
@@ -85,9 +104,10 @@ impl SilenceForm {
 
     /// Whether the matchers are few enough to be shown outside their fields.
     pub(super) fn shows_matchers(&self) -> bool {
-        self.wider.is_empty()
-            && (self.chosen.is_empty()
-                || self.further.is_empty() && self.filled().count() <= SHOWN_MAX)
+        self.chosen.is_empty()
+            || (self.wider.is_empty()
+                && self.further.is_empty()
+                && self.filled().count() <= SHOWN_MAX)
     }
 
     pub(super) fn mistake(&self, field: &str) -> &str {
@@ -184,6 +204,10 @@ pub(super) fn read(
         form.further.clear();
         form.wider.clear();
         form.mistakes.push(("matchers", format!("Ignored: {TOO_COSTLY}")));
+    }
+
+    if current.is_none() && form.mistakes.is_empty() {
+        form.offer_typed_host();
     }
 
     let mut offered = form.wider.iter().map(|(scope, _)| *scope);

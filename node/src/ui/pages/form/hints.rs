@@ -56,6 +56,7 @@ impl<'a> Hint<'a> {
         for (name, value) in alert {
             let distance = if name == typed.name() {
                 distance(typed.value(), value)
+                    .filter(|_| !(is_host && are_siblings(typed.value(), value)))
             } else {
                 let is_same =
                     is_host && HOSTS.contains(&name) && is_same_host(typed.value(), value);
@@ -101,6 +102,12 @@ fn is_same_host(typed: &str, known: &str) -> bool {
     without_port(typed).eq_ignore_ascii_case(without_port(known))
 }
 
+/// Whether two hosts differ only in their numbers. Then the typed host is quiet, and not misspelt.
+fn are_siblings(typed: &str, known: &str) -> bool {
+    let letters = |host| without_port(host).bytes().filter(|byte| !byte.is_ascii_digit());
+    !is_same_host(typed, known) && letters(typed).eq(letters(known))
+}
+
 /// `None` if the values have little in common. Takes linear time, unlike an edit distance, because
 /// every alert of the history is compared.
 fn distance(typed: &str, known: &str) -> Option<Distance> {
@@ -142,6 +149,7 @@ mod tests {
         for (name, value, expected) in [
             ("instance", "mx-03", "Nearest: instance=mx-03:9100"),
             ("node", "mx-03", "Nearest: instance=mx-03:9100"),
+            ("instance", "mx-05:9100", "No known alert has instance=mx-05:9100."),
             ("pod", "relay", "Nearest: pod=relay-0"),
             ("pod", "realy-0", "Nearest: pod=relay-0"),
             ("pod", "盘", "No known alert has pod=盘."),

@@ -6,7 +6,6 @@ mod hints;
 mod prefill;
 mod preview;
 mod save;
-mod scopes;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -87,13 +86,7 @@ pub(crate) async fn post(
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST).await;
     };
 
-    let mut form = scoped;
-    let count = form.further.len() + 1;
-    match store(app, request, &mut form, input).await {
-        Ok(_) if count > 1 && form.start_at > Some(request.now) => {
-            see_other("../silences?state=pending")
-        }
-        Ok(_) if count > 1 => see_other("../silences"),
+    match store(app, request, &scoped, form.scope, input).await {
         Ok(set) => {
             let up = if id.is_some() { "../../" } else { "../" };
             let done = if id.is_some() { "updated" } else { "created" };

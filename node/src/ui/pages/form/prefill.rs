@@ -9,11 +9,12 @@ use tocsin_core::silence::{Silence, State};
 use tocsin_service::duration::format_duration;
 
 use super::fields::{SilenceForm, compile, row_of};
-use super::scopes::{SILENCES_MAX, Scope};
 use super::times::{field, follow, zone};
 use crate::app::{App, HttpRequest};
 use crate::ui::parts::cover::ChosenAlerts;
 use crate::ui::parts::params::AlertsParams;
+use crate::ui::parts::scopes::{SILENCES_MAX, Scope, as_typed_host};
+use crate::ui::parts::submission::{ANNOTATION, Submission};
 
 const LENGTH: Duration = Duration::from_secs(2 * 3600);
 
@@ -35,8 +36,13 @@ pub(super) fn form(
         form.rows = known.matcher_sets.iter().flat_map(|set| set.iter()).map(row_of).collect();
         form.creator = known.created_by.to_string();
         form.comment = known.comment.to_string();
-        form.annotations =
-            known.annotations.iter().map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
+
+        let annotations = known.annotations.iter().filter(|(name, _)| *name != ANNOTATION);
+        form.annotations = annotations.map(|(name, value)| (name.into(), value.into())).collect();
+
+        if !is_edit && let Some((submission, _)) = Submission::find(app, request, &known.id) {
+            add_parts(&submission, &mut form);
+        }
         if is_edit && known.state(request.now) != State::Expired {
             form.starts = field(known.starts_at, &here);
             form.ends = field(known.ends_at, &here);
@@ -47,6 +53,10 @@ pub(super) fn form(
     }
 
     add_team(&request.actor.rights, &mut form);
+    if !is_edit {
+        form.offer_typed_host();
+    }
+
     if let Some(name) = request.actor.name().filter(|_| form.creator.is_empty()) {
         name.clone_into(&mut form.creator);
     }
@@ -56,6 +66,19 @@ pub(super) fn form(
 
     follow(&mut form, known.filter(|_| is_edit), request.now);
     form
+}
+
+/// A host's silences become one typed host, so that a change applies to all of them.
+fn add_parts(submission: &Submission, form: &mut SilenceForm) {
+    let silences = Vec::from_iter(submission.matcher_sets().take(SILENCES_MAX));
+
+    if let Some(typed) = as_typed_host(&silences) {
+        form.rows = typed.iter().map(row_of).collect();
+        form.scope = Scope::Host;
+    } else if let Some((first, others)) = silences.split_first() {
+        form.rows = first.iter().map(row_of).collect();
+        form.further = others.iter().map(ToString::to_string).collect();
+    }
 }
 
 /// From the parameters of old and new links: `filter`, those of [`ChosenAlerts`], `without`, `comment`, `creator`.

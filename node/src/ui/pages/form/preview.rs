@@ -1,23 +1,25 @@
 //! What the form's silences would mute: now, and in the period of the history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use tocsin_core::label::Labels;
-use tocsin_core::matcher::Matchers;
+use tocsin_core::matcher::{Matcher, Matchers};
 use tocsin_core::silence::{self, Edit, SilenceInput};
 use tocsin_core::{time, timeline};
 use tokio::sync::Semaphore;
 
 use super::fields::{SilenceForm, further, raw, row_of};
 use super::hints::{Completions, Hint};
-use super::scopes::Scope;
 use crate::app::{App, HttpRequest};
 use crate::engine::LastFired;
+use crate::message::cut::listed;
 use crate::message::{CRITICAL_RANK_MAX, severity_rank};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage, LINES_MAX};
 use crate::ui::parts::labels::severity_class;
+use crate::ui::parts::place;
+use crate::ui::parts::scopes::Scope;
 
 /// Alerts from which completions are taken, the firing ones first.
 const SAMPLED_MAX: usize = 5000;
@@ -64,6 +66,9 @@ impl Preview {
         preview.left_out = chosen.as_ref().map_or(0, |chosen| chosen.left_out);
         preview.change = typed.map_or("", |typed| change(app, edited, form, &typed, request.now));
 
+        let alerts = chosen.as_ref().map_or(&[][..], |chosen| &chosen.alerts);
+        preview.scopes[0].label = own_label(app, alerts, &preview.scopes[0].silences);
+
         // A wider scope is meant to cover alerts that were not chosen.
         let chosen = chosen.filter(|_| form.scope == Scope::Own);
         let current = preview.scopes.iter().find(|one| one.scope == form.scope && one.is_valid());
@@ -103,6 +108,7 @@ impl Preview {
 #[derive(Default)]
 pub(super) struct ScopePreview {
     pub(super) scope: Scope,
+    pub(super) label: String,
     pub(super) silences: Vec<Matchers>,
     firing: usize,
     /// Alerts of the period, including the firing ones.
@@ -114,7 +120,11 @@ pub(super) struct ScopePreview {
 
 impl ScopePreview {
     fn new(scope: Scope, silences: Vec<Matchers>) -> Self {
-        Self { scope, silences, ..Self::default() }
+        let label = match scope {
+            Scope::Pod => "Any pod with these labels".to_owned(),
+            Scope::Own | Scope::Host => scope.in_words(&silences),
+        };
+        Self { scope, label, silences, ..Self::default() }
     }
 
     pub(super) fn is_valid(&self) -> bool {
@@ -139,17 +149,17 @@ impl ScopePreview {
         }
     }
 
-    /// Such as `0 firing; 3 last week, 1 of them critical`.
+    /// Such as `Matches 3 alerts of the last week: 0 firing, 1 critical`.
     pub(super) fn summary(&self, period: &Duration) -> String {
-        let Self { firing, recent, critical, .. } = self;
-        let period = match *period < timeline::kept_for(0) {
-            true => format!("in the last {}", time::span(*period)),
-            false => "last week".to_owned(),
-        };
+        let Self { firing, recent, critical, .. } = *self;
+        let is_short = *period < timeline::kept_for(0);
+        let period = if is_short { time::span(*period) } else { "week".to_owned() };
+        let critical = if critical > 0 { format!(", {critical} critical") } else { String::new() };
 
-        match critical {
-            0 => format!("{firing} firing; {recent} {period}"),
-            _ => format!("{firing} firing; {recent} {period}, {critical} of them critical"),
+        match recent {
+            0 => format!("Matches no alert of the last {period}"),
+            1 => format!("Matches 1 alert of the last {period}: {firing} firing{critical}"),
+            _ => format!("Matches {recent} alerts of the last {period}: {firing} firing{critical}"),
         }
     }
 
@@ -164,6 +174,31 @@ impl ScopePreview {
     /// Recent alerts without a line.
     pub(super) fn more(&self) -> usize {
         self.recent - self.kinds.values().sum::<usize>()
+    }
+}
+
+/// Names the chosen alerts, unless the visitor has changed the matchers of a single one.
+fn own_label(app: &App, chosen: &[Labels], silences: &[Matchers]) -> String {
+    match (chosen, silences) {
+        ([alert], [matchers])
+            if alert
+                .iter()
+                .all(|(name, value)| matchers.0.contains(&Matcher::equal(name, value))) =>
+        {
+            let fingerprint = alert.fingerprint();
+            let title = place::firing_titles(&app.engine, &[fingerprint]).remove(&fingerprint);
+            let stored = || app.engine.timelines_of(fingerprint).last().map(place::stored_title);
+
+            let title = title.or_else(stored).filter(|title| !title.is_empty());
+            format!("Only {}", title.as_deref().unwrap_or("this alert"))
+        }
+        ([] | [_], _) => "Only these matchers".to_owned(),
+        _ => {
+            let names = BTreeSet::from_iter(chosen.iter().filter_map(|one| one.find("alertname")));
+            let label =
+                format!("Only these {} alerts: {}", chosen.len(), listed(names.into_iter(), 2));
+            label.trim_end_matches([':', ' ']).to_owned()
+        }
     }
 }
 
@@ -220,9 +255,8 @@ mod tests {
         preview.add(&Labels::from([("severity", "error")]), LastFired::Recently);
         preview.add(&Labels::from([("severity", "critical")]), LastFired::Earlier);
 
-        for (timelines, period) in [(10, "last week"), (timeline::TIMELINES_MAX, "in the last 6 h")]
-        {
-            let expected = format!("1 firing; 2 {period}, 1 of them critical");
+        for (timelines, period) in [(10, "week"), (timeline::TIMELINES_MAX, "6 h")] {
+            let expected = format!("Matches 2 alerts of the last {period}: 1 firing, 1 critical");
             assert_eq!(preview.summary(&timeline::kept_for(timelines)), expected);
         }
     }

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use tocsin_core::label::Labels;
-use tocsin_core::silence::SilenceInput;
+use tocsin_core::silence::{SilenceInput, check_sets};
 
 use super::fields::{ROWS_MAX, SilenceForm, further, raw, row_of};
 use crate::app::{App, HttpRequest};
 use crate::engine::{SilenceError, SilenceSet};
+use crate::ui::parts::scopes::Scope;
+use crate::ui::parts::submission::{self, ANNOTATION};
 
 /// The silence to store; `None` with the mistakes noted in the form.
 pub(super) fn input(
@@ -61,20 +63,49 @@ pub(super) fn input(
     })
 }
 
-/// Stores the further silences and then the form's own. After a failure, the form has only those
-/// that are not stored.
+/// Stores the further silences and then the form's own. After a failure, none stays in effect.
 pub(super) async fn store(
     app: &App,
     request: &HttpRequest<'_>,
-    form: &mut SilenceForm,
-    input: SilenceInput,
+    form: &SilenceForm,
+    scope: Scope,
+    mut input: SilenceInput,
 ) -> Result<SilenceSet, SilenceError> {
-    while let Some(text) = form.further.last() {
-        let matchers = further(app, text).iter().map(|matcher| raw(&row_of(matcher))).collect();
-        let input = SilenceInput { id: "".into(), matcher_sets: vec![matchers], ..input.clone() };
-
-        app.engine.set_silence_as(request.actor, input).await?;
-        form.further.pop();
+    if let Some(mark) = mark(app, form, scope, &input.id) {
+        let own = input.annotations.iter().filter(|(name, _)| *name != ANNOTATION);
+        input.annotations = own.chain([(ANNOTATION, &*mark)]).collect();
     }
-    app.engine.set_silence_as(request.actor, input).await
+
+    let mut stored = Vec::new();
+    let store_all = async {
+        for text in &form.further {
+            let matchers = further(app, text).iter().map(|matcher| raw(&row_of(matcher))).collect();
+            let part =
+                SilenceInput { id: "".into(), matcher_sets: vec![matchers], ..input.clone() };
+            stored.push(app.engine.set_silence_as(request.actor, part).await?.id);
+        }
+        app.engine.set_silence_as(request.actor, input).await
+    };
+    let result = store_all.await;
+
+    if result.is_err() && !stored.is_empty() {
+        let ids = Vec::from_iter(stored.iter().map(|id| &**id));
+        app.engine.expire_silences_as(request.actor, &ids).await?;
+    }
+    result
+}
+
+/// Links several new silences. An edited part keeps its mark, so the others still lead to it.
+fn mark(app: &App, form: &SilenceForm, scope: Scope, edited: &str) -> Option<String> {
+    if !edited.is_empty() {
+        return app.engine.silence(edited)?.annotations.find(ANNOTATION).map(str::to_owned);
+    }
+    if form.further.is_empty() {
+        return None;
+    }
+
+    let rows = Vec::from_iter(form.rows.iter().map(raw));
+    let mut silences = check_sets(&[rows], app.engine.matcher_mode().names()).ok()?;
+    silences.extend(form.further.iter().map(|text| further(app, text)));
+    Some(submission::mark(scope, &silences))
 }

@@ -12,9 +12,9 @@ use tocsin_service::web::Body;
 use super::command::{amtool, curl, link};
 use super::fields::{MatcherRow, SilenceForm, field_of};
 use super::preview::Preview;
-use super::scopes::Scope;
 use crate::app::{App, HttpRequest};
 use crate::ui::parts::frame::{Frame, page_with};
+use crate::ui::parts::scopes::Scope;
 
 /// Buttons for lengths: text and value.
 const QUICK: [(&str, &str); 6] = [
@@ -22,7 +22,7 @@ const QUICK: [(&str, &str); 6] = [
     ("1 h", "1h"),
     ("4 h", "4h"),
     ("1 d", "1d"),
-    ("tomorrow 9:00", "tomorrow 9:00"),
+    ("until 9:00", "until 9:00"),
     ("1 week", "1w"),
 ];
 

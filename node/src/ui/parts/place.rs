@@ -1,0 +1,76 @@
+//! What is failing and where, in titles and in rows that stand for several alerts.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tocsin_core::label::Fingerprint;
+
+use super::labels::Chip;
+use crate::engine::{AlertTimeline, AlertView, Handle};
+use crate::message::{Relevance, is_descriptive};
+
+/// Alerts whose places a row names.
+pub(crate) const SAMPLES_MAX: usize = 3;
+const CHIPS_MAX: usize = 4;
+
+pub(crate) fn of_firing<'a>(view: &'a AlertView<'_>) -> Relevance<'a> {
+    Relevance::of(view.alert.labels()).with_texts(view.alert.annotations())
+}
+
+pub(crate) fn of_stored(stored: &AlertTimeline) -> Relevance<'_> {
+    Relevance::of(&stored.labels).with_quoted(stored.timeline.quoted())
+}
+
+/// The leading labels of one alert, or else its most telling label.
+pub(crate) fn chips(relevance: &Relevance<'_>) -> Vec<Chip> {
+    let mut labels = relevance.leading();
+    if labels.is_empty() {
+        // An `instance` that is not the subject names an exporter.
+        let mut others = relevance.sorted().into_iter();
+        labels.extend(others.find(|(name, _)| is_descriptive(name) && *name != "instance"));
+    }
+
+    super::labels::chips(labels.into_iter())
+}
+
+/// One chip for each label among the [`chips`] of several alerts. `has_more` says whether further
+/// alerts may have other values of a label.
+pub(crate) fn joined<'a>(
+    chips: impl IntoIterator<Item = &'a Chip>,
+    has_more: impl Fn(&str) -> bool,
+) -> Vec<Chip> {
+    let mut labels: Vec<(&str, BTreeSet<&str>)> = Vec::new();
+    for chip in chips {
+        match labels.iter_mut().find(|(name, _)| *name == chip.name) {
+            Some((_, values)) => _ = values.insert(&chip.value),
+            None => labels.push((&chip.name, BTreeSet::from([&*chip.value]))),
+        }
+    }
+
+    let chip = |(name, values): (&str, BTreeSet<&str>)| {
+        let values = values.into_iter().chain(has_more(name).then_some("…"));
+        Chip::short(name, &Vec::from_iter(values).join(", "))
+    };
+    labels.into_iter().take(CHIPS_MAX).map(chip).collect()
+}
+
+/// Such as `DiskFull db-1:9100, /var`.
+fn title(name: &str, relevance: &Relevance<'_>) -> String {
+    let values = Vec::from_iter(relevance.leading().into_iter().map(|(_, value)| value));
+    format!("{name} {}", values.join(", ")).trim().to_owned()
+}
+
+pub(crate) fn stored_title(stored: &AlertTimeline) -> String {
+    title(stored.labels.get("alertname"), &of_stored(stored))
+}
+
+pub(crate) fn firing_titles(
+    engine: &Handle,
+    wanted: &[Fingerprint],
+) -> HashMap<Fingerprint, String> {
+    let mut titles = HashMap::new();
+    engine.each_alert(wanted, |view| {
+        let title = title(view.alert.label("alertname"), &of_firing(view));
+        titles.insert(view.alert.fingerprint(), title);
+    });
+    titles
+}

@@ -1,0 +1,267 @@
+//! The scopes that the silence form offers for chosen alerts and typed hosts.
+
+use std::collections::BTreeSet;
+
+use tocsin_core::label::Labels;
+use tocsin_core::matcher::{MatchOp, Matcher, Matchers};
+use tocsin_core::rights::Rights;
+use tocsin_go::regex::quote_meta;
+
+use super::cover::{environment, team};
+use crate::message::cut::listed;
+use crate::message::{HOSTS, pod_labels, subject, without_port};
+
+/// Silences that one form creates.
+pub(crate) const SILENCES_MAX: usize = 16;
+const NAMES_MAX: usize = 3;
+const ANY_PORT: &str = "(:[0-9]+)?";
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The matchers in the form's fields.
+    #[default]
+    Own,
+    /// The labels of the alerts without those that identify a pod, which covers its replacement.
+    Pod,
+    /// One host, under every host label and at any port.
+    Host,
+}
+
+impl Scope {
+    pub(crate) const WIDER: [Self; 2] = [Self::Pod, Self::Host];
+
+    /// The value of the radio button, and the name of the field with the scope's silences.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Own => "own",
+            Self::Pod => "pod",
+            Self::Host => "host",
+        }
+    }
+
+    pub(crate) fn named(name: &str) -> Self {
+        Self::WIDER.into_iter().find(|scope| scope.name() == name).unwrap_or_default()
+    }
+
+    /// The silences of a wider scope; empty unless the scope would cover all these alerts.
+    pub(crate) fn silences(self, alerts: &[Labels], rights: &Rights) -> Vec<Matchers> {
+        match self {
+            Self::Own => Vec::new(),
+            Self::Pod => of_pods(alerts, rights).unwrap_or_default(),
+            Self::Host => of_host(alerts, rights).unwrap_or_default(),
+        }
+    }
+
+    /// Such as `Everything on worker-07 (prod)`, for the silences of this scope.
+    pub(crate) fn in_words(self, silences: &[Matchers]) -> String {
+        let names = silences.iter().flatten().filter(|one| one.name() == "alertname");
+        let names = BTreeSet::from_iter(names.map(limit_in_words));
+        let names = listed(names.iter().map(String::as_str), NAMES_MAX);
+        let names = if names.is_empty() { "Selected alerts" } else { &names };
+
+        match self {
+            Self::Pod => format!("{names} on any pod with these labels"),
+            // A recreated submission has a host's silences as its own.
+            Self::Own | Self::Host => host_in_words(silences).unwrap_or_else(|| names.to_owned()),
+        }
+    }
+}
+
+fn host_in_words(silences: &[Matchers]) -> Option<String> {
+    let host = silences.first()?.iter().find(|one| one.value().ends_with(ANY_PORT))?.value();
+    let is_host = |one: &Matcher| one.op() == MatchOp::Regex && one.value() == host;
+    if !silences.iter().all(|matchers| matchers.iter().any(is_host)) {
+        return None;
+    }
+
+    let limits = silences.iter().flatten().filter(|one| !is_host(one)).map(limit_in_words);
+    let limits = Vec::from_iter(BTreeSet::from_iter(limits)).join(", ");
+
+    let words = format!("Everything on {}", host.trim_end_matches(ANY_PORT).replace('\\', ""));
+    Some(if limits.is_empty() { words } else { format!("{words} ({limits})") })
+}
+
+fn limit_in_words(matcher: &Matcher) -> String {
+    match matcher.op() {
+        MatchOp::Equal if !matcher.value().is_empty() => matcher.value().to_owned(),
+        MatchOp::Regex => matcher.value().replace('\\', ""),
+        _ => matcher.to_string(),
+    }
+}
+
+/// A pod must be the subject of every alert. Alerts that differ in more get a silence each.
+fn of_pods(alerts: &[Labels], rights: &Rights) -> Option<Vec<Matchers>> {
+    let mut sets = BTreeSet::new();
+
+    for alert in alerts {
+        let dropped = pod_labels(alert)?;
+        let team = team(rights, alert);
+
+        let kept = alert.iter().filter(|label| !dropped.contains(&label.0) || team.contains(label));
+        sets.insert(Some(Vec::from_iter(kept)).filter(|kept| !kept.is_empty())?);
+    }
+    Some(sets.into_iter().map(|labels| equal(labels).collect()).collect())
+}
+
+/// The host must be the subject of one alert, and a label of all.
+fn of_host(alerts: &[Labels], rights: &Rights) -> Option<Vec<Matchers>> {
+    let host = alerts.iter().filter_map(subject).find_map(host_of)?;
+
+    let has_host = |alert: &Labels| HOSTS.iter().any(|name| without_port(alert.get(name)) == host);
+    if !alerts.iter().all(has_host) {
+        return None;
+    }
+
+    let environment = environment(alerts);
+    let mut silences = Vec::new();
+    for team in BTreeSet::from_iter(alerts.iter().map(|alert| team(rights, alert))) {
+        let mut limits = environment.clone();
+        limits.extend(equal(team).filter(|one| !environment.contains(one)));
+        silences.extend(on_host(host, &limits)?);
+    }
+    Some(silences)
+}
+
+/// The host scope for typed matchers, of which one names a host. The other matchers stay.
+pub(crate) fn of_typed_host(typed: &[Matcher]) -> Option<Vec<Matchers>> {
+    fn named_host(matcher: &Matcher) -> Option<&str> {
+        let label = (matcher.op() == MatchOp::Equal).then(|| (matcher.name(), matcher.value()));
+        host_of(subject(label)?)
+    }
+
+    let host = typed.iter().find_map(named_host)?;
+    let limits = typed.iter().filter(|one| named_host(one) != Some(host));
+    if limits.clone().any(|one| named_host(one).is_some()) {
+        return None;
+    }
+
+    on_host(host, &Vec::from_iter(limits.cloned()))
+}
+
+/// The typed matchers for which [`of_typed_host`] gives exactly these silences.
+pub(crate) fn as_typed_host(silences: &[&Matchers]) -> Option<Vec<Matcher>> {
+    let (pattern, limits) = silences.first()?.0.split_first()?;
+    let host = pattern.value().strip_suffix(ANY_PORT)?.replace('\\', "");
+    let typed = [&[Matcher::equal(HOSTS[0], host)], limits].concat();
+
+    let rebuilt = of_typed_host(&typed)?;
+    (rebuilt.len() == silences.len() && rebuilt.iter().all(|one| silences.contains(&one)))
+        .then_some(typed)
+}
+
+fn host_of<'a>((name, value): (&str, &'a str)) -> Option<&'a str> {
+    // A probe's `instance` may be a URL, and a typed value may be meant as a pattern.
+    (HOSTS.contains(&name) && !value.contains(['/', '*', '|'])).then(|| without_port(value))
+}
+
+fn on_host(host: &str, limits: &[Matcher]) -> Option<Vec<Matchers>> {
+    let pattern = format!("{}{ANY_PORT}", quote_meta(host));
+    let silence = |name| {
+        let host = Matcher::new(name, MatchOp::Regex, &*pattern).ok()?;
+        Some(Matchers([&[host], limits].concat()))
+    };
+    HOSTS.into_iter().map(silence).collect()
+}
+
+fn equal(labels: Vec<(&str, &str)>) -> impl Iterator<Item = Matcher> {
+    labels.into_iter().map(|(name, value)| Matcher::equal(name, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use tocsin_core::rights::Role;
+
+    use super::*;
+
+    fn labels(text: &str) -> Labels {
+        text.split(' ').filter_map(|pair| pair.split_once('=')).collect()
+    }
+
+    fn silences(scope: Scope, alerts: &[&str]) -> Vec<Matchers> {
+        let alerts = Vec::from_iter(alerts.iter().copied().map(labels));
+        scope.silences(&alerts, &Rights::of(Role::Responder))
+    }
+
+    #[test]
+    fn a_host_is_covered_under_every_label_and_port_within_its_environment() {
+        let found = silences(Scope::Host, &["node=w.7 env=test", "node=w.7 pod=a env=test"]);
+        assert_eq!(Scope::Host.in_words(&found), "Everything on w.7 (test)");
+
+        for (alert, expected) in [
+            ("instance=w.7:9100 env=test", true),
+            ("hostname=w.7 env=test", true),
+            ("host=w.7:22 env=test", true),
+            ("node=w.70 env=test", false),
+            ("node=w-7 env=test", false),
+            ("node=w.7 env=prod", false),
+        ] {
+            assert_eq!(found.iter().any(|one| one.matches(&labels(alert))), expected, "{alert}");
+        }
+    }
+
+    #[test]
+    fn a_doubtful_scope_is_not_offered() {
+        for alerts in [
+            &["node=w7", "node=w8"][..],
+            &["instance=localhost:9100"],
+            &["instance=https://mail.example"],
+            &["deployment=relay namespace=mail node=w7"],
+            &["alertname=A namespace=mail"],
+            &["alertname=A pod=relay-0", "alertname=A namespace=mail"],
+            &["alertname=A instance=10.2.0.4:9187 pod=pg-exporter-x"],
+            &["pod=relay-0"],
+        ] {
+            assert!(Scope::WIDER.iter().all(|one| silences(*one, alerts).is_empty()), "{alerts:?}");
+        }
+    }
+
+    #[test]
+    fn each_team_among_the_alerts_gets_a_silence() {
+        let teams = ["team=db", "team=web", "team=idle"];
+        let rights = Rights::from_iter(teams.map(|team| (Role::Responder, labels(team))));
+        let alerts = teams.map(|team| labels(&format!("alertname=A node=w7 cluster=c {team}")));
+
+        let found = Scope::Host.silences(&alerts[..2], &rights);
+        assert_eq!(Scope::Host.in_words(&found), "Everything on w7 (c, db, web)");
+        assert!(found.len() == 8 && found.iter().all(|one| rights.covers_matchers(one)));
+    }
+
+    #[test]
+    fn any_pod_drops_only_what_identifies_the_pod() {
+        for (kept, dropped) in [
+            ("job=relay node=w7 severity=warning", "pod=relay-0 instance=10.2.0.9:80"),
+            ("job=relay", "pod=relay-0 instance=relay-0.relay.mail.svc:80"),
+            ("job=relay instance=w7:80", "pod=relay-0"),
+            ("job=kube-state-metrics instance=10.2.0.4:8080", "pod=relay-0 uid=7"),
+            ("job=nodes instance=10.0.0.7:10250", "pod=relay-0"),
+            ("job=redis instance=203.0.113.5:6379", "pod=metrics-0"),
+            ("namespace=kube-system instance=10.0.0.7:2381", "pod=etcd-a"),
+            ("mountpoint=/ instance=10.0.0.7:12345", "pod=agent-a"),
+            ("job=cadvisor instance=10.0.0.7:8080", "pod=relay-0"),
+            ("job=gpu instance=10.2.0.4:9400 pod=gpu-x", "exported_pod=relay-0"),
+        ] {
+            let expected = Matchers::from_iter(equal(Vec::from_iter(&labels(kept))));
+            assert_eq!(silences(Scope::Pod, &[&format!("{kept} {dropped}")]), [expected]);
+        }
+    }
+
+    #[test]
+    fn pods_share_a_silence_only_if_all_other_labels_agree() {
+        let alerts = ["pod=a namespace=mail", "pod=b namespace=mail", "pod=c namespace=shop"];
+        assert_eq!(silences(Scope::Pod, &alerts).len(), 2);
+    }
+
+    #[test]
+    fn a_typed_host_keeps_the_other_matchers() {
+        let spared = Matcher::new("env", MatchOp::NotEqual, "prod").unwrap();
+        let found = of_typed_host(&[spared, Matcher::equal("instance", "w4:9100")]).unwrap();
+
+        assert_eq!(Scope::Host.in_words(&found), r#"Everything on w4 (env!="prod")"#);
+        assert!(found.iter().any(|one| one.matches(&labels("node=w4"))));
+        assert!(!found.iter().any(|one| one.matches(&labels("node=w4 env=prod"))));
+
+        for (name, value) in [("pod", "w4"), ("host", ""), ("host", "w.*"), ("host", "localhost")] {
+            assert_eq!(of_typed_host(&[Matcher::equal(name, value)]), None);
+        }
+    }
+}
