@@ -201,7 +201,7 @@ fn affected_counts(app: &App, rows: &[&Submission]) -> Vec<usize> {
 
     let mut counts = vec![0; rows.len()];
     app.engine.each_alert(&app.engine.find_alerts(&AlertQuery::default()), |view| {
-        let matching = index.all_matching(&view.alert).into_iter();
+        let matching = index.all_matching(&view.alert);
         for row in BTreeSet::from_iter(matching.map(|silence| row_of[&*silence.id])) {
             counts[row] += 1;
         }

@@ -73,7 +73,7 @@ impl Submission {
             let part = Arc::clone(silence);
             match key(silence, now) {
                 Some(key) => {
-                    linked.entry((key, rights.covers_silence(silence))).or_default().push(part)
+                    linked.entry((key, rights.covers_silence(silence))).or_default().push(part);
                 }
                 None => all.push(Self { parts: vec![part] }),
             }
