@@ -33,7 +33,7 @@ jobs:
       - id: rust
         run: echo "version=$(rustc --version | cut -d' ' -f2)" >>"$GITHUB_OUTPUT"
       # No restore-keys: cargo never removes old artifacts, so an inherited cache would only grow.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: |
             /usr/local/cargo/registry

@@ -24,7 +24,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: .ci/nightly ${{ matrix.check }}
       - if: failure() && matrix.check == 'faults'
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: fault-logs
           path: target/faults

@@ -27,7 +27,7 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup target add aarch64-unknown-linux-gnu
       - run: .ci/release packages "$GITHUB_REF_NAME" --cross
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages
           path: target/packages
@@ -45,7 +45,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: packages
           path: target/packages

@@ -76,7 +76,7 @@ pub(crate) async fn watch(flags: Options, cluster: Arc<Cluster>) {
     }
 }
 
-/// The mistakes without the lines of the file, which may hold a key.
+/// All mistakes in one line.
 pub(crate) fn headlines(mistakes: &Mistakes) -> String {
     Vec::from_iter(mistakes.iter().map(Mistake::headline)).join("; ")
 }

@@ -111,6 +111,17 @@ fn entries(document: &Document, name: &str) -> Result<Vec<Given>, String> {
                 entry.key.text()
             ));
         };
+
+        // The error of the flag would quote a swallowed URL with its password.
+        let has_login =
+            value.text().split(' ').any(|word| word.contains("://") && word.contains('@'));
+        if entry.value.runs_on() && has_login {
+            let line = entry.place.line;
+            return Err(format!(
+                "{name}:{line}: the value includes the next line; check its indentation"
+            ));
+        }
+
         let value = if value.is_null() { "" } else { value.text() };
         settings.push(Given { name: entry.key.text().to_owned(), value: value.to_owned() });
     }

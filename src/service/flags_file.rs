@@ -45,6 +45,12 @@ impl FlagsFile {
         self.ignored.iter().map(|offset| self.location(*offset))
     }
 
+    /// `FILE:LINE` of the variables whose value includes what looks like a comment.
+    pub(crate) fn commented(&self) -> impl Iterator<Item = String> {
+        let commented = unit::assignments(&self.text).into_iter().filter(|set| set.has_comment);
+        commented.map(|set| self.location(set.place.start))
+    }
+
     fn location(&self, offset: usize) -> String {
         format!("{}:{}", self.path.display(), self.text[..offset].matches('\n').count() + 1)
     }

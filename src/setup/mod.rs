@@ -97,6 +97,13 @@ fn warn_of_ignored_lines(file: &FlagsFile) {
         );
         warn_at_end("flags_line_ignored", &text);
     }
+
+    for location in file.commented() {
+        let text = format!(
+            "{location}: systemd adds the comment to the value; give the comment its own line"
+        );
+        warn_at_end("flags_comment_in_value", &text);
+    }
 }
 
 fn own_program() -> Result<std::path::PathBuf> {

@@ -344,7 +344,7 @@ impl BasicAuth {
 fn user((name, hash): (&str, Field<'_>)) -> Option<(String, Secret)> {
     let secret = hash.secret()?;
     if !tocsin_service::web::is_hash(&secret) {
-        hash.secret_mistake("not a bcrypt hash; create one with `tocsin secret hash`");
+        hash.mistake("not a bcrypt hash; create one with `tocsin secret hash`");
         return None;
     }
     Some((name.to_owned(), secret))

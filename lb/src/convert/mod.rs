@@ -350,8 +350,14 @@ fn closed(proxies: &mut Vec<Proxy>) -> Vec<UnconvertedLine> {
              `default_backend NAME`",
         ),
     };
-    let mut all: Vec<_> =
-        proxies.iter().filter(|p| is_closed(p)).map(|p| p.note(kind, why)).collect();
+    let note = |proxy: &Proxy| match proxy.kind {
+        SectionKind::Listen => {
+            proxy.note(kind, "the section has no usable server, so it forwards no requests")
+        }
+        _ => proxy.note(kind, why),
+    };
+
+    let mut all = Vec::from_iter(proxies.iter().filter(|proxy| is_closed(proxy)).map(note));
     if let Some(backend) = proxies.iter().find(|p| p.kind == SectionKind::Backend)
         && proxies.iter().all(|p| p.kind == SectionKind::Backend)
     {

@@ -21,7 +21,7 @@ use crate::matcher::{MatchOp, Matcher, Matchers, NameRule, write_matcher};
 use crate::time;
 
 /// Matchers of a posted silence. An acknowledgement has one for each label.
-const MATCHERS_MAX: usize = LABELS_MAX;
+pub const MATCHERS_MAX: usize = LABELS_MAX;
 /// Estimated memory of all regular expressions of a posted silence, both parsed and compiled.
 const REGEXES_MAX_BYTES: usize = 16 << 20;
 /// Silences with larger expressions leave half of [`Limits::compiled_bytes`] to the others.

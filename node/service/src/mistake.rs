@@ -29,6 +29,8 @@ pub enum Code {
     TeamRemoved,
     /// The rehearsal objects to an integration.
     ReceiverUnusable,
+    /// A secret is the mask of a shown configuration.
+    SecretMasked,
     /// Peers with the same settings would refuse the node's certificate.
     ClusterCertificate,
     /// A flag names a receiver that cannot be used.
@@ -55,6 +57,7 @@ impl Code {
             Self::TeamBroken => "team_broken",
             Self::TeamRemoved => "team_removed",
             Self::ReceiverUnusable => "receiver_unusable",
+            Self::SecretMasked => "secret_masked",
             Self::ClusterCertificate => "cluster_certificate",
             Self::FlagReceiver => "flag_receiver",
             Self::Other => "other",
@@ -62,7 +65,8 @@ impl Code {
     }
 }
 
-/// One mistake. Prints as `file:line:column: key: message; hint`, then the offending line with a mark under the place.
+/// One mistake. Prints as `file:line:column: key: message; hint`.
+/// Has no excerpt of the file, because any line of a wrong file may hold a secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mistake {
     /// The file's name as the user gave it.
@@ -75,8 +79,6 @@ pub struct Mistake {
     pub message: String,
     /// What may help, such as `did you mean "receiver"?`.
     pub hint: Option<String>,
-    /// The offending line; values of keys that hold secrets are left out.
-    pub line: Option<String>,
     /// The kind, for scripts.
     pub code: Code,
 }
@@ -90,7 +92,6 @@ impl Mistake {
             path: String::new(),
             message: message.into(),
             hint: None,
-            line: None,
             code: Code::Other,
         }
     }
@@ -127,18 +128,7 @@ impl Mistake {
 
 impl fmt::Display for Mistake {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.headline())?;
-        let (Some(line), Some(place)) = (&self.line, self.place) else { return Ok(()) };
-        let number = place.line.to_string();
-        let gutter = " ".repeat(number.len());
-        let before = (place.column as usize).saturating_sub(1);
-        // Tabs stay tabs, so that the mark stands under its place on any terminal.
-        let pad: String = line
-            .chars()
-            .take(before)
-            .map(|letter| if letter == '\t' { '\t' } else { ' ' })
-            .collect();
-        write!(f, "\n  {number} | {line}\n  {gutter} | {pad}^")
+        f.write_str(&self.headline())
     }
 }
 
@@ -275,18 +265,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mark_stands_under_the_place() {
+    fn a_mistake_has_its_place_key_and_hint() {
         let mistake = Mistake {
             file: "a.yml".into(),
             place: Some(Place { line: 12, column: 5 }),
             path: "route.reciever".to_owned(),
             message: "unknown key".to_owned(),
             hint: Some("did you mean \"receiver\"?".to_owned()),
-            line: Some("\t   reciever: x".to_owned()),
             code: Code::Other,
         };
-        let expected = "a.yml:12:5: route.reciever: unknown key; did you mean \"receiver\"?\n  \
-                        12 | \t   reciever: x\n     | \t   ^";
+        let expected = "a.yml:12:5: route.reciever: unknown key; did you mean \"receiver\"?";
         assert_eq!(mistake.to_string(), expected);
     }
 

@@ -7,6 +7,7 @@
 
 pub mod edit;
 mod file;
+mod redact;
 mod repair;
 mod scalar;
 mod section;
@@ -16,10 +17,11 @@ mod variables;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, StrInput, Tag};
 use serde::Deserialize;
 
 pub use file::{decode, read_file};
+pub use redact::without_quoted_tokens;
 use repair::Repaired;
 pub use scalar::{Resolved, Scalar};
 pub use section::{Field, Reading, Report, Section};
@@ -43,6 +45,7 @@ pub struct Node {
     place: Place,
     size: TreeSize,
     kind: Kind,
+    runs_on: bool,
 }
 
 /// The size of a value with all aliases followed.
@@ -92,6 +95,12 @@ pub struct Entry {
 }
 
 impl Node {
+    /// Whether the value may have swallowed the next line or key, which may hold a secret.
+    #[must_use]
+    pub fn runs_on(&self) -> bool {
+        self.runs_on
+    }
+
     /// Where it begins.
     #[must_use]
     pub fn place(&self) -> Place {
@@ -193,7 +202,7 @@ fn parse_file(text: &str, file: &str, ours: bool) -> Result<Document, Mistakes> 
 
     let is_bounded = match built {
         Ok(_) => true,
-        Err(Stop::Deep(_) | Stop::Bomb(_) | Stop::Expansion(_)) => false,
+        Err(Stop::Deep(_) | Stop::Bomb(_) | Stop::Large(_) | Stop::Expansion(_)) => false,
         Err(_) => bracket_depth(text) <= LIBYAML_BRACKETS_MAX,
     };
     if is_bounded {
@@ -266,6 +275,7 @@ enum Stop {
     Scan(Place, ScanError),
     Deep(Place),
     Bomb(Place),
+    Large(Place),
     Expansion(Place),
     /// A collection where a key should be.
     Key(Place),
@@ -284,6 +294,7 @@ impl Stop {
             }
             Self::Deep(place) => (place, format!("nested deeper than {DEPTH_MAX} levels")),
             Self::Bomb(place) => (place, "document contains excessive aliasing".to_owned()),
+            Self::Large(place) => (place, format!("the document has more than {NODES_MAX} values")),
             Self::Expansion(place) => {
                 let mib = EXPANSION_MAX_BYTES >> 20;
                 (place, format!("excessive aliasing: more than {mib} MiB of text from aliases"))
@@ -349,23 +360,32 @@ impl<'a> Builder<'a> {
             if matches!(event, Event::DocumentEnd | Event::StreamEnd) {
                 break;
             }
-            self.take(event, text.place(span.start), span.end.index())?;
+            self.take(event, text.place(span.start), span.end)?;
         }
         Ok((self.root, self.duplicates))
     }
 
-    fn take(&mut self, event: Event<'_>, place: Place, end: usize) -> Result<(), Stop> {
+    fn take(&mut self, event: Event<'_>, place: Place, end: Marker) -> Result<(), Stop> {
         match event {
             Event::Scalar(mut text, style, anchor, tag) => {
                 let block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
                 // What libyaml does; the parser here makes up the missing end of the last line.
-                if block && self.unfinished && self.letters <= end && text.ends_with('\n') {
+                if block && self.unfinished && self.letters <= end.index() && text.ends_with('\n') {
                     text.to_mut().pop();
                 }
                 let plain = style == ScalarStyle::Plain;
+                let has_lines =
+                    self.text.place(end).line > place.line && text.contains([' ', '\n']);
+                let runs_on = match style {
+                    ScalarStyle::Plain => {
+                        has_lines || (!text.contains('"') && redact::has_key(&text))
+                    }
+                    _ => has_lines && redact::has_key(&text),
+                };
+
                 let scalar = Scalar::new(text, plain, tag.as_deref().map(tag_text));
                 let size = TreeSize { nodes: 1, text_bytes: scalar.text().len(), depth: 0 };
-                self.add(Node { place, size, kind: Kind::Scalar(scalar) }, anchor)
+                self.add(Node { place, size, kind: Kind::Scalar(scalar), runs_on }, anchor)
             }
             Event::SequenceStart(anchor, _) => self.begin(anchor, place, Content::List(Vec::new())),
             Event::MappingStart(anchor, _) => {
@@ -415,13 +435,14 @@ impl<'a> Builder<'a> {
                 Kind::Map(merged(entries, self.ours)?.into())
             }
         };
-        self.add(Node { place: open.place, size: open.size, kind }, open.anchor)
+        self.add(Node { place: open.place, size: open.size, kind, runs_on: false }, open.anchor)
     }
 
     /// Puts a finished node where it belongs.
     fn add(&mut self, node: Node, anchor: usize) -> Result<(), Stop> {
+        let too_many = if self.anchors.is_empty() { Stop::Large } else { Stop::Bomb };
         if node.size.nodes > NODES_MAX {
-            return Err(Stop::Bomb(node.place));
+            return Err(too_many(node.place));
         }
         if anchor != 0 {
             self.anchors.insert(anchor, node.clone());
@@ -450,7 +471,7 @@ impl<'a> Builder<'a> {
             },
         }
         if open.size.nodes > NODES_MAX {
-            return Err(Stop::Bomb(open.place));
+            return Err(too_many(open.place));
         }
         Ok(())
     }
@@ -468,7 +489,7 @@ impl<'a> Builder<'a> {
         for entry in entries.iter().filter(|entry| !entry.key.is_merge()) {
             if let Some(first) = seen.insert(entry.key.text(), entry.place) {
                 let message =
-                    format!("key {:?} is already set in line {}", entry.key.text(), first.line);
+                    format!("key {:?} is already set in line {}", redact::key(entry), first.line);
                 self.duplicates.push(self.report.at(Some(entry.place), "", message, None));
             }
         }
@@ -544,7 +565,7 @@ fn over(before: &Node, entry: &Entry) -> Node {
         }
         _ => return value.clone(),
     };
-    Node { place: value.place, size: before.size.merged(value.size), kind }
+    Node { place: value.place, size: before.size.merged(value.size), kind, runs_on: false }
 }
 
 fn tag_text(tag: &Tag) -> String {
@@ -809,6 +830,11 @@ mod tests {
         let brackets = "[".repeat(100_000);
         check_limit(&format!("a: {brackets}"), "nested deeper than 128 levels");
         check_limit(&format!("[a]: b\nc: {brackets}"), "a key must be a string");
+    }
+
+    #[test]
+    fn many_values_are_not_called_aliasing() {
+        check_limit(&"- a\n".repeat(NODES_MAX), "more than 400000 values");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use http::HeaderName;
 use tocsin_core::label::Labels;
 use tocsin_core::matcher::{MatchOp, MatcherLint, Mode, lint, parse_matchers};
 use tocsin_core::rights::{Rights, Role};
-use tocsin_service::mistake::{Mistake, Mistakes, nearest};
+use tocsin_service::mistake::{Mistakes, nearest};
 use tocsin_service::yaml::{Field, Reading, Section};
 
 use super::TokenHash;
@@ -46,13 +46,9 @@ struct AccessGrant {
 impl AccessPolicy {
     /// `users`: the names in `web.yml`.
     /// # Errors
-    /// All mistakes, without source lines: a line may have a token in place of its hash.
+    /// All mistakes.
     pub(super) fn load(path: &Path, users: &[String]) -> Result<Reading<Self>, Mistakes> {
-        let document = own::document(path);
-        let reading = document.and_then(|document| document.read(|root| Self::read(root, users)));
-        reading.map_err(|mistakes| {
-            Mistakes::new(mistakes.into_iter().map(|one| Mistake { line: None, ..one }).collect())
-        })
+        own::document(path)?.read(|root| Self::read(root, users))
     }
 
     /// The union of all grants that apply.

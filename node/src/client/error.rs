@@ -89,6 +89,8 @@ pub enum SendError {
         what: String,
         /// Label of the metric.
         reason: FailureReason,
+        /// The HTTP status of the response, if there was one.
+        status: Option<u16>,
         /// The cause, such as an error of the network.
         source: Option<BoxError>,
         /// Host and port that accepted no connection, if that is the cause.
@@ -110,6 +112,8 @@ pub enum SendError {
         what: String,
         /// Label of the metric.
         reason: FailureReason,
+        /// The HTTP status of the response, if there was one.
+        status: Option<u16>,
         /// Whether a secret file is the cause.
         file_fault: FileFault,
     },
@@ -196,12 +200,33 @@ impl SendError {
             _ => "the request did not succeed",
         };
 
-        let text = report(self);
-        let status = text.split_once("status code ").and_then(|(_, rest)| rest.get(..3));
-        match status.and_then(|status| status.parse::<u16>().ok()) {
+        match self.status() {
             Some(status) => format!("{words} (HTTP {status})"),
             None => words.to_owned(),
         }
+    }
+
+    /// The HTTP status of the response, if there was one.
+    #[must_use]
+    pub fn status(&self) -> Option<u16> {
+        match self {
+            Self::Unavailable { status, .. } | Self::Refused { status, .. } => *status,
+            Self::Waiting(_) | Self::Invalid { .. } => None,
+        }
+    }
+
+    pub(crate) fn with_status(mut self, new: Option<u16>) -> Self {
+        if let Self::Unavailable { status, .. } | Self::Refused { status, .. } = &mut self {
+            *status = new;
+        }
+        self
+    }
+
+    pub(crate) fn with_reason(mut self, new: FailureReason) -> Self {
+        if let Self::Unavailable { reason, .. } | Self::Refused { reason, .. } = &mut self {
+            *reason = new;
+        }
+        self
     }
 
     /// A failure of the network or the system: retryable.
@@ -222,13 +247,8 @@ impl SendError {
     }
 
     /// Names refused credentials as the reason, for services that do not say so by 401 or 403.
-    pub(crate) fn of_credentials_if(mut self, is_refused: bool) -> Self {
-        if let Self::Unavailable { reason, .. } | Self::Refused { reason, .. } = &mut self
-            && is_refused
-        {
-            *reason = FailureReason::AuthError;
-        }
-        self
+    pub(crate) fn of_credentials_if(self, is_refused: bool) -> Self {
+        if is_refused { self.with_reason(FailureReason::AuthError) } else { self }
     }
 
     /// Adds whether a mail server has refused the login.
@@ -299,6 +319,7 @@ impl SendError {
         Self::Unavailable {
             what: what.into(),
             reason,
+            status: None,
             source: None,
             unreachable: None,
             uncertain: false,
@@ -309,7 +330,7 @@ impl SendError {
 
     /// An answer that allows no retry.
     pub(crate) fn refused(what: impl Into<String>, reason: FailureReason) -> Self {
-        Self::Refused { what: what.into(), reason, file_fault: FileFault::None }
+        Self::Refused { what: what.into(), reason, status: None, file_fault: FileFault::None }
     }
 
     pub(crate) fn invalid_by(what: impl Into<String>, source: impl Into<BoxError>) -> Self {

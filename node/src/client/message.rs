@@ -179,27 +179,45 @@ impl Answer {
     /// # Errors
     /// With the body as detail; retryable for 429 and 5xx.
     pub(crate) fn check(&self) -> Result<(), SendError> {
-        if self.success() { Ok(()) } else { Err(self.failure(&self.text())) }
+        if self.success() { Ok(()) } else { Err(self.failure("")) }
     }
 
     /// The error of an answer that says "too many requests" in another way than by 429.
     pub(crate) fn rate_limited(&self, what: impl Into<String>) -> SendError {
-        SendError::unavailable(what, FailureReason::RateLimited).after(self.retry_after)
+        self.retryable(what).with_reason(FailureReason::RateLimited)
     }
 
-    /// The error of an answer whose status is not 2xx.
+    /// The error of an answer whose status is not 2xx. Without a `detail`, it quotes the body.
     pub(crate) fn failure(&self, detail: &str) -> SendError {
-        let mut what = format!("unexpected status code {}", self.status);
-        if !detail.is_empty() {
-            what = format!("{what}: {detail}");
-        }
-        let reason = FailureReason::of_status(self.status);
+        let what = self.describe(detail);
+
         match self.status {
-            429 | 503 => SendError::unavailable(what, reason).after(self.retry_after),
+            429 | 503 => self.retryable(what),
             // A gateway may have timed out on a server that has accepted the message.
-            500..=599 => SendError::unavailable(what, reason).after(self.retry_after).uncertain(),
-            _ => SendError::refused(what, reason),
+            500..=599 => self.retryable(what).uncertain(),
+            status => {
+                SendError::refused(what, FailureReason::of_status(status)).with_status(Some(status))
+            }
         }
+    }
+
+    /// The error of a response that is not in the service's format, such as a gateway's page.
+    /// It is retried at any status.
+    pub(crate) fn unexpected(&self) -> SendError {
+        self.retryable(self.describe(""))
+    }
+
+    fn retryable(&self, what: impl Into<String>) -> SendError {
+        let error = SendError::unavailable(what, FailureReason::of_status(self.status));
+        error.after(self.retry_after).with_status(Some(self.status))
+    }
+
+    fn describe(&self, detail: &str) -> String {
+        let problem = if self.success() { "cannot parse the response with" } else { "unexpected" };
+        let detail = if detail.is_empty() { &self.text() } else { detail };
+        let separator = if detail.is_empty() { "" } else { ": " };
+
+        format!("{problem} status code {}{separator}{detail}", self.status)
     }
 }
 

@@ -367,8 +367,9 @@ impl Client {
 
     async fn add_headers(&self, request: &mut Request) -> Result<(), SendError> {
         for (name, values) in &self.config.headers {
+            // An invalid name is often a whole header line, with its secret.
             let key = HeaderName::from_bytes(name.as_bytes())
-                .map_err(|error| SendError::invalid_by(format!("http header {name}"), error))?;
+                .map_err(|error| SendError::invalid_by("http_headers", error))?;
             for value in values {
                 let value = secret_header(&read_secret(value).await?).map_err(|error| {
                     SendError::invalid_by(format!("http header {name}"), error).of_secret(value)

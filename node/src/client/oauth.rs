@@ -297,7 +297,9 @@ fn token_failure(answer: &Answer) -> SendError {
 }
 
 fn retryable(error: &SendError) -> SendError {
-    let failure = SendError::unavailable(report(error), error.reason()).after(error.retry_after());
+    let failure = SendError::unavailable(report(error), error.reason())
+        .after(error.retry_after())
+        .with_status(error.status());
     match error.unreachable() {
         Some(place) => failure.unreachable_at(place),
         None => failure,

@@ -6,10 +6,10 @@ use crate::message::Templates;
 use crate::notify::{Settings, SmtpAccounts};
 
 impl Config {
-    /// The advice for the receivers in use. Only a node knows `accounts`.
+    /// Likely slips, and advice for the receivers in use. Only a node knows `accounts`.
     #[must_use]
     pub fn advice(&self, templates: &Templates, accounts: Option<&SmtpAccounts>) -> Vec<Warning> {
-        let mut advice = Vec::new();
+        let mut advice = self.slips.clone();
 
         for receiver in self.receivers_in_use() {
             let templates = templates.of_receiver(&receiver.name);

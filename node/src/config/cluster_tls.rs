@@ -75,7 +75,7 @@ fn pem(
     let pem = Pem::read(&rebase(home, &name)).unwrap_or_else(|error| {
         if let PemError::File { place, source } = error {
             let message = format!("open {place}: {}", reason(&source));
-            field.secret_mistake_with_code(message, Code::of_needed_file(&source));
+            field.mistake_with_code(message, Code::of_needed_file(&source));
         }
         Pem::new("unreadable", "")
     });

@@ -26,7 +26,8 @@ pub(crate) fn read(block: &mut Block<'_>, names: &RefCell<HashSet<String>>) -> N
         block.mistake_at("name", format!("time interval {name:?} is not unique"));
     }
     let (mut intervals, mut shown) = (Vec::new(), Vec::new());
-    for field in block.section().list("time_intervals") {
+    let fields = block.section().list("time_intervals");
+    for field in &fields {
         let mut inner = Block::new(field.section_or_empty(), block.rules);
         let times = interval(&mut inner);
         if field.is_null() {
@@ -38,6 +39,8 @@ pub(crate) fn read(block: &mut Block<'_>, names: &RefCell<HashSet<String>>) -> N
         intervals.push(times);
         shown.push(inner.finish());
     }
+
+    advise_of_split_periods(block, &fields, &intervals);
     if intervals.is_empty() {
         let effect =
             "the interval never matches, so routes that are active only during it notify nobody";
@@ -45,6 +48,35 @@ pub(crate) fn read(block: &mut Block<'_>, names: &RefCell<HashSet<String>>) -> N
     }
     block.show("time_intervals", Value::List(shown));
     NamedInterval { name: name.into(), intervals }
+}
+
+/// A dash too many makes two periods of one, and either of them is then enough to match.
+fn advise_of_split_periods(block: &Block<'_>, fields: &[Field<'_>], periods: &[TimeInterval]) {
+    const HINT: &str = "remove the dash between the two entries if they are one period";
+
+    for (index, (field, period)) in fields.iter().zip(periods).enumerate() {
+        let mut neighbours = periods.iter().take(index + 2).skip(index.saturating_sub(1));
+
+        if period.is_unlimited() && period.location.is_some() && periods.len() > 1 {
+            let message = "this entry has only a location, so the interval matches at all times";
+            block.rules.advise(field, message, HINT);
+        } else if has_only_working_days(period) && neighbours.any(has_only_times) {
+            let message = "these weekdays match all day, and the adjacent times match on every day";
+            block.rules.advise(field, message, HINT);
+        }
+    }
+}
+
+/// A weekend beside the evenings is common and correct, even a long one.
+fn has_only_working_days(period: &TimeInterval) -> bool {
+    let has = |day: &u8| period.weekdays.iter().flatten().any(|range| range.contains(*day));
+
+    (0..7).filter(has).count() >= 5
+        && TimeInterval { weekdays: None, ..period.clone() }.is_unlimited()
+}
+
+fn has_only_times(period: &TimeInterval) -> bool {
+    period.times.is_some() && TimeInterval { times: None, ..period.clone() }.is_unlimited()
 }
 
 pub(super) fn interval(block: &mut Block<'_>) -> TimeInterval {

@@ -148,6 +148,7 @@ pub(super) fn read_document(
     let mut config =
         reading.value.ok_or_else(|| Mistake::of_file(name, "no route provided in config"))?;
 
+    config.slips = rules.advice.into_inner();
     config.texts = rules.texts.into_inner();
     config.expanded = Arc::clone(document.expanded());
     config.warnings = rules.warnings.into_inner();
@@ -238,6 +239,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         silences: Vec::new(),
         expanded: Arc::default(),
         warnings: Vec::new(),
+        slips: Vec::new(),
         unreadable: Vec::new(),
         fallbacks: Vec::new(),
         teams: Teams::default(),

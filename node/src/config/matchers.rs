@@ -66,7 +66,7 @@ fn regex_matchers<'a>(
         check_classic(name, &field);
         // Alertmanager shows an empty expression as null.
         if field.is_null() && !block.rules.shown {
-            field.mistake(format!("invalid regexp value for {name:?}"));
+            field.mistake(format!("invalid regexp value for {:?}", field.shown_key()));
             continue;
         }
         let Some(value) = field.text() else { continue };
@@ -81,7 +81,9 @@ fn regex_matchers<'a>(
 fn check_classic(name: &str, field: &Field<'_>) {
     if !NameRule::Classic.allows(name) {
         let hint = "use `matchers`, where such a name can be quoted";
-        field.mistake_with_hint(format!("invalid label name {name:?}"), hint);
+        let rest = if name.contains(':') { ":…" } else { "" };
+        let shown = format!("{}{rest}", field.shown_key());
+        field.mistake_with_hint(format!("invalid label name {shown:?}"), hint);
     }
 }
 
@@ -97,9 +99,16 @@ fn list_matchers<'a>(
         match parse_matchers(&text, block.rules.mode) {
             Ok(parsed) => {
                 // Upstream warns also of texts without any matcher.
-                if let Some(warning) = parsed.warning.filter(|_| !parsed.value.is_empty()) {
-                    let path = field.path();
-                    block.rules.warnings.borrow_mut().push(Warning::of_matchers(path, warning));
+                match parsed.warning.filter(|_| !parsed.value.is_empty()) {
+                    Some(_) if field.node().runs_on() => field.warn_with_hint(
+                        "this matcher seems to include the next line or key",
+                        "check the indentation, and put the matcher's value in double quotes",
+                    ),
+                    Some(warning) => {
+                        let warning = Warning::of_matchers(field.path(), warning);
+                        block.rules.warnings.borrow_mut().push(warning);
+                    }
+                    None => {}
                 }
                 matchers.extend(parsed.value.0.into_iter().map(|matcher| (matcher, field.clone())));
             }

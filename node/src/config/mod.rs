@@ -99,6 +99,8 @@ pub struct Config {
     pub(crate) expanded: Arc<Expanded>,
     /// Warnings for the log.
     pub warnings: Vec<Warning>,
+    /// The part of [`Config::advice`] that needs only the files' text.
+    slips: Vec<Warning>,
     /// Why patterns of templates or silence files may lack matches. Each error names a path.
     pub(crate) unreadable: Vec<String>,
     /// Of the teams' files and, on a node, of `--notify.fallback`. The last one that fits counts.
@@ -125,6 +127,17 @@ impl Config {
         let ungrouped = self.routes.iter().filter(|(_, route)| route.group_by == no_labels);
 
         ungrouped.map(|(index, _)| index.0).collect()
+    }
+
+    /// The keys whose secret is the mask of a shown configuration, with their files.
+    pub(crate) fn masked_secrets(&self) -> Vec<String> {
+        let place = |warning: &Warning| match warning {
+            Warning::At(at) if at.code == Code::SecretMasked => {
+                Some(format!("{}: {}", at.file, at.path))
+            }
+            _ => None,
+        };
+        self.warnings.iter().filter_map(place).collect()
     }
 
     /// Why any pattern may lack matches, also one of the teams' files.

@@ -38,6 +38,7 @@ struct Parent<'a> {
     receiver: &'a str,
     mute: &'a [String],
     active: &'a [String],
+    receivers: &'a [Receiver],
     /// The names of all receivers without integrations.
     blackholes: &'a HashSet<&'a str>,
 }
@@ -93,7 +94,7 @@ fn read_tree<'a>(
 ) -> RouteTree<'a> {
     let blackholes = receivers.iter().filter(|receiver| receiver.integrations.is_empty());
     let blackholes = &blackholes.map(|receiver| &*receiver.name).collect();
-    let outside = Parent { matchers, receiver: "", mute: &[], active: &[], blackholes };
+    let outside = Parent { matchers, receiver: "", mute: &[], active: &[], receivers, blackholes };
 
     let mut names = Names::default();
     let mut block = Block::new(section, rules);
@@ -142,6 +143,8 @@ fn route<'a>(block: &mut Block<'a>, names: &mut Names<'a>, parent: Parent<'_>) -
     }
     let group_by = group_by(block);
     let matchers = matchers::read(block, ["match", "match_re", "matchers"], parent.matchers);
+    advise_of_indented_keys(block, parent);
+
     let mute = intervals(block, "mute_time_intervals", names);
     let active = intervals(block, "active_time_intervals", names);
     let continues = block.flag("continue", false);
@@ -219,6 +222,30 @@ fn children<'a>(
         block.show("routes", Value::List(shown));
     }
     routes
+}
+
+/// A route's key that is indented too far becomes a label, which no alert has.
+fn advise_of_indented_keys(block: &Block<'_>, parent: Parent<'_>) {
+    // Keys whose values are lists cause errors there.
+    const KEYS: [&str; 4] = ["continue", "group_wait", "group_interval", "repeat_interval"];
+
+    // Alerts can have the label `receiver`.
+    let is_missing_receiver = |field: &Field<'_>| {
+        let name = field.text().unwrap_or_default();
+        !block.has("receiver") && parent.receivers.iter().any(|one| *one.name == name)
+    };
+
+    for form in ["match", "match_re"] {
+        for (name, field) in block.given(form).map(|field| field.entries()).unwrap_or_default() {
+            if KEYS.contains(&name) || (name == "receiver" && is_missing_receiver(&field)) {
+                block.rules.advise(
+                    &field,
+                    &format!("the route matches only alerts that have a label named {name:?}"),
+                    &format!("if you meant the route's key, indent it like `{form}`"),
+                );
+            }
+        }
+    }
 }
 
 /// Unlike the receiver and the timers, time intervals are not inherited.

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use tocsin_core::nflog::Reason;
 use tocsin_service::host;
 use tocsin_service::mistake::{Code, Mistake};
+use tocsin_service::yaml::without_quoted_tokens;
 use tocsin_template::{Flaw, FlawKind, Function, TemplateError, Type, Value};
 
 use super::Config;
@@ -65,7 +66,11 @@ impl Config {
             let key = (text.text.reveal(), text.is_html, text.gets_resolved);
             if let Some(finding) = findings.entry(key).or_insert_with(|| examine(text)) {
                 let place = text.place.clone().with_code(finding.code);
-                warnings.push(self.warning(&place, &finding.message, finding.hint));
+                let message = match text.is_secret {
+                    true => without_quoted_tokens(&finding.message),
+                    false => finding.message.clone(),
+                };
+                warnings.push(self.warning(&place, &message, finding.hint));
             }
         }
 

@@ -20,6 +20,7 @@ use tocsin_core::matcher::Mode;
 use tocsin_go::duration::format_go_duration;
 use tocsin_service::duration::format_duration;
 use tocsin_service::host::files;
+use tocsin_service::mistake::{Code, Mistake};
 use tocsin_service::secret::{HIDDEN, Secret};
 use tocsin_service::yaml::{Field, Section, Value};
 use tocsin_template::{TemplateError, Templates};
@@ -48,6 +49,8 @@ pub(crate) struct Rules {
     pub(crate) silent: bool,
     /// Matchers that have another meaning in upstream's other grammar.
     pub(crate) warnings: RefCell<Vec<Warning>>,
+    /// See [`crate::config::Config::advice`].
+    pub(crate) advice: RefCell<Vec<Warning>>,
     /// Keys that were read as secrets, and whether the file has them: for tests that look for secrets which are shown.
     pub(crate) secrets: Option<RefCell<BTreeMap<String, bool>>>,
     /// The values of inline secrets by path, for the digest that nodes compare.
@@ -82,6 +85,12 @@ impl Rules {
             .map(|above| rebase(above, name))
             .filter(|path| exists(path) == Ok(true))
             .unwrap_or(path)
+    }
+
+    /// Notes a setting that is probably a slip. Unlike a warning, advice does not fail `--strict`.
+    pub(crate) fn advise(&self, field: &Field<'_>, message: &str, hint: &str) {
+        let advice = Mistake { message: message.into(), hint: Some(hint.into()), ..field.mark() };
+        self.advice.borrow_mut().push(advice.into());
     }
 
     /// Checks a template's syntax and the functions that it calls.
@@ -122,14 +131,20 @@ impl<'a> Block<'a> {
         Value::Map(self.shown)
     }
 
-    /// Adds the values below a key to the digest of secrets.
+    /// Adds the values below a key to the digest of secrets, and warns of masks.
     pub(crate) fn digest_secret(&self, key: &'static str) {
         let Some(field) = self.section.given(key) else { return };
 
         let mut values = self.rules.secret_values.borrow_mut();
         field.for_each_scalar(&mut |field, scalar| {
-            if !scalar.text().is_empty() {
-                values.insert(field.path(), scalar.text().into());
+            let text = scalar.text();
+            let is_new = !text.is_empty() && values.insert(field.path(), text.into()).is_none();
+
+            if is_new && text == HIDDEN && !self.rules.shown {
+                let message = format!(
+                    "{HIDDEN} is the mask of a shown configuration; replace it with the real secret"
+                );
+                field.warn_with_code(message, Code::SecretMasked);
             }
         });
     }
@@ -137,6 +152,7 @@ impl<'a> Block<'a> {
     /// Records that a key is a secret; every function that reads one calls this.
     pub(crate) fn note_secret(&self, key: &'static str) {
         self.digest_secret(key);
+        self.note_secret_text(key);
 
         let Some(secrets) = &self.rules.secrets else { return };
         let path = self.section.path();
@@ -244,7 +260,7 @@ impl<'a> Block<'a> {
             let list: Vec<_> = words.iter().filter(|word| !word.is_empty()).copied().collect();
             let message = format!("must be one of {}", list.join(", "));
             match self.section.field(key) {
-                Some(field) => field.mistake_near(message, &text, list),
+                Some(field) => field.mistake_near(message + &field.quoted_typo(), &text, list),
                 None => self.section.mistake(format!("{key:?} {message}")),
             }
         }

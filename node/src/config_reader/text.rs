@@ -13,6 +13,7 @@ pub struct Text {
     pub(crate) text: Secret,
     /// The place: a mistake without a message.
     pub(crate) place: Mistake,
+    pub(crate) is_secret: bool,
     pub(crate) is_html: bool,
     /// Whether the template is also rendered for groups without firing alerts.
     pub(crate) gets_resolved: bool,
@@ -31,8 +32,14 @@ impl Rules {
     }
 
     fn note_text(&self, text: &str, place: Mistake) {
-        let text =
-            Text { text: text.into(), place, is_html: false, gets_resolved: true, team: None };
+        let text = Text {
+            text: text.into(),
+            place,
+            is_secret: false,
+            is_html: false,
+            gets_resolved: true,
+            team: None,
+        };
         self.texts.borrow_mut().push(text);
     }
 }
@@ -54,6 +61,10 @@ impl Block<'_> {
             self.rules.note_text(html, field.mark());
         }
         self.each_text(|own_key, text| text.is_html |= own_key == key);
+    }
+
+    pub(super) fn note_secret_text(&self, key: &str) {
+        self.each_text(|own_key, text| text.is_secret |= own_key == key);
     }
 
     /// Notes that no template of this block but those of `keys` is rendered for resolved groups.

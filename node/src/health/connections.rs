@@ -93,7 +93,8 @@ fn unreachable(name: &str, address: &str, error: Option<&str>) -> Finding {
              split the cluster. Both sides of a split notify, which causes duplicates.",
             error.unwrap_or("no response")
         ),
-        "Check the host, and allow TCP to the cluster port between all nodes.",
+        "Check the host, and allow TCP to the cluster port between all nodes. Retire a node that \
+         was replaced with `tocsin amtool cluster forget`.",
     )
 }
 

@@ -14,6 +14,7 @@ const OBJECTIONS_MAX: usize = 5;
 pub(super) struct LocalState {
     pub(super) is_dry_run: bool,
     pub(super) has_integration: bool,
+    pub(super) masked_secrets: Vec<String>,
     pub(super) flag_mistakes: Vec<String>,
     pub(super) is_access_file_valid: bool,
     pub(super) limits: Vec<LimitStatus>,
@@ -67,6 +68,16 @@ pub(super) fn findings(node: &str, state: &LocalState, now: Timestamp) -> Vec<Fi
             "No route leads to a receiver with an integration.",
             "Add an integration to a receiver in alertmanager.yml, and run `tocsin amtool config \
              reload`.",
+        ));
+    }
+
+    if !state.masked_secrets.is_empty() {
+        findings.push(Finding::new(
+            Code::SecretMasked,
+            "",
+            "The configuration has the mask <secret> in place of a secret.",
+            &format!("{}.", state.masked_secrets.join("; ")),
+            "Put the real secrets back and reload. `amtool config show` and the web UI mask them.",
         ));
     }
 

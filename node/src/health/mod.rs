@@ -228,6 +228,7 @@ impl Health {
         let state = LocalState {
             is_dry_run: self.engine.options().notify_dry_run,
             has_integration: self.engine.config().has_integration(),
+            masked_secrets: self.engine.config().masked_secrets(),
             flag_mistakes: self.engine.flag_mistakes(),
             is_access_file_valid: self.metrics.access_file_current.get() > 0.0,
             limits: self.engine.limits(),

@@ -14,11 +14,13 @@ const SMTP_LOGIN: &str =
 const JIRA_SEARCH: &str = "Jira Cloud has removed this search. Set `api_type: cloud`.";
 const RATE_LIMIT: &str =
     "Send fewer messages: use fewer labels in `group_by`, or a longer `group_interval`.";
+const TOO_LARGE: &str = "The message is too large for the service. Set a webhook's `max_alerts`, \
+    shorten the template, or add labels to `group_by` for smaller groups.";
 const SERVICE: &str = "Check the service behind the receiver. A slow one needs a longer `timeout`.";
 const OTHER: &str = "Check the receiver's address and settings, and the service behind it.";
 
 /// Parts of an error in lower case, and the remedy. The first row that fits counts.
-const BY_TEXT: [(&[&str], &str); 18] = [
+const BY_TEXT: [(&[&str], &str); 21] = [
     (
         &["no address in"],
         "`to` or `from` is empty for this group. A label in it must be in the route's `group_by`, \
@@ -35,9 +37,18 @@ const BY_TEXT: [(&[&str], &str); 18] = [
         &["does not advertise starttls"],
         "Use a port with TLS in `smarthost`, or set `smtp_require_tls: false` in a trusted network.",
     ),
+    (
+        &["issue a starttls"],
+        "The mail server demands TLS: remove `require_tls: false`, also globally.",
+    ),
     (&["certificate", "handshake", "starttls", "speak tls", "tls_config"], TLS),
     (&["lookup "], LOOKUP),
     (&["connection refused", "no connection", "unreachable"], CONNECTION),
+    (
+        &["smtpclientauthentication is disabled"],
+        "Let an administrator of Microsoft 365 enable Authenticated SMTP for this mailbox.",
+    ),
+    (&["too many login"], SMTP_LOGIN),
     (&["too many", "rate limit", "ratelimited", "rate_limited"], RATE_LIMIT),
     (
         &["basic authentication is"],
@@ -69,7 +80,7 @@ pub(super) fn of(error: &str, has_proxy_variables: bool) -> String {
     // The body of a response may hold any words, so its status decides.
     let status = error.split_once("status code ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
     let remedy = match status {
-        Some(400) if error.starts_with("oauth2") => LOGIN,
+        Some(400) if error.starts_with("oauth2") || error.contains("invalid routing key") => LOGIN,
         Some(410) if error.contains("/search/jql") => JIRA_SEARCH,
         Some(status) => by_status(status),
         None => by_text(&error),
@@ -106,6 +117,7 @@ fn by_status(status: u16) -> &'static str {
         401 | 403 => LOGIN,
         404 | 410 => "Correct the receiver's URL or channel. A revoked webhook needs a new URL.",
         407 => PROXY,
+        413 => TOO_LARGE,
         429 => RATE_LIMIT,
         400..=499 => {
             "The service refuses the message: correct the setting that its response names."
@@ -167,6 +179,11 @@ mod tests {
             ("send RCPT command: certificates@x.org: 550 User unknown", "`to`"),
             ("send MAIL command: 450 4.7.1 Rate limit exceeded", "`group_interval`"),
             ("channel \"#login\": post <redacted>: connection refused", "host and port"),
+            ("send MAIL command: 530 Must issue a STARTTLS command first", "`require_tls"),
+            ("LOGIN auth: 535 SmtpClientAuthentication is disabled", "Authenticated SMTP"),
+            ("PLAIN auth: 454 Too many login attempts", "`smtp_auth_password`"),
+            ("unexpected status code 400: Invalid routing key", "key or token"),
+            ("unexpected status code 413", "`max_alerts`"),
             ("oauth2 token: unexpected status code 400", "credentials"),
             ("PLAIN auth: 535 Authentication failed", "`smtp_auth_password`"),
             ("find auth mechanism: unknown auth mechanism: NTLM", "remove `smtp_auth_username`"),

@@ -392,7 +392,6 @@ fn bad_file_is_told_with_place_line_and_hint() {
         for part in [
             "Checking 'unknown-key.yml'  FAILED: ",
             "unknown-key.yml:1:9: route.reciever: unknown key; did you mean \"receiver\"?",
-            "  1 | route: {reciever:",
         ] {
             assert!(text.contains(part), "no {part:?} in:\n{text}");
         }

@@ -83,7 +83,7 @@ fn each_edit_is_named_with_its_effect() {
         ),
         (chat, "", 1, "after: chat [no integration] (new.yml:2)"),
         (", continue: true", "", 1, "No longer notified: db\n  Lag{area=\"db\", severity="),
-        ("receiver: db", "receiver: chat", 1, "Newly notified: chat"),
+        ("receiver: db", "receiver: chat", 1, "Newly notified: chat\n  1 of the alerts above"),
         ("[weekend]", "[]", 1, "for db: mute_time_intervals [weekend] -> []"),
         ("sunday", "monday", 1, "for db: the definition of weekend changed"),
         ("[alertname]", "[host]", 1, "for pager: group_by [alertname] -> [host]"),
@@ -92,6 +92,8 @@ fn each_edit_is_named_with_its_effect() {
         ("office", "lab", 1, "changed routes: new.yml:8, the former {}/{area=\"office\"}."),
         ("channel: ops", "channel: ops, text: ''", 1, "chat changed in slack_configs[0].text"),
         ("equal: [host]", "equal: []", 1, "inhibit_rules: changed"),
+        ("equal: [host]", "name: all", 1, "rule all added; its target matches 1 of the known"),
+        ("[host]}", "[]}", 1, "inhibits {severity=\"warning\"} with the same host"),
         ("channel: ops", "channel: hunter", 1, "chat changed in slack_configs[0].channel"),
     ];
 
@@ -100,6 +102,27 @@ fn each_edit_is_named_with_its_effect() {
         let node = offline(CONFIG, &CONFIG.replace(old, new), &alerts());
 
         assert!(check(&node, OFFLINE, code, expected).ends_with(LAST_LINE));
+    }
+}
+
+#[test]
+fn a_lost_integration_is_a_change_with_or_without_known_alerts() {
+    let with_hooks = |count: usize| {
+        let hooks = vec!["{url: 'http://127.0.0.1:1/'}"; count].join(", ");
+        CONFIG.replace("name: pager,", &format!("name: pager, webhook_configs: [{hooks}],"))
+    };
+
+    for (old, new, alert, expected) in [
+        (1, 0, 0, "No longer notified: pager by webhook\n  Lag"),
+        (3, 2, 0, "No longer notified: pager by webhook (1 of 3)\n  Lag"),
+        (1, 0, 1, "No longer notified: pager by webhook\n  No known alert"),
+        (1, 2, 0, "Routing changes for 0 of 1"),
+    ] {
+        let node = offline(&with_hooks(old), &with_hooks(new), &json!([alerts()[alert]]));
+        check(&node, OFFLINE, 1, expected);
+
+        let json = check(&node, &format!("{OFFLINE} -o json"), 1, "changes");
+        assert_eq!(json.matches(r#""kind":"integration-lost""#).count(), usize::from(new < old));
     }
 }
 

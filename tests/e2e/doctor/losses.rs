@@ -137,3 +137,12 @@ fn an_unreadable_directory_refuses_a_reload_and_is_reported_after_a_start() {
     assert_eq!(reload(port), 200);
     site.wait_for(&[&url(port)], is_healthy);
 }
+
+#[test]
+fn a_masked_secret_is_a_finding() {
+    let mut site = Site::new(1);
+    let pager = "pagerduty_configs: [{url: 'http://127.0.0.1:1/', routing_key: <secret>}]";
+    let port = start(&mut site, &config(pager), &[]);
+
+    site.finds(port, "secret_masked", "pagerduty_configs[0].routing_key");
+}

@@ -104,10 +104,13 @@ fn accepted_keys(block: &str, candidates: &Names) -> Names {
         };
     }
 
-    let mistakes = config::check(&format!("{document:#}"), "", Features::default())
+    let text = format!("{document:#}");
+    let lines = Vec::from_iter(text.lines());
+    let mistakes = config::check(&text, "", Features::default())
         .expect_err("most candidates are unknown keys");
     let unknown = mistakes.iter().filter(|mistake| mistake.message == "unknown key");
-    let names = unknown.filter_map(|mistake| mistake.path.rsplit('.').next());
+    let names =
+        unknown.filter_map(|mistake| lines[mistake.place?.line as usize - 1].split('"').nth(1));
     candidates - &names.map(str::to_owned).collect()
 }
 

@@ -4,3 +4,4 @@ mod access;
 mod fuzz_seeds;
 mod rights;
 mod secrets;
+mod slips;

@@ -14,7 +14,7 @@ use crate::harness::{eventually, free_port, http};
 use tocsin_testkit::Process;
 
 /// No other text of a run holds it.
-const MARK: &str = "xyzzy";
+pub(super) const MARK: &str = "xyzzy";
 
 /// A configuration in which `MARK` is a value that nobody may see, `SINK` the address of a server that refuses everything, and
 /// `SAMPLES` what the receivers' files bring. Nothing listens at port 1.
@@ -170,7 +170,7 @@ fn samples() -> String {
 }
 
 /// The configuration, its marks numbered so that a find says where it comes from.
-fn config(port: u16, traces: u16, keys: &str) -> String {
+pub(super) fn config(port: u16, traces: u16, keys: &str) -> String {
     let text = CONFIG.replace("SAMPLES", &samples()).replace("KEYS", keys);
     let text = text.replace("TRACES", &format!("127.0.0.1:{traces}"));
     let text = text.replace("SINK", &format!("127.0.0.1:{port}"));
@@ -266,7 +266,10 @@ fn secrets_are_not_logged_shown_or_counted() {
     let spans = traces.heard();
     assert!(spans.contains("receiver"), "no span of a notification: {spans:?}");
     let _ = writeln!(seen, "== traces\n{spans}");
-    assert!(seen.contains("<secret>") && seen.contains("Notify attempt failed"), "{seen}");
+    assert!(
+        seen.contains(r"\u003csecret\u003e") && seen.contains("Notify attempt failed"),
+        "{seen}"
+    );
     let secret = |line: &&str| line.contains(MARK) || line.contains(&key_line);
     let found: Vec<&str> = seen.lines().filter(secret).collect();
     assert!(found.is_empty(), "{} lines with a secret:\n{}", found.len(), found.join("\n"));

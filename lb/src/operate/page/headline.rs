@@ -22,7 +22,10 @@ const DELIVERY_FAULTS: &Faults = &[
     (&[Code::ReceiverFailing], "Notifications are failing."),
     (&[Code::NotificationsLate], "Notifications are late."),
     (&[Code::NotificationsLost], "Notifications were lost."),
-    (&[Code::ReceiverUnusable, Code::ReceiverFileUnusable], "A receiver cannot be notified."),
+    (
+        &[Code::ReceiverUnusable, Code::ReceiverFileUnusable, Code::SecretMasked],
+        "A receiver cannot be notified.",
+    ),
     (&[Code::DryRun, Code::NoIntegration], "Notifications are turned off."),
     (&[Code::LoopStuck], "Notifications may be stuck."),
 ];

@@ -90,7 +90,9 @@ impl WeekdayRange {
         Ok(Self { start: weekday(&start)?, end: weekday(&end)? })
     }
 
-    pub(super) fn contains(&self, day: u8) -> bool {
+    /// Whether the range has a day; 0 is Sunday.
+    #[must_use]
+    pub fn contains(&self, day: u8) -> bool {
         let (started, ends_later) = (self.start <= day, day <= self.end);
         if self.start <= self.end { started && ends_later } else { started || ends_later }
     }

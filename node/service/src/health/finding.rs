@@ -83,6 +83,7 @@ codes! {
     ReceiverFileUnusable = "receiver_file_unusable", Error,
         "A file that a receiver needs cannot be used.";
     ReceiverUnusable = "receiver_unusable", Error, "An integration cannot build its notifications.";
+    SecretMasked = "secret_masked", Error, "A secret in the configuration is the mask `<secret>`.";
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
     NotificationsLost = "notifications_lost", Error, "A notification did not reach its recipient.";
     NoIntegration = "no_integration", Note, "The configuration does not notify anybody.";

@@ -146,8 +146,8 @@ fn header((name, value): (&str, Field<'_>)) -> Option<(HeaderName, HeaderValue)>
         "X-Frame-Options" => Some(&["deny", "sameorigin"]),
         "X-Content-Type-Options" => Some(&["nosniff"]),
         "Content-Security-Policy" | "X-XSS-Protection" | "Strict-Transport-Security" => None,
-        other => {
-            value.mistake(format!("HTTP header {other:?} can not be configured"));
+        _ => {
+            value.mistake(format!("HTTP header {:?} can not be configured", value.shown_key()));
             return None;
         }
     };
@@ -168,7 +168,7 @@ fn header((name, value): (&str, Field<'_>)) -> Option<(HeaderName, HeaderValue)>
 fn user((name, hash): (&str, Field<'_>)) -> Option<(String, Secret)> {
     let secret = hash.secret()?;
     if !super::is_hash(&secret) {
-        hash.secret_mistake("not a bcrypt hash");
+        hash.mistake("not a bcrypt hash");
         return None;
     }
     Some((name.to_owned(), secret))
@@ -222,7 +222,7 @@ fn material(
             let read = Pem::read(&path);
             if let Err(PemError::File { place, source }) = &read {
                 let code = Code::of_needed_file(source);
-                field.secret_mistake_with_code(format!("open {place}: {source}"), code);
+                field.mistake_with_code(format!("open {place}: {source}"), code);
             }
             files.push(path);
             read.ok()

@@ -11,20 +11,21 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use tocsin_go::duration::parse_go_duration;
 
+use super::redact::{self, HIDDEN_KEY, before_colon};
 use super::{Entry, Expanded, Kind, Node, Resolved, Scalar};
 use crate::duration::parse_duration;
 use crate::mistake::{Code, Mistake, Mistakes, Place, nearest};
-use crate::secret::{HIDDEN, Secret};
+use crate::secret::Secret;
 
 /// The text that is read, and all that was found wrong in it so far.
 #[derive(Debug, Clone)]
 pub struct Report {
     file: Arc<str>,
     text: Arc<str>,
-    /// Where each line of the text begins; found when the first is shown.
-    lines: OnceCell<Vec<usize>>,
     /// The first line with a no-break space after a colon, which joins key and value.
     no_break_line: OnceCell<Option<usize>>,
+    /// The paths that end in a key which may be a secret, each with the length of that key.
+    hidden_keys: RefCell<HashMap<String, usize>>,
     mistakes: RefCell<Vec<Mistake>>,
     warnings: RefCell<Vec<Mistake>>,
     /// See [`Field::explain_errors`].
@@ -48,8 +49,8 @@ impl Report {
         Self {
             file: file.into(),
             text: text.into(),
-            lines: OnceCell::new(),
             no_break_line: OnceCell::new(),
+            hidden_keys: RefCell::default(),
             mistakes: RefCell::default(),
             warnings: RefCell::default(),
             causes: RefCell::default(),
@@ -67,7 +68,9 @@ impl Report {
             return self.at(place, "", message, Some(hint));
         }
 
-        let line = place.and_then(|place| self.line(place)).unwrap_or_default();
+        let line = place
+            .and_then(|place| self.text.lines().nth(place.line as usize - 1))
+            .unwrap_or_default();
         let indent = &line[..line.len() - line.trim_start().len()];
         let hint = if line.contains("{{") {
             "put single quotes around the template, and use only double quotes inside it"
@@ -106,17 +109,24 @@ impl Report {
                  with a normal space"
             ))
         });
-        let line = place.and_then(|place| self.line(place));
-        let line = line.zip(place).map(|(line, place)| presentable(line, place));
         let message = self.expanded.without_values(message, place);
         Mistake {
             file: self.file.clone(),
             place,
-            path: path.to_owned(),
+            path: self.shown_path(path),
             message,
             hint,
-            line,
             code: Code::Other,
+        }
+    }
+
+    fn shown_path(&self, path: &str) -> String {
+        let hidden = self.hidden_keys.borrow();
+        let mut ends = path.match_indices(['.', '[']).map(|(end, _)| end).chain([path.len()]);
+
+        match ends.find_map(|end| Some(end - hidden.get(&path[..end])?)) {
+            Some(start) => format!("{}{HIDDEN_KEY}", &path[..start]),
+            None => path.to_owned(),
         }
     }
 
@@ -126,51 +136,6 @@ impl Report {
             Some(before.matches('\n').count() + 1)
         })
     }
-
-    fn line(&self, place: Place) -> Option<&str> {
-        let lines = self.lines.get_or_init(|| {
-            let ends = self.text.match_indices('\n');
-            std::iter::once(0).chain(ends.map(|(end, _)| end + 1)).collect()
-        });
-
-        // The end is not searched for, because a whole file may be one line.
-        let index = (place.line as usize).saturating_sub(1);
-        let end = lines.get(index + 1).copied().unwrap_or(self.text.len());
-        let line = &self.text[*lines.get(index)?..end];
-        (!line.is_empty()).then(|| line.trim_end_matches(['\r', '\n']))
-    }
-}
-
-/// The line without the values of keys that may hold secrets, and not too long.
-fn presentable(line: &str, place: Place) -> String {
-    const WORDS: [&str; 9] =
-        ["password", "pasword", "secret", "token", "key", "credential", "url", "bearer", "header"];
-    const LONGEST: usize = 160;
-    // A whole file may stand in one line, and each of its templates asks for it.
-    let (line, is_cut) = match line.char_indices().nth(LONGEST) {
-        Some((end, _)) => (&line[..end], true),
-        None => (line, false),
-    };
-    let is_risky = |text: &str| WORDS.iter().any(|word| text.to_lowercase().contains(word));
-    // The blank may be missing, and then all of it is one text.
-    let ends = [line.find(':'), line.find(": ")].into_iter().flatten();
-    let shown = match ends.map(|end| line.split_at(end + 1)).find(|(key, _)| is_risky(key)) {
-        Some((key, rest)) => {
-            let value = rest.trim_start();
-            // The begin of a text that follows; anything else may be the secret, though it be no YAML.
-            let harmless = value.trim_end().trim_start_matches(['|', '>', '+', '-']).is_empty();
-            let blanks = &rest[..rest.len() - value.len()];
-            if harmless { line.to_owned() } else { format!("{key}{blanks}{HIDDEN}") }
-        }
-        // A flow mapping may hold anything.
-        None if line.contains('{') && is_risky(line) => {
-            let kept = (place.column as usize).saturating_sub(1);
-            let kept: String = line.chars().take(kept).collect();
-            if is_risky(&kept) { HIDDEN.to_owned() } else { format!("{kept}{HIDDEN}") }
-        }
-        None => line.to_owned(),
-    };
-    if is_cut { format!("{shown}…") } else { shown }
 }
 
 pub(super) fn read<T>(
@@ -361,14 +326,17 @@ impl<'a> Section<'a> {
             } else {
                 nearest(name, free).map(|name| format!("did you mean {name:?}?"))
             };
-            let path = Path::Key(self.path.clone(), name).to_text();
-            let message = "unknown key".to_owned();
-            let mut mistake = self.report.at(Some(entry.place), &path, message, hint);
-            // What an unknown key holds may be a secret.
-            if let Some(line) = mistake.line.take() {
-                let kept = entry.place.column as usize - 1 + name.chars().count();
-                mistake.line = Some(line.chars().take(kept).chain(":".chars()).collect());
-            }
+
+            // Within braces, a stray value is a key without a value.
+            let is_in_braces = self.place != self.entries[0].place;
+            let shown = match (&hint, is_in_braces && entry.value.is_null()) {
+                (Some(_), _) => name,
+                (None, true) if name == entry.key.text() => HIDDEN_KEY,
+                (None, _) => redact::key(entry),
+            };
+
+            let path = Path::Key(self.path.clone(), shown).to_text();
+            let mistake = self.report.at(Some(entry.place), &path, "unknown key".to_owned(), hint);
             self.report.mistakes.borrow_mut().push(mistake);
         }
     }
@@ -380,11 +348,6 @@ impl Drop for Section<'_> {
             self.refuse_unknown();
         }
     }
-}
-
-/// A key without the secret that is part of it when the blank behind the colon is missing.
-fn before_colon(key: &str) -> &str {
-    key.split(':').next().unwrap_or(key)
 }
 
 /// How to name a value; made into a text only when it is needed.
@@ -399,8 +362,8 @@ impl Path<'_> {
     fn to_text(&self) -> String {
         match self {
             Self::Done(path) => path.to_string(),
-            Self::Key(parent, key) if parent.is_empty() => before_colon(key).to_owned(),
-            Self::Key(parent, key) => format!("{parent}.{}", before_colon(key)),
+            Self::Key(parent, key) if parent.is_empty() => (*key).to_owned(),
+            Self::Key(parent, key) => format!("{parent}.{key}"),
             Self::Item(parent, at) => format!("{parent}[{at}]"),
         }
     }
@@ -423,10 +386,22 @@ impl<'a> Field<'a> {
         self.node
     }
 
-    /// The path of keys to here.
+    /// The path of keys to here. Below [`Field::entries`], a key may be a misplaced secret.
     #[must_use]
     pub fn path(&self) -> String {
         self.path.to_text()
+    }
+
+    /// The last key of the path, as a message may quote it.
+    #[must_use]
+    pub fn shown_key(&self) -> &'a str {
+        match self.path {
+            Path::Key(..) if self.report.hidden_keys.borrow().contains_key(&self.path()) => {
+                HIDDEN_KEY
+            }
+            Path::Key(_, key) => key,
+            Path::Done(_) | Path::Item(..) => "",
+        }
     }
 
     /// Whether it is `null`, `~` or nothing at all.
@@ -462,21 +437,9 @@ impl<'a> Field<'a> {
         self.note(message.into(), None);
     }
 
-    /// Notes a mistake of a value that is secret, whatever its key is called.
-    pub fn secret_mistake(&self, message: impl Into<String>) {
-        self.secret_mistake_with_code(message, Code::Other);
-    }
-
-    /// As [`Field::secret_mistake`], with a code.
-    pub fn secret_mistake_with_code(&self, message: impl Into<String>, code: Code) {
-        let place = self.value_place();
-        let mut mistake = self.report.at(Some(place), &self.path(), message.into(), None);
-        mistake.line = mistake.line.map(|line| {
-            let kept: String =
-                line.chars().take((place.column as usize).saturating_sub(1)).collect();
-            format!("{kept}{HIDDEN}")
-        });
-        self.report.mistakes.borrow_mut().push(mistake.with_code(code));
+    /// As [`Field::mistake`], with a code.
+    pub fn mistake_with_code(&self, message: impl Into<String>, code: Code) {
+        self.report.mistakes.borrow_mut().push(self.error(message.into(), None).with_code(code));
     }
 
     /// Notes a mistake of this value and what may help.
@@ -524,8 +487,39 @@ impl<'a> Field<'a> {
         if self.report.excused.contains(&self.node.place) {
             return;
         }
-        let mistake = self.report.at(Some(self.value_place()), &self.path(), message, hint);
-        self.report.mistakes.borrow_mut().push(mistake);
+        self.report.mistakes.borrow_mut().push(self.error(message, hint));
+    }
+
+    /// A reader's message may quote the value, which is safe only if the value belongs here.
+    fn error(&self, message: String, hint: Option<String>) -> Mistake {
+        let is_about_type = message.starts_with("must be a ") && !message.contains('"');
+
+        let (message, hint) = match &self.node.kind {
+            _ if self.node.runs_on && !is_about_type => (
+                "the value is not valid, and seems to include the next line or key".to_owned(),
+                Some(
+                    "check the indentation, the quotes, and the space after each colon".to_owned(),
+                ),
+            ),
+            _ if self.is_null() && self.shown_key() == HIDDEN_KEY => {
+                ("this key has no value".to_owned(), Some("write `name: value`".to_owned()))
+            }
+            Kind::Scalar(scalar) => (redact::without_url(message, scalar.text()), hint),
+            Kind::List(_) | Kind::Map(_) => (message, hint),
+        };
+        self.report.at(Some(self.value_place()), &self.path(), message, hint)
+    }
+
+    /// Such as ` ("ture")`, for a key that takes a number or one of a few words. Empty if the value
+    /// may be a misplaced token.
+    #[must_use]
+    pub fn quoted_typo(&self) -> String {
+        match &self.node.kind {
+            Kind::Scalar(scalar) if redact::is_typo(scalar.text()) => {
+                format!(" ({:?})", scalar.text())
+            }
+            _ => String::new(),
+        }
     }
 
     /// This place, for something that is found wrong with the value when the file has been read.
@@ -592,7 +586,9 @@ impl<'a> Field<'a> {
             Resolved::Int(_) | Resolved::Unsigned(_) | Resolved::Float(_) => {
                 self.refuse("true or false", "a number")
             }
-            Resolved::Text(_) => self.refuse("true or false", "a string"),
+            Resolved::Text(_) => {
+                self.refuse("true or false", &format!("a string{}", self.quoted_typo()))
+            }
         }
     }
 
@@ -605,7 +601,7 @@ impl<'a> Field<'a> {
             Resolved::Float(value) => truncated(value).or_else(|| self.refuse(WANTED, "this")),
             Resolved::Unsigned(_) => self.refuse(WANTED, "one this large"),
             Resolved::Bool(_) => self.refuse(WANTED, "a boolean"),
-            Resolved::Text(_) => self.refuse(WANTED, "a string"),
+            Resolved::Text(_) => self.refuse(WANTED, &format!("a string{}", self.quoted_typo())),
         }
     }
 
@@ -629,7 +625,9 @@ impl<'a> Field<'a> {
             Resolved::Unsigned(value) => Some(value as f64),
             Resolved::Null => Some(0.0),
             Resolved::Bool(_) => self.refuse("a number", "a boolean"),
-            Resolved::Text(_) => self.refuse("a number", "a string"),
+            Resolved::Text(_) => {
+                self.refuse("a number", &format!("a string{}", self.quoted_typo()))
+            }
         }
     }
 
@@ -716,8 +714,13 @@ impl<'a> Field<'a> {
             Kind::Map(entries) => {
                 let path: Arc<str> = self.path().into();
                 let entry = |entry: &'a Entry| {
-                    let (name, path) = (entry.key.text(), path.clone());
-                    let path = Path::Key(path, name);
+                    let name = entry.key.text();
+                    let key = before_colon(name);
+                    let path = Path::Key(path.clone(), key);
+                    if redact::key(entry) == HIDDEN_KEY {
+                        self.report.hidden_keys.borrow_mut().insert(path.to_text(), key.len());
+                    }
+
                     let place = entry.place;
                     (name, Field { report: self.report, node: &entry.value, place, path })
                 };
@@ -837,8 +840,47 @@ mod tests {
     }
 
     #[test]
-    fn values_of_secret_keys_are_not_shown() {
+    fn a_wrong_value_under_its_own_key_is_quoted() {
+        let reader = |section: &Section<'_>| section.bool_or("on", false);
+        check(
+            "on: ture",
+            reader,
+            &["t.yml:1:5: on: must be true or false, not a string (\"ture\")"],
+        );
+    }
+
+    #[test]
+    fn ordinary_unknown_keys_are_named() {
+        for text in ["alerting:", "enable_http2: true", "k8s_app: a", "customfield_10001: a"] {
+            let expected = format!("t.yml:1:1: {}: unknown key", before_colon(text));
+            check(text, |_| false, &[&expected]);
+        }
+    }
+
+    /// Nodes compare digests of secrets by their paths.
+    #[test]
+    fn a_key_is_hidden_only_in_messages() {
+        let reader = |section: &Section<'_>| {
+            let (_, value) = section.field("a").unwrap().entries().remove(0);
+            assert_eq!(value.list()[0].path(), "a.X-B3.K8s-V1[0]");
+            value.list()[0].mistake("wrong");
+        };
+        check("a: {X-B3.K8s-V1: [b]}", reader, &["t.yml:1:19: a.<key>: wrong"]);
+    }
+
+    #[test]
+    fn misplaced_values_are_not_shown() {
         for text in [
+            "smtp: Bearer hunter2",
+            "smtp: {hunter2}",
+            "smtp: {hunter2: a, hunter2: b}",
+            "smtp: {password hunter2}",
+            "wait: 5s\n  password hunter2",
+            "wait: '5s\nurl: http://a/hunter2'",
+            "{wait: 5s password:hunter2}",
+            "wait: https://chat.example/hunter2",
+            "wait: user:hunter2@mail.example",
+            "login: \"hunter2",
             "api_tokn: hunter2",
             "a: {pasword: hunter2}",
             "x: 1\nsmtp_auth_password: [hunter2]",
@@ -849,6 +891,7 @@ mod tests {
         ] {
             let reader = |section: &Section<'_>| {
                 section.text_or("smtp_auth_password", "");
+                section.duration_or("wait", std::time::Duration::ZERO);
                 section.section("smtp").is_some()
             };
             let mistakes = read(text, reader).unwrap_err();

@@ -355,7 +355,7 @@ mod tests {
         let read = document("${BAD}").unwrap().read(|root| root.field("a")?.duration());
         let said = read.unwrap_err().to_string();
         assert!(
-            said.contains("${BAD}") && !said.contains("hunter") && !said.contains("two"),
+            said.contains("f:1:4: a: ") && !said.contains("hunter") && !said.contains("two"),
             "{said}"
         );
     }

@@ -49,6 +49,7 @@ pub(super) struct CheckedTeam {
     pub(super) file_names_digest: u64,
     pub(super) texts: Vec<Text>,
     pub(super) warnings: Vec<Warning>,
+    pub(super) slips: Vec<Warning>,
     /// By their own names.
     pub(super) receivers: Vec<Receiver>,
     /// Each whole, with its place.
@@ -111,6 +112,7 @@ impl Main {
         team.content = document.root().map_or(Value::Null, Value::from);
         team.texts = rules.texts.into_inner();
         team.texts.iter_mut().for_each(|text| text.team = Some(version.name.clone()));
+        team.slips = rules.advice.into_inner();
         team.warnings = rules.warnings.into_inner();
         team.warnings.extend(reading.warnings.into_iter().map(Warning::from));
         Ok(team)
@@ -229,6 +231,7 @@ impl Main {
             file_names_digest: files::names_digest(root),
             texts: Vec::new(),
             warnings: Vec::new(),
+            slips: Vec::new(),
             receivers,
             template_patterns,
             defects,

@@ -28,6 +28,7 @@ pub(super) fn config(main: &Main, teams: &[&CheckedTeam]) -> Result<Config, Mist
 
     // Places in the merged text would help nobody.
     config.warnings.clone_from(&own.warnings);
+    config.slips.clone_from(&own.slips);
     config.texts.clone_from(&own.texts);
     config.template_places.clone_from(&own.template_places);
     config.route_places = route_places(main, teams);
@@ -38,6 +39,7 @@ pub(super) fn config(main: &Main, teams: &[&CheckedTeam]) -> Result<Config, Mist
 
     for team in teams {
         config.warnings.extend(team.warnings.iter().cloned().chain(overlap(main, &team.version)));
+        config.slips.extend(team.slips.iter().cloned());
         config.texts.extend(team.texts.iter().cloned());
         config.fallbacks.extend(team.fallbacks.iter().cloned());
         Arc::make_mut(&mut config.routes).set_escalation_receivers(&team.escalation_receivers);

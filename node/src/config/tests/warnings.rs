@@ -344,3 +344,60 @@ fn advice_about_mail_is_separate_from_warnings() {
         check(&text, &[]);
     }
 }
+
+/// Advice never comes with a warning, which would fail `--strict`.
+#[track_caller]
+fn check_advice(text: &str, is_expected: bool) {
+    let config = good(text);
+    let advice = config.advice(&Templates::load(&[]).unwrap(), None);
+
+    assert_eq!(advice.len(), usize::from(is_expected), "{text}\n{advice:?}");
+    assert_eq!(config.warnings, []);
+}
+
+#[test]
+fn a_dash_that_splits_a_period_gets_advice() {
+    for (periods, is_split) in [
+        ("{weekdays: ['monday:friday']}, {TIMES}", true),
+        ("{TIMES}, {weekdays: ['sunday:thursday'], location: UTC}", true),
+        ("{TIMES}, {location: UTC}", true),
+        ("{weekdays: ['monday:friday'], TIMES, location: UTC}", false),
+        ("{weekdays: [friday, saturday, sunday]}, {TIMES}", false),
+        ("{weekdays: ['monday:friday']}, {weekdays: [saturday], TIMES}", false),
+        ("{}", false),
+    ] {
+        let periods = periods.replace("TIMES", "times: [{start_time: '20:00', end_time: '24:00'}]");
+        let interval = format!("time_intervals: [{{name: t, time_intervals: [{periods}]}}]");
+
+        check_advice(&(integration("webhook", "url: 'http://a/'") + &interval), is_split);
+    }
+}
+
+#[test]
+fn a_key_of_a_route_among_its_labels_gets_advice() {
+    for (route, is_slip) in [
+        ("match_re: {a: b, continue: true}", true),
+        ("match: {a: b, repeat_interval: 1h}", true),
+        ("match: {a: b, receiver: r}", true),
+        ("match: {receiver: r}, receiver: r", false),
+        ("match: {receiver: otlp}", false),
+    ] {
+        let text = format!("route: {{receiver: r, routes: [{{{route}}}]}}\nreceivers: [name: r]");
+        check_advice(&text, is_slip);
+    }
+}
+
+#[test]
+fn a_heartbeat_at_opsgenie_gets_advice() {
+    check_advice(&integration("webhook", "url: 'https://api.opsgenie.com/v2/heartbeats/a'"), true);
+}
+
+#[test]
+fn a_masked_secret_is_a_warning_unless_a_server_shows_it() {
+    let config = good(&integration("pagerduty", "routing_key: a<secret>"));
+    assert_eq!(config.warnings, []);
+
+    assert_eq!(good(&config.original).masked_secrets().len(), 1);
+    let shown = crate::config::load_shown(&config.original, Default::default()).unwrap();
+    assert_eq!(shown.warnings, []);
+}

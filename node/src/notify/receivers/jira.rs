@@ -230,7 +230,7 @@ impl Notify for Sender {
                 let body = json!({"fields": self.fields(&call, &label, true)?});
                 let answer = self.change(&call, Method::POST, self.url("issue"), &body).await?;
                 // The issue exists even if the answer breaks off; the search will find it.
-                json::read::<Issue>(&answer).unwrap_or_default().key
+                json::read::<Issue>(&answer.body).unwrap_or_default().key
             }
             None => return Ok(Sent::default()),
         };
@@ -281,7 +281,7 @@ impl Sender {
         url.set_query(Some("fields=status,labels,resolution,resolutiondate"));
         let issue: Issue = match self.ask(call, Method::GET, url, None::<&()>).await {
             Err(SendError::Refused { reason: FailureReason::ClientError, .. }) => return Ok(None),
-            body => decode(&body?)?,
+            answer => decode(&answer?)?,
         };
         let Some(fields) = &issue.fields else { return Ok(None) };
         let wont_fix = self.config.wont_fix_resolution.to_lowercase();
@@ -311,8 +311,8 @@ impl Sender {
     async fn search(&self, call: &Call<'_>, label: &str) -> Result<SearchResult, SendError> {
         let jql = self.jql(call, label)?;
         let search = Search { fields: ["status"], jql: &jql, max_results: 2 };
-        let body = self.ask(call, Method::POST, self.search_url()?, Some(&search)).await?;
-        decode(&body)
+        let answer = self.ask(call, Method::POST, self.search_url()?, Some(&search)).await?;
+        decode(&answer)
     }
 
     fn jql(&self, call: &Call<'_>, label: &str) -> Result<String, SendError> {
@@ -444,10 +444,14 @@ impl Sender {
             return Ok(());
         }
         let url = self.url(&format!("issue/{}/transitions", issue.key));
-        let body = self.ask(call, Method::GET, url.clone(), None::<&()>).await?;
-        let known: Transitions = decode(&body)?;
+        let answer = self.ask(call, Method::GET, url.clone(), None::<&()>).await?;
+        let known: Transitions = decode(&answer)?;
         let Some(transition) = known.transitions.iter().find(|one| one.name == *name) else {
-            let what = format!("can't find transition {name} for issue {}", issue.key);
+            let offered = Vec::from_iter(known.transitions.iter().map(|one| &one.name));
+            let what = format!(
+                "can't find transition {name} for issue {}; Jira offers {offered:?}",
+                issue.key
+            );
             return Err(SendError::refused(what, FailureReason::Other));
         };
         let body = json!({"transition": {"id": transition.id}});
@@ -461,7 +465,7 @@ impl Sender {
         method: Method,
         url: Url,
         body: Option<&impl Serialize>,
-    ) -> Result<Vec<u8>, SendError> {
+    ) -> Result<Answer, SendError> {
         let body = body.map_or_else(|| Ok(Vec::new()), json::body)?;
         self.request(call, method, url, body).await.map_err(SendError::certain)
     }
@@ -472,7 +476,7 @@ impl Sender {
         method: Method,
         url: Url,
         body: &Value,
-    ) -> Result<Vec<u8>, SendError> {
+    ) -> Result<Answer, SendError> {
         call.commit()?;
         self.request(call, method, url, json::body(body)?).await
     }
@@ -483,14 +487,14 @@ impl Sender {
         method: Method,
         url: Url,
         body: Vec<u8>,
-    ) -> Result<Vec<u8>, SendError> {
+    ) -> Result<Answer, SendError> {
         let request = Request::json(method, url, body)
             .header(ACCEPT_LANGUAGE, HeaderValue::from_static("en"));
         let answer = call.query(&self.client, request).await?;
 
         check_login(&answer)?;
         answer.check()?;
-        Ok(answer.body)
+        Ok(answer)
     }
 }
 
@@ -521,8 +525,8 @@ fn text_of(node: &Value) -> String {
     }
 }
 
-fn decode<T: serde::de::DeserializeOwned>(body: &[u8]) -> Result<T, SendError> {
-    json::read(body).map_err(|error| SendError::network("jira: cannot parse the response", error))
+fn decode<T: serde::de::DeserializeOwned>(answer: &Answer) -> Result<T, SendError> {
+    json::read(&answer.body).map_err(|_| answer.unexpected())
 }
 
 #[cfg(test)]
@@ -625,16 +629,20 @@ pub(super) mod tests {
 
     #[tokio::test]
     async fn a_missing_transition_is_final() {
-        let (result, _) = dialogue(&resolved(), &[OPEN, "", r#"{"transitions":[]}"#]).await;
+        let offered = r#"{"transitions":[{"id":"1","name":"Close"}]}"#;
+        let (result, _) = dialogue(&resolved(), &[OPEN, "", offered]).await;
         let error = result.unwrap_err();
-        assert_eq!(error.to_string(), "can't find transition Done for issue OPS-1");
+        assert_eq!(
+            error.to_string(),
+            r#"can't find transition Done for issue OPS-1; Jira offers ["Close"]"#
+        );
         assert!(!error.retry());
     }
 
     #[tokio::test]
     async fn a_search_that_is_cut_off_is_made_again() {
         let text = failure(CONFIG, Reply::json(200, NONE).without_end()).await;
-        assert!(text.starts_with("retry other: jira: cannot parse the response"), "{text}");
+        assert!(text.starts_with("retry other: cannot parse the response"), "{text}");
     }
 
     #[tokio::test]

@@ -183,17 +183,24 @@ impl Notify for Sender {
         texts.titles("details", &config.details);
     }
 
-    /// Creates, updates or closes the alert of the group; stops at the first failure.
+    /// Creates, updates or closes the alert of the group.
     async fn send(&self, call: Call<'_>) -> Result<Sent, SendError> {
         let key = call.secret("api_key", &self.config.api_key).await?;
         let authorization = format!("GenieKey {}", key.trim());
         call.check_wait(&self.client, (&self.config.api_url, &authorization))?;
         for (method, path, body) in self.requests(&call)? {
+            let is_update = method == Method::PUT;
             let request = Request::json(method, self.url(&path), body)
                 .secret(AUTHORIZATION, &authorization)
                 .map_err(|error| error.of_secret(&self.config.api_key))
                 .map_err(|error| error.prefixed(&self.config.api_key.key("api_key")))?;
-            call.send(&self.client, request).await?.check()?;
+
+            let result = call.send(&self.client, request).await?.check();
+            if is_update {
+                call.tolerate_refusal("the update of `update_alerts`", result)?;
+            } else {
+                result?;
+            }
         }
         Ok(Sent::default())
     }
@@ -378,6 +385,21 @@ pub(super) mod tests {
                 format!("opsgenie_configs:\n- api_key: k\n  api_url: URL\n  {key}: {value}");
             let json = request_of(&server.notifier(&config), &firing(), &server).await.json();
             assert_eq!(json.pointer(pointer).and_then(|value| value.as_str()), expected, "{value}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_permanent_refusal_of_an_update_is_a_warning() {
+        let config = "opsgenie_configs:\n- api_key: SECRET\n  api_url: URL\n  update_alerts: true";
+
+        for (statuses, is_sent) in
+            [([202, 404], true), ([202, 429], false), ([202, 500], false), ([404, 202], false)]
+        {
+            let server = Server::start(statuses.map(|status| Reply::text(status, "no SECRET")));
+            let sent = send(&server.notifier(config), &firing()).await;
+
+            assert_eq!(sent.is_ok(), is_sent, "{statuses:?}");
+            assert!(sent.iter().all(|sent| sent.warnings[0].text.ends_with("404: no <secret>")));
         }
     }
 

@@ -311,17 +311,11 @@ impl Sender {
             return Ok(Sent::default());
         }
         let failure = answer.failure(&detail(&answer));
-        Err(match failure {
+        Err(match answer.status {
             // Version 1 says "too many requests" by 403.
-            _ if matches!(answer.status, 403 | 429) => answer.rate_limited(failure.to_string()),
-            _ if answer.status == 401 || answer.status == 503 => failure,
-            SendError::Unavailable { what, .. } => {
-                SendError::unavailable(what, FailureReason::Other)
-                    .after(answer.retry_after)
-                    .uncertain()
-            }
-            SendError::Refused { what, .. } => SendError::refused(what, FailureReason::Other),
-            other => other,
+            403 | 429 => answer.rate_limited(failure.to_string()),
+            401 | 503 => failure,
+            _ => failure.with_reason(FailureReason::Other),
         })
     }
 
@@ -460,9 +454,7 @@ fn detail(answer: &Answer) -> String {
         message: String,
         errors: Vec<String>,
     }
-    if answer.status != 400 {
-        return String::new();
-    }
+
     let Ok(reply) = json::read::<EventRefusal>(&answer.body) else { return String::new() };
     match reply.errors.as_slice() {
         [] => reply.message,
@@ -506,8 +498,8 @@ pub(super) mod tests {
         );
         let text = failure(CONFIG, Reply::json(400, r#"{"message":"m","errors":null}"#)).await;
         assert_eq!(text, "final clientError: unexpected status code 400: m");
-        let text = failure(CONFIG, Reply::json(404, body)).await;
-        assert_eq!(text, "final clientError: unexpected status code 404");
+        let text = failure(CONFIG, Reply::text(400, "Invalid routing key")).await;
+        assert_eq!(text, "final authError: unexpected status code 400: Invalid routing key");
     }
 
     #[tokio::test]

@@ -341,15 +341,15 @@ fn read_reply(answer: &Answer) -> Result<(), SendError> {
     answer.check()?;
     match json::read::<RocketChatReply>(&answer.body) {
         Ok(RocketChatReply { success: true, .. }) => Ok(()),
+        Ok(RocketChatReply { error, .. }) if error.is_empty() => {
+            Err(answer.failure("").with_reason(FailureReason::ClientError))
+        }
         Ok(RocketChatReply { error, .. }) => {
             let what = format!("error response from Rocket.Chat: {error}");
             Err(SendError::refused(what, FailureReason::ClientError))
         }
         Err(_) if !answer.whole => Ok(()),
-        Err(_) => {
-            let what = format!("could not decode Rocket.Chat's response {:?}", answer.text());
-            Err(SendError::unavailable(what, FailureReason::ClientError))
-        }
+        Err(_) => Err(answer.unexpected().with_reason(FailureReason::ClientError)),
     }
 }
 

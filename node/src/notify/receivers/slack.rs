@@ -250,6 +250,8 @@ fn confirm(block: &mut Block<'_>) -> Confirm {
 
 const TITLE_MAX: TextLimit = TextLimit::chars(1024);
 const TEXT_MAX: TextLimit = TextLimit::chars(40_000);
+/// Not documented by Slack. Source: users' reports.
+const ATTACHMENT_TEXT_MAX: TextLimit = TextLimit::bytes(8000);
 /// For `message_text` of a message that is going to be changed.
 const UPDATED_TEXT_MAX: TextLimit = TextLimit::bytes(4000);
 const UPDATE_URL: &str = "https://slack.com/api/chat.update";
@@ -471,7 +473,8 @@ impl Sender {
             && update_message
             && post_updates_to_thread
         {
-            self.post(call, url, &SlackMessage { thread_ts, channel, ..message }).await?;
+            let copy = self.post(call, url, &SlackMessage { thread_ts, channel, ..message }).await;
+            call.tolerate_refusal("the copy in the thread", copy.map(drop))?;
         }
         Ok(data)
     }
@@ -535,7 +538,12 @@ impl Sender {
         SlackAttachment {
             title_link: call.optional("title_link", &config.title_link),
             pretext: call.title("pretext", &config.pretext),
-            text: call.main_text("text", &call.body("text", &config.text), &title, TEXT_MAX),
+            text: call.main_text(
+                "text",
+                &call.body("text", &config.text),
+                &title,
+                ATTACHMENT_TEXT_MAX,
+            ),
             title,
             fallback: call.title("fallback", &config.fallback),
             callback_id: call.optional("callback_id", &config.callback_id),
@@ -623,10 +631,7 @@ fn read_reply(answer: &Answer) -> Result<SlackReply, SendError> {
             failed("received an ", &text)
         }
         Err(_) if !answer.whole => Ok(SlackReply::default()),
-        Err(_) => {
-            let what = format!("could not decode Slack's response {text:?}");
-            Err(SendError::unavailable(what, FailureReason::ClientError))
-        }
+        Err(_) => Err(answer.unexpected().with_reason(FailureReason::ClientError)),
     }
 }
 
@@ -775,6 +780,14 @@ pub(super) mod tests {
         // The first message has arrived, its copy has not.
         let expected = [first, reply, change, reply, change, reply, change, reply];
         assert_eq!(conversation(&both, 2).await, expected);
+    }
+
+    #[tokio::test]
+    async fn a_refused_copy_in_the_thread_repeats_no_message() {
+        let both = "\n  update_message: true\n  post_updates_to_thread: true";
+        let refusal = Reply::json(200, r#"{"ok":false,"error":"restricted_action"}"#);
+
+        assert_eq!(conversation_with(both, 2, refusal).await, conversation(both, 0).await);
     }
 
     #[tokio::test]

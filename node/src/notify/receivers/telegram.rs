@@ -249,21 +249,16 @@ impl Sender {
     }
 
     fn read_reply(answer: &Answer) -> Result<Sent, SendError> {
-        let reply: TelegramReply = match json::read(&answer.body) {
-            Ok(reply) => reply,
+        let reply = match json::read::<TelegramReply>(&answer.body) {
+            Ok(reply) if reply.ok => return Ok(Sent::default()),
+            Ok(reply) if reply.error_code != 0 => reply,
             Err(_) if answer.success() && !answer.whole => return Ok(Sent::default()),
-            Err(_) if matches!(answer.status, 401 | 403 | 413 | 429) => TelegramReply {
-                error_code: answer.status,
-                description: answer.text(),
-                ..TelegramReply::default()
-            },
-            Err(error) => return Err(SendError::network("telegram: response is not JSON", error)),
+            _ => return Err(answer.unexpected()),
         };
-        if reply.ok {
-            return Ok(Sent::default());
-        }
+
         let what = format!("telegram: {} ({})", reply.description, reply.error_code);
         let error = SendError::unavailable(what, FailureReason::of_status(reply.error_code))
+            .with_status(Some(answer.status))
             // The token is part of the path, and a malformed one is not found.
             .of_credentials_if(reply.error_code == 404);
         Err(error.after(answer.retry_after.max(Duration::from_secs(reply.parameters.retry_after))))

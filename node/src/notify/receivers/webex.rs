@@ -93,10 +93,7 @@ impl Notify for Sender {
             Request::json(Method::POST, self.config.api_url.clone(), json::body(&message)?);
         let answer = call.send(&self.client, request).await?;
         match answer.check() {
-            Err(error) if answer.status == LOCKED => {
-                Err(SendError::unavailable(error.to_string(), error.reason())
-                    .after(answer.retry_after))
-            }
+            Err(_) if answer.status == LOCKED => Err(answer.unexpected()),
             result => result.map(|()| Sent::default()),
         }
     }

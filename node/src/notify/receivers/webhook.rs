@@ -8,6 +8,7 @@ use serde_json::Value;
 use tocsin_core::time;
 use tocsin_go::json::{push, push_array, push_labels, push_string};
 use tocsin_service::secret::HIDDEN;
+use tocsin_service::yaml::without_quoted_tokens;
 use url::Url;
 
 use crate::client::{Client, Request, scrub};
@@ -80,10 +81,16 @@ fn check_url(block: &Block<'_>, url: &Source) {
     }
     if url.reveal().contains("{{") {
         if let Err(error) = block.rules.check_template(url.reveal()) {
-            field.mistake(format!("invalid template syntax: {error}"));
+            field.mistake(without_quoted_tokens(&format!("invalid template syntax: {error}")));
         }
     } else if let Err(message) = Link::parse(url.reveal()) {
         field.mistake(message);
+    }
+
+    let is_opsgenie = |url: Url| url.host_str().is_some_and(|host| host.ends_with(".opsgenie.com"));
+    if Url::parse(url.reveal()).is_ok_and(is_opsgenie) {
+        let hint = "move this heartbeat or webhook to another service";
+        block.rules.advise(&field, "Opsgenie's API ends on 5 April 2027", hint);
     }
 }
 

@@ -185,15 +185,11 @@ impl Notify for Sender {
         let request = Request::json(Method::POST, url, json::body(&message)?);
         let answer = call.send(&self.client, request).await?;
         if answer.status != 200 {
-            let what = format!("unexpected status code {}: {}", answer.status, answer.text());
-            return Err(SendError::unavailable(what, FailureReason::of_status(answer.status))
-                .after(answer.retry_after));
+            return Err(answer.unexpected());
         }
         let reply: WeChatReply = match json::read(&answer.body) {
             Err(_) if !answer.whole => return Ok(Sent::default()),
-            reply => {
-                reply.map_err(|error| SendError::network("wechat: response is not JSON", error))?
-            }
+            reply => reply.map_err(|_| answer.unexpected())?,
         };
         match reply.errcode {
             0 => Ok(Sent { missed: reply.log_refused(&call.context.group_key), ..Sent::default() }),
@@ -250,9 +246,15 @@ impl Sender {
         if answer.status == 429 {
             return Err(answer.failure(""));
         }
-        let reply: WeChatReply = json::read(&answer.body)
-            .map_err(|error| SendError::network("wechat: token response is not JSON", error))
-            .map_err(|error| error.of_credentials_if(matches!(answer.status, 401 | 403)))?;
+
+        let reply = match json::read::<WeChatReply>(&answer.body) {
+            Ok(reply) if answer.success() || reply.errcode != 0 => reply,
+            // A response that breaks off may hold a token that cannot be scrubbed.
+            Err(error) if answer.text().contains("access_token") => {
+                return Err(SendError::network("wechat: token response is not JSON", error));
+            }
+            _ => return Err(answer.unexpected().prefixed("wechat token")),
+        };
         if WECOM_BUSY.contains(&reply.errcode) {
             return Err(answer.rate_limited(reply.errmsg));
         }
@@ -319,7 +321,10 @@ pub(super) mod tests {
     #[tokio::test]
     async fn a_token_that_is_cut_off_is_asked_for_again() {
         let text = failure(CONFIG, Reply::json(200, TOKEN).without_end()).await;
-        assert!(text.starts_with("retry other: wechat: token response is not JSON"), "{text}");
+        assert!(text.starts_with("retry other: wechat token: cannot parse"), "{text}");
+
+        let text = failure(CONFIG, Reply::json(200, r#"{"access_token":"hunter2"#)).await;
+        assert!(text.starts_with("retry other: ") && !text.contains("hunter2"), "{text}");
     }
 
     #[tokio::test]

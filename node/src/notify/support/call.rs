@@ -231,6 +231,23 @@ impl<'a> Call<'a> {
         warn!(%receiver, integration, %group_key, field, "{what}");
     }
 
+    /// Turns a permanent refusal into a warning, for a request that follows an accepted page.
+    /// An error would repeat the page at every flush.
+    pub(crate) fn tolerate_refusal(
+        &self,
+        what: &str,
+        result: Result<(), SendError>,
+    ) -> Result<(), SendError> {
+        match result {
+            Err(error @ SendError::Refused { .. }) if !error.retry() => {
+                let text = self.parts.scrub(&format!("{what} was refused: {error}"));
+                self.warnings.add(WarningKind::FollowUp, super::built_in::short_line(&text));
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
     /// Names what the service counts this attempt's requests by, besides the account of `client`: address, key, channel.
     /// # Errors
     /// While the service wants no request to that destination.

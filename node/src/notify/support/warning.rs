@@ -11,11 +11,13 @@ pub enum WarningKind {
     Truncated,
     /// A redirect dropped the body of a request.
     Redirect,
+    /// The service has accepted the message, and refused an update or a copy of it.
+    FollowUp,
 }
 
 impl WarningKind {
     /// All kinds, in the order of their declaration.
-    pub const ALL: [Self; 3] = [Self::Template, Self::Truncated, Self::Redirect];
+    pub const ALL: [Self; 4] = [Self::Template, Self::Truncated, Self::Redirect, Self::FollowUp];
 
     /// The value of the metric label.
     #[must_use]
@@ -24,6 +26,7 @@ impl WarningKind {
             Self::Template => "template",
             Self::Truncated => "truncated",
             Self::Redirect => "redirect",
+            Self::FollowUp => "follow_up",
         }
     }
 }

@@ -217,8 +217,8 @@ fn slack_webhook() -> Documented {
     Documented {
         good: Reply::text(200, "ok"),
         gone: Reply::text(410, "channel_is_archived"),
-        long_keys: "message_text",
-        limits: vec![("/text", chars, 40_000)],
+        long_keys: "message_text text",
+        limits: vec![("/text", chars, 40_000), ("/attachments/0/text", str::len, 8000)],
         ..http()
     }
 }

@@ -212,3 +212,23 @@ async fn a_null_in_an_answer_is_a_member_that_is_not_set() {
         assert_eq!(found, expected, "{name}");
     }
 }
+
+#[tokio::test]
+async fn an_unknown_refusal_shows_its_status_and_its_scrubbed_body() {
+    for sample in SAMPLES.iter().copied().flatten() {
+        for (status, body) in [(400, "blocked SECRET"), (502, r#"{"gateway": "blocked"}"#)] {
+            let service = sample.service(vec![Reply::text(status, body)], false).await;
+            let error = send(&service.notifier, &firing()).await.unwrap_err();
+
+            let text = format!("{}: {}", sample.name, crate::notify::report(&error));
+            assert_eq!(error.status(), Some(status), "{text}");
+            assert!(
+                text.contains(&format!("code {status}: ")) && text.contains("blocked"),
+                "{text}"
+            );
+
+            // That sample has no secret.
+            assert!(!text.contains("SECRET") || sample.name == "slack update", "{text}");
+        }
+    }
+}

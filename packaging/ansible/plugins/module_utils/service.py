@@ -149,7 +149,7 @@ def flag_value(settings: Json, name: str) -> str:
 
 
 def without_excerpts(text: str) -> str:
-    """Drops the lines of a file that follow the location of a mistake."""
+    """Drops the lines of a file that releases before 1.2.0 print below a mistake."""
     return re.sub(r"(?m)^ *\d* \|.*\n?", "", text)
 
 

@@ -14,6 +14,7 @@ use super::side::RouteView;
 pub(super) enum Kind {
     NoIntegration,
     ReceiverLost,
+    IntegrationLost,
     ReceiverGained,
     TimeIntervals,
     Grouping,
@@ -57,10 +58,16 @@ pub(super) fn between(
     after: &[&RouteView],
     redefined: &BTreeSet<&str>,
 ) -> Vec<Change> {
+    // Without any integration, the whole receiver is lost.
+    let notifying = after.iter().copied().filter(|view| view.has_integrations);
+    let mut changes = lost_integrations(
+        before.iter().map(|view| (&view.receiver, &view.integrations)),
+        notifying.map(|view| (&view.receiver, &view.integrations)),
+    );
+
     let before = by_receiver(before);
     let after = by_receiver(after);
     let loss = if after.is_empty() { Kind::NoIntegration } else { Kind::ReceiverLost };
-    let mut changes = Vec::new();
 
     for (kind, has, lacks) in [(loss, &before, &after), (Kind::ReceiverGained, &after, &before)] {
         let receivers = has.keys().filter(|name| !lacks.contains_key(*name));
@@ -74,6 +81,35 @@ pub(super) fn between(
         let Some(new) = after.get(receiver) else { continue };
         for (kind, details) in details(old, new, redefined) {
             changes.push(Change { kind, receivers: vec![receiver.to_string()], details });
+        }
+    }
+    changes
+}
+
+/// A change for each receiver of both sides that has fewer integrations of some kind afterwards.
+pub(super) fn lost_integrations<'a>(
+    before: impl Iterator<Item = (&'a String, &'a Vec<&'static str>)>,
+    after: impl Iterator<Item = (&'a String, &'a Vec<&'static str>)>,
+) -> Vec<Change> {
+    let after = BTreeMap::from_iter(after);
+    let mut changes = Vec::new();
+
+    for (receiver, old) in BTreeMap::from_iter(before) {
+        let Some(new) = after.get(receiver) else { continue };
+        let loss = |kind: &&str| match [old, new]
+            .map(|all| all.iter().filter(|one| *one == kind).count())
+        {
+            [_, 0] => Some((*kind).to_owned()),
+            [had, has] => (has < had).then(|| format!("{kind} ({} of {had})", had - has)),
+        };
+
+        let details = Vec::from_iter(BTreeSet::from_iter(old).into_iter().filter_map(loss));
+        if !details.is_empty() {
+            changes.push(Change {
+                kind: Kind::IntegrationLost,
+                receivers: vec![receiver.clone()],
+                details,
+            });
         }
     }
     changes

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod changes;
+mod inhibitions;
 mod report;
 mod settings;
 mod side;

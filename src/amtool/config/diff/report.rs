@@ -8,7 +8,8 @@ use tocsin_core::matcher::Matcher;
 use tocsin_core::route::RouteIndex;
 
 use super::alerts::{KnownAlert, KnownAlerts};
-use super::changes::{self, Change};
+use super::changes::{self, Change, Kind};
+use super::inhibitions::{self, InhibitionChange};
 use super::settings::{self, SettingChange};
 use super::side::{RouteView, Side};
 
@@ -23,6 +24,7 @@ pub(super) struct Report<'a> {
     /// The most harmful first.
     pub(super) changes: Vec<Effect<'a>>,
     pub(super) settings: Vec<SettingChange>,
+    pub(super) inhibitions: Vec<InhibitionChange>,
     pub(super) tree_changed: bool,
     pub(super) routes: usize,
     /// The routes of the changed configuration that no known alert enters.
@@ -41,6 +43,7 @@ pub(super) struct Report<'a> {
 pub(super) struct Effect<'a> {
     #[serde(flatten)]
     pub(super) change: Change,
+    /// Empty for a lost integration of a receiver that no known alert reaches.
     pub(super) paths: Vec<AlertPath<'a>>,
 }
 
@@ -89,6 +92,7 @@ impl<'a> Report<'a> {
             changed_alerts,
             changes,
             settings,
+            inhibitions: inhibitions::between(&before.config, &after.config, &known.alerts),
             tree_changed,
             routes: after.routes.len(),
             unreached_routes: unreached(after, taken_after),
@@ -123,11 +127,26 @@ fn effects<'a>(
         }
     }
 
+    // A pager is lost just as well if it has been quiet for a week, or is only a fallback.
+    let whole = found.keys().filter(|change| change.kind < Kind::IntegrationLost);
+    let reported: HashSet<_> = whole.flat_map(|change| change.receivers.clone()).collect();
+
+    let others = after
+        .integrations
+        .iter()
+        .filter(|(receiver, kinds)| !kinds.is_empty() || !reported.contains(*receiver));
+    for change in changes::lost_integrations(before.integrations.iter(), others) {
+        found.entry(change).or_default();
+    }
+
     let mut effects = Vec::from_iter(found.into_iter().map(|(change, mut paths)| {
         paths.sort_by_key(|path| importance(path.alerts[0]));
         Effect { change, paths }
     }));
-    effects.sort_by_key(|effect| (effect.change.kind, importance(effect.paths[0].alerts[0])));
+    effects.sort_by_key(|effect| {
+        let first = effect.paths.first().map(|path| importance(path.alerts[0]));
+        (effect.change.kind, first.is_none(), first)
+    });
     (effects, changed_alerts)
 }
 

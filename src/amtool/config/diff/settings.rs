@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
-use tocsin_node::config::{Config, SchemaPlace};
+use tocsin_node::config::SchemaPlace;
 use tocsin_service::secret::HIDDEN;
 use tocsin_service::yaml::Value;
 
+use super::inhibitions;
 use super::side::Side;
 
 /// What a configuration shows for secrets and for the values of variables.
@@ -52,7 +53,7 @@ impl SettingChange {
 
 pub(super) fn between(before: &Side, after: &Side) -> Vec<SettingChange> {
     let mut changes = Vec::new();
-    if inhibitions(&before.config) != inhibitions(&after.config) {
+    if inhibitions::differ(&before.config, &after.config) {
         let section = "inhibit_rules";
         changes.push(SettingChange { section, name: None, change: "changed", keys: Vec::new() });
     }
@@ -77,15 +78,6 @@ pub(super) fn between(before: &Side, after: &Side) -> Vec<SettingChange> {
         }
     }
     changes
-}
-
-/// Neither the order nor the names of rules have an effect.
-fn inhibitions(config: &Config) -> BTreeSet<(String, String, BTreeSet<&str>)> {
-    let rules = config.inhibit.iter().map(|rule| {
-        let equal = rule.equal.iter().map(|label| &**label).collect();
-        (rule.source.to_string(), rule.target.to_string(), equal)
-    });
-    rules.collect()
 }
 
 /// The items of a section by name, or the section itself if it is no list.

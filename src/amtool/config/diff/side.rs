@@ -1,7 +1,7 @@
 //! One of the two configurations. Both are read from the text that a server shows for them, so
 //! neither has a secret.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -14,6 +14,8 @@ use crate::amtool::failure::Failure;
 
 pub(super) struct Side {
     pub(super) config: Config,
+    /// The kinds of each receiver's integrations.
+    pub(super) integrations: HashMap<String, Vec<&'static str>>,
     /// The shown text as a tree.
     pub(super) settings: Value,
     /// For an Alertmanager: the same with the defaults that its version does not show.
@@ -32,6 +34,9 @@ pub(super) struct RouteView {
     pub(super) key: String,
     pub(super) receiver: String,
     pub(super) has_integrations: bool,
+    /// The kind of each integration.
+    #[serde(skip)]
+    pub(super) integrations: Vec<&'static str>,
     /// Only in the changed configuration.
     #[serde(flatten)]
     pub(super) place: Option<Place>,
@@ -50,17 +55,31 @@ impl Side {
         let config = config::load_shown(shown, features).map_err(|errors| unreadable(&errors))?;
         let settings = tree(shown)?;
 
-        let notifying = config.receivers.iter().filter(|one| !one.integrations.is_empty());
-        let notifying: HashSet<&str> = notifying.map(|receiver| &*receiver.name).collect();
-        let routes = Vec::from_iter(config.routes.iter().map(|(_, route)| RouteView {
-            key: route.key.to_string(),
-            receiver: route.receiver.to_string(),
-            has_integrations: notifying.contains(&*route.receiver),
-            place: None,
-            route: route.clone(),
+        let kinds: HashMap<_, _> = config
+            .receivers
+            .iter()
+            .map(|receiver| {
+                (
+                    receiver.name.to_string(),
+                    Vec::from_iter(receiver.integrations.iter().map(|one| one.kind)),
+                )
+            })
+            .collect();
+
+        let routes = Vec::from_iter(config.routes.iter().map(|(_, route)| {
+            let integrations = kinds.get(&*route.receiver).cloned().unwrap_or_default();
+            RouteView {
+                key: route.key.to_string(),
+                receiver: route.receiver.to_string(),
+                has_integrations: !integrations.is_empty(),
+                integrations,
+                place: None,
+                route: route.clone(),
+            }
         }));
         Ok(Self {
             config,
+            integrations: kinds,
             settings,
             completed_settings: None,
             directories: BTreeSet::new(),

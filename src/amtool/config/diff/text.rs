@@ -1,8 +1,11 @@
 //! The report for people. Its length is bounded, whatever the alerts and routes are.
 
-use tocsin_core::label::Labels;
+use std::collections::HashSet;
+
+use tocsin_core::label::{Fingerprint, Labels};
 
 use super::changes::{Change, Kind};
+use super::inhibitions::InhibitionChange;
 use super::report::{AlertPath, Effect, Report};
 use super::settings::SettingChange;
 use super::side::{Place, RouteView};
@@ -14,13 +17,17 @@ const LINE_MAX_CHARS: usize = 400;
 
 pub(super) fn render(report: &Report<'_>) -> String {
     let mut lines = Vec::new();
+    let mut printed = HashSet::new();
 
     for effects in report.changes.chunk_by(|one, next| one.change.kind == next.change.kind) {
         for effect in effects.iter().take(ITEMS_MAX) {
-            lines.extend(effect_lines(effect, report));
+            lines.extend(effect_lines(effect, report, &mut printed));
         }
         lines.extend(omitted(effects.len(), ITEMS_MAX, "changes of this kind"));
     }
+
+    lines.extend(report.inhibitions.iter().take(ITEMS_MAX).flat_map(inhibition_lines));
+    lines.extend(omitted(report.inhibitions.len(), ITEMS_MAX, "inhibition rules"));
 
     if !report.settings.is_empty() {
         lines.push("Other changes, whose effect was not examined:".to_owned());
@@ -35,10 +42,29 @@ pub(super) fn render(report: &Report<'_>) -> String {
     lines.iter().map(|line| single_line(line) + "\n").collect()
 }
 
-fn effect_lines(Effect { change, paths }: &Effect<'_>, report: &Report<'_>) -> Vec<String> {
+/// `printed` has the first alert of each path that is already in the text.
+fn effect_lines(
+    Effect { change, paths }: &Effect<'_>,
+    report: &Report<'_>,
+    printed: &mut HashSet<Fingerprint>,
+) -> Vec<String> {
     let mut lines = vec![heading(change)];
+    if paths.is_empty() {
+        lines.push("  No known alert is affected.".to_owned());
+    }
+
+    let id = |path: &AlertPath<'_>| path.alerts[0].labels.fingerprint();
+    let (moved, paths): (Vec<_>, Vec<_>) = paths
+        .iter()
+        .partition(|path| change.kind == Kind::ReceiverGained && printed.contains(&id(path)));
+    if !moved.is_empty() {
+        let count: usize = moved.iter().map(|path| path.alerts.len()).sum();
+        lines.push(format!("  {count} of the alerts above"));
+    }
 
     for path in paths.iter().take(PATHS_MAX) {
+        printed.insert(id(path));
+
         let before = list(path.before.iter().map(|view| receiver(view)));
         let after = list(path.after.iter().map(|view| receiver(view)));
 
@@ -51,6 +77,22 @@ fn effect_lines(Effect { change, paths }: &Effect<'_>, report: &Report<'_>) -> V
     lines
 }
 
+fn inhibition_lines(inhibition: &InhibitionChange) -> [String; 2] {
+    let InhibitionChange { change, name, rule, known_targets } = inhibition;
+    let name = if name.is_empty() { String::new() } else { format!(" {name}") };
+    let equal = match list(rule.equal.iter().cloned()) {
+        labels if labels.is_empty() => labels,
+        labels => format!(" with the same {labels}"),
+    };
+
+    [
+        format!(
+            "Inhibition rule{name} {change}; its target matches {known_targets} of the known alerts"
+        ),
+        format!("  {} inhibits {}{equal}", rule.source, rule.target),
+    ]
+}
+
 fn heading(Change { kind, receivers, details }: &Change) -> String {
     let receivers = list(receivers.iter().cloned());
     let changed = |what| format!("Changed {what} for {receivers}: {}", details.join("; "));
@@ -60,6 +102,9 @@ fn heading(Change { kind, receivers, details }: &Change) -> String {
             format!("Nobody is notified any more; previously notified: {receivers}")
         }
         Kind::ReceiverLost => format!("No longer notified: {receivers}"),
+        Kind::IntegrationLost => {
+            format!("No longer notified: {receivers} by {}", details.join(", "))
+        }
         Kind::ReceiverGained => format!("Newly notified: {receivers}"),
         Kind::TimeIntervals => changed("time intervals"),
         Kind::Grouping => changed("grouping"),

@@ -38,11 +38,13 @@ impl fmt::Display for Address {
 /// Parses the addresses of a header such as `Ops [prod] <ops@example.org>, Team: a@example.org (Ann), b@example.org;`; empty members
 /// are skipped.
 /// # Errors
-/// When a member is no address, with the text from there on, and when there is no member.
+/// When a member is no address, with its first word, and when there is no member.
 pub(super) fn addresses(text: &str) -> Result<Vec<Address>, SendError> {
-    let found = AddressReader(text)
-        .list(false)
-        .map_err(|rest| SendError::invalid(format!("no address at the start of {rest:?}")))?;
+    let found = AddressReader(text).list(false).map_err(|rest| {
+        // A misindented line below the addresses, such as a password, is part of the text.
+        let start = rest.split_once(' ').map_or(rest.to_owned(), |(word, _)| format!("{word} …"));
+        SendError::invalid(format!("no address at the start of {start:?}"))
+    })?;
     if found.is_empty() {
         return Err(SendError::invalid(format!("no address in {text:?}")));
     }

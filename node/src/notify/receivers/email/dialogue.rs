@@ -59,6 +59,13 @@ impl SmtpReply {
             || (matches!(self.code, 530 | 534 | 535) && !self.mentions(&["starttls"]))
     }
 
+    /// Whether this reply to a login forbids frequent retries. Servers use various permanent codes
+    /// for a wrong password, and Gmail a temporary one once it has blocked the account.
+    pub(super) fn may_lock_account(&self) -> bool {
+        (self.code >= 500 && !self.is_connection_limit())
+            || (self.code == 454 && self.mentions(&["too many login attempts"]))
+    }
+
     /// Whether the server takes no more recipients for this mail. Source: RFC 3463, X.5.3.
     pub(super) fn is_recipient_limit(&self) -> bool {
         self.mentions(&[" 4.5.3 ", " 5.5.3 ", "too many recipients"])

@@ -187,9 +187,9 @@ impl MailServer<'_> {
             return Err(SendError::invalid("the hello setting contains a line break"));
         }
 
-        let port = service_port(self.port).ok_or_else(|| {
-            SendError::invalid(format!("smarthost: unknown port {:?}", self.port))
-        })?;
+        // In `user:password@host`, the port would be the password.
+        let port = service_port(self.port)
+            .ok_or_else(|| SendError::invalid("smarthost: unknown port; expected host:port"))?;
         Ok((if self.host.is_empty() { "localhost" } else { self.host }, port))
     }
 
@@ -241,9 +241,7 @@ impl MailServer<'_> {
     ) -> Result<MailDelivery, SendError> {
         if let Some(login) = &self.login {
             self.authenticate(dialogue, login).await.map_err(|error| {
-                // Servers also use other permanent codes than 535 for a wrong password.
-                let is_refused = refusal(&error)
-                    .is_some_and(|reply| reply.code >= 500 && !reply.is_connection_limit());
+                let is_refused = refusal(&error).is_some_and(|reply| reply.may_lock_account());
                 error.of_login_if(is_refused)
             })?;
         }

@@ -52,7 +52,10 @@ impl Preview {
         let _turn = TURN.acquire().await;
 
         let typed = typed_matchers(app, form);
-        let parsed = |texts: &[String]| Vec::from_iter(texts.iter().map(|text| further(app, text)));
+        let parsed = |texts: &[String]| {
+            let silences = texts.iter().map(|text| further(app, text));
+            Vec::from_iter(silences.filter(|matchers| matchers.0.len() <= silence::MATCHERS_MAX))
+        };
         let own = typed.clone().map(|first| [vec![first], parsed(&form.further)].concat());
         let wider =
             form.wider.iter().map(|(scope, texts)| ScopePreview::new(*scope, parsed(texts)));
