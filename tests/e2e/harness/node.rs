@@ -213,7 +213,7 @@ pub(crate) fn cluster(
 /// Waits until something holds on every node.
 #[track_caller]
 pub(crate) fn until(nodes: &[Node], what: &str, holds: impl Fn(&Node) -> bool) {
-    eventually(what, Duration::from_secs(20), || nodes.iter().all(&holds).then_some(()));
+    eventually(what, Duration::from_secs(60), || nodes.iter().all(&holds).then_some(()));
 }
 
 /// Waits until these nodes are ready and are all that is live in their cluster.

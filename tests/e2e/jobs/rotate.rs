@@ -41,6 +41,12 @@ fn the_secret_is_rotated_and_the_old_one_is_shut_out() {
     let write = |nodes: &[Node], lines: &[&str]| {
         nodes.iter().for_each(|node| node.write("secret", &lines.join("\n")));
     };
+    let lost_connections = || {
+        let metrics = nodes[0].get("/metrics");
+        let (_, rest) = metrics.split_once("\nalertmanager_cluster_reconnections_total ")?;
+        rest.lines().next()?.parse::<u64>().ok()
+    };
+    let lost_before = lost_connections().expect("the metric");
 
     with_alerts(&sink, &nodes.each_ref().map(|node| node.port), || {
         write(&nodes[..1], &[SECRET, "cut-off"]);
@@ -64,6 +70,7 @@ fn the_secret_is_rotated_and_the_old_one_is_shut_out() {
     // The third node stays connected only if connections outlive their secret.
     write(&nodes[..2], &[SECRET]);
     until_live(&nodes[..2]);
+    assert_eq!(lost_connections(), Some(lost_before), "a connection is replaced before it ends");
 }
 
 fn ending_in(year: i32) -> impl FnOnce(&mut rcgen::CertificateParams) {

@@ -43,7 +43,10 @@ impl Core {
         keyring.trust = trust.clone();
         drop(keyring);
 
-        self.set_status(|status| status.credentials = Some(tls.summary.digests.clone()));
+        self.set_status(|status| {
+            status.credentials = Some(tls.summary.digests.clone());
+            status.credential_loads += 1;
+        });
         Ok(())
     }
 

@@ -32,6 +32,8 @@ pub(crate) struct Status {
     pub(crate) ready: bool,
     pub(crate) leaving: bool,
     pub(crate) credentials: Option<CredentialDigests>,
+    /// How often the node has loaded credentials. Older releases say 0.
+    pub(crate) credential_loads: u64,
     pub(crate) config: Option<ConfigHash>,
     pub(crate) disk_failed: bool,
     /// While an event loop is stuck, the node does not count as ready.

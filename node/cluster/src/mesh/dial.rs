@@ -268,18 +268,24 @@ fn dialable(advertised: &str, dialled: SocketAddr) -> String {
     }
 }
 
-/// Runs control connections to the peer until one ends; a silent one is replaced.
+/// Runs control connections to the peer until one ends; a silent or outdated one is replaced.
 async fn stay_connected(core: &Arc<Core>, address: SocketAddr, opened: Opened) {
     *lock(&core.net.name_in_use) = None;
     lock(&core.net.refusals).clear(address.ip());
     let mut next = Some(opened);
+    let mut loads = None;
     while let Some(opened) = next.take() {
-        next = session(core, address, opened).await;
+        next = session(core, address, opened, &mut loads).await;
     }
 }
 
 /// Runs a control connection and the data connection beside it; returns the connection that replaces it.
-async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Option<Opened> {
+async fn session(
+    core: &Arc<Core>,
+    address: SocketAddr,
+    opened: Opened,
+    loads: &mut Option<CredentialLoads>,
+) -> Option<Opened> {
     let Opened { mut reader, writer, peer, status, .. } = opened;
     let (tx, rx) = mpsc::channel(256);
     let number = core.with_members(|members, now| {
@@ -296,13 +302,14 @@ async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Optio
     let writing = core.spawn(stream::write_all(Arc::clone(core), writer, rx));
     let data_ends = CancellationToken::new();
     let data = core.spawn(data_lane(Arc::clone(core), address, peer.clone(), data_ends.clone()));
+    let loads = loads.get_or_insert_with(|| credential_loads(core, &peer));
     let replaced = tokio::select! {
         ended = control::run_outgoing(core, &mut reader, &tx, &peer) => {
             core.counts.read_ended(&ended);
             debug!(peer = peer.id, error = ?ended.err(), "control connection to a peer closed");
             None
         }
-        opened = replacement(core, address, &peer) => Some(opened),
+        opened = replacement(core, address, &peer, loads) => Some(opened),
         () = core.stop.cancelled() => None,
     };
     data_ends.cancel();
@@ -320,8 +327,23 @@ async fn session(core: &Arc<Core>, address: SocketAddr, opened: Opened) -> Optio
     replaced
 }
 
-/// Waits until the peer is silent, then opens a second connection, unless the first one recovers before.
-async fn replacement(core: &Arc<Core>, address: SocketAddr, peer: &member::PeerInfo) -> Opened {
+/// How often this node and the peer have loaded credentials.
+type CredentialLoads = [u64; 2];
+
+fn credential_loads(core: &Core, peer: &member::PeerInfo) -> CredentialLoads {
+    let members = lock(&core.members);
+    let of_peer = members.peers.get(&peer.id).map_or(0, |peer| peer.status.credential_loads);
+    [members.my_status.credential_loads, of_peer]
+}
+
+/// Opens a second connection once the peer stays silent, or once either node has newer credentials
+/// than `loads`, which are those of the present connection.
+async fn replacement(
+    core: &Arc<Core>,
+    address: SocketAddr,
+    peer: &member::PeerInfo,
+    loads: &mut CredentialLoads,
+) -> Opened {
     let opened = mono::now();
     let until_silent = || {
         let members = lock(&core.members);
@@ -332,11 +354,16 @@ async fn replacement(core: &Arc<Core>, address: SocketAddr, peer: &member::PeerI
 
     loop {
         core.cadence.next_after(until_silent(), TICK).await;
-        if until_silent().is_zero()
+
+        let current = credential_loads(core, peer);
+        let is_outdated = current != *loads;
+        let is_needed = || is_outdated || until_silent().is_zero();
+        if is_needed()
             && let Ok(opened) = connect(core, address, false).await
-            && until_silent().is_zero()
+            && is_needed()
             && opened.peer.id == peer.id
         {
+            *loads = current;
             return opened;
         }
     }

@@ -45,6 +45,8 @@ pub(crate) struct WireStatus {
     has_cut_link: Option<bool>,
     #[prost(message, optional, tag = "40")]
     credentials: Option<CredentialDigests>,
+    #[prost(uint64, tag = "41")]
+    credential_loads: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -415,6 +417,7 @@ impl From<&Status> for WireStatus {
             stuck_loop: status.stuck_loop.clone(),
             leaving: status.leaving,
             credentials: status.credentials.clone(),
+            credential_loads: status.credential_loads,
             config: status.config.map(|config| config.hash),
             config_hlc: status.config.map_or(0, |config| config.loaded_hlc),
             disk_failed: status.disk_failed,
@@ -437,6 +440,7 @@ impl From<WireStatus> for Status {
             stuck_loop: wire.stuck_loop.map(|name| name.chars().take(32).collect()),
             leaving: wire.leaving,
             credentials: wire.credentials,
+            credential_loads: wire.credential_loads,
             config: wire.config.map(|hash| ConfigHash { hash, loaded_hlc }),
             disk_failed: wire.disk_failed,
             ingest_gap: IngestGap {
