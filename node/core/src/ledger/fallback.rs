@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::{Ledger, Moment, Row};
 use crate::label::AlertHash;
 use crate::nflog::Reason;
-use crate::notification::{Content, GroupState, MemberState, Policy, Scope};
+use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status};
 use crate::time;
 
 /// The failed attempts to deliver firing since the last success. Of two, the greater one stands.
@@ -143,7 +143,10 @@ impl Ledger {
             // A resolved alert stays owed to the failed integration after the fallback has had it.
             let has_had = |row: &Row| row.opened > debt && !is_of_earlier_episode(row);
 
-            let is_covered = |row: &Row| row.is_owed() || (member.has_ended() && has_had(row));
+            // A peer that holds no expiries may have resolved a held alert, and would send each new
+            // debt as another catch-up.
+            let is_over = member.has_ended() || matches!(member.status, Status::Held(_));
+            let is_covered = |row: &Row| row.is_owed() || (is_over && has_had(row));
             if !self.rows.get(&member.hash).is_some_and(is_covered) {
                 self.update(member.hash, moment, Row::owe);
             }

@@ -1,10 +1,15 @@
 //! The ways in which a promise can be broken, and the verdict on each.
 
-use super::Stream;
-use crate::sim::scenario::{Ms, SECOND};
+use std::collections::BTreeSet;
 
-/// The least bound beyond which a breach is gross: each of five nodes may have waited for its turn.
-const GROSS_MIN: Ms = 90 * SECOND;
+use super::Stream;
+use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
+
+/// The least time for which a fault explains a needless message: each of five nodes may have waited
+/// for its turn.
+const AFTERMATH_MIN: Ms = 90 * SECOND;
+/// `--cluster.peer-timeout`.
+const PEER_TIMEOUT: Ms = 15 * SECOND;
 /// More duplicates in one stream are a loop, even under a fault that lasts for the whole run.
 const DUPLICATES_MAX: usize = 5;
 
@@ -68,7 +73,7 @@ pub(in crate::sim) enum Verdict {
     Harm,
     /// Wrong timing or a duplicate that no fault explains. Fails the run.
     Gross,
-    /// Wrong timing under faults. Counts against a budget.
+    /// Wrong timing under faults, within the stated limits. Counts against a budget.
     Timing,
     /// A duplicate under faults. Counts against a budget.
     Duplicate,
@@ -119,14 +124,40 @@ impl Stream<'_> {
             return Verdict::Harm;
         }
 
-        let bound = GROSS_MIN.max(3 * self.route.group_interval);
+        let aftermath = AFTERMATH_MIN.max(3 * self.route.group_interval);
+        let recent = finding.at - aftermath..finding.at;
         let is_gross = match finding.overdue {
-            Some(overdue) => overdue > bound,
-            None => !self.scenario.has_faults_during(finding.at - bound..finding.at),
+            Some(overdue) => overdue > self.stated_lateness(finding),
+            None => !self.scenario.has_faults_during(recent),
         };
 
-        let duplicates = all.iter().filter(|other| other.breach == Breach::Duplicate);
-        let is_loop = finding.breach == Breach::Duplicate && duplicates.count() > DUPLICATES_MAX;
+        let repeats = all.iter().filter(|other| other.breach == finding.breach);
+        let messages = BTreeSet::from_iter(repeats.map(|other| other.at));
+        let is_loop = under_faults == Verdict::Duplicate && messages.len() > DUPLICATES_MAX;
         if is_gross || is_loop { Verdict::Gross } else { under_faults }
+    }
+
+    /// How far beyond its deadline a message may be, by the limits in docs/dev/delivery.md.
+    fn stated_lateness(&self, finding: &Finding) -> Ms {
+        let is_repeat = finding.breach == Breach::MissedRepeat;
+        let interval = self.route.group_interval;
+        let turns = PEER_TIMEOUT * Ms::try_from(self.scenario.nodes().len()).unwrap();
+
+        let of_fault = |Fault { during, kind }: &Fault| {
+            let lasts =
+                |beyond: Ms| (during.start..during.end + beyond + turns).contains(&finding.at);
+            match kind {
+                FaultKind::Partition { .. }
+                    if is_repeat && lasts(self.route.repeat_interval + interval) =>
+                {
+                    turns
+                }
+                FaultKind::Partition { is_one_way: true, .. } if lasts(interval) => interval,
+                _ => 0,
+            }
+        };
+
+        let of_clocks = if is_repeat && self.cluster.skew > 0 { interval } else { 0 };
+        self.scenario.faults.iter().map(of_fault).fold(of_clocks, Ms::max)
     }
 }

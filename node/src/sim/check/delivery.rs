@@ -10,8 +10,8 @@ use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scen
 
 /// Delivery resumes within this time once a receiver is back.
 pub(super) const RESUME: Ms = 10 * SECOND;
-/// `--cluster.peer-timeout`.
-const PEER_TIMEOUT: Ms = 15 * SECOND;
+/// A node that misses its turn after a failed attempt adds this time.
+const TURN: Ms = 2 * SECOND;
 const CONNECT_TIMEOUT: Ms = 15 * SECOND;
 /// A message of live alerts follows a failed message with old debts within this time.
 const SHEDDING: Ms = 2 * SECOND;
@@ -49,8 +49,6 @@ pub(super) struct DeliveryFaults {
     slow_connects: Spans,
     /// Times during which a delivery may take longer, each with the additional time.
     delays: Vec<(Range<Ms>, Ms)>,
-    /// The time until the last node has had its turn.
-    turns: Ms,
     /// The time for a delivery without faults.
     pub(super) usual: Ms,
     /// The time for which a rendered message may wait for the disk.
@@ -74,12 +72,12 @@ impl DeliveryFaults {
         let mut faults = Self {
             shortest_timeout: configured.unwrap_or(MINUTE),
             usual: SECOND + cluster.skew + rounds * round,
-            turns: Ms::try_from(scenario.nodes().len()).unwrap() * PEER_TIMEOUT,
             recording: 2 * scenario.disk_delay,
             ..Self::default()
         };
 
-        let timeout = configured.unwrap_or(scenario.config.longest_interval().max(MINUTE));
+        let timeout = request_timeout(scenario, endpoint);
+        let missed_turns = Ms::try_from(scenario.nodes().len() - 1).unwrap() * TURN;
         let mut partial = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             match *kind {
@@ -96,9 +94,12 @@ impl DeliveryFaults {
                         continue;
                     };
 
-                    let lost =
-                        if behaviour.may_be_overdue() { OVERDUE_MAX } else { 2 * CONNECT_TIMEOUT };
-                    faults.delays.push((span.clone(), faults.turns + lost));
+                    let until_failure = match behaviour {
+                        _ if behaviour.may_be_overdue() => OVERDUE_MAX.min(timeout),
+                        Behaviour::DropPackets => CONNECT_TIMEOUT,
+                        _ => 0,
+                    };
+                    faults.delays.push((span.clone(), until_failure + missed_turns));
                     partial.push((node, span));
                 }
                 _ => {}
@@ -224,6 +225,28 @@ impl DeliveryFaults {
         let long = streaks.map(ended).map(|span| span.start + after..span.end);
         long.chain(self.may_refuse.iter().map(ended)).filter(|span| !span.is_empty()).collect()
     }
+}
+
+/// When the endpoint fails or is slow for some node, or has just recovered.
+pub(super) fn troubles(scenario: &Scenario, of: usize) -> Spans {
+    let timeout = request_timeout(scenario, of);
+
+    let trouble = |Fault { during, kind }: &Fault| {
+        let FaultKind::Receiver { endpoint, behaviour, .. } = *kind else { return None };
+        let after = match behaviour {
+            Behaviour::Slow(delay) => delay,
+            _ => {
+                scenario.config.routes.iter().map(|one| recovery(behaviour, one, timeout)).max()?
+            }
+        };
+        (endpoint == of).then_some(during.start..during.end + after)
+    };
+    scenario.faults.iter().filter_map(trouble).collect()
+}
+
+fn request_timeout(scenario: &Scenario, endpoint: usize) -> Ms {
+    let default = scenario.config.longest_interval().max(MINUTE);
+    scenario.config.endpoints[endpoint].timeout.unwrap_or(default)
 }
 
 /// The time from the end of a fault until the next attempt.

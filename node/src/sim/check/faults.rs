@@ -17,7 +17,7 @@ const RERANKING: Ms = SUSPICION + 2 * SECOND;
 /// A node that gets SIGTERM finishes its requests within this time.
 const SHUTDOWN: Ms = 12 * SECOND;
 
-/// The effects of faults of nodes, clocks and the network.
+/// The effects of faults of nodes, clocks and the network on the deliveries to one endpoint.
 pub(super) struct ClusterFaults {
     /// The greatest difference between two clocks.
     pub(super) skew: Ms,
@@ -47,8 +47,25 @@ pub(super) struct ClusterFaults {
     pub(super) witnesses: Vec<Witness>,
     /// When each node is down or has just returned.
     down: Vec<Spans>,
-    /// Each partition with one of its sides.
-    partitions: Vec<(Range<Ms>, Vec<usize>)>,
+    partitions: Vec<Partition>,
+}
+
+/// A time in which two sets of nodes notify without knowing of each other.
+struct Partition {
+    during: Range<Ms>,
+    /// When the sides know each other's notifications again.
+    rejoined_at: Ms,
+    sides: [Vec<usize>; 2],
+}
+
+impl Partition {
+    fn apart(&self) -> Range<Ms> {
+        self.during.start..self.rejoined_at
+    }
+
+    fn separates(&self, nodes: [usize; 2]) -> bool {
+        self.sides.iter().all(|side| nodes.iter().any(|node| side.contains(node)))
+    }
 }
 
 /// A point of view from which deadlines are judged. During a partition, each node must still notify
@@ -63,7 +80,8 @@ pub(super) struct Witness {
 }
 
 impl ClusterFaults {
-    pub(super) fn new(scenario: &Scenario) -> Self {
+    /// `troubles`: when some node may be unable to deliver to the endpoint.
+    pub(super) fn new(scenario: &Scenario, troubles: &Spans) -> Self {
         let mut down = vec![Spans::default(); scenario.nodes().len()];
         let mut exits = down.clone();
         let mut failovers = Spans::default();
@@ -85,11 +103,16 @@ impl ClusterFaults {
                     has_wrong_clock |= clock_error != 0;
                 }
                 FaultKind::Partition { side, .. } => {
-                    partitions.push((during.clone(), side.clone()));
+                    let others = scenario.nodes().filter(|node| !side.contains(node)).collect();
+                    partitions.push(Partition {
+                        during: during.clone(),
+                        rejoined_at: during.end + REJOIN,
+                        sides: [side.clone(), others],
+                    });
                 }
                 FaultKind::CutLink { ends } => {
                     cut_links.push(during.start..during.end + REJOIN);
-                    partitions.push((time_apart(scenario, during), vec![ends[0]]));
+                    partitions.extend(times_apart(*ends, during, troubles));
                 }
                 FaultKind::Join { .. }
                 | FaultKind::FullDisk { .. }
@@ -97,8 +120,7 @@ impl ClusterFaults {
             }
         }
 
-        let split =
-            Spans::from_iter(partitions.iter().map(|(span, _)| span.clone())).extended(REJOIN);
+        let split = Spans::from_iter(partitions.iter().map(Partition::apart));
         let any_down = union(&down);
         let incomplete = any_down.or(&split);
         let blackouts = at_least(down.len(), down.iter().cloned());
@@ -122,7 +144,7 @@ impl ClusterFaults {
         let stalled = divergent.or(&blackouts).or(&edits);
         let mut witnesses = vec![Witness { node: None, blocked: stalled.or(&failovers), stalled }];
 
-        let edges = partitions.iter().flat_map(|(during, _)| [during.start, during.end]);
+        let edges = partitions.iter().flat_map(|one| [one.during.start, one.during.end]);
         let suspicions = Spans::from_iter(edges.map(|at| at..at + SUSPICION));
         for node in scenario.nodes().filter(|_| !partitions.is_empty()) {
             let stalled = down[node].or(&blackouts).or(&edits);
@@ -141,7 +163,7 @@ impl ClusterFaults {
             any_exit: union(&exits),
             exits,
             failovers,
-            cuts: partitions.iter().map(|(during, _)| during.start..during.start + 1).collect(),
+            cuts: partitions.iter().map(|one| one.during.start..one.during.start + 1).collect(),
             any_reload: reloads.iter().cloned().collect(),
             reloads,
             witnesses,
@@ -167,10 +189,10 @@ impl ClusterFaults {
     /// Whether a node may, at that time, not have learnt the outcome of an earlier request.
     pub(super) fn hides(&self, earlier: &Request, node: usize, at: Ms) -> bool {
         let recorded_at = earlier.closed_at.unwrap_or(at) + self.margin;
-        let is_apart = |(during, side): &(Range<Ms>, Vec<usize>)| {
-            let apart = during.start..during.end + REJOIN;
-            side.contains(&node) != side.contains(&earlier.node)
-                && during.start <= recorded_at
+        let is_apart = |partition: &Partition| {
+            let apart = partition.apart();
+            partition.separates([node, earlier.node])
+                && apart.start <= recorded_at
                 && (apart.contains(&at) || apart.contains(&at.max(recorded_at)))
         };
         let was_down = earlier.node != node
@@ -181,18 +203,21 @@ impl ClusterFaults {
     }
 
     pub(super) fn touches_partition(&self, span: &Range<Ms>) -> bool {
-        self.partitions.iter().any(|(during, _)| during.start < span.end && span.start < during.end)
+        self.partitions.iter().any(|one| one.during.start < span.end && span.start < one.during.end)
     }
 }
 
 /// When the ends of a cut link may both send, as the sides of a partition do: until they rank
-/// last, or throughout if the other nodes may be unable to deliver.
-fn time_apart(scenario: &Scenario, cut: &Range<Ms>) -> Range<Ms> {
-    let may_fail = scenario.faults.iter().any(|fault| {
-        matches!(fault.kind, FaultKind::Receiver { .. }) && fault.during.start < cut.end
-    });
+/// last, and while the other nodes may be unable to deliver.
+fn times_apart(ends: [usize; 2], cut: &Range<Ms>, troubles: &Spans) -> Vec<Partition> {
+    let reranking = Spans::from(cut.start..cut.start + RERANKING);
+    let spans = troubles.or(&reranking).and(&cut.clone().into());
 
-    if may_fail { cut.clone() } else { cut.start..cut.start + RERANKING }
+    Vec::from_iter(spans.iter().map(|during| Partition {
+        rejoined_at: during.end + if during.end == cut.end { REJOIN } else { 0 },
+        during,
+        sides: ends.map(|node| vec![node]),
+    }))
 }
 
 fn union(all: &[Spans]) -> Spans {

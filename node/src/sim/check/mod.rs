@@ -86,8 +86,9 @@ struct Stream<'a> {
 struct Run<'a> {
     scenario: &'a Scenario,
     trace: &'a Trace,
-    cluster: &'a ClusterFaults,
-    alerts: Vec<AlertFacts>,
+    /// These two have an entry for each endpoint.
+    clusters: &'a [ClusterFaults],
+    alerts: Vec<Vec<AlertFacts>>,
     drops: BTreeMap<StreamId, Vec<DropReport>>,
 }
 
@@ -100,12 +101,16 @@ impl<'a> Run<'a> {
         requests: Vec<&'a Request>,
         groups: usize,
     ) -> Stream<'a> {
-        let Self { scenario, trace, cluster, .. } = *self;
+        let Self { scenario, trace, clusters, .. } = *self;
+        let cluster = &clusters[id.endpoint];
         let Routing { route, shortest_repeat, members, removed } = routing;
         let config = &scenario.config;
         let escalates = config.escalates(&route);
         let alerts = BTreeMap::from_iter(members.into_iter().map(|(alert, membership)| {
-            (alert, self.alerts[alert].on_route(&route, escalates, membership, cluster))
+            (
+                alert,
+                self.alerts[id.endpoint][alert].on_route(&route, escalates, membership, cluster),
+            )
         }));
 
         let in_all = |state: fn(&AlertFacts) -> Spans| {
@@ -140,9 +145,11 @@ impl<'a> Run<'a> {
 
 /// All violations, the earliest first.
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
-    let cluster = &ClusterFaults::new(scenario);
-    let alerts = alerts::facts(scenario, trace, cluster);
-    let run = Run { scenario, trace, cluster, alerts, drops: drops::by_stream(scenario, trace) };
+    let faults_of =
+        |endpoint| ClusterFaults::new(scenario, &delivery::troubles(scenario, endpoint));
+    let clusters = &Vec::from_iter((0..scenario.config.endpoints.len()).map(faults_of));
+    let alerts = clusters.iter().map(|cluster| alerts::facts(scenario, trace, cluster)).collect();
+    let run = Run { scenario, trace, clusters, alerts, drops: drops::by_stream(scenario, trace) };
 
     let mut requests = BTreeMap::<_, Vec<_>>::new();
     for request in &trace.requests {
@@ -151,7 +158,7 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> Vec<Violation> {
         requests.entry(id).or_default().push(request);
     }
 
-    let routings = routing::streams(scenario, cluster);
+    let routings = routing::streams(scenario, &clusters[0]);
     let mut groups = BTreeMap::<_, usize>::new();
     for id in routings.keys() {
         *groups.entry((id.key.route, id.endpoint)).or_default() += 1;

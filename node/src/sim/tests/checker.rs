@@ -210,7 +210,7 @@ fn drops_without_a_report_and_reports_without_a_cause_are_found() {
 }
 
 #[test]
-fn only_faults_make_timing_and_duplicates_tolerable_and_only_within_a_bound() {
+fn a_past_fault_excuses_a_few_duplicates_but_no_delay() {
     let verdicts = |has_fault: bool, tamper: &dyn Fn(&mut Trace)| {
         let mut scenario = Scenario { length: 5 * MINUTE, ..firing(1, 1, 2 * SECOND) };
         scenario.faults.extend(has_fault.then(|| receiver(Behaviour::Unavailable, seconds(0, 5))));
@@ -222,8 +222,7 @@ fn only_faults_make_timing_and_duplicates_tolerable_and_only_within_a_bound() {
     let repeat = |at: Ms| move |trace: &mut Trace| firing_again(trace, at * SECOND, 200);
 
     assert_eq!(verdicts(false, &delay(10)), [Verdict::Harm]);
-    assert_eq!(verdicts(true, &delay(10)), [Verdict::Timing]);
-    assert_eq!(verdicts(true, &delay(100)), [Verdict::Gross]);
+    assert_eq!(verdicts(true, &delay(10)), [Verdict::Gross]);
 
     assert_eq!(verdicts(false, &repeat(30)), [Verdict::Harm]);
     assert_eq!(verdicts(true, &repeat(30)), [Verdict::Duplicate]);

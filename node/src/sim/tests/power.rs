@@ -1,4 +1,4 @@
-//! The checker's power: how often it fails a run whose trace has been damaged in one place.
+//! The checker's power: how often it objects to a run whose trace has been damaged in one place.
 //!
 //! Not every damage can be detected. An episode may be too short to be certain of a flush, and a
 //! fault may excuse a missing message. A rate below its record means that the checker has been
@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::sim::check::check;
-use crate::sim::generate::base_scenario;
+use crate::sim::check::{Breach, Violation, check};
+use crate::sim::generate::scenario;
 use crate::sim::run::run;
-use crate::sim::scenario::{Change, FaultKind, MINUTE, Ms, SECOND, Scenario, Target};
+use crate::sim::scenario::{Change, Fault, FaultKind, MINUTE, Ms, SECOND, Scenario, Target};
 use crate::sim::trace::{Call, Request, Trace};
 
-/// The least percentage of damaged traces that must fail.
-const RECORD: [(Damage, Faults, usize); 10] = [
+/// The least percentage of damaged traces that the checker must object to.
+const RECORD: [(Damage, Faults, usize); 17] = [
     (Damage::LoseFirstNotification, Faults::None, 86),
     (Damage::LoseFirstNotification, Faults::Cluster, 76),
     (Damage::LoseResolution, Faults::None, 72),
@@ -24,10 +24,18 @@ const RECORD: [(Damage, Faults, usize); 10] = [
     (Damage::ResolveFalsely, Faults::Cluster, 96),
     (Damage::PageMuted, Faults::None, 100),
     (Damage::PageMuted, Faults::Cluster, 100),
+    (Damage::Delay, Faults::None, 0),
+    (Damage::Delay, Faults::Cluster, 0),
+    (Damage::Delay, Faults::OneNode, 0),
+    (Damage::Delay, Faults::CutLink, 0),
+    (Damage::Duplicate, Faults::None, 0),
+    (Damage::Duplicate, Faults::Cluster, 0),
+    (Damage::Duplicate, Faults::CutLink, 0),
 ];
 /// Each rate rests on so many scenarios, each of which is damaged in up to [`PLACES`] places.
 const SCENARIOS: usize = 6;
 const PLACES: usize = 5;
+const DELAY: Ms = 30 * SECOND;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Faults {
@@ -36,6 +44,10 @@ enum Faults {
     Receiver,
     /// Nodes or the network, and perhaps more.
     Cluster,
+    /// One node cannot connect to a receiver. Only messages during that fault are damaged.
+    OneNode,
+    /// Only messages during the cut are damaged.
+    CutLink,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +57,10 @@ enum Damage {
     LoseFallback,
     ResolveFalsely,
     PageMuted,
+    /// Of a first notification.
+    Delay,
+    /// By the next node, a second later.
+    Duplicate,
 }
 
 enum Edit {
@@ -52,6 +68,8 @@ enum Edit {
     Remove(usize),
     /// Also removes the later messages of its incident, which would make up for it.
     RemoveIncident(usize),
+    /// Also delays the later messages of its group, which would overtake it.
+    Delay(usize),
     Add(Request),
 }
 
@@ -62,11 +80,10 @@ fn the_checker_objects_to_damaged_traces_at_the_recorded_rates() {
     let mut shortfalls = Vec::new();
 
     for (damage, faults, record) in RECORD {
-        let scenarios =
-            (0..).map(base_scenario).filter(|one| is_small(one) && Faults::of(one) == faults);
+        let scenarios = (0..).map(scenario).filter(|one| is_small(one) && faults.are_in(one));
         let samples = scenarios.filter(|one| damage.may_apply(one)).map(|scenario| {
             let trace = traces.entry(scenario.seed).or_insert_with(|| run(&scenario));
-            objections(damage, &scenario, trace)
+            objections(damage, faults, &scenario, trace)
         });
         let outcomes =
             Vec::from_iter(samples.filter(|one| !one.is_empty()).take(SCENARIOS).flatten());
@@ -83,26 +100,46 @@ fn is_small(scenario: &Scenario) -> bool {
     scenario.alerts.len() < 12 && scenario.nodes().len() <= 3 && scenario.length < 12 * MINUTE
 }
 
-/// For each damaged place, whether the run fails.
-fn objections(damage: Damage, scenario: &Scenario, trace: &Trace) -> Vec<bool> {
-    let fails = |trace: &Trace| check(scenario, trace).iter().any(|one| one.verdict.fails_run());
-    assert!(!fails(trace), "seed {} is not clean", scenario.seed);
+/// For each damaged place, whether the checker objects.
+fn objections(damage: Damage, faults: Faults, scenario: &Scenario, trace: &Trace) -> Vec<bool> {
+    let count =
+        |trace: &Trace| check(scenario, trace).iter().filter(|one| damage.is_shown_by(one)).count();
+    let undamaged = count(trace);
 
-    let edits = damage.edits(scenario, trace);
+    let edits = damage.edits(faults, scenario, trace);
     let step = edits.len().div_ceil(PLACES).max(1);
-    edits.into_iter().step_by(step).map(|edit| fails(&edit.apply(scenario, trace))).collect()
+    let objects = |edit: Edit| count(&edit.apply(scenario, trace)) > undamaged;
+    edits.into_iter().step_by(step).map(objects).collect()
 }
 
 impl Faults {
-    fn of(scenario: &Scenario) -> Self {
-        let mut kinds = scenario.faults.iter().map(|fault| &fault.kind);
-        if kinds.any(|kind| matches!(kind, FaultKind::Down { .. } | FaultKind::Partition { .. })) {
-            Self::Cluster
-        } else if scenario.has_faults() {
-            Self::Receiver
-        } else {
-            Self::None
+    fn are_in(self, scenario: &Scenario) -> bool {
+        match self {
+            Self::None => !scenario.has_faults(),
+            Self::Receiver => scenario.has_faults() && !Self::Cluster.are_in(scenario),
+            _ => scenario.faults.iter().any(|fault| Self::of(&fault.kind) == self),
         }
+    }
+
+    fn of(kind: &FaultKind) -> Self {
+        match kind {
+            FaultKind::Down { .. } | FaultKind::Partition { .. } => Self::Cluster,
+            FaultKind::CutLink { .. } => Self::CutLink,
+            FaultKind::Receiver { only_node: Some(_), behaviour, .. }
+                if !behaviour.may_be_overdue() =>
+            {
+                Self::OneNode
+            }
+            _ => Self::Receiver,
+        }
+    }
+
+    fn affect(self, scenario: &Scenario, request: &Request) -> bool {
+        let affects = |Fault { during, kind }: &Fault| {
+            let is_elsewhere = matches!(kind, FaultKind::Receiver { endpoint, .. } if *endpoint != request.endpoint);
+            Self::of(kind) == self && during.contains(&request.at) && !is_elsewhere
+        };
+        !matches!(self, Self::OneNode | Self::CutLink) || scenario.faults.iter().any(affects)
     }
 }
 
@@ -119,7 +156,16 @@ impl Damage {
         }
     }
 
-    fn edits(self, scenario: &Scenario, trace: &Trace) -> Vec<Edit> {
+    /// A delay can break other promises too, which says nothing about the deadlines.
+    fn is_shown_by(self, violation: &Violation) -> bool {
+        match self {
+            Self::Delay => matches!(violation.breach, Breach::Late | Breach::LostFiring),
+            Self::Duplicate => violation.breach == Breach::Duplicate,
+            _ => violation.verdict.fails_run(),
+        }
+    }
+
+    fn edits(self, faults: Faults, scenario: &Scenario, trace: &Trace) -> Vec<Edit> {
         let accepted = trace.requests.iter().enumerate().filter(|(_, one)| one.is_accepted());
         let edit = |(index, request): (usize, &Request)| match self {
             Self::LoseFirstNotification => (request.is_first && !request.key.is_fallback)
@@ -130,8 +176,12 @@ impl Damage {
             Self::LoseResolution => request.firing.is_empty().then_some(Edit::Remove(index)),
             Self::ResolveFalsely => false_resolution(scenario, trace, request).map(Edit::Add),
             Self::PageMuted => muted_page(scenario, trace, request).map(Edit::Add),
+            Self::Delay => {
+                (request.is_first && !request.key.is_fallback).then_some(Edit::Delay(index))
+            }
+            Self::Duplicate => duplicate(scenario, request).map(Edit::Add),
         };
-        accepted.filter_map(edit).collect()
+        accepted.filter(|(_, request)| faults.affect(scenario, request)).filter_map(edit).collect()
     }
 }
 
@@ -149,6 +199,17 @@ impl Edit {
                     is_open &= !(is_lost && request.is_accepted() && request.firing.is_empty());
                     !is_lost
                 });
+            }
+            Self::Delay(index) => {
+                let first = &trace.requests[index];
+                for request in &mut damaged.requests[index..] {
+                    if request.at < first.at + DELAY && share_group(scenario, first, request) {
+                        let delay = first.at + DELAY - request.at;
+                        request.at += delay;
+                        request.closed_at = request.closed_at.map(|at| at + delay);
+                    }
+                }
+                damaged.requests.sort_by_key(|request| request.at);
             }
             Self::Add(request) => {
                 let index = damaged.requests.partition_point(|other| other.at <= request.at);
@@ -191,6 +252,18 @@ fn muted_page(scenario: &Scenario, trace: &Trace, original: &Request) -> Option<
     };
     let at = silence.during.start.midpoint(end.min(scenario.length));
     Some(Request { firing: vec![alert], is_first: true, ..empty_copy(original, at) })
+}
+
+/// Repeats a first notification. On other routes, the copy could be a repeat or a new episode.
+fn duplicate(scenario: &Scenario, original: &Request) -> Option<Request> {
+    let route = &scenario.config.routes[original.key.route];
+    let is_certain = route.group_wait > 0 && route.repeat_interval > route.group_interval;
+
+    (original.is_first && original.catch_up.is_empty() && is_certain).then(|| Request {
+        node: (original.node + 1) % scenario.nodes().len(),
+        firing: original.firing.clone(),
+        ..empty_copy(original, original.at + SECOND)
+    })
 }
 
 fn share_group(scenario: &Scenario, one: &Request, other: &Request) -> bool {

@@ -32,6 +32,18 @@ fn a_node_whose_request_has_hung_once_gets_another_turn() {
     check_all(vec![base_scenario(901_320)]);
 }
 
+/// A peer releases its claim while this node's claim is being refused.
+#[test]
+fn a_release_during_a_refused_claim_is_not_missed() {
+    check_all(vec![scenario(951_064)]);
+}
+
+/// The ends of a cut link hold an expiry, while the other nodes resolve the alert at the fallback.
+#[test]
+fn a_held_alert_is_not_handed_to_the_fallback_again() {
+    check_all(vec![scenario(950_339)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
