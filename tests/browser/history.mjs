@@ -33,15 +33,27 @@ async function play(alerts, resolves) {
     const name = `alertname=~"${[...new Set(alerts.map(({ labels }) => labels.alertname))].join('|')}"`;
     const found = (await json(`history/outages?limit=1000&filter=${encodeURIComponent(name)}`)).outages;
     const told = found.filter((one) => one.state === state && one.notified.length > 0);
-    return told.reduce((sum, one) => sum + one.alerts, 0) === alerts.length;
+    return told.reduce((sum, one) => sum + one.alerts, 0);
+  };
+
+  // A storm takes a debug build seconds of CPU time, so only the time without progress is limited.
+  const untilAll = async (state) => {
+    let count = 0;
+    while (count < alerts.length) {
+      count = await eventually(`more than ${count} alerts are notified and ${state}`, async () => {
+        const current = await outages(state);
+        return current > count && current;
+      });
+    }
+    assert.equal(count, alerts.length);
   };
 
   await post(base, alerts);
-  await eventually('the alerts are notified', () => outages('firing'));
+  await untilAll('firing');
   if (!resolves) return;
 
   await post(base, alerts.map((one) => ({ ...one, endsAt: ago(0) })));
-  await eventually('the alerts have resolved', () => outages('resolved'));
+  await untilAll('resolved');
 }
 
 async function look(page, name) {

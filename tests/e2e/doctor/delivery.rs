@@ -1,11 +1,13 @@
 //! The verdict and the alert counts follow what has really reached the receivers.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tocsin_testkit::{Reply, Server};
 
 use super::site::{Site, has, is_healthy, shows, url};
-use crate::harness::http;
 use crate::harness::tocsin::firing;
+use crate::harness::{eventually, http};
 
 /// One node whose groups are flushed only once during a test.
 fn start(webhook: &Server, flags: &[&str]) -> Site {
@@ -60,7 +62,7 @@ fn a_rejected_group_is_reported_while_other_groups_are_delivered() {
 
 #[test]
 fn a_successful_test_notification_ends_the_finding_on_all_nodes() {
-    let webhook = Server::start([Reply::text(401, ""), Reply::text(200, "")]);
+    let webhook = Server::start([Reply::text(401, "")]);
     let config = format!(
         "route: {{receiver: ops, group_wait: 0s, group_interval: 1h}}\n\
          receivers: [{{name: ops, webhook_configs: [{{url: '{}'}}]}}]\n",
@@ -77,6 +79,12 @@ fn a_successful_test_notification_ends_the_finding_on_all_nodes() {
 
     fire(first, "Refused");
     site.finds(second, "receiver_failing", "401");
+
+    // Each node tries once in this hour, so only the test notification can succeed.
+    eventually("both nodes are refused", Duration::from_secs(60), || {
+        webhook.seen().get(1).cloned()
+    });
+    webhook.reply_from_now(Reply::text(200, ""));
 
     let response = http::post_json(first, "/api/v2/receivers/ops/test", "").expect("responds");
     assert_eq!(response.status, 200, "{response:?}");

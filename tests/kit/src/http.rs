@@ -197,6 +197,11 @@ impl Server {
         format!("{}://localhost:{}{path}", self.scheme, self.port)
     }
 
+    /// Replaces the rest of the script.
+    pub fn reply_from_now(&self, reply: Reply) {
+        *self.state.replies.lock().unwrap() = [reply].into();
+    }
+
     /// All requests so far.
     #[must_use]
     pub fn seen(&self) -> Vec<Seen> {
