@@ -14,4 +14,5 @@ mod jobs;
 mod lb;
 mod manual;
 mod node;
+mod released;
 mod security;

@@ -6,7 +6,7 @@ use tocsin_service::yaml::{Kind, Node};
 use crate::config_reader::tree::Tree;
 
 /// The keys, of any kind of integration, that select a server, an account or a recipient. Each also
-/// counts with the suffix `_file`.
+/// counts with the suffix `_file`. Adding a key that a released kind has would change stored hashes.
 const KEYS: [&str; 32] = [
     "agent_id",
     "alert_source_token",
@@ -78,4 +78,30 @@ fn canonical(value: &Tree) -> String {
     };
     parts.sort();
     format!("[{}]", parts.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Each line has a kind, its hash, and all keys that the kind had when it was pinned.
+    const PINNED: &str = include_str!("golden/destinations.txt");
+
+    #[test]
+    fn the_stored_hash_of_each_kind_stays() {
+        let mut kinds = BTreeSet::new();
+
+        for line in PINNED.lines() {
+            let words = Vec::from_iter(line.split(' '));
+            let settings = words[2..].iter().map(|key| format!("{key}: {{c: true, a: [b, 1]}}\n"));
+            let document = tocsin_service::yaml::parse(&String::from_iter(settings), "").unwrap();
+
+            let hash = of(words[0], document.root().unwrap());
+            assert_eq!(format!("{hash:016x}"), words[1], "{}", words[0]);
+            kinds.insert(words[0]);
+        }
+        assert_eq!(kinds, crate::notify::KINDS.iter().copied().collect());
+    }
 }

@@ -7,7 +7,7 @@ use tocsin_testkit::Issued;
 use super::site::{Site, has, is_healthy, shows, url};
 use crate::harness::sink::Sink;
 use crate::harness::tocsin::firing;
-use crate::harness::{from_now, http};
+use crate::harness::{from_now, http, libfaketime};
 
 fn config(webhook: &str) -> String {
     format!(
@@ -25,12 +25,6 @@ fn reload(site: &Site, files: [&str; 2]) -> String {
     let output = site.amtool(&["config", "reload"]);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stderr).into_owned()
-}
-
-fn libfaketime() -> String {
-    let directories = std::fs::read_dir("/usr/lib").expect("readable").flatten();
-    let mut files = directories.map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"));
-    files.find(|file| file.exists()).expect("Debian's faketime").display().to_string()
 }
 
 #[test]

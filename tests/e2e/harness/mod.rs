@@ -60,3 +60,10 @@ pub(crate) fn from_now(seconds: i64) -> String {
     let now = jiff::Timestamp::try_from(now).expect("a sane clock");
     (now + jiff::SignedDuration::from_secs(seconds)).to_string()
 }
+
+/// The library for `LD_PRELOAD` that shifts the clock of a process by `FAKETIME`.
+pub(crate) fn libfaketime() -> String {
+    let directories = std::fs::read_dir("/usr/lib").expect("readable").flatten();
+    let mut files = directories.map(|entry| entry.path().join("faketime/libfaketimeMT.so.1"));
+    files.find(|file| file.exists()).expect("Debian's faketime").display().to_string()
+}
