@@ -28,3 +28,20 @@ jobs:
         with:
           name: fault-logs
           path: target/faults
+
+  packages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$PWD"
+      - run: .ci/check-release static
+      - uses: actions/upload-artifact@v6
+        with:
+          name: packages
+          path: target/packages
+
+  hosts:
+    needs: packages
+    uses: ./.github/workflows/hosts.yml

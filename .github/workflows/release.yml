@@ -32,8 +32,15 @@ jobs:
           name: packages
           path: target/packages
 
-  publish:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
+  hosts:
     needs: packages
+    uses: ./.github/workflows/hosts.yml
+
+  publish:
+    needs: [packages, ci, hosts]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
