@@ -155,6 +155,49 @@ fn waiting_posts_are_bounded_and_delay_no_stop() {
 }
 
 #[test]
+fn a_stop_awaits_the_attempt_of_a_waiting_post() {
+    let fake = dead();
+    let mut config = patient(&[&fake]);
+    config.backends[0].servers[0].check = false;
+    config.backends[0].retries = 0;
+    config.global.hard_stop_after = Some(NEVER);
+    let lb = Lb::start(config);
+
+    let mut post = begin_post(&lb, "[]");
+    eventually("the first attempt fails", || (lb.field("n1", "econ") != "0").then_some(()));
+
+    // The response takes longer than a stop gives a post that only waits.
+    fake.revive(|_| {
+        tocsin_testkit::pause(Duration::from_secs(2));
+        ok("")
+    });
+    eventually("the attempt begins", || fake.seen().pop());
+
+    lb.stop();
+    assert_eq!(post.reply(false).status, 200);
+}
+
+/// With one look for room in each round, the last posts would miss their deadline.
+#[test]
+fn a_backlog_drains_through_a_server_with_one_connection() {
+    let fake = dead();
+    let mut config = patient(&[&fake]);
+    config.backends[0].servers[0].check = false;
+    config.backends[0].servers[0].maxconn = 1;
+    config.backends[0].alerts.mode = AlertMode::Balance;
+    config.backends[0].alerts.deadline = Duration::from_secs(50);
+    let lb = Lb::start(config);
+
+    let posts = [(); 80].map(|()| begin_post(&lb, "[]"));
+    fake.revive(|_| {
+        tocsin_testkit::pause(Duration::from_millis(100));
+        ok("")
+    });
+
+    assert_eq!(posts.map(|mut post| post.reply(false).status), [200; 80]);
+}
+
+#[test]
 fn an_abandoned_attempt_is_reset() {
     for mode in MODES {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -26,7 +26,7 @@ use repair::Repaired;
 pub use scalar::{Resolved, Scalar};
 pub use section::{Field, Reading, Report, Section};
 pub use show::Value;
-pub use variables::Expanded;
+pub use variables::{Expanded, is_placeholder};
 
 use crate::mistake::{Mistake, Mistakes, Place};
 

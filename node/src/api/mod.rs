@@ -5,6 +5,7 @@ mod alerts;
 mod arrival;
 mod cluster;
 mod error;
+mod export;
 mod filter;
 mod groups;
 mod health;
@@ -27,6 +28,7 @@ mod wire;
 
 pub(crate) use alerts::LimitReached;
 pub(crate) use error::{ApiError, plain_response, unauthorized};
+pub use export::exported_silences;
 pub(crate) use history::period_of;
 pub use original::for_all_versions;
 pub(crate) use outside::{alerts_of, json_text, link_and_moment, silence_input, silence_of};

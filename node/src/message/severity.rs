@@ -9,7 +9,8 @@ pub(crate) const CRITICAL_RANK_MAX: u8 = 1;
 
 /// Rank of a value of the label `severity`: 0 is the most severe, 4 is unknown.
 /// Source: common collections of alerting rules.
-pub(crate) fn severity_rank(word: &str) -> u8 {
+#[must_use]
+pub fn severity_rank(word: &str) -> u8 {
     match word.to_ascii_lowercase().as_str() {
         "critical" | "crit" | "page" | "emergency" | "disaster" | "fatal" | "p1" | "sev1" => 0,
         "error" | "high" | "major" | "p2" | "sev2" => 1,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tocsin_core::label::Labels;
+use tocsin_core::matcher::MatchOp;
 use tocsin_core::route::{Route, Routes};
 use tocsin_node::config::Config;
 
@@ -38,20 +39,23 @@ fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a st
         };
 
         matching.insert(index);
-        if routes.get(last).is_some_and(|child| child.continues && !is_team_root(child, route)) {
+        if routes.get(last).is_some_and(|child| child.continues && !is_team_root(child)) {
             skipped.insert(&*route.receiver);
         }
     }
     &skipped - &notified
 }
 
-/// Team files and prometheus-operator add `continue` themselves, and prefix their receivers' names.
-fn is_team_root(route: &Route, parent: &Route) -> bool {
-    route.receiver.contains('/') && !parent.receiver.contains('/')
+/// Team files and prometheus-operator add `continue` themselves. Both match on the name of the team
+/// or namespace, and prefix the receivers with that name. A shown configuration has no other mark.
+fn is_team_root(route: &Route) -> bool {
+    let Some((team, _)) = route.receiver.split_once('/') else { return false };
+    route.matchers.iter().any(|matcher| matcher.op() == MatchOp::Equal && matcher.value() == team)
 }
 
 #[cfg(test)]
 mod tests {
+    use tocsin_core::matcher::{Matcher, Matchers};
     use tocsin_core::route::RouteSpec;
 
     use super::*;
@@ -63,17 +67,23 @@ mod tests {
     #[test]
     fn only_a_continue_that_leads_nowhere_is_explained() {
         let leaf = |receiver, continues| route(receiver, continues, Vec::new());
+        let team = RouteSpec {
+            matchers: Matchers(vec![Matcher::equal("team", "db")]),
+            ..route("db/chat", true, vec![leaf("db/pager", true)])
+        };
+        let labels = Labels::new([("team", "db")]);
 
         for (children, expected) in [
             (vec![leaf("pager", true)], &["chat"][..]),
             (vec![leaf("pager", false)], &[]),
-            (vec![route("db/chat", true, vec![leaf("db/pager", true)])], &["db/chat"]),
+            (vec![team], &["db/chat"]),
+            (vec![leaf("pager-24/7", true)], &["chat"]),
             (vec![leaf("pager", true), leaf("mail", false)], &[]),
             (vec![leaf("chat", true), leaf("pager", true)], &[]),
             (vec![route("team", true, vec![leaf("pager", true)])], &["chat", "team"]),
         ] {
             let routes = Routes::new(route("chat", false, children)).unwrap();
-            assert_eq!(Vec::from_iter(skipped_receivers(&routes, &Labels::default())), expected);
+            assert_eq!(Vec::from_iter(skipped_receivers(&routes, &labels)), expected);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use futures_util::{StreamExt as _, stream};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::value::RawValue;
+use tocsin_node::exported_silences;
 use tocsin_service::yaml;
 
 use crate::amtool::cli::SilenceImportFlags;
@@ -35,8 +35,8 @@ pub(in crate::amtool) async fn run(
     }
     let text = read(flags.file.as_deref())?;
     let client = context.client().await?;
-    // Nothing is posted of a file that is no array; of one that ends early, what was read.
-    let (silences, broken) = elements(&text);
+    // As with Alertmanager's amtool, the silences before a syntax error are posted.
+    let (silences, broken) = exported_silences(&text);
     let posts = silences.iter().map(|text| post(text, flags.force, &client));
     let mut posts = stream::iter(posts).buffer_unordered(flags.worker);
     let (mut ids, mut failed) = (Vec::new(), 0);
@@ -73,57 +73,6 @@ fn read(file: Option<&Path>) -> Result<String, Failure> {
 
     let name = file.map_or_else(|| "standard input".to_owned(), |file| file.display().to_string());
     bytes.and_then(yaml::decode).map_err(|error| format!("read {name}: {}", reason(&error)).into())
-}
-
-/// The elements of one or more exports up to the first syntax error, and that error.
-fn elements(text: &str) -> (Vec<&str>, Option<String>) {
-    // Each of several concatenated files may have a byte order mark.
-    let is_gap = |c: char| c.is_whitespace() || c == '\u{feff}';
-    let mut rest = text.trim_start_matches(is_gap);
-    let mut found = Vec::new();
-
-    loop {
-        if let Err(why) = read_export(&mut rest, &mut found) {
-            let line = 1 + text[..text.len() - rest.len()].matches('\n').count();
-            return (found, Some(format!("line {line}: {why}")));
-        }
-
-        rest = rest.trim_start_matches(is_gap);
-        if rest.is_empty() {
-            return (found, None);
-        }
-    }
-}
-
-/// Reads a JSON array or `null`. Leaves `rest` behind it, or at the error.
-fn read_export<'a>(rest: &mut &'a str, found: &mut Vec<&'a str>) -> Result<(), String> {
-    if skip(rest, "null") {
-        return Ok(());
-    }
-    if !skip(rest, "[") {
-        return Err(
-            "expected a JSON array of silences, as written by `silence query -o json`".to_owned()
-        );
-    }
-
-    while !skip(rest, "]") {
-        let mut values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
-        let value = values.next().ok_or("the array is not closed")?;
-        found
-            .push(value.map_err(|error| format!("{error} of the silence that starts here"))?.get());
-
-        *rest = &rest[values.byte_offset()..];
-        if !skip(rest, ",") && !rest.starts_with(']') {
-            return Err("expected a comma or the end of the array".to_owned());
-        }
-    }
-    Ok(())
-}
-
-/// Skips white space, and `token` if it follows.
-fn skip(rest: &mut &str, token: &str) -> bool {
-    *rest = rest.trim_start();
-    rest.strip_prefix(token).map(|after| *rest = after).is_some()
 }
 
 /// Posts one and tells its id; with an id that the server does not know it is a new one.
@@ -204,32 +153,5 @@ mod tests {
         let Kept { id, terms } = json::read(text.as_bytes()).unwrap();
         assert_eq!((&*id, &*terms.comment, &*terms.created_by), ("", "c", "bob"));
         assert_eq!(terms.matchers[0].to_string(), r#"a="b""#);
-    }
-
-    #[track_caller]
-    fn check(text: &str, expected: &[&str], good: bool) {
-        let (found, broken) = elements(text);
-        assert_eq!((found.as_slice(), broken.is_none()), (expected, good), "{text}: {broken:?}");
-    }
-
-    #[test]
-    fn what_stands_before_a_break_is_still_found() {
-        check("[]", &[], true);
-        check(" null\n", &[], true);
-        check("null x", &[], false);
-        check(" [ {\"a\": [1]} , {} ] ", &["{\"a\": [1]}", "{}"], true);
-        check("[{}, {", &["{}"], false);
-        check("[{} {}]", &["{}"], false);
-        check("[{},", &["{}"], false);
-        check("{}", &[], false);
-        check("", &[], false);
-        check("nonsense", &[], false);
-    }
-
-    #[test]
-    fn exports_may_be_concatenated_and_have_byte_order_marks() {
-        check("\u{feff}[1]\r\n\u{feff}[2,3]null\n[][4]\n", &["1", "2", "3", "4"], true);
-        check("\u{feff}", &[], false);
-        assert!(elements("[1]\n\n,[2]").1.unwrap().starts_with("line 3: expected a JSON array"));
     }
 }

@@ -127,6 +127,33 @@ fn a_lost_integration_is_a_change_with_or_without_known_alerts() {
 }
 
 #[test]
+fn any_word_for_critical_comes_first() {
+    let config = |name| {
+        format!(
+            "route: {{receiver: {name}}}\nreceivers: [name: a, {{name: b, webhook_configs: [url: 'http://a/']}}]"
+        )
+    };
+    let alerts = json!([
+        {"labels": {"alertname": "A", "severity": "warning"}},
+        {"labels": {"alertname": "B", "severity": "P1"}},
+    ]);
+
+    check(&offline(&config("a"), &config("b"), &alerts), OFFLINE, 1, "Newly notified: b\n  B{");
+}
+
+#[test]
+fn a_fallback_that_no_route_names_can_lose_an_integration() {
+    let config = |hook: &str| {
+        format!(
+            "route: {{receiver: a}}\nreceivers: [name: a, {{name: b, webhook_configs: [{hook}]}}]"
+        )
+    };
+
+    let node = offline(&config("url: 'http://a/'"), &config(""), &json!([alerts()[0]]));
+    check(&node, OFFLINE, 1, "No longer notified: b by webhook");
+}
+
+#[test]
 fn secret_file_in_another_directory_is_a_change() {
     let old = CONFIG.replace("routing_key: hunter2", "routing_key_file: /secrets/prod/key");
     let node = offline(&old, &old.replace("prod", "test"), &alerts());

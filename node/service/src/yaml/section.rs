@@ -852,7 +852,7 @@ mod tests {
     #[test]
     fn ordinary_unknown_keys_are_named() {
         for text in ["alerting:", "enable_http2: true", "k8s_app: a", "customfield_10001: a"] {
-            let expected = format!("t.yml:1:1: {}: unknown key", before_colon(text));
+            let expected = format!("t.yml:1:1: {}: unknown key", super::before_colon(text));
             check(text, |_| false, &[&expected]);
         }
     }

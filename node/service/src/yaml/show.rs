@@ -29,6 +29,24 @@ pub enum Value {
     Map(Vec<(String, Value)>),
 }
 
+impl Value {
+    /// The value of a key; null if the key is absent, or if this is no mapping.
+    #[must_use]
+    pub fn get(&self, key: &str) -> &Self {
+        let Self::Map(entries) = self else { return &Self::Null };
+        entries.iter().find(|(name, _)| name == key).map_or(&Self::Null, |(_, value)| value)
+    }
+
+    /// The text of a scalar that was read from a file.
+    #[must_use]
+    pub fn text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) | Self::Plain(text) => Some(text),
+            _ => None,
+        }
+    }
+}
+
 impl From<&str> for Value {
     fn from(text: &str) -> Self {
         Self::Text(text.to_owned())

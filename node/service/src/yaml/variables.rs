@@ -13,6 +13,10 @@ const NESTED_MAX: usize = 8;
 /// Shorter values are part of many texts by chance; they are hidden where they stand alone.
 const DISTINCT_BYTES: usize = 4;
 
+const HIDDEN_URL: &str = "https://secret.invalid/";
+const HIDDEN_ADDRESS: &str = "secret.invalid:1";
+const HIDDEN_NUMBER: i64 = 999_999_999;
+
 /// Finds a variable, as [`std::env::var`].
 type Environment<'a> = &'a dyn Fn(&str) -> Result<String, VarError>;
 
@@ -144,6 +148,12 @@ fn is_choice(key: &str, value: &Value) -> bool {
         && (DURATIONS.contains(&key) || WORDS.contains(&key))
 }
 
+/// Whether a text of a shown configuration stands for a secret or for the value of a variable.
+#[must_use]
+pub fn is_placeholder(text: &str) -> bool {
+    [HIDDEN, HIDDEN_URL, HIDDEN_ADDRESS].contains(&text) || text.parse() == Ok(HIDDEN_NUMBER)
+}
+
 /// Grafana reads the shown configuration with Alertmanager's parser, which checks types.
 fn placeholder(value: &Value) -> Value {
     let is_port = |port: &str| {
@@ -151,11 +161,11 @@ fn placeholder(value: &Value) -> Value {
     };
 
     match value {
-        Value::Int(_) | Value::Unsigned(_) => Value::Int(999_999_999),
+        Value::Int(_) | Value::Unsigned(_) => Value::Int(HIDDEN_NUMBER),
         Value::Float(_) => Value::Float(1.0),
-        Value::Text(text) if text.contains("://") => "https://secret.invalid/".into(),
+        Value::Text(text) if text.contains("://") => HIDDEN_URL.into(),
         Value::Text(text) if text.rsplit_once(':').is_some_and(|(_, port)| is_port(port)) => {
-            "secret.invalid:1".into()
+            HIDDEN_ADDRESS.into()
         }
         _ => HIDDEN.into(),
     }
@@ -348,6 +358,18 @@ mod tests {
             assert_eq!(said(written), format!("f:1:4: {}", BadVariable::Syntax));
         }
         assert!(said(&("${B:-".repeat(999) + &"}".repeat(999))).contains("nested"));
+    }
+
+    /// Each shown value is searched for each part, so one part for each text would be quadratic.
+    #[test]
+    fn texts_that_share_a_variable_are_hidden_by_one_search() {
+        let urls = Vec::from_iter((0..100).map(|number| format!("'http://a/${{PIN}}/{number}'")));
+        let document = document(&format!("[{}]", urls.join(", "))).unwrap();
+        assert_eq!(Vec::from_iter(&document.expanded().parts), ["0123"]);
+
+        let mut derived = Value::from("http://a/0123/99/suffix");
+        document.expanded().hide(&mut derived);
+        assert_eq!(derived, HIDDEN_URL.into());
     }
 
     #[test]

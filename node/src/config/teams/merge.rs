@@ -90,7 +90,7 @@ pub(super) fn plain_file(main: &Main, teams: &[&CheckedTeam]) -> String {
     let mut flags = Vec::new();
 
     for team in teams {
-        let patterns = items(&team.content, "templates").iter().filter_map(text);
+        let patterns = items(&team.content, "templates").iter().filter_map(Value::text);
         let paths = patterns.filter_map(|pattern| team.version.locate(pattern));
         list(&mut root, "templates")
             .extend(paths.map(|path| Value::Text(path.display().to_string())));
@@ -132,7 +132,7 @@ fn merged(main: &Main, teams: &[&CheckedTeam]) -> Value {
         let CheckedTeam { version, content, .. } = team;
         let scope = Value::Text(Matcher::equal(&*main.label, &*version.name).to_string());
 
-        let mut route = find(content, "route").cloned().unwrap_or(Value::Null);
+        let mut route = content.get("route").clone();
         qualify_route(&mut route, version);
         list(&mut route, "matchers").push(scope.clone());
         *entry(&mut route, "continue") = Value::Bool(true);
@@ -195,21 +195,9 @@ fn qualify_key(mapping: &mut Value, key: &str, version: &Version) {
 }
 
 fn qualify(name: &mut Value, version: &Version) {
-    if let Some(text) = text(name).filter(|text| !text.is_empty()) {
+    if let Some(text) = name.text().filter(|text| !text.is_empty()) {
         *name = Value::Text(version.qualified(text));
     }
-}
-
-fn text(value: &Value) -> Option<&str> {
-    match value {
-        Value::Text(text) | Value::Plain(text) => Some(text),
-        _ => None,
-    }
-}
-
-fn find<'a>(mapping: &'a Value, key: &str) -> Option<&'a Value> {
-    let Value::Map(entries) = mapping else { return None };
-    entries.iter().find(|(name, _)| name == key).map(|(_, value)| value)
 }
 
 fn find_mut<'a>(mapping: &'a mut Value, key: &str) -> Option<&'a mut Value> {
@@ -218,8 +206,8 @@ fn find_mut<'a>(mapping: &'a mut Value, key: &str) -> Option<&'a mut Value> {
 }
 
 fn items<'a>(mapping: &'a Value, key: &str) -> &'a [Value] {
-    match find(mapping, key) {
-        Some(Value::List(items)) => items,
+    match mapping.get(key) {
+        Value::List(items) => items,
         _ => &[],
     }
 }

@@ -201,7 +201,7 @@ async fn only_a_failure_for_all_alerts_is_an_objection() {
 
     let hidden =
         "email_configs: [{to: '{{ .CommonLabels.to }}', from: a@x.org, smarthost: 'x:mail'}]";
-    assert_eq!(objection(hidden).await.unwrap(), "smarthost: unknown port \"mail\"");
+    assert_eq!(objection(hidden).await.unwrap(), "smarthost: unknown port; expected host:port");
 }
 
 #[tokio::test]

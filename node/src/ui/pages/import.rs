@@ -7,12 +7,11 @@ use askama::Template;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use jiff::Timestamp;
-use serde_json::Value;
 use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::{self, SilenceInput, State};
 use tocsin_service::web::Body;
 
-use crate::api::silence_input;
+use crate::api::{exported_silences, silence_input};
 use crate::app::{App, HttpRequest, Query};
 use crate::ui::parts::frame::{Frame, error, page_with, see_other};
 use crate::ui::parts::when::When;
@@ -103,32 +102,10 @@ pub(crate) async fn post(
     show(app, request, text, Some(found), status)
 }
 
-/// The silences of one or more exports, each of which may have a byte order mark.
-fn exported(text: &str) -> Result<Vec<Value>, String> {
-    const NO_LIST: &str = "This is not a list of silences";
-
-    // No line of JSON begins inside a string.
-    let text = text.trim_start_matches('\u{feff}').replace("\n\u{feff}", "\n");
-    if text.is_empty() {
-        return Err(NO_LIST.to_owned());
-    }
-
-    let mut silences = Vec::new();
-    for export in serde_json::Deserializer::from_str(&text).into_iter() {
-        match export.map_err(|error| error.to_string())? {
-            Value::Array(list) => silences.extend(list),
-            one @ Value::Object(_) => silences.push(one),
-            Value::Null => {}
-            _ => return Err(NO_LIST.to_owned()),
-        }
-    }
-    Ok(silences)
-}
-
 fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
-    let list = match exported(text) {
-        Ok(list) => list,
-        Err(mistake) => return ImportedText { mistake, ..ImportedText::default() },
+    let list = match exported_silences(text) {
+        (list, None) => list,
+        (_, Some(mistake)) => return ImportedText { mistake, ..ImportedText::default() },
     };
     if list.len() > SILENCES_MAX {
         let mistake =
@@ -156,13 +133,8 @@ fn look(app: &App, request: &HttpRequest<'_>, text: &str) -> ImportedText {
     found
 }
 
-fn read(
-    app: &App,
-    request: &HttpRequest<'_>,
-    number: usize,
-    value: &Value,
-) -> Result<Ready, String> {
-    let mut input = silence_input(&value.to_string())?;
+fn read(app: &App, request: &HttpRequest<'_>, number: usize, json: &str) -> Result<Ready, String> {
+    let mut input = silence_input(json)?;
     input.id = "".into();
     if let Some(name) = request.vouched_creator() {
         input.created_by = name.into();
@@ -209,16 +181,4 @@ fn show(
     let ImportedText { mistake, ready, ended, known, wrong, .. } = found.unwrap_or_default();
     let f = Frame::new(app, request, "form", "cluster");
     page_with(request, status, &ImportPage { f, text, mistake, looked, ready, ended, known, wrong })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn exports_may_be_concatenated_and_have_byte_order_marks() {
-        assert_eq!(exported("\u{feff}[{}]\r\n\u{feff}[{},{}] null {}").unwrap().len(), 4);
-        assert!(exported("[{}]\n]").unwrap_err().contains("line 2"));
-        assert!(exported("").is_err());
-    }
 }

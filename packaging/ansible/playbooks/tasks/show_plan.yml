@@ -19,6 +19,9 @@
 - name: Show the result of config routes diff
   ansible.builtin.debug:
     msg: >-
-      {{ tocsin_node_plans | map(attribute='routes') | select | first
-      | default('The routes could not be compared, because no running node responded.') }}
+      {{ tocsin_node_plans | map(attribute='routes', default='') | select | first
+      | default('The routes could not be compared: ' ~ tocsin_reasons | unique | join('; ')) }}
+  vars:
+    tocsin_reasons: >-
+      {{ tocsin_node_plans | map(attribute='routes_problem', default='the package is missing or too old') | list }}
   run_once: true

@@ -66,8 +66,8 @@ def plan(service: Json, address: str, balancers: Dict[str, str], compare_routes:
         running = present["lb"] if is_running else {}
         return {**result, **balancer_facts(wanted, running, future["lb"], address)}
 
-    routes = routes_diff(wanted, future, wrapper, address) if compare_routes else []
-    return {**result, "routes": routes, **node_facts(wanted, present, future, address, balancers)}
+    routes = routes_diff(wanted, future, wrapper, address) if compare_routes else {}
+    return {**result, **routes, **node_facts(wanted, present, future, address, balancers)}
 
 
 def keeps_firewall_restricted(service: Service) -> bool:
@@ -216,8 +216,8 @@ def node_facts(
     }
 
 
-def routes_diff(service: Service, future: Json, wrapper: List[object], address: str) -> List[str]:
-    """Empty if the node cannot be asked."""
+def routes_diff(service: Service, future: Json, wrapper: List[object], address: str) -> Json:
+    """The lines of the diff, or the reason why the node cannot be asked."""
     flags = [flag for flag in future["flags"] if flag.partition("=")[0] in READING_FLAGS]
     features = flag_value(future, "enable-feature").split(",")
     flags += [f"--enable-feature={mode}" for mode in MATCHER_MODES if mode in features]
@@ -226,16 +226,19 @@ def routes_diff(service: Service, future: Json, wrapper: List[object], address: 
     try:
         node = contact.find("node", address)
         if node is None:
-            return []
+            state = "gives no health report" if unit.is_running("node") else "is not running"
+            return {"routes_problem": f"tocsin-node {state}"}
 
         command = [*wrapper, "env", "-C", CONFIG, service.program, "amtool", *node.amtool_options()]
         command += ["--no-version-check", "--output=simple", "config", "routes", "diff", file]
         done = run([*command, *flags], variables=future["environment"])
-    except Failure:
-        return []
+    except Failure as failure:
+        reason = without_variable_values(str(failure), service.present_settings(), future)
+        return {"routes_problem": reason}
 
     text = done.stdout + without_excerpts(done.stderr)
-    return without_variable_values(text, service.present_settings(), future).splitlines()
+    text = without_variable_values(text, service.present_settings(), future)
+    return {"routes": text.splitlines()}
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tocsin_core::label::Labels;
 use tocsin_core::time;
+use tocsin_node::message::severity_rank;
 use tocsin_service::yaml;
 
 use crate::amtool::client::Client;
@@ -49,7 +50,7 @@ struct Event {
 
 impl KnownAlert {
     pub(super) fn is_critical(&self) -> bool {
-        self.labels.get("severity").eq_ignore_ascii_case("critical")
+        severity_rank(self.labels.get("severity")) == 0
     }
 }
 

@@ -5,14 +5,10 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
 use tocsin_node::config::SchemaPlace;
-use tocsin_service::secret::HIDDEN;
-use tocsin_service::yaml::Value;
+use tocsin_service::yaml::{Value, is_placeholder};
 
 use super::inhibitions;
 use super::side::Side;
-
-/// What a configuration shows for secrets and for the values of variables.
-const MASKS: [&str; 4] = [HIDDEN, "https://secret.invalid/", "secret.invalid:1", "999999999"];
 
 /// Built-in templates as older Alertmanagers show them, and as they are today.
 const FORMER_DEFAULTS: &[(&str, &str)] = &[
@@ -86,10 +82,10 @@ fn blocks<'a>(root: &'a Value, section: &str) -> BTreeMap<Option<&'a str>, &'a V
     let mut found = BTreeMap::new();
 
     for key in older_name.into_iter().chain([section]) {
-        match get(root, key) {
+        match root.get(key) {
             Value::Null => {}
             Value::List(items) => {
-                found.extend(items.iter().map(|item| (text(get(item, "name")), item)));
+                found.extend(items.iter().map(|item| (item.get("name").text(), item)));
             }
             block => found.extend([(None, block)]),
         }
@@ -128,7 +124,7 @@ impl Comparison<'_> {
                 let keys = old_entries.iter().chain(new_entries).map(|(key, _)| key);
                 let below = |key: &String| {
                     let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-                    self.changed_keys(get(old, key), get(new, key), &path, place.below(key))
+                    self.changed_keys(old.get(key), new.get(key), &path, place.below(key))
                 };
                 BTreeSet::from_iter(keys).into_iter().flat_map(below).collect()
             }
@@ -143,12 +139,12 @@ impl Comparison<'_> {
     }
 
     fn may_be_equal(&self, old: &Value, new: &Value, place: SchemaPlace) -> bool {
-        let (Some(old), Some(new)) = (text(old), text(new)) else {
-            return *old == Value::Null && text(new) == Some("");
+        let (Some(old), Some(new)) = (old.text(), new.text()) else {
+            return *old == Value::Null && new.text() == Some("");
         };
 
-        MASKS.contains(&old)
-            || MASKS.contains(&new)
+        is_placeholder(old)
+            || is_placeholder(new)
             || FORMER_DEFAULTS.contains(&(old, new))
             || (place == SchemaPlace::Path && self.is_same_file(old.as_ref(), new.as_ref()))
     }
@@ -164,17 +160,5 @@ impl Comparison<'_> {
 
             rest.file_name().is_some() && old.ends_with(rest)
         })
-    }
-}
-
-fn get<'a>(mapping: &'a Value, key: &str) -> &'a Value {
-    let Value::Map(entries) = mapping else { return &Value::Null };
-    entries.iter().find(|(name, _)| name == key).map_or(&Value::Null, |(_, value)| value)
-}
-
-fn text(value: &Value) -> Option<&str> {
-    match value {
-        Value::Text(text) | Value::Plain(text) => Some(text),
-        _ => None,
     }
 }

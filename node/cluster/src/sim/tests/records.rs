@@ -257,3 +257,25 @@ fn a_node_whose_disk_failed_is_ready_only_if_no_other_is_better() {
         }
     });
 }
+
+/// The clock moves in uneven steps, so that timers fire late by varying amounts, as on a real host.
+#[test]
+fn no_periodic_sync_is_put_off_by_a_late_timer() {
+    each_seed(1, |seed| async move {
+        let mut sim = Sim::new(seed, 2).await;
+        sim.recover().await;
+        sleep(Duration::from_secs(10)).await;
+
+        let runs = Arc::clone(&sim.node(0).cluster.core.counts.sync_runs);
+        let mut times = Vec::new();
+        while times.len() < 8 {
+            let before = runs.get();
+            tokio::time::advance(Duration::from_millis(1 + sim.random.below(20))).await;
+            times.extend((runs.get() > before).then(|| sim.begun.elapsed()));
+            assert!(sim.begun.elapsed() < Duration::from_secs(900), "{times:?}");
+        }
+
+        let longest = crate::Options::default().pushpull_interval + Duration::from_secs(1);
+        assert!(times.windows(2).all(|pair| pair[1] - pair[0] < longest), "{times:?}");
+    });
+}

@@ -191,6 +191,24 @@ fn only_a_reload_that_can_list_the_directory_removes_the_last_team() {
 }
 
 #[test]
+fn a_removed_team_whose_file_returns_broken_gets_its_last_version() {
+    let site = Site::new();
+    site.write("teams/web.yml", "route: {receiver: a}\nreceivers: [{name: a}]");
+    let stored = site.load(&Earlier::None).unwrap().teams.in_use;
+
+    std::fs::remove_file(site.0.path().join("teams/db.yml")).unwrap();
+    let started = site.load(&Earlier::Copies(stored)).unwrap();
+    assert_eq!(receivers(&started, &[("team", "db")]), "ops");
+
+    let earlier = Earlier::InUse { versions: started.teams.last_valid(), held: Vec::new() };
+    let reloaded = || receivers(&site.load(&earlier).unwrap(), &[("team", "db")]);
+    assert_eq!(reloaded(), "ops");
+
+    site.write("teams/db.yml", "route: [");
+    assert_eq!(reloaded(), "db/chat");
+}
+
+#[test]
 fn a_start_removes_only_an_absent_file_beside_that_of_another_stored_team() {
     const TEAM: &str = "route: {receiver: a}\nreceivers: [{name: a}]";
     let site = Site::new();

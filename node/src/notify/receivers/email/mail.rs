@@ -66,23 +66,11 @@ fn parts(text: Option<&str>, html: Option<&str>) -> MultiPart {
             let part = SinglePart::builder()
                 .header(ContentTransferEncoding::QuotedPrintable)
                 .header(kind)
-                .body(with_crlf(body));
+                .body(body.to_owned());
             parts = parts.singlepart(part);
         }
     }
     parts
-}
-
-/// The mail library would insert each missing CR on its own, which takes quadratic time.
-fn with_crlf(text: &str) -> String {
-    let mut converted = String::with_capacity(text.len() + text.matches('\n').count());
-    for line in text.split_inclusive('\n') {
-        match line.strip_suffix('\n') {
-            Some(content) if !content.ends_with('\r') => converted.extend([content, "\r\n"]),
-            _ => converted.push_str(line),
-        }
-    }
-    converted
 }
 
 fn boundary() -> String {
@@ -241,10 +229,5 @@ mod tests {
         assert!(mail.contains("t=C3=A4xt"), "{mail}");
         assert!(!mail.contains("text/html"), "{mail}");
         assert!(!mail.replace("\r\n", "").contains('\n'), "bare line feed in {mail}");
-    }
-
-    #[test]
-    fn the_library_has_no_line_end_to_convert() {
-        assert_eq!(with_crlf("\na\r\nb\n\nc\rd"), "\r\na\r\nb\r\n\r\nc\rd");
     }
 }
