@@ -125,12 +125,14 @@ impl Ledger {
     }
 
     /// Makes this ledger of a fallback owe the members that `failed` could not deliver. Each
-    /// member comes with the time of the first post since it last began to fire.
+    /// member comes with the time of the first post since it last began to fire. `tick` is when the
+    /// last flush was due.
     pub fn owe_failed(
         &mut self,
         failed: &Self,
         members: &[(MemberState, Timestamp)],
         cause: &str,
+        tick: Timestamp,
         moment: Moment,
     ) {
         let failing_since =
@@ -143,10 +145,17 @@ impl Ledger {
             // A resolved alert stays owed to the failed integration after the fallback has had it.
             let has_had = |row: &Row| row.opened > debt && !is_of_earlier_episode(row);
 
-            // A peer that holds no expiries may have resolved a held alert, and would send each new
-            // debt as another catch-up.
+            // A peer may see an expiry first, by its clock or because it holds no expiries. That
+            // peer would send each new debt at once, as a catch-up and another resolution.
             let is_over = member.has_ended() || matches!(member.status, Status::Held(_));
-            let is_covered = |row: &Row| row.is_owed() || (is_over && has_had(row));
+            let is_just_resolved = |row: &Row| {
+                !row.is_open()
+                    && row.opened > Moment::at(*received_at)
+                    && row.episode >= Moment::at(tick)
+            };
+
+            let is_covered =
+                |row: &Row| row.is_owed() || (has_had(row) && (is_over || is_just_resolved(row)));
             if !self.rows.get(&member.hash).is_some_and(is_covered) {
                 self.update(member.hash, moment, Row::owe);
             }

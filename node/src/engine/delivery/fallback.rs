@@ -33,6 +33,7 @@ struct FailedIntegration {
     /// The members that go to the fallback; see [`Ledger::owe_failed`].
     members: Vec<(MemberState, Timestamp)>,
     cause: String,
+    tick: Timestamp,
 }
 
 impl Watch {
@@ -58,10 +59,10 @@ impl Watch {
     /// Records in the fallback's ledger that it is owed what has failed.
     pub(super) fn hand_over(&self, flush: &Flush, fallback: &ActiveIntegration) {
         let Flush { shared, route, .. } = flush;
-        for FailedIntegration { ledger, members, cause } in &self.failed {
+        for FailedIntegration { ledger, members, cause, tick } in &self.failed {
             let mut view = flush.ledger(fallback);
             let moment = shared.next_moment();
-            view.ledger.owe_failed(ledger, members, cause, moment);
+            view.ledger.owe_failed(ledger, members, cause, *tick, moment);
             view.save(shared, route);
         }
     }
@@ -104,7 +105,12 @@ impl Watch {
         });
         let members = group.members.iter().filter(|member| failed.contains(&member.hash));
         let members = members.filter_map(|member| Some((*member, *received.get(&member.hash)?)));
-        self.failed.push(FailedIntegration { ledger, members: members.collect(), cause });
+        self.failed.push(FailedIntegration {
+            ledger,
+            members: members.collect(),
+            cause,
+            tick: group.tick,
+        });
     }
 }
 

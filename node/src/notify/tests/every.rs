@@ -216,7 +216,7 @@ async fn a_null_in_an_answer_is_a_member_that_is_not_set() {
 #[tokio::test]
 async fn an_unknown_refusal_shows_its_status_and_its_scrubbed_body() {
     for sample in SAMPLES.iter().copied().flatten() {
-        for (status, body) in [(400, "blocked SECRET"), (502, r#"{"gateway": "blocked"}"#)] {
+        for (status, body) in [(400, "blocked 1:SECRET/1"), (502, r#"{"gateway": "blocked"}"#)] {
             let service = sample.service(vec![Reply::text(status, body)], false).await;
             let error = send(&service.notifier, &firing()).await.unwrap_err();
 
@@ -227,8 +227,9 @@ async fn an_unknown_refusal_shows_its_status_and_its_scrubbed_body() {
                 "{text}"
             );
 
-            // That sample has no secret.
-            assert!(!text.contains("SECRET") || sample.name == "slack update", "{text}");
+            // SNS only signs with its secret, so no response can repeat the secret.
+            let has_secret = ["SECRET", " URL"].iter().any(|word| sample.config.contains(word));
+            assert!(!text.contains("SECRET") || !has_secret || sample.name == "sns", "{text}");
         }
     }
 }

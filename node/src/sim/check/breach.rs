@@ -10,6 +10,8 @@ use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
 const AFTERMATH_MIN: Ms = 90 * SECOND;
 /// `--cluster.peer-timeout`.
 const PEER_TIMEOUT: Ms = 15 * SECOND;
+/// The ends of a cut link get each other's records at this interval.
+const SPLIT_SYNC: Ms = 2 * SECOND;
 /// More duplicates in one stream are a loop, even under a fault that lasts for the whole run.
 const DUPLICATES_MAX: usize = 5;
 
@@ -137,7 +139,7 @@ impl Stream<'_> {
         if is_gross || is_loop { Verdict::Gross } else { under_faults }
     }
 
-    /// How far beyond its deadline a message may be, by the limits in docs/dev/delivery.md.
+    /// How far beyond its deadline a message may be, by the guarantees and docs/dev/delivery.md.
     fn stated_lateness(&self, finding: &Finding) -> Ms {
         let is_repeat = finding.breach == Breach::MissedRepeat;
         let interval = self.route.group_interval;
@@ -153,6 +155,7 @@ impl Stream<'_> {
                     turns
                 }
                 FaultKind::Partition { is_one_way: true, .. } if lasts(interval) => interval,
+                FaultKind::CutLink { .. } if lasts(interval) => SPLIT_SYNC,
                 _ => 0,
             }
         };

@@ -4,7 +4,9 @@ use super::scripts::{down, firing, post, receiver};
 use super::{plain, seconds};
 use crate::sim::check::{Breach, Verdict, Violation, check};
 use crate::sim::run::run;
-use crate::sim::scenario::{Behaviour, MINUTE, Ms, SECOND, Scenario, Silence, Target};
+use crate::sim::scenario::{
+    Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scenario, Silence, Target,
+};
 use crate::sim::trace::{Call, DropReport, Request, Trace};
 
 /// Runs a scenario, which must be clean, and checks it again after the tampering.
@@ -231,4 +233,39 @@ fn a_past_fault_excuses_a_few_duplicates_but_no_delay() {
     assert_eq!(verdicts(true, &repeat_often), [Verdict::Gross; 6]);
 
     assert_eq!(verdicts(true, &|trace| trace.requests.clear()), [Verdict::Harm]);
+}
+
+#[test]
+fn a_node_whose_connections_are_refused_excuses_only_missed_turns() {
+    for (delay, expected) in [(4, &[][..]), (7, &[Verdict::Gross])] {
+        let mut scenario = firing(3, 1, MINUTE);
+        let behaviour = Behaviour::RefuseConnections;
+        let kind = FaultKind::Receiver { endpoint: 0, only_node: Some(0), behaviour };
+        scenario.faults.push(Fault { during: seconds(0, 120), kind });
+
+        let found = violations(scenario, |_, trace| trace.requests[0].at += delay * SECOND);
+        assert_eq!(Vec::from_iter(found.iter().map(|one| one.verdict)), expected, "{delay} s");
+    }
+}
+
+/// Both ends send 12 s after the cut.
+#[test]
+fn a_cut_link_excuses_a_duplicate_only_while_that_endpoint_fails() {
+    for (endpoint, until, is_excused) in [(0, 60, true), (0, 5, false), (1, 60, false)] {
+        let mut scenario = firing(3, 1, MINUTE);
+        scenario.config.endpoints.push(scenario.config.endpoints[0].clone());
+        let behaviour = Behaviour::RefuseConnections;
+        let failure = FaultKind::Receiver { endpoint, only_node: Some(2), behaviour };
+        scenario.faults = vec![
+            Fault { during: seconds(0, until), kind: failure },
+            Fault { during: seconds(10, 100), kind: FaultKind::CutLink { ends: [0, 1] } },
+        ];
+
+        let found = violations(scenario, |_, trace| {
+            let first = trace.requests.iter().find(|one| one.endpoint == 0).unwrap().clone();
+            trace.requests.retain(|one| one.endpoint != 0);
+            trace.requests.extend([0, 1].map(|node| Request { node, ..first.clone() }));
+        });
+        assert_eq!(found.is_empty(), is_excused, "{endpoint}, {until}: {found:?}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Scripted scenarios for what starts a fallback in a cluster, and when.
 
 use super::scripts::{delivered, down, firing, post, receiver};
-use super::seconds;
+use super::{plain, seconds};
 use crate::sim::config::Reload;
 use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, SECOND, Scenario};
 
@@ -117,4 +117,20 @@ fn a_second_short_episode_reaches_the_fallback_too() {
     scenario.faults.push(Fault { during: seconds(0, 60), kind });
     scenario.faults.push(receiver(behaviour, seconds(110, 200)));
     check(scenario, &["52 firing", "52 resolved", "152 firing", "152 resolved"]);
+}
+
+/// For two flushes, the alerts have expired on only one node. Each flush may reopen them once.
+#[test]
+fn clocks_that_differ_do_not_flood_the_fallback() {
+    let mut scenario = plain(2, 6, &[seconds(20, 60)], true);
+    scenario.skews = vec![2 * SECOND, -2 * SECOND];
+    scenario.config.add_fallback(30 * SECOND);
+    scenario.faults.push(receiver(Behaviour::Reject, seconds(0, 120)));
+
+    let requests = delivered(scenario);
+    for alert in 0..6 {
+        let of_alert = requests.iter().filter(|request| request.alerts().eq([alert]));
+        let fires = Vec::from_iter(of_alert.map(|request| request.resolved.is_empty()));
+        assert!(fires.len() <= 6 && fires.ends_with(&[true, false]), "alert {alert}: {fires:?}");
+    }
 }

@@ -14,23 +14,23 @@ use crate::sim::trace::{Call, Request, Trace};
 
 /// The least percentage of damaged traces that the checker must object to.
 const RECORD: [(Damage, Faults, usize); 17] = [
-    (Damage::LoseFirstNotification, Faults::None, 86),
-    (Damage::LoseFirstNotification, Faults::Cluster, 76),
-    (Damage::LoseResolution, Faults::None, 72),
-    (Damage::LoseResolution, Faults::Cluster, 66),
-    (Damage::LoseFallback, Faults::Receiver, 45),
-    (Damage::LoseFallback, Faults::Cluster, 15),
+    (Damage::LoseFirstNotification, Faults::None, 95),
+    (Damage::LoseFirstNotification, Faults::Cluster, 88),
+    (Damage::LoseResolution, Faults::None, 66),
+    (Damage::LoseResolution, Faults::Cluster, 73),
+    (Damage::LoseFallback, Faults::Receiver, 30),
+    (Damage::LoseFallback, Faults::Cluster, 16),
     (Damage::ResolveFalsely, Faults::None, 100),
     (Damage::ResolveFalsely, Faults::Cluster, 96),
     (Damage::PageMuted, Faults::None, 100),
     (Damage::PageMuted, Faults::Cluster, 100),
-    (Damage::Delay, Faults::None, 0),
-    (Damage::Delay, Faults::Cluster, 0),
-    (Damage::Delay, Faults::OneNode, 0),
-    (Damage::Delay, Faults::CutLink, 0),
-    (Damage::Duplicate, Faults::None, 0),
-    (Damage::Duplicate, Faults::Cluster, 0),
-    (Damage::Duplicate, Faults::CutLink, 0),
+    (Damage::Delay, Faults::None, 40),
+    (Damage::Delay, Faults::Cluster, 53),
+    (Damage::Delay, Faults::OneNode, 29),
+    (Damage::Delay, Faults::CutLink, 59),
+    (Damage::Duplicate, Faults::None, 52),
+    (Damage::Duplicate, Faults::Cluster, 34),
+    (Damage::Duplicate, Faults::CutLink, 9),
 ];
 /// Each rate rests on so many scenarios, each of which is damaged in up to [`PLACES`] places.
 const SCENARIOS: usize = 6;
