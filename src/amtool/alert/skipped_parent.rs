@@ -39,7 +39,7 @@ fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a st
         };
 
         matching.insert(index);
-        if routes.get(last).is_some_and(|child| child.continues && !is_team_root(child)) {
+        if routes.get(last).is_some_and(|child| child.continues && !is_team_root(child, route)) {
             skipped.insert(&*route.receiver);
         }
     }
@@ -48,9 +48,15 @@ fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a st
 
 /// Team files and prometheus-operator add `continue` themselves. Both match on the name of the team
 /// or namespace, and prefix the receivers with that name. A shown configuration has no other mark.
-fn is_team_root(route: &Route) -> bool {
+fn is_team_root(route: &Route, parent: &Route) -> bool {
     let Some((team, _)) = route.receiver.split_once('/') else { return false };
-    route.matchers.iter().any(|matcher| matcher.op() == MatchOp::Equal && matcher.value() == team)
+    let is_inside = parent.receiver.starts_with(&format!("{team}/"));
+
+    !is_inside
+        && route
+            .matchers
+            .iter()
+            .any(|matcher| matcher.op() == MatchOp::Equal && matcher.value() == team)
 }
 
 #[cfg(test)]
@@ -67,10 +73,9 @@ mod tests {
     #[test]
     fn only_a_continue_that_leads_nowhere_is_explained() {
         let leaf = |receiver, continues| route(receiver, continues, Vec::new());
-        let team = RouteSpec {
-            matchers: Matchers(vec![Matcher::equal("team", "db")]),
-            ..route("db/chat", true, vec![leaf("db/pager", true)])
-        };
+        let for_db =
+            |route| RouteSpec { matchers: Matchers(vec![Matcher::equal("team", "db")]), ..route };
+        let team = for_db(route("db/chat", true, vec![for_db(leaf("db/pager", true))]));
         let labels = Labels::new([("team", "db")]);
 
         for (children, expected) in [

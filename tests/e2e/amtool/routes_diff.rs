@@ -127,7 +127,7 @@ fn a_lost_integration_is_a_change_with_or_without_known_alerts() {
 }
 
 #[test]
-fn any_word_for_critical_comes_first() {
+fn the_most_severe_alert_comes_first() {
     let config = |name| {
         format!(
             "route: {{receiver: {name}}}\nreceivers: [name: a, {{name: b, webhook_configs: [url: 'http://a/']}}]"
@@ -135,7 +135,7 @@ fn any_word_for_critical_comes_first() {
     };
     let alerts = json!([
         {"labels": {"alertname": "A", "severity": "warning"}},
-        {"labels": {"alertname": "B", "severity": "P1"}},
+        {"labels": {"alertname": "B", "severity": "P2"}},
     ]);
 
     check(&offline(&config("a"), &config("b"), &alerts), OFFLINE, 1, "Newly notified: b\n  B{");

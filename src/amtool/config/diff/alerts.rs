@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tocsin_core::label::Labels;
 use tocsin_core::time;
-use tocsin_node::message::severity_rank;
 use tocsin_service::yaml;
 
 use crate::amtool::client::Client;
@@ -46,12 +45,6 @@ pub(super) struct KnownAlert {
 #[derive(Deserialize)]
 struct Event {
     at: Timestamp,
-}
-
-impl KnownAlert {
-    pub(super) fn is_critical(&self) -> bool {
-        severity_rank(self.labels.get("severity")) == 0
-    }
 }
 
 impl KnownAlerts {

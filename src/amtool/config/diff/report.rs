@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use serde::Serialize;
 use tocsin_core::matcher::Matcher;
 use tocsin_core::route::RouteIndex;
+use tocsin_node::message::severity_rank;
 
 use super::alerts::{KnownAlert, KnownAlerts};
 use super::changes::{self, Change, Kind};
@@ -150,8 +151,8 @@ fn effects<'a>(
     (effects, changed_alerts)
 }
 
-fn importance(alert: &KnownAlert) -> Reverse<(bool, u32)> {
-    Reverse((alert.is_critical(), alert.fired))
+fn importance(alert: &KnownAlert) -> (u8, Reverse<u32>) {
+    (severity_rank(alert.labels.get("severity")), Reverse(alert.fired))
 }
 
 /// Everything about a route except its position among its siblings.
