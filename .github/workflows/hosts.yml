@@ -52,8 +52,8 @@ jobs:
         with:
           name: previous
           path: target/previous
-      - run: .ci/check-release ${{ matrix.level }}
-      - if: failure()
+      - run: .ci/check-release --packages target/packages ${{ matrix.level }}
+      - if: failure() || cancelled()
         uses: actions/upload-artifact@v6
         with:
           name: logs-${{ matrix.level }}
