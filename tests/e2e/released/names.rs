@@ -82,7 +82,8 @@ fn add_installer(names: &mut Names) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/packaging/tocsin-setup");
     let help = output(Command::new("bash").args([script, "--help"])).replace('.', " ");
 
-    let flags = words(&help).filter(|word| word.starts_with("--") && word.len() > 2);
+    let flags =
+        words(&help).filter(|word| word.starts_with("--") && word.contains(char::is_lowercase));
     names.extend(flags.map(|flag| format!("flag tocsin-setup {flag}")));
 }
 
