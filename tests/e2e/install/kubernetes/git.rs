@@ -133,7 +133,8 @@ fn routing_tests_pass_or_say_what_differs() {
             "",
             "routing-tests.yml:11:5: tests[1]: the test has no expectations",
         ),
-        ("team: office", "team=office", "the label has no value"),
+        ("team: office", "team", "the label has no value"),
+        ("team: office", "team=office", "this key has no value; write `name: value`"),
         ("00Z", "00", "not a date and time with a UTC offset"),
         (&tests, "", "needs at least one entry"),
     ] {
