@@ -177,7 +177,6 @@ fn a_stop_awaits_the_attempt_of_a_waiting_post() {
     assert_eq!(post.reply(false).status, 200);
 }
 
-/// With one look for room in each round, the last posts would miss their deadline.
 #[test]
 fn a_backlog_drains_through_a_server_with_one_connection() {
     let fake = dead();
