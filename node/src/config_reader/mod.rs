@@ -140,13 +140,28 @@ impl<'a> Block<'a> {
             let text = scalar.text();
             let is_new = !text.is_empty() && values.insert(field.path(), text.into()).is_none();
 
-            if is_new && text == HIDDEN && !self.rules.shown {
-                let message = format!(
-                    "{HIDDEN} is the mask of a shown configuration; replace it with the real secret"
-                );
-                field.warn_with_code(message, Code::SecretMasked);
+            if is_new {
+                self.warn_of_mask(field, text);
             }
         });
+    }
+
+    fn warn_of_mask(&self, field: &Field<'_>, text: &str) {
+        if text == HIDDEN && !self.rules.shown {
+            let message = format!(
+                "{HIDDEN} is the mask of a shown configuration; replace it with the real secret"
+            );
+            field.warn_with_code(message, Code::SecretMasked);
+        }
+    }
+
+    /// For a secret that is not in the digest of earlier releases, with which nodes compare theirs.
+    pub(crate) fn note_secret_without_digest(&self, key: &'static str) {
+        self.note_secret_text(key);
+
+        if let Some(field) = self.section.given(key) {
+            field.for_each_scalar(&mut |field, scalar| self.warn_of_mask(field, scalar.text()));
+        }
     }
 
     /// Records that a key is a secret; every function that reads one calls this.

@@ -153,7 +153,7 @@ fn factor() -> u64 {
 fn the_check_of_a_configuration_prints_no_secret() {
     let directory = tempfile::tempdir().expect("a directory");
 
-    for (text, seeds) in [(RECEIVERS, 600), (&config(1, 1, "cert: c, key: MARK"), 200)] {
+    for (text, seeds) in [(RECEIVERS, 900), (&config(1, 1, "cert: c, key: MARK"), 200)] {
         let output = run(directory.path(), "amtool check-config FILE", text, 0..seeds * factor());
 
         for expected in ["SUCCESS", "unknown key", "not valid YAML", "must be a string"] {

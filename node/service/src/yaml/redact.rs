@@ -19,12 +19,12 @@ pub(super) fn before_colon(key: &str) -> &str {
 /// A key that the schema does not know, if the key is made of plain words.
 pub(super) fn key(entry: &Entry) -> &str {
     let name = before_colon(entry.key.text());
-    let is_snake_case = name.contains('_') && !name.contains(char::is_uppercase);
 
     let digits_max = match entry.value.kind {
         _ if name.starts_with("customfield_") => WORD_MAX_CHARS,
-        Kind::Scalar(_) if entry.value.is_null() || !is_snake_case => 0,
-        // Names such as `oauth2` have a block below them, which a misplaced secret has not.
+        _ if name.contains(char::is_uppercase) => 0,
+        Kind::Scalar(_) if entry.value.is_null() || !name.contains('_') => 0,
+        // Names such as `oauth2` have a block below them, which a misplaced secret rarely has.
         _ => 2,
     };
     if is_plain(name, digits_max) { name } else { HIDDEN_KEY }
@@ -82,6 +82,9 @@ pub(super) fn without_url(message: String, value: &str) -> String {
 /// An error about a secret template, without the parts that may belong to the secret.
 #[must_use]
 pub fn without_quoted_tokens(message: &str) -> String {
+    // The text of a character constant follows in single quotes.
+    let message = message.split(": '").next().unwrap_or(message);
+
     let parts = message.split('"').enumerate().map(|(index, part)| {
         let is_token = index % 2 == 1 && part.len() > 2 && !is_plain(part, 0);
         if is_token { HIDDEN } else { part }

@@ -873,6 +873,7 @@ mod tests {
         for text in [
             "smtp: Bearer hunter2",
             "smtp: {hunter2}",
+            "hunter2X:\n  a: b",
             "smtp: {hunter2: a, hunter2: b}",
             "smtp: {password hunter2}",
             "wait: 5s\n  password hunter2",

@@ -400,4 +400,7 @@ fn a_masked_secret_is_a_warning_unless_a_server_shows_it() {
     assert_eq!(good(&config.original).masked_secrets().len(), 1);
     let shown = crate::config::load_shown(&config.original, Default::default()).unwrap();
     assert_eq!(shown.warnings, []);
+
+    let mail = "to: a@b.c, from: a@b.c, smarthost: 'a:25', auth_password: <secret>";
+    assert_eq!(good(&integration("email", mail)).masked_secrets().len(), 1);
 }

@@ -178,6 +178,8 @@ fn secret(
     file_key: &'static str,
     outer: &Source,
 ) -> Source {
+    block.note_secret_without_digest(key);
+
     let inline = block.section().text_or(key, "");
     let file = block.section().text_or(file_key, "");
     let source = match (inline.as_str(), file.as_str()) {
