@@ -113,12 +113,16 @@ fn a_refusal_of_the_api_is_final() {
 fn when_all_fail_the_last_answer_is_told() {
     let fakes = [Fake::new(|_| answer(503, "full")), Fake::new(|_| answer(503, "full"))];
     let lb = Lb::over(&[&fakes[0], &fakes[1]]);
-    let reply = lb.post("/api/v2/alerts", "[]");
+    let body = r#"[{"labels":{"alertname":"RefusedByAll"}}]"#;
+    let reply = lb.post("/api/v2/alerts", body);
     assert_eq!((reply.status, reply.body.as_str()), (503, "full"));
 
+    // Another test's process may still be sending to the previous owner of a port.
+    let requests = fakes.iter().flat_map(Fake::seen);
+    let attempts = Vec::from_iter(requests.filter(|request| request.body == body.as_bytes()));
+
     // Four attempts, and then at most ten rounds to both servers.
-    let attempts: usize = fakes.iter().map(|fake| fake.seen().len()).sum();
-    assert!((6..=24).contains(&attempts), "{attempts}");
+    assert!((6..=24).contains(&attempts.len()), "{} attempts: {attempts:?}", attempts.len());
 }
 
 #[test]

@@ -83,7 +83,8 @@ fn requests_and_checks_pass_over_tls() {
 #[test]
 fn the_stats_page_is_told_over_tls_alone_where_it_has_a_certificate() {
     let own = pems("lb.example");
-    let mut config = config(&[Fake::new(|_| ok("x")).address]);
+    let fake = Fake::new(|_| ok("x"));
+    let mut config = config(&[fake.address]);
     config.stats.as_mut().unwrap().bind[0].tls =
         Some(TlsBind::new(own.certificate.clone(), own.key));
     let lb = Lb::start(config);

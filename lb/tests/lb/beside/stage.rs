@@ -27,13 +27,14 @@ type Behaviour = Arc<dyn Fn(&Seen) -> Act + Send + Sync>;
 pub(crate) struct Stage {
     /// Whether what the scenario is about happens: not in a twin that is played without it.
     pub fault: bool,
+    /// Dropped before the servers, whose ports another test may get.
+    running: Running,
     pub servers: Vec<Fake>,
     pub stats: SocketAddr,
     pub socket: PathBuf,
     address: SocketAddr,
     behaviours: Vec<Arc<Mutex<Behaviour>>>,
     facts: Mutex<Facts>,
-    running: Running,
     _directory: tempfile::TempDir,
 }
 
