@@ -1,7 +1,5 @@
 //! The ways in which a promise can be broken, and the verdict on each.
 
-use std::collections::BTreeSet;
-
 use super::Stream;
 use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
 
@@ -110,7 +108,7 @@ impl Finding {
 }
 
 impl Stream<'_> {
-    /// `all`: the findings of this stream.
+    /// `all`: the findings of this stream, with at most one of each kind for a needless message.
     pub(super) fn verdict(&self, finding: &Finding, all: &[Finding]) -> Verdict {
         let under_faults = match finding.breach {
             Breach::Late | Breach::MissedRepeat | Breach::OutOfOrder | Breach::Early => {
@@ -133,9 +131,8 @@ impl Stream<'_> {
             None => !self.scenario.has_faults_during(recent),
         };
 
-        let repeats = all.iter().filter(|other| other.breach == finding.breach);
-        let messages = BTreeSet::from_iter(repeats.map(|other| other.at));
-        let is_loop = under_faults == Verdict::Duplicate && messages.len() > DUPLICATES_MAX;
+        let messages = all.iter().filter(|other| other.breach == finding.breach).count();
+        let is_loop = under_faults == Verdict::Duplicate && messages > DUPLICATES_MAX;
         if is_gross || is_loop { Verdict::Gross } else { under_faults }
     }
 
@@ -146,16 +143,16 @@ impl Stream<'_> {
         let turns = PEER_TIMEOUT * Ms::try_from(self.scenario.nodes().len()).unwrap();
 
         let of_fault = |Fault { during, kind }: &Fault| {
-            let lasts =
-                |beyond: Ms| (during.start..during.end + beyond + turns).contains(&finding.at);
+            let is_affected = (during.start..during.end + interval + turns).contains(&finding.at);
+            let first_repeat =
+                during.end..during.end + self.route.repeat_interval + interval + turns;
+
             match kind {
-                FaultKind::Partition { .. }
-                    if is_repeat && lasts(self.route.repeat_interval + interval) =>
-                {
+                FaultKind::Partition { .. } if is_repeat && first_repeat.contains(&finding.at) => {
                     turns
                 }
-                FaultKind::Partition { is_one_way: true, .. } if lasts(interval) => interval,
-                FaultKind::CutLink { .. } if lasts(interval) => SPLIT_SYNC,
+                FaultKind::Partition { is_one_way: true, .. } if is_affected => interval,
+                FaultKind::CutLink { .. } if is_affected => SPLIT_SYNC,
                 _ => 0,
             }
         };

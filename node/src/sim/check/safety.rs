@@ -31,6 +31,7 @@ impl Stream<'_> {
             flag(self.joins_catch_up(request, earlier), Breach::HiddenByCatchUp, first);
             let closes_catch_up = self.closes_catch_up(request, earlier);
 
+            let mut has_needless_catch_up = false;
             for &alert in &request.firing {
                 let is_muted = self.was_throughout(&self.alerts[&alert].muted, request);
                 flag(is_muted, Breach::MutedAlertSent, alert);
@@ -38,19 +39,24 @@ impl Stream<'_> {
                 let is_false = self.is_false_firing(request, alert, earlier);
                 let is_needless = is_false && self.repeats_as_catch_up(request, alert);
                 flag(is_false && !is_needless, Breach::FalseFiring, alert);
-                flag(is_needless, Breach::NeedlessCatchUp, alert);
+                flag(is_needless && !has_needless_catch_up, Breach::NeedlessCatchUp, alert);
+                has_needless_catch_up |= is_needless;
             }
             for &alert in request.resolved.iter().chain(&request.catch_up) {
                 let is_unwanted = !self.endpoint.send_resolved && request.resolved.contains(&alert);
                 let fires = self.was_throughout(&self.alerts[&alert].firing, request);
                 flag(is_unwanted || (fires && !closes_catch_up), Breach::FalseResolution, alert);
             }
-            for &alert in &request.resolved {
-                let is_due = may_correct
+
+            let is_due = |alert: usize| {
+                may_correct
                     || self.may_be_open(request, alert, earlier)
-                    || self.may_close_muted_incident(request, alert, earlier);
-                flag(!is_due, Breach::NeedlessResolution, alert);
+                    || self.may_close_muted_incident(request, alert, earlier)
+            };
+            if let Some(&alert) = request.resolved.iter().find(|alert| !is_due(**alert)) {
+                flag(true, Breach::NeedlessResolution, alert);
             }
+
             for &alert in self
                 .alerts
                 .keys()

@@ -231,6 +231,8 @@ fn a_past_fault_excuses_a_few_duplicates_but_no_delay() {
     assert_eq!(verdicts(true, &repeat(100)), [Verdict::Gross]);
     let repeat_often = |trace: &mut Trace| (30..36).for_each(|at| repeat(at)(trace));
     assert_eq!(verdicts(true, &repeat_often), [Verdict::Gross; 6]);
+    let repeat_at_once = |trace: &mut Trace| (0..6).for_each(|_| repeat(30)(trace));
+    assert_eq!(verdicts(true, &repeat_at_once), [Verdict::Gross; 6]);
 
     assert_eq!(verdicts(true, &|trace| trace.requests.clear()), [Verdict::Harm]);
 }
