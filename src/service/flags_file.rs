@@ -278,6 +278,12 @@ mod tests {
     }
 
     #[test]
+    fn a_comment_behind_a_variable_is_named() {
+        let file = parse(b"# Mine.\nTZ=UTC # for the logs\nKEY='a #b'\nARGS=--a\n").unwrap();
+        assert_eq!(Vec::from_iter(file.commented()), ["flags:2"]);
+    }
+
+    #[test]
     fn a_comment_keeps_its_bytes_and_does_not_swallow_the_flags() {
         let file = parse(b"ARGS=--a\n# J\xfcrgen \\").unwrap();
         assert_eq!(file.with_words(&["--b".into()]), b"# J\xfcrgen \\\n\nARGS=\"--b\"\n");

@@ -579,6 +579,12 @@ mod tests {
     }
 
     #[test]
+    fn a_listen_section_without_servers_is_not_called_a_frontend() {
+        let text = "listen empty\n bind :2\nlisten l\n bind :1\n server a am:1\n";
+        left(text, "the section has no usable server", LeftKind::Operation);
+    }
+
+    #[test]
     fn hard_stop_after_is_reported_and_does_not_delay_a_stop() {
         let text = "global\n hard-stop-after 5m\nlisten l\n bind :1\n server a am:1\n";
 

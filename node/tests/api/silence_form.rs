@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use tocsin_core::message_id::{MessageId, group_sum};
+use tocsin_core::silence::MATCHERS_MAX;
 
 use crate::client::{ask, get, post};
 use crate::node::Node;
@@ -46,6 +47,23 @@ async fn the_command_line_creates_each_silence_of_a_scope() {
 
     for (text, count) in [("amtool silence add", 2), ("curl -H", 2), ("Link to this form", 0)] {
         assert_eq!(page.matches(text).count(), count, "{text}: {page}");
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_preview_skips_a_silence_with_too_many_matchers() {
+    let node = Node::plain().await;
+    post("/api/v2/alerts", json!([{"labels": {"alertname": "Down"}}])).to(node.address).await;
+
+    for (count, is_previewed) in [(MATCHERS_MAX, true), (MATCHERS_MAX + 1, false)] {
+        let others = String::from_iter((1..count).map(|number| format!(",n{number}!%3Dx")));
+        let form = ask("POST", "/silences/new")
+            .header("Content-Type", "application/x-www-form-urlencoded")
+            .body(format!("length=1h&name=a&op=%3D&value=b&also=alertname%3DDown{others}"));
+
+        let page = form.to(node.address).await.body;
+        assert_eq!(page.contains("Affected alerts: 1<"), is_previewed, "{count}: {page}");
     }
     node.stop().await;
 }

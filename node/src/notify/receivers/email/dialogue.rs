@@ -278,6 +278,19 @@ mod tests {
         (Box::new(near), received)
     }
 
+    #[test]
+    fn of_temporary_refusals_only_too_many_logins_may_lock_an_account() {
+        for (code, text, expected) in [
+            (454, "4.7.0 Too many login attempts, please try again later", true),
+            (454, "4.7.0 Temporary authentication failure", false),
+            (421, "4.7.0 Too many login attempts", false),
+            (535, "5.7.8 Authentication failed", true),
+        ] {
+            let reply = SmtpReply { code, lines: vec![text.to_owned()] };
+            assert_eq!(reply.may_lock_account(), expected, "{reply}");
+        }
+    }
+
     #[tokio::test]
     async fn offers_are_the_lines_after_the_first() {
         let (wire, received) =
