@@ -14,6 +14,9 @@ pub struct Secret(Box<str>);
 /// What stands in place of a secret.
 pub const HIDDEN: &str = "<secret>";
 
+/// The longest word that messages take for a name. Generated passwords of only letters are longer.
+pub(crate) const WORD_MAX_CHARS: usize = 15;
+
 impl Secret {
     /// Keeps a text secret.
     pub fn new(text: impl Into<Box<str>>) -> Self {

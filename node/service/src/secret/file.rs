@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rustix::fs::{Access, access};
 
-use super::{HIDDEN, Secret};
+use super::{HIDDEN, Secret, WORD_MAX_CHARS};
 use crate::host::files;
 use crate::mistake::Code;
 use crate::yaml;
@@ -127,7 +127,7 @@ fn is_ordinary_name(name: &str) -> bool {
 
         let is_short = word.len() <= 4 && word.chars().all(char::is_alphanumeric);
         let is_word = letters.chars().all(char::is_alphabetic)
-            && word.len() <= (letters.len() + 2).min(20)
+            && word.len() <= (letters.len() + 2).min(WORD_MAX_CHARS)
             && (capitals <= 2 || (capitals == letters.len() && capitals <= 10));
         is_short || is_word
     })
@@ -195,6 +195,7 @@ mod tests {
             "-----BEGIN PRIVATE KEY-----\nabc\n",
             "https://chat.example/hooks/abc",
             "4b1d0c7e55aa9f02",
+            "qkzvwmxjtrplhbnd",
             "/etc/xoxb-123456789-abc",
             "/qWeRtYuIo+p/a=",
             "123456:abc",

@@ -2,14 +2,12 @@
 //! another key's value.
 
 use super::{Entry, Kind};
-use crate::secret::HIDDEN;
+use crate::secret::{HIDDEN, WORD_MAX_CHARS};
 
 /// Stands for a key that may be a secret.
 pub(super) const HIDDEN_KEY: &str = "<key>";
 
 const KEY_MAX_BYTES: usize = 64;
-/// Generated passwords of only letters are longer.
-const WORD_MAX_CHARS: usize = 15;
 
 /// A key without the value that is part of the key if the space after the colon is missing.
 pub(super) fn before_colon(key: &str) -> &str {
