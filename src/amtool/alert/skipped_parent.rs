@@ -39,24 +39,21 @@ fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a st
         };
 
         matching.insert(index);
-        if routes.get(last).is_some_and(|child| child.continues && !is_team_root(child, route)) {
+        let is_generated = |child: &Route| index == routes.root() && is_of_team(child);
+        if routes.get(last).is_some_and(|child| child.continues && !is_generated(child)) {
             skipped.insert(&*route.receiver);
         }
     }
     &skipped - &notified
 }
 
-/// Team files and prometheus-operator add `continue` themselves. Both match on the name of the team
-/// or namespace, and prefix the receivers with that name. A shown configuration has no other mark.
-fn is_team_root(route: &Route, parent: &Route) -> bool {
+/// Team files and prometheus-operator add their routes below the root, with `continue`. Both match
+/// on the name of the team or namespace, and prefix the receivers with that name. A shown
+/// configuration has no other mark.
+fn is_of_team(route: &Route) -> bool {
     let Some((team, _)) = route.receiver.split_once('/') else { return false };
-    let is_inside = parent.receiver.starts_with(&format!("{team}/"));
 
-    !is_inside
-        && route
-            .matchers
-            .iter()
-            .any(|matcher| matcher.op() == MatchOp::Equal && matcher.value() == team)
+    route.matchers.iter().any(|matcher| matcher.op() == MatchOp::Equal && matcher.value() == team)
 }
 
 #[cfg(test)]
@@ -90,5 +87,9 @@ mod tests {
             let routes = Routes::new(route("chat", false, children)).unwrap();
             assert_eq!(Vec::from_iter(skipped_receivers(&routes, &labels)), expected);
         }
+
+        // With a global AlertmanagerConfig, the root's receiver has a namespace too.
+        let root = route("db/global/default", false, vec![for_db(leaf("db/app/pager", true))]);
+        assert!(skipped_receivers(&Routes::new(root).unwrap(), &labels).is_empty());
     }
 }
