@@ -40,7 +40,7 @@ jobs:
       - uses: actions/upload-artifact@v6
         with:
           name: packages
-          path: target/packages
+          path: target/release-checks/packages
 
   hosts:
     needs: packages
