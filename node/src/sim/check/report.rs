@@ -8,7 +8,7 @@ use super::drops::streams_of;
 use super::routing::StreamId;
 use crate::sim::config::INHIBITOR;
 use crate::sim::scenario::{FaultKind, Ms, Scenario, Target};
-use crate::sim::trace::{Call, Trace};
+use crate::sim::trace::{Call, GroupKey, Trace};
 
 const LINES_BEFORE: usize = 20;
 const LINES_AFTER: usize = 4;
@@ -32,8 +32,16 @@ pub(in crate::sim) fn report(scenario: &Scenario, trace: &Trace, violation: &Vio
         scenario.disk_delay,
     );
 
-    let mut events =
-        [calls(scenario, trace, violation), requests(scenario, trace, violation)].concat();
+    let mut events = calls(scenario, trace, violation);
+    events.extend(requests(scenario, trace, violation, stream.key, endpoint));
+    if stream.key.is_fallback {
+        let key = GroupKey { is_fallback: false, ..stream.key };
+        for original in 0..config.endpoints.len() {
+            let sent = requests(scenario, trace, violation, key, original).into_iter();
+            events.extend(sent.map(|(at, text)| (at, format!("to endpoint {original}, {text}"))));
+        }
+    }
+
     let drops = trace.drops.iter().filter(|one| streams_of(scenario, one).contains(&stream));
     events.extend(drops.map(|one| (one.at, format!("alert {} is reported as dropped", one.alert))));
     events.sort_by_key(|(at, _)| *at);
@@ -66,9 +74,15 @@ fn faults(scenario: &Scenario, shown: StreamId) -> impl Iterator<Item = (Ms, Str
 }
 
 /// Of a series of failed requests, only the first is listed.
-fn requests(scenario: &Scenario, trace: &Trace, violation: &Violation) -> Vec<(Ms, String)> {
+fn requests(
+    scenario: &Scenario,
+    trace: &Trace,
+    violation: &Violation,
+    key: GroupKey,
+    endpoint: usize,
+) -> Vec<(Ms, String)> {
     let mut requests = Vec::from_iter(trace.requests.iter().filter(|request| {
-        (request.key, request.endpoint) == (violation.stream.key, violation.stream.endpoint)
+        (request.key, request.endpoint) == (key, endpoint)
             && request.alerts().any(|alert| is_member(scenario, violation, alert))
     }));
     requests.dedup_by(|next, first| {
