@@ -175,6 +175,19 @@ impl Ledger {
         }
     }
 
+    /// Ends a streak about past episodes before one of its alerts is owed again. Such a streak
+    /// remains if a request fails after the last flush of its group.
+    pub(super) fn end_outdated_streak(&mut self, hash: AlertHash, moment: Moment) {
+        let is_current = |hash: &AlertHash| self.owes(*hash) || self.knows(*hash);
+
+        if let Some(streak) = self.streak.as_ref().filter(|streak| streak.firing.contains(&hash))
+            && !is_current(&hash)
+            && !streak.firing.iter().any(is_current)
+        {
+            self.merge_streak(Some(Streak { moment, ..Streak::default() }));
+        }
+    }
+
     /// Ends a streak whose alerts are no longer due, so that the next failure counts from its
     /// start.
     pub(super) fn end_idle_streak(

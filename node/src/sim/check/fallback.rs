@@ -50,6 +50,7 @@ impl Stream<'_> {
 
             let facts = &original.alerts[&alert];
             let is_owed = due + self.delivery.usual < failing.end
+                && !original.removed.touches(span.start, due + self.delivery.usual)
                 && facts.unmuted.without(&facts.may_be_moved).covers(span.start, deadline)
                 && (facts.firing.covers(span.start, deadline)
                     || deadline < span.end + self.max_delay);
@@ -111,7 +112,8 @@ impl Stream<'_> {
         };
 
         originals.iter().any(|original| {
-            original.delivery.may_fall_back(after, whole).into_iter().any(is_explained_by)
+            let spans = original.delivery.may_fall_back(after, whole, &original.removed);
+            spans.into_iter().any(is_explained_by)
         })
     }
 }

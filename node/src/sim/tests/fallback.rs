@@ -80,6 +80,21 @@ fn a_failed_resolution_starts_no_fallback() {
     check(scenario, &[]);
 }
 
+/// The repeat of second 82 hangs beyond the group's last flush, at second 102.
+#[test]
+fn a_request_that_fails_after_its_alert_has_resolved_does_not_count_for_the_next_episode() {
+    for nodes in [1, 3] {
+        let mut scenario = firing(nodes, 1, 10 * SECOND);
+        scenario.length = 6 * MINUTE;
+        scenario.config.routes[0].repeat_interval = 55 * SECOND;
+        scenario.config.endpoints[0].send_resolved = false;
+        scenario.posts.push(post(95, 0..1, seconds(20, 95)));
+        scenario.posts.push(post(300, 0..1, seconds(300, 900)));
+        scenario.faults.push(receiver(Behaviour::Hang, seconds(80, 150)));
+        check(scenario, &[]);
+    }
+}
+
 #[test]
 fn restarts_and_reloads_neither_delay_nor_repeat_the_fallback() {
     for (nodes, node) in [(1, 0), (3, 0), (3, 1), (3, 2)] {

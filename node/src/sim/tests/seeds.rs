@@ -44,6 +44,18 @@ fn a_held_alert_is_not_handed_to_the_fallback_again() {
     check_all(vec![scenario(950_339)]);
 }
 
+/// A failing integration is removed before its fallback is due, or is restored with its streak.
+#[test]
+fn a_streak_rests_while_its_integration_is_removed() {
+    check_all([41_639_387, 41_639_460].map(scenario).into());
+}
+
+/// A repeat times out after the last flush of its group, and the alert fires again later.
+#[test]
+fn a_streak_of_a_past_episode_starts_no_fallback() {
+    check_all(vec![scenario(41_639_769)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
