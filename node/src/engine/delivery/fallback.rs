@@ -10,7 +10,7 @@ use std::time::Duration;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::AlertHash;
-use tocsin_core::ledger::{Ledger, Streak};
+use tocsin_core::ledger::{Ledger, Moment, Streak};
 use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
 use tocsin_core::time;
@@ -137,9 +137,11 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
         return;
     }
 
-    // The success of a request that is under way must end the streak.
+    // The success of a request that is under way must end the streak. But a streak that a flush has
+    // cleared since then must not outrank this one.
+    let previous = view.ledger.streak.as_ref().map_or(Moment::NEVER, |streak| streak.moment);
     let moment = match &view.ledger.attempt {
-        Some(attempt) if attempt.failure.is_none() => attempt.moment,
+        Some(attempt) if attempt.failure.is_none() => attempt.moment.max(previous),
         _ => shared.next_moment(),
     };
     let (waited, cause) = match stall {

@@ -135,6 +135,15 @@ impl Job {
         has_fallback(&self.flush, self.integration())
     }
 
+    /// Whether an earlier delivery of this node still has a request under way for the same ledger.
+    /// Such a request can outlast its group, or a reload.
+    pub(super) fn is_behind_own_request(&self) -> bool {
+        let attempt = self.flush.ledger(self.integration()).ledger.attempt;
+        let name = self.flush.shared.cluster.name();
+
+        attempt.is_some_and(|attempt| attempt.failure.is_none() && *attempt.node == *name)
+    }
+
     /// The integration has answered no request `since` then.
     pub(super) fn record_stall(&self, since: Instant, now: Instant) {
         let waited = now - self.progress.began().map_or(since, |began| began.max(since));

@@ -431,7 +431,16 @@ impl Deliveries {
                 delivery.job.end();
                 self.rows.remove(&id);
             }
-            Next::Wait(until) => self.wait(id, until, None),
+            Next::Wait(until) => {
+                if let Some(lane) = self.lanes.get_mut(&delivery.job.lane())
+                    && !lane.is_idle()
+                    && delivery.job.has_fallback()
+                    && delivery.job.is_behind_own_request()
+                {
+                    lane.held_up.insert(id);
+                }
+                self.wait(id, until, None);
+            }
             Next::Retry { class, downtime, at, is_unreachable } => {
                 // One delivery is enough to find out whether an address takes connections again.
                 let gate = GateKey::Downtime(downtime);

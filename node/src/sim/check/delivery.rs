@@ -212,18 +212,12 @@ impl DeliveryFaults {
         self.downtimes.or(&self.partial)
     }
 
-    /// The times at which a fallback may be owed the endpoint's alerts. No attempt can end a
-    /// streak while the integration is `removed`.
-    pub(super) fn may_fall_back(
-        &self,
-        after: Ms,
-        witness: &Witness,
-        removed: &Spans,
-    ) -> Vec<Range<Ms>> {
+    /// The times at which a fallback may be owed the endpoint's alerts.
+    pub(super) fn may_fall_back(&self, after: Ms, witness: &Witness) -> Vec<Range<Ms>> {
         let slow = self.delays.iter().map(|(span, _)| span.clone()).collect();
         let faulty = self.failing().or(&self.content_faults);
-        let unacceptable = self.content_faults.or(removed);
-        let ended = |span: Range<Ms>| span.start..self.deadline(span.end, witness, &unacceptable);
+        let ended =
+            |span: Range<Ms>| span.start..self.deadline(span.end, witness, &self.content_faults);
 
         // A failed request may have begun while the endpoint was only slow.
         let streaks = faulty.or(&slow);

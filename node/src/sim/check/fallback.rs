@@ -43,14 +43,18 @@ impl Stream<'_> {
         let after = self.config.fallback_after?;
         let failed = original.delivery.failures.iter().map(|failing| (failing, after));
 
+        // The time counts anew once a removed integration is back and has been tried.
+        let removed = original.removed.extended(wait + original.delivery.longest_pause);
+        let usual = self.delivery.usual;
+
         refused.chain(failed).find_map(|(failing, patience)| {
             let first_failure = original.first_failure(alert, span.start, flush, &failing)?;
-            let due = whole.blocked.gap_end(first_failure, patience);
+            let present_from = removed.gap_end(first_failure, patience + usual) - patience - usual;
+            let due = whole.blocked.gap_end(present_from.min(self.end), patience);
             let deadline = self.firing_deadline(alert, due, whole)?;
 
             let facts = &original.alerts[&alert];
-            let is_owed = due + self.delivery.usual < failing.end
-                && !original.removed.touches(span.start, due + self.delivery.usual)
+            let is_owed = due + usual < failing.end
                 && facts.unmuted.without(&facts.may_be_moved).covers(span.start, deadline)
                 && (facts.firing.covers(span.start, deadline)
                     || deadline < span.end + self.max_delay);
@@ -112,8 +116,16 @@ impl Stream<'_> {
         };
 
         originals.iter().any(|original| {
-            let spans = original.delivery.may_fall_back(after, whole, &original.removed);
-            spans.into_iter().any(is_explained_by)
+            let failures = original.delivery.may_fall_back(after, whole).into_iter();
+            failures.chain(original.restorations_with_streak()).any(is_explained_by)
         })
+    }
+
+    /// The reloads that restore an integration which was failing when it was removed.
+    fn restorations_with_streak(&self) -> Vec<Range<Ms>> {
+        let streaks = Spans::from_iter(self.delivery.may_fall_back(0, &self.cluster.witnesses[0]));
+
+        let removals = self.removed.iter().filter(|removal| streaks.contains(removal.start));
+        removals.filter_map(|removal| self.cluster.any_reload.around(removal.end - 1)).collect()
     }
 }

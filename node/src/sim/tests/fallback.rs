@@ -95,6 +95,29 @@ fn a_request_that_fails_after_its_alert_has_resolved_does_not_count_for_the_next
     }
 }
 
+/// The repeat of second 82 hangs until second 202. The next alert is due at second 142.
+#[test]
+fn an_alert_that_waits_behind_the_request_of_a_resolved_alert_falls_back_on_time() {
+    for (next, send_resolved) in [(0, false), (0, true), (1, false)] {
+        let mut scenario = plain(1, 2, &[], false);
+        scenario.length = 5 * MINUTE;
+        scenario.config.routes[0].groups_by_name = true;
+        scenario.config.routes[0].group_interval = 10 * SECOND;
+        scenario.config.routes[0].repeat_interval = 55 * SECOND;
+        scenario.config.endpoints[0].send_resolved = send_resolved;
+        scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
+        scenario.config.add_fallback(30 * SECOND);
+
+        scenario.posts.push(post(20, 0..1, seconds(20, 900)));
+        scenario.posts.push(post(95, 0..1, seconds(20, 95)));
+        scenario.posts.push(post(140, next..next + 1, seconds(140, 900)));
+        scenario.faults.push(receiver(Behaviour::Hang, seconds(80, 280)));
+
+        let first = delivered(scenario).into_iter().find(|request| request.endpoint == 1).unwrap();
+        assert!(seconds(170, 175).contains(&first.at), "{next}, {send_resolved}: {}", first.at);
+    }
+}
+
 #[test]
 fn restarts_and_reloads_neither_delay_nor_repeat_the_fallback() {
     for (nodes, node) in [(1, 0), (3, 0), (3, 1), (3, 2)] {
