@@ -9,6 +9,12 @@ use crate::notification::Content;
 use crate::notified::Notified;
 
 impl Ledger {
+    /// The last attempt, while it has no outcome.
+    #[must_use]
+    pub fn pending_attempt(&self) -> Option<&Unconfirmed> {
+        self.attempt.as_ref().filter(|attempt| attempt.failure.is_none())
+    }
+
     /// Records an attempt before it is made. Returns the previous attempt if that has no outcome.
     pub fn begin(
         &mut self,
@@ -30,7 +36,7 @@ impl Ledger {
             }
         }
 
-        let orphan = self.attempt.clone().filter(|attempt| attempt.failure.is_none());
+        let orphan = self.pending_attempt().cloned();
         self.merge_attempt(Unconfirmed {
             moment,
             at,

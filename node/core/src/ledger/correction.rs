@@ -46,8 +46,7 @@ impl Ledger {
         });
         let confirmed = (self.confirmed_at() > began).then(|| HashSet::from_iter(confirmed));
 
-        let running = self.attempt.as_ref().filter(|attempt| attempt.failure.is_none());
-        let running = running.filter(|attempt| attempt.moment > began);
+        let running = self.pending_attempt().filter(|attempt| attempt.moment > began);
         let running = running.map(|attempt| HashSet::from_iter(&attempt.firing));
 
         confirmed.into_iter().chain(running).any(|later| later != listed)

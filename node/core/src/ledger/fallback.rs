@@ -171,7 +171,7 @@ impl Ledger {
         if let Some(streak) = &self.streak
             && !streak.firing.iter().any(|hash| self.owes(*hash))
         {
-            self.merge_streak(Some(Streak { moment, ..Streak::default() }));
+            self.end_streak(moment);
         }
     }
 
@@ -184,7 +184,7 @@ impl Ledger {
             && !is_current(&hash)
             && !streak.firing.iter().any(is_current)
         {
-            self.merge_streak(Some(Streak { moment, ..Streak::default() }));
+            self.end_streak(moment);
         }
     }
 
@@ -199,8 +199,13 @@ impl Ledger {
         if let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty())
             && !self.pending_firing(group, policy).iter().any(|hash| streak.firing.contains(hash))
         {
-            self.merge_streak(Some(Streak { moment, ..Streak::default() }));
+            self.end_streak(moment);
         }
+    }
+
+    /// Unlike `None`, an empty streak overrides the copies that peers still have.
+    fn end_streak(&mut self, moment: Moment) {
+        self.merge_streak(Some(Streak { moment, ..Streak::default() }));
     }
 
     /// Keeps the later streak, unless a message has been confirmed since.

@@ -140,9 +140,9 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
     // The success of a request that is under way must end the streak. But a streak that a flush has
     // cleared since then must not outrank this one.
     let previous = view.ledger.streak.as_ref().map_or(Moment::NEVER, |streak| streak.moment);
-    let moment = match &view.ledger.attempt {
-        Some(attempt) if attempt.failure.is_none() => attempt.moment.max(previous),
-        _ => shared.next_moment(),
+    let moment = match view.ledger.pending_attempt() {
+        Some(attempt) => attempt.moment.max(previous),
+        None => shared.next_moment(),
     };
     let (waited, cause) = match stall {
         Stall::NoResponse(waited) => (waited, "no response to earlier requests"),

@@ -97,9 +97,8 @@ impl Job {
 
     /// Whether a live node's request under way lists the same firing alerts.
     fn is_copy(&self, content: &Content, ledger: &Ledger) -> bool {
-        ledger.attempt.as_ref().is_some_and(|attempt| {
-            attempt.failure.is_none()
-                && attempt.firing.len() == content.firing.len()
+        ledger.pending_attempt().is_some_and(|attempt| {
+            attempt.firing.len() == content.firing.len()
                 && content.firing.iter().all(|hash| attempt.firing.binary_search(hash).is_ok())
                 && self.flush.shared.cluster.view().present().any(|one| one.name == *attempt.node)
         })
@@ -138,10 +137,10 @@ impl Job {
     /// Whether an earlier delivery of this node still has a request under way for the same ledger.
     /// Such a request can outlast its group, or a reload.
     pub(super) fn is_behind_own_request(&self) -> bool {
-        let attempt = self.flush.ledger(self.integration()).ledger.attempt;
+        let ledger = self.flush.ledger(self.integration()).ledger;
         let name = self.flush.shared.cluster.name();
 
-        attempt.is_some_and(|attempt| attempt.failure.is_none() && *attempt.node == *name)
+        ledger.pending_attempt().is_some_and(|attempt| *attempt.node == *name)
     }
 
     /// The integration has answered no request `since` then.

@@ -46,7 +46,7 @@ impl LedgerView {
         let stored = others.extract_if(.., |one| one.addressee == *own).next();
         let mut ledger = stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
 
-        let own_attempt = pending_attempt(&ledger);
+        let own_attempt = pending_moment(&ledger);
         let (inherited, has_moved) = inherited(&others, own, active, group_key);
         for other in inherited {
             let state = other.decode();
@@ -56,15 +56,14 @@ impl LedgerView {
         }
 
         let key = integration.entry_key(group_key);
-        let foreign_attempt =
-            pending_attempt(&ledger).filter(|moment| Some(*moment) != own_attempt);
+        let foreign_attempt = pending_moment(&ledger).filter(|moment| Some(*moment) != own_attempt);
         Self { ledger, key, has_moved, stored, addressee: Arc::clone(own), foreign_attempt }
     }
 
     /// The ledger to store, if that is not the whole ledger. A copy of another ledger's attempt
     /// would never get the outcome, and would count as possibly delivered.
     fn without_foreign_attempt(&self) -> Option<Ledger> {
-        self.foreign_attempt.filter(|moment| pending_attempt(&self.ledger) == Some(*moment))?;
+        self.foreign_attempt.filter(|moment| pending_moment(&self.ledger) == Some(*moment))?;
 
         let mut own = self.stored.as_ref().map(StoredLedger::decode).unwrap_or_default();
         own.merge(Ledger { attempt: None, ..self.ledger.clone() });
@@ -106,12 +105,8 @@ impl LedgerView {
     }
 }
 
-fn pending_attempt(ledger: &Ledger) -> Option<Moment> {
-    ledger
-        .attempt
-        .as_ref()
-        .filter(|attempt| attempt.failure.is_none())
-        .map(|attempt| attempt.moment)
+fn pending_moment(ledger: &Ledger) -> Option<Moment> {
+    ledger.pending_attempt().map(|attempt| attempt.moment)
 }
 
 /// Whether the ledger of a predecessor by position was in use after the integration's own last
