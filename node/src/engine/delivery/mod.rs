@@ -251,6 +251,8 @@ impl Deliveries {
     pub(super) fn record_stalls(&mut self, fallback_after: Duration) {
         let patience = fallback_after.max(SLOW_REQUEST_MIN);
         for lane in self.lanes.values_mut() {
+            debug_assert!(lane.held_up.iter().all(|id| self.rows.contains_key(id)));
+
             let Some(since) = lane.silent_since.filter(|at| at.elapsed() >= patience) else {
                 continue;
             };
@@ -428,6 +430,10 @@ impl Deliveries {
                 return self.evaluate(id);
             }
             Next::End => {
+                if let Some(lane) = self.lanes.get_mut(&delivery.job.lane()) {
+                    lane.held_up.remove(&id);
+                }
+
                 delivery.job.end();
                 self.rows.remove(&id);
             }
