@@ -122,6 +122,10 @@ impl Job {
         self.integration().lane
     }
 
+    pub(super) fn group_key(&self) -> &Arc<str> {
+        &self.flush.batch.key
+    }
+
     pub(super) fn route(&self) -> RouteIndex {
         self.flush.batch.route
     }
@@ -132,15 +136,6 @@ impl Job {
 
     pub(super) fn has_fallback(&self) -> bool {
         has_fallback(&self.flush, self.integration())
-    }
-
-    /// Whether an earlier delivery of this node still has a request under way for the same ledger.
-    /// Such a request can outlast its group, or a reload.
-    pub(super) fn is_behind_own_request(&self) -> bool {
-        let ledger = self.flush.ledger(self.integration()).ledger;
-        let name = self.flush.shared.cluster.name();
-
-        ledger.pending_attempt().is_some_and(|attempt| *attempt.node == *name)
     }
 
     /// The integration has answered no request `since` then.

@@ -19,6 +19,7 @@ const REQUESTS_WITH_OVERDUE_MAX: usize = 4 * REQUESTS_MAX;
 /// The slot of an attempt under way.
 pub(in crate::engine) struct Slot {
     route: RouteIndex,
+    group_key: Arc<str>,
     is_overdue: AtomicBool,
 }
 
@@ -52,9 +53,17 @@ impl RequestLane {
         self.running == 0
     }
 
+    /// An attempt can outlast its group or a reload, and then blocks the group's successor.
+    pub(super) fn has_attempt_for(&self, group_key: &str) -> bool {
+        self.running_by_route.values().flatten().any(|slot| *slot.group_key == *group_key)
+    }
+
     /// Gives a slot to the next delivery. If all slots are taken, a route gets an extra slot while
     /// it has no attempt under way, or only overdue ones, unless the service forbids that.
-    pub(super) fn start_next(&mut self) -> Option<(DeliveryId, Arc<Slot>)> {
+    pub(super) fn start_next<'a>(
+        &mut self,
+        group_key_of: impl FnOnce(DeliveryId) -> Option<&'a Arc<str>>,
+    ) -> Option<(DeliveryId, Arc<Slot>)> {
         if self.service_max.is_some_and(|max| self.running >= max) {
             return None;
         }
@@ -72,7 +81,11 @@ impl RequestLane {
             self.held_up.remove(&id);
         }
 
-        let slot = Arc::new(Slot { route: place.route, is_overdue: AtomicBool::new(false) });
+        let slot = Arc::new(Slot {
+            route: place.route,
+            group_key: group_key_of(id).cloned().unwrap_or_default(),
+            is_overdue: AtomicBool::new(false),
+        });
         slots.push(Arc::clone(&slot));
         self.running += 1;
         Some((id, slot))
@@ -108,7 +121,7 @@ mod tests {
                 lane.queue.insert(place, (GroupId(number), 0));
             }
 
-            while let Some((_, slot)) = lane.start_next() {
+            while let Some((_, slot)) = lane.start_next(|_| None) {
                 slot.mark_overdue();
             }
             assert_eq!(lane.running, expected);

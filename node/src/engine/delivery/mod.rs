@@ -439,9 +439,8 @@ impl Deliveries {
             }
             Next::Wait(until) => {
                 if let Some(lane) = self.lanes.get_mut(&delivery.job.lane())
-                    && !lane.is_idle()
                     && delivery.job.has_fallback()
-                    && delivery.job.is_behind_own_request()
+                    && lane.has_attempt_for(delivery.job.group_key())
                 {
                     lane.held_up.insert(id);
                 }
@@ -516,7 +515,8 @@ impl Deliveries {
 
     fn fill_slots(&mut self, key: u64) {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
-        while let Some((id, slot)) = lane.start_next() {
+        while let Some((id, slot)) = lane.start_next(|id| Some(self.rows.get(&id)?.job.group_key()))
+        {
             let Some(delivery) = self.rows.get_mut(&id) else {
                 lane.finish(id, &slot);
                 continue;

@@ -95,26 +95,45 @@ fn a_request_that_fails_after_its_alert_has_resolved_does_not_count_for_the_next
     }
 }
 
-/// The repeat of second 82 hangs until second 202. The next alert is due at second 142.
+/// Alert 0 resolves while its repeat hangs, from second 82 to second 202. The alert `next` of the
+/// same group is due at second 142.
+fn behind_a_hanging_repeat(nodes: usize, next: usize) -> Scenario {
+    let mut scenario = plain(nodes, 2, &[], false);
+    scenario.length = 5 * MINUTE;
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].group_interval = 10 * SECOND;
+    scenario.config.routes[0].repeat_interval = 55 * SECOND;
+    scenario.config.endpoints[0].send_resolved = false;
+    scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
+    scenario.config.add_fallback(30 * SECOND);
+
+    scenario.posts.push(post(20, 0..1, seconds(20, 900)));
+    scenario.posts.push(post(100, 0..1, seconds(20, 100)));
+    scenario.posts.push(post(140, next..next + 1, seconds(140, 900)));
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(80, 280)));
+    scenario
+}
+
 #[test]
 fn an_alert_that_waits_behind_the_request_of_a_resolved_alert_falls_back_on_time() {
     for (next, send_resolved) in [(0, false), (0, true), (1, false)] {
-        let mut scenario = plain(1, 2, &[], false);
-        scenario.length = 5 * MINUTE;
-        scenario.config.routes[0].groups_by_name = true;
-        scenario.config.routes[0].group_interval = 10 * SECOND;
-        scenario.config.routes[0].repeat_interval = 55 * SECOND;
+        let mut scenario = behind_a_hanging_repeat(1, next);
         scenario.config.endpoints[0].send_resolved = send_resolved;
-        scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
-        scenario.config.add_fallback(30 * SECOND);
-
-        scenario.posts.push(post(20, 0..1, seconds(20, 900)));
-        scenario.posts.push(post(95, 0..1, seconds(20, 95)));
-        scenario.posts.push(post(140, next..next + 1, seconds(140, 900)));
-        scenario.faults.push(receiver(Behaviour::Hang, seconds(80, 280)));
 
         let first = delivered(scenario).into_iter().find(|request| request.endpoint == 1).unwrap();
         assert!(seconds(170, 175).contains(&first.at), "{next}, {send_resolved}: {}", first.at);
+    }
+}
+
+/// The other node has sent the overdue repeat too, so the last attempt may be that of the dead node.
+#[test]
+fn an_alert_behind_a_hanging_request_falls_back_on_time_after_the_death_of_a_peer() {
+    for node in [0, 1] {
+        let mut scenario = behind_a_hanging_repeat(2, 1);
+        scenario.faults.push(down(node, seconds(125, 290), 0));
+
+        let first = delivered(scenario).into_iter().find(|request| request.endpoint == 1).unwrap();
+        assert!(seconds(170, 180).contains(&first.at), "node {node}: {}", first.at);
     }
 }
 
