@@ -32,6 +32,15 @@ pub struct Streak {
     pub cause: String,
 }
 
+/// A firing alert that does not get through if an attempt fails.
+#[derive(Debug, Clone, Copy)]
+pub struct PendingAlert {
+    /// The alert.
+    pub hash: AlertHash,
+    /// The receiver knew the alert when the attempt began.
+    pub is_repeat: bool,
+}
+
 impl Streak {
     /// When the fallback takes over. `nodes` names the nodes that may notify; `last_success` is the
     /// integration's last accepted message about any group.
@@ -107,6 +116,18 @@ impl Ledger {
         }
     }
 
+    /// The alerts for which a failure of the attempt that `began` then counts. A repeat matters
+    /// only until its episode ends, whereas an undelivered firing stays owed.
+    #[must_use]
+    pub fn still_pending(&self, alerts: &[PendingAlert], began: Moment) -> BTreeSet<AlertHash> {
+        let is_pending = |alert: &&PendingAlert| {
+            let row = self.rows.get(&alert.hash);
+            row.is_none_or(|row| row.episode < began || (row.is_owed() && !alert.is_repeat))
+        };
+
+        alerts.iter().filter(is_pending).map(|alert| alert.hash).collect()
+    }
+
     /// Adds one failed attempt to the streak.
     pub fn extend_streak(&mut self, mut failure: Streak) {
         if failure.moment <= self.confirmed_at() {
@@ -175,15 +196,11 @@ impl Ledger {
         }
     }
 
-    /// Ends a streak about past episodes before one of its alerts is owed again. Such a streak
-    /// remains if a request fails after the last flush of its group.
-    pub(super) fn end_outdated_streak(&mut self, hash: AlertHash, moment: Moment) {
-        let is_current = |hash: &AlertHash| self.owes(*hash) || self.knows(*hash);
+    /// A request has succeeded. Ends a streak of messages that have only waited for a response.
+    pub fn end_untried_streak(&mut self, moment: Moment) {
+        let is_untried = |streak: &Streak| streak.nodes.is_empty() && !streak.firing.is_empty();
 
-        if let Some(streak) = self.streak.as_ref().filter(|streak| streak.firing.contains(&hash))
-            && !is_current(&hash)
-            && !streak.firing.iter().any(is_current)
-        {
+        if self.streak.as_ref().is_some_and(is_untried) {
             self.end_streak(moment);
         }
     }

@@ -87,7 +87,6 @@ impl Policy {
 impl Ledger {
     /// Owes firing outside a regular flush, unless the receiver knows the alert.
     pub fn owe(&mut self, hash: AlertHash, moment: Moment) {
-        self.end_outdated_streak(hash, moment);
         self.update(hash, moment, Row::owe);
     }
 

@@ -121,8 +121,12 @@ pub(super) fn has_fallback(flush: &Flush, integration: &ActiveIntegration) -> bo
 /// Why a message waits without an attempt of its own.
 #[derive(Clone, Copy)]
 pub(super) enum Stall {
-    /// Earlier requests have had no response for that long.
-    NoResponse(Duration),
+    NoResponse {
+        /// How long the integration has responded to no request.
+        silent_for: Duration,
+        /// How much of that time the delivery has waited. A reload starts a new delivery.
+        waited: Duration,
+    },
     RateLimit,
 }
 
@@ -144,15 +148,17 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
         Some(attempt) => attempt.moment.max(previous),
         None => shared.next_moment(),
     };
-    let (waited, cause) = match stall {
-        Stall::NoResponse(waited) => (waited, "no response to earlier requests"),
-        Stall::RateLimit => (Duration::ZERO, "too many requests"),
+    let (silent_for, waited, cause) = match stall {
+        Stall::NoResponse { silent_for, waited } => {
+            (silent_for, waited, "no response to earlier requests")
+        }
+        Stall::RateLimit => (Duration::ZERO, Duration::ZERO, "too many requests"),
     };
 
     // A peer may have delivered what was owed when the stall began.
-    let stalled_at = time::sub(state.now, waited);
+    let stalled_at = time::sub(state.now, silent_for);
     let debts = firing.iter().filter_map(|hash| view.ledger.due_since(*hash, route.group_interval));
-    let since = debts.min().map_or(stalled_at, |oldest| oldest.clamp(stalled_at, state.now));
+    let since = debts.min().unwrap_or(time::sub(state.now, waited)).clamp(stalled_at, state.now);
 
     view.ledger.extend_streak(Streak {
         moment,

@@ -141,7 +141,9 @@ impl Job {
     /// The integration has answered no request `since` then.
     pub(super) fn record_stall(&self, since: Instant, now: Instant) {
         let waited = now - self.progress.began().map_or(since, |began| began.max(since));
-        record_stall(&self.flush, self.integration(), Stall::NoResponse(waited));
+        let stall = Stall::NoResponse { silent_for: now - since, waited };
+
+        record_stall(&self.flush, self.integration(), stall);
     }
 
     /// Lets the fallback know of alerts that have joined a message which waits for a rate limit.

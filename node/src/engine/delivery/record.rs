@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use tocsin_cluster::Durability;
 use tocsin_core::history::{self, OUTCOME_UNKNOWN, Outcome};
 use tocsin_core::label::AlertHash;
-use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, Streak, Unconfirmed};
+use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, PendingAlert, Streak, Unconfirmed};
 use tocsin_core::nflog::{Entry, Reason};
 use tocsin_core::notification::Content;
 use tracing::warn;
@@ -37,8 +37,8 @@ pub(super) struct RecordedAttempt {
     pub(super) is_overdue: bool,
     /// The message is more than a resolution.
     notifies_firing: bool,
-    /// With a fallback: the firing alerts that do not get through if the attempt fails.
-    pending: Vec<AlertHash>,
+    /// Empty without a fallback.
+    pending: Vec<PendingAlert>,
     moment: Moment,
     /// The last confirmed message when the attempt began.
     confirmed_at: Moment,
@@ -68,6 +68,11 @@ impl AttemptTask {
             true => view.ledger.pending_firing(&state, &policy),
             false => Vec::new(),
         };
+        let pending = Vec::from_iter(
+            pending
+                .into_iter()
+                .map(|hash| PendingAlert { hash, is_repeat: view.ledger.knows(hash) }),
+        );
         let fallback_cause = view.ledger.fallback_cause.clone().map(|(_, cause)| cause);
 
         // An incident may be opened again; a chat begins a new thread for each outage.
@@ -145,6 +150,9 @@ impl AttemptTask {
         let is_partial = content.is_partial;
         let message = Confirmed { moment, at, tick: batch.tick, is_partial, data: data.clone() };
         view.ledger.confirm(&content, message);
+        if view.ledger.streak.is_some() {
+            view.ledger.end_untried_streak(shared.next_moment());
+        }
         if is_overdue {
             view.ledger.end_delivered_streak(shared.next_moment());
         }
@@ -231,9 +239,10 @@ impl AttemptTask {
     fn extend_streak(&self, ledger: &mut Ledger, attempt: &RecordedAttempt, error: &SendError) {
         let shared = &self.flush.shared;
         let is_shutdown = error.reason() == FailureReason::ContextCanceled;
+        let firing = ledger.still_pending(&attempt.pending, attempt.moment);
         let has_peer_delivered = ledger.confirmed_at() > attempt.confirmed_at
-            && !attempt.pending.iter().any(|hash| ledger.owes(*hash));
-        if attempt.pending.is_empty() || is_shutdown || has_peer_delivered {
+            && !firing.iter().any(|hash| ledger.owes(*hash));
+        if firing.is_empty() || is_shutdown || has_peer_delivered {
             return;
         }
 
@@ -242,7 +251,7 @@ impl AttemptTask {
             moment: attempt.moment,
             until: shared.clock.now(),
             since: attempt.at,
-            firing: attempt.pending.iter().copied().collect(),
+            firing,
             nodes: [shared.cluster.name().to_owned()].into(),
             is_refused: error.is_refusal() && !is_rate_limited,
             is_rate_limited,

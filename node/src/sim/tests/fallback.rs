@@ -114,14 +114,19 @@ fn behind_a_hanging_repeat(nodes: usize, next: usize) -> Scenario {
     scenario
 }
 
+/// The second of the fallback's first message.
+fn first_fallback(scenario: Scenario) -> Option<i64> {
+    let first = delivered(scenario).into_iter().find(|request| request.endpoint == 1);
+    first.map(|request| request.at / SECOND)
+}
+
 #[test]
 fn an_alert_that_waits_behind_the_request_of_a_resolved_alert_falls_back_on_time() {
     for (next, send_resolved) in [(0, false), (0, true), (1, false)] {
         let mut scenario = behind_a_hanging_repeat(1, next);
         scenario.config.endpoints[0].send_resolved = send_resolved;
 
-        let first = delivered(scenario).into_iter().find(|request| request.endpoint == 1).unwrap();
-        assert!(seconds(170, 175).contains(&first.at), "{next}, {send_resolved}: {}", first.at);
+        assert_eq!(first_fallback(scenario), Some(172), "{next}, {send_resolved}");
     }
 }
 
@@ -132,9 +137,56 @@ fn an_alert_behind_a_hanging_request_falls_back_on_time_after_the_death_of_a_pee
         let mut scenario = behind_a_hanging_repeat(2, 1);
         scenario.faults.push(down(node, seconds(125, 290), 0));
 
-        let first = delivered(scenario).into_iter().find(|request| request.endpoint == 1).unwrap();
-        assert!(seconds(170, 180).contains(&first.at), "node {node}: {}", first.at);
+        assert_eq!(first_fallback(scenario), Some(172), "node {node}");
     }
+}
+
+#[test]
+fn a_reload_does_not_restart_the_wait_behind_a_hanging_request() {
+    let mut scenario = behind_a_hanging_repeat(1, 1);
+    scenario.config.fallback_after = Some(100 * SECOND);
+    scenario.reloads.push(Reload { at: 175 * SECOND, ..Reload::default() });
+
+    assert_eq!(first_fallback(scenario), Some(242));
+}
+
+/// The old request times out at second 162, and the next request succeeds.
+#[test]
+fn the_timeout_of_a_resolved_alert_does_not_count_for_the_alert_behind_it() {
+    for next in [0, 1] {
+        let mut scenario = behind_a_hanging_repeat(1, next);
+        scenario.config.endpoints[0].timeout = Some(80 * SECOND);
+        scenario.faults = vec![
+            receiver(Behaviour::Hang, seconds(80, 160)),
+            receiver(Behaviour::Slow(2 * SECOND), seconds(160, 280)),
+        ];
+
+        assert_eq!(first_fallback(scenario), None, "alert {next}");
+    }
+}
+
+/// The old request succeeds at second 167, and the next request at second 177.
+#[test]
+fn a_response_ends_the_wait_of_the_alert_behind_the_request() {
+    for next in [0, 1] {
+        let mut scenario = behind_a_hanging_repeat(1, next);
+        scenario.faults = vec![
+            receiver(Behaviour::Slow(85 * SECOND), seconds(80, 160)),
+            receiver(Behaviour::Slow(10 * SECOND), seconds(160, 280)),
+        ];
+
+        assert_eq!(first_fallback(scenario), None, "alert {next}");
+    }
+}
+
+#[test]
+fn an_undelivered_alert_that_flaps_during_its_request_falls_back_on_time() {
+    let mut scenario = failing(1, Behaviour::Hang);
+    scenario.config.routes[0].group_interval = 10 * SECOND;
+    scenario.config.endpoints[0].timeout = Some(MINUTE);
+    scenario.posts.extend([post(25, 0..1, seconds(20, 25)), post(35, 0..1, seconds(35, 900))]);
+
+    check(scenario, &["52 firing"]);
 }
 
 #[test]
