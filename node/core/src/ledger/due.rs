@@ -104,11 +104,7 @@ impl Ledger {
         group: &GroupState<'_>,
         policy: &Policy,
     ) -> Option<Reason> {
-        let repeats = |member: &MemberState| member.is_active() && self.knows(member.hash);
-        let needs_repeat = self.is_repeat_due(group, policy) || self.needs_correction();
-        let is_due = firing.iter().any(|hash| self.owes(*hash))
-            || !resolved.is_empty()
-            || (needs_repeat && group.members.iter().any(repeats));
+        let is_due = !resolved.is_empty() || self.is_firing_due(firing, group, policy);
 
         is_due.then(|| {
             if firing.is_empty() {
@@ -121,6 +117,21 @@ impl Ledger {
                 Reason::SomeResolved
             }
         })
+    }
+
+    /// Whether a message with these firing alerts is due even without a resolution.
+    #[must_use]
+    pub fn is_firing_due(
+        &self,
+        firing: &[AlertHash],
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> bool {
+        let repeats = |member: &MemberState| member.is_active() && self.knows(member.hash);
+        let needs_repeat = self.is_repeat_due(group, policy) || self.needs_correction();
+
+        firing.iter().any(|hash| self.owes(*hash))
+            || (needs_repeat && group.members.iter().any(repeats))
     }
 
     /// Whether every message lists the alert as ordinary firing.

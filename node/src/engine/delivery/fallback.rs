@@ -136,8 +136,11 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
     let group = flush.current(false);
     let state = flush.state(&group.members);
     let mut view = flush.ledger(integration);
-    let firing = view.ledger.pending_firing(&state, &flush.policy(integration));
-    if firing.is_empty() {
+    let policy = flush.policy(integration);
+
+    // A due resolution also lists new alerts, which so far wait only for their flush.
+    let firing = view.ledger.pending_firing(&state, &policy);
+    if firing.is_empty() || !view.ledger.is_firing_due(&firing, &state, &policy) {
         return;
     }
 

@@ -179,6 +179,24 @@ fn a_response_ends_the_wait_of_the_alert_behind_the_request() {
     }
 }
 
+/// A resolution hangs from second 42 on. The new alert is due at second 82.
+#[test]
+fn the_wait_behind_a_hanging_resolution_counts_from_the_flush_of_the_new_alert() {
+    let mut scenario = plain(1, 3, &[], false);
+    scenario.length = 4 * MINUTE;
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].group_interval = 20 * SECOND;
+    scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
+    scenario.config.add_fallback(30 * SECOND);
+
+    scenario.posts.push(post(20, 0..2, seconds(20, 900)));
+    scenario.posts.push(post(30, 0..1, seconds(20, 30)));
+    scenario.posts.push(post(65, 2..3, seconds(65, 900)));
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(40, 150)));
+
+    assert_eq!(first_fallback(scenario), Some(112));
+}
+
 #[test]
 fn an_undelivered_alert_that_flaps_during_its_request_falls_back_on_time() {
     let mut scenario = failing(1, Behaviour::Hang);
