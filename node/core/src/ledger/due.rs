@@ -1,5 +1,7 @@
 //! The message that a ledger calls for.
 
+use jiff::Timestamp;
+
 use super::{Failure, Ledger};
 use crate::group::is_same_tick;
 use crate::label::AlertHash;
@@ -201,6 +203,19 @@ impl Ledger {
     pub(super) fn is_served(&self, group: &GroupState<'_>, policy: &Policy) -> bool {
         let last = self.sent.as_ref().filter(|sent| !sent.is_partial && !group.is_resumed);
         last.is_some_and(|sent| is_same_tick(sent.tick, group.tick, policy.group_interval))
+    }
+
+    /// The first tick at which the last confirmed message is to be repeated.
+    #[must_use]
+    pub fn repeat_tick(&self, policy: &Policy) -> Option<Timestamp> {
+        let sent = self.sent.as_ref()?;
+        let not_before = if policy.repeat_interval > policy.group_interval {
+            time::add(sent.at, policy.repeat_interval)
+        } else {
+            sent.tick
+        };
+
+        Some(time::next_step(sent.tick, policy.group_interval, not_before))
     }
 
     pub(super) fn is_repeat_due(&self, group: &GroupState<'_>, policy: &Policy) -> bool {

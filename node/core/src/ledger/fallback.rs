@@ -42,6 +42,11 @@ pub struct PendingAlert {
 }
 
 impl Streak {
+    /// Whether the alerts have only waited, without an attempt of their own.
+    fn is_untried(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
     /// When the fallback takes over. `nodes` names the nodes that may notify; `last_success` is the
     /// integration's last accepted message about any group.
     pub fn falls_back_at<'a>(
@@ -128,21 +133,43 @@ impl Ledger {
         alerts.iter().filter(is_pending).map(|alert| alert.hash).collect()
     }
 
-    /// Adds one failed attempt to the streak.
+    /// Adds a failed attempt or a stall to the streak.
     pub fn extend_streak(&mut self, mut failure: Streak) {
         if failure.moment <= self.confirmed_at() {
             return;
         }
 
+        // A slow request may fail after later attempts, or after a flush has cleared its alerts.
+        if let Some(later) = self.streak.as_ref().filter(|streak| streak.moment > failure.moment) {
+            let is_cleared = later.is_untried() && later.firing.is_disjoint(&failure.firing);
+            if is_cleared && !failure.is_untried() {
+                return;
+            }
+            failure.moment = later.moment;
+        }
+
         if let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty()) {
-            // An overdue request may fail after the attempts that have followed it.
-            failure.moment = failure.moment.max(streak.moment);
             failure.since = failure.since.min(streak.since);
             failure.is_refused |= streak.is_refused;
             failure.nodes.extend(streak.nodes.iter().cloned());
             failure.firing.extend(streak.firing.iter().filter(|hash| self.owes(**hash)));
         }
         self.merge_streak(Some(failure));
+    }
+
+    /// A request about past episodes has failed. Records a stall of the alerts that wait behind it.
+    pub fn stall_owed(&mut self, failure: Streak, group_interval: Duration) {
+        let firing = BTreeSet::from_iter(self.rows.keys().copied().filter(|hash| self.owes(*hash)));
+        let debts = firing.iter().filter_map(|hash| self.due_since(*hash, group_interval));
+        let Some(oldest) = debts.min() else { return };
+
+        self.extend_streak(Streak {
+            since: oldest.max(failure.since),
+            firing,
+            nodes: BTreeSet::new(),
+            is_refused: false,
+            ..failure
+        });
     }
 
     /// Makes this ledger of a fallback owe the members that `failed` could not deliver. Each
@@ -196,11 +223,12 @@ impl Ledger {
         }
     }
 
-    /// A request has succeeded. Ends a streak of messages that have only waited for a response.
+    /// A request has succeeded. Ends a streak of messages that have only waited for a response,
+    /// unless a peer is sending them: an empty streak would override that attempt's failure.
     pub fn end_untried_streak(&mut self, moment: Moment) {
-        let is_untried = |streak: &Streak| streak.nodes.is_empty() && !streak.firing.is_empty();
+        let has_waited = |streak: &Streak| streak.is_untried() && !streak.firing.is_empty();
 
-        if self.streak.as_ref().is_some_and(is_untried) {
+        if self.streak.as_ref().is_some_and(has_waited) && self.pending_attempt().is_none() {
             self.end_streak(moment);
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use hashbrown::{HashMap, HashSet};
 use jiff::Timestamp;
 use tocsin_core::label::AlertHash;
-use tocsin_core::ledger::{Ledger, Moment, Streak};
+use tocsin_core::ledger::{Ledger, Streak};
 use tocsin_core::nflog::integration_name;
 use tocsin_core::notification::{GroupState, MemberState};
 use tocsin_core::time;
@@ -121,12 +121,8 @@ pub(super) fn has_fallback(flush: &Flush, integration: &ActiveIntegration) -> bo
 /// Why a message waits without an attempt of its own.
 #[derive(Clone, Copy)]
 pub(super) enum Stall {
-    NoResponse {
-        /// How long the integration has responded to no request.
-        silent_for: Duration,
-        /// How much of that time the delivery has waited. A reload starts a new delivery.
-        waited: Duration,
-    },
+    /// Earlier requests have had no response for that long.
+    NoResponse(Duration),
     RateLimit,
 }
 
@@ -144,24 +140,21 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
         return;
     }
 
-    // The success of a request that is under way must end the streak. But a streak that a flush has
-    // cleared since then must not outrank this one.
-    let previous = view.ledger.streak.as_ref().map_or(Moment::NEVER, |streak| streak.moment);
+    // The success of a request that is under way must end the streak.
     let moment = match view.ledger.pending_attempt() {
-        Some(attempt) => attempt.moment.max(previous),
+        Some(attempt) => attempt.moment,
         None => shared.next_moment(),
     };
-    let (silent_for, waited, cause) = match stall {
-        Stall::NoResponse { silent_for, waited } => {
-            (silent_for, waited, "no response to earlier requests")
-        }
-        Stall::RateLimit => (Duration::ZERO, Duration::ZERO, "too many requests"),
+    let (waited, cause) = match stall {
+        Stall::NoResponse(waited) => (waited, "no response to earlier requests"),
+        Stall::RateLimit => (Duration::ZERO, "too many requests"),
     };
 
-    // A peer may have delivered what was owed when the stall began.
-    let stalled_at = time::sub(state.now, silent_for);
+    // A peer may have delivered what was due when the stall began.
+    let stalled_at = time::sub(state.now, waited);
     let debts = firing.iter().filter_map(|hash| view.ledger.due_since(*hash, route.group_interval));
-    let since = debts.min().unwrap_or(time::sub(state.now, waited)).clamp(stalled_at, state.now);
+    let due_at = debts.min().or_else(|| view.ledger.repeat_tick(&policy));
+    let since = due_at.map_or(stalled_at, |due_at| due_at.clamp(stalled_at, state.now));
 
     view.ledger.extend_streak(Streak {
         moment,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use tocsin_core::group::Occasion;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::notification::Content;
 use tocsin_core::route::RouteIndex;
@@ -33,6 +34,8 @@ pub(super) struct Job {
     _pending: TaskTrackerToken,
     /// Messages from this time on belong into the timelines of the alerts.
     noted_from: Timestamp,
+    /// The delivery continues one that a reload or a restart has ended.
+    is_resumed: bool,
     pub(super) progress: Progress,
     tally: Tally,
     /// A correction has become due since the last attempt began.
@@ -44,6 +47,7 @@ impl Job {
         Self {
             noted_from: time::sub(flush.batch.tick, flush.route.group_interval / 2),
             _pending: flush.integrations()[index].queue.deliveries.token(),
+            is_resumed: flush.batch.occasion != Occasion::Tick,
             flush,
             index,
             progress: Progress::new(now),
@@ -140,10 +144,10 @@ impl Job {
 
     /// The integration has answered no request `since` then.
     pub(super) fn record_stall(&self, since: Instant, now: Instant) {
-        let waited = now - self.progress.began().map_or(since, |began| began.max(since));
-        let stall = Stall::NoResponse { silent_for: now - since, waited };
+        let began = self.progress.began().filter(|_| !self.is_resumed);
+        let waited = now - began.map_or(since, |began| began.max(since));
 
-        record_stall(&self.flush, self.integration(), stall);
+        record_stall(&self.flush, self.integration(), Stall::NoResponse(waited));
     }
 
     /// Lets the fallback know of alerts that have joined a message which waits for a rate limit.

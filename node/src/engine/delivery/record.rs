@@ -239,24 +239,29 @@ impl AttemptTask {
     fn extend_streak(&self, ledger: &mut Ledger, attempt: &RecordedAttempt, error: &SendError) {
         let shared = &self.flush.shared;
         let is_shutdown = error.reason() == FailureReason::ContextCanceled;
-        let firing = ledger.still_pending(&attempt.pending, attempt.moment);
         let has_peer_delivered = ledger.confirmed_at() > attempt.confirmed_at
-            && !firing.iter().any(|hash| ledger.owes(*hash));
-        if firing.is_empty() || is_shutdown || has_peer_delivered {
+            && !attempt.pending.iter().any(|alert| ledger.owes(alert.hash));
+        if attempt.pending.is_empty() || is_shutdown || has_peer_delivered {
             return;
         }
 
         let is_rate_limited = error.reason() == FailureReason::RateLimited;
-        ledger.extend_streak(Streak {
+        let failure = Streak {
             moment: attempt.moment,
             until: shared.clock.now(),
             since: attempt.at,
-            firing,
+            firing: ledger.still_pending(&attempt.pending, attempt.moment),
             nodes: [shared.cluster.name().to_owned()].into(),
             is_refused: error.is_refusal() && !is_rate_limited,
             is_rate_limited,
             cause: error.summary(),
-        });
+        };
+
+        if failure.firing.is_empty() {
+            ledger.stall_owed(failure, self.flush.route.group_interval);
+        } else {
+            ledger.extend_streak(failure);
+        }
     }
 
     fn wake_fallback(&self) {

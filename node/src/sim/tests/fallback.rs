@@ -3,7 +3,9 @@
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::{plain, seconds};
 use crate::sim::config::Reload;
-use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, SECOND, Scenario};
+use crate::sim::scenario::{
+    Behaviour, Fault, FaultKind, MINUTE, SECOND, Scenario, Silence, Target,
+};
 
 /// One alert is due at second 22, and its receiver fails throughout.
 fn failing(nodes: usize, behaviour: Behaviour) -> Scenario {
@@ -195,6 +197,58 @@ fn the_wait_behind_a_hanging_resolution_counts_from_the_flush_of_the_new_alert()
     scenario.faults.push(receiver(Behaviour::Hang, seconds(40, 150)));
 
     assert_eq!(first_fallback(scenario), Some(112));
+}
+
+/// The old request times out at second 162, before a stall is recorded.
+#[test]
+fn the_wait_behind_a_request_counts_if_the_next_request_hangs_too() {
+    for next in [0, 1] {
+        let mut scenario = behind_a_hanging_repeat(1, next);
+        scenario.config.endpoints[0].timeout = Some(80 * SECOND);
+        scenario.config.fallback_after = Some(90 * SECOND);
+
+        assert_eq!(first_fallback(scenario), Some(232), "alert {next}");
+    }
+}
+
+#[test]
+fn the_timeout_of_a_silenced_alert_does_not_count_for_the_alert_behind_it() {
+    let mut scenario = behind_a_hanging_repeat(1, 1);
+    scenario.config.endpoints[0].timeout = Some(80 * SECOND);
+    scenario.posts.retain(|post| post.at != 100 * SECOND);
+
+    let during = seconds(100, 900);
+    scenario.silences.push(Silence { target: Target::Alert(0), during, change: None });
+
+    assert_eq!(first_fallback(scenario), Some(172));
+}
+
+/// A resolution runs from second 82 to second 117. The peer's request hangs from second 97.
+#[test]
+fn a_late_response_does_not_hide_the_hanging_request_of_a_peer() {
+    let mut scenario = firing(2, 1, MINUTE);
+    scenario.length = 5 * MINUTE;
+    scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
+    scenario.config.add_fallback(30 * SECOND);
+
+    scenario.posts.extend([post(70, 0..1, seconds(20, 70)), post(92, 0..1, seconds(92, 900))]);
+    scenario.faults.push(receiver(Behaviour::Slow(35 * SECOND), seconds(80, 85)));
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(85, 200)));
+
+    assert_eq!(first_fallback(scenario), Some(127));
+}
+
+#[test]
+fn repeats_that_a_peer_delivers_beside_a_hanging_request_start_no_fallback() {
+    let mut scenario = firing(3, 1, 10 * SECOND);
+    scenario.length = 5 * MINUTE;
+    scenario.config.routes[0].repeat_interval = 55 * SECOND;
+    scenario.config.endpoints[0].timeout = Some(3 * MINUTE);
+
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(80, 85)));
+    scenario.faults.push(receiver(Behaviour::Slow(3 * SECOND), seconds(85, 280)));
+
+    check(scenario, &[]);
 }
 
 #[test]
