@@ -56,6 +56,12 @@ fn a_streak_of_a_past_episode_starts_no_fallback() {
     check_all(vec![scenario(41_639_769)]);
 }
 
+/// One node's packets are dropped, while the receiver refuses each message with a resolved alert.
+#[test]
+fn live_alerts_follow_a_refusal_after_one_more_turn_of_a_failing_node() {
+    check_all(vec![scenario(41_641_057)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
