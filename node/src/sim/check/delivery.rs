@@ -79,7 +79,6 @@ impl DeliveryFaults {
         let timeout = request_timeout(scenario, endpoint);
         let missed_turns = Ms::try_from(scenario.nodes().len() - 1).unwrap() * TURN;
         let mut partial = Vec::new();
-        let mut failed_turns = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             match *kind {
                 FaultKind::FullDisk { .. } => {
@@ -101,17 +100,10 @@ impl DeliveryFaults {
                         _ => 0,
                     };
                     faults.delays.push((span.clone(), until_failure + missed_turns));
-                    failed_turns.push((Spans::from(span.clone()), until_failure));
                     partial.push((node, span));
                 }
                 _ => {}
             }
-        }
-
-        // A failing node has another turn before the message of only the live alerts.
-        for (failing, delay) in failed_turns {
-            let overlaps = failing.and(&faults.content_faults);
-            faults.delays.extend(overlaps.iter().map(|overlap| (overlap, delay)));
         }
 
         faults.downtimes = faults.downtimes.or(&unreachable(scenario, &partial));

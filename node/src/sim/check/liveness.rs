@@ -331,7 +331,18 @@ impl Stream<'_> {
 
     /// When a message with only the live alerts must have arrived.
     pub(super) fn live_deadline(&self, due: Ms, witness: &Witness) -> Ms {
-        self.delivery.deadline(due, witness, &self.oversized)
+        let deadline_from = |at| self.delivery.deadline(at, witness, &self.oversized);
+        let deadline = deadline_from(due);
+
+        // If the full message fails, a failing node has another turn before the live alerts.
+        let failure = self.requests.iter().find(|request| {
+            (due..deadline).contains(&request.at)
+                && !request.is_accepted()
+                && !request.firing.is_empty()
+                && self.delivery.content_faults.contains(request.at)
+                && self.delivery.partial.contains(request.at)
+        });
+        failure.map_or(deadline, |request| deadline_from(request.at).max(deadline))
     }
 
     /// When a message with catch-ups or resolutions must have arrived.
