@@ -49,7 +49,8 @@ class Source:
         """From now on the source says that these have ended."""
         now, names = time.time(), set(names)
         with self.lock:
-            keys = [key for key in self.active if key[0] in names]
+            # As in Prometheus, a resolved alert keeps its endsAt.
+            keys = [key for key, ended in self.active.items() if key[0] in names and ended is None]
             for key in keys:
                 self.active[key] = now
         with self.history.lock:
