@@ -132,7 +132,7 @@ fn an_alert_that_waits_behind_the_request_of_a_resolved_alert_falls_back_on_time
     }
 }
 
-/// The other node has sent the overdue repeat too, so the last attempt may be that of the dead node.
+/// The other node has sent the overdue repeat too, so the last attempt may be the dead node's.
 #[test]
 fn an_alert_behind_a_hanging_request_falls_back_on_time_after_the_death_of_a_peer() {
     for node in [0, 1] {
@@ -182,8 +182,7 @@ fn a_response_ends_the_wait_of_the_alert_behind_the_request() {
 }
 
 /// A resolution hangs from second 42 on. The new alert is due at second 82.
-#[test]
-fn the_wait_behind_a_hanging_resolution_counts_from_the_flush_of_the_new_alert() {
+fn behind_a_hanging_resolution() -> Scenario {
     let mut scenario = plain(1, 3, &[], false);
     scenario.length = 4 * MINUTE;
     scenario.config.routes[0].groups_by_name = true;
@@ -195,8 +194,21 @@ fn the_wait_behind_a_hanging_resolution_counts_from_the_flush_of_the_new_alert()
     scenario.posts.push(post(30, 0..1, seconds(20, 30)));
     scenario.posts.push(post(65, 2..3, seconds(65, 900)));
     scenario.faults.push(receiver(Behaviour::Hang, seconds(40, 150)));
+    scenario
+}
 
-    assert_eq!(first_fallback(scenario), Some(112));
+#[test]
+fn the_wait_behind_a_hanging_resolution_counts_from_the_flush_of_the_new_alert() {
+    assert_eq!(first_fallback(behind_a_hanging_resolution()), Some(112));
+}
+
+#[test]
+fn a_reload_does_not_restart_the_wait_behind_a_hanging_resolution() {
+    let mut scenario = behind_a_hanging_resolution();
+    scenario.config.fallback_after = Some(MINUTE);
+    scenario.reloads.push(Reload { at: 95 * SECOND, ..Reload::default() });
+
+    assert_eq!(first_fallback(scenario), Some(142));
 }
 
 /// The old request times out at second 162, before a stall is recorded.
