@@ -160,11 +160,10 @@ impl Ledger {
     /// A request about past episodes has failed. Records a stall of the alerts that wait behind it.
     pub fn stall_owed(&mut self, failure: Streak, group_interval: Duration) {
         let firing = BTreeSet::from_iter(self.rows.keys().copied().filter(|hash| self.owes(*hash)));
-        let debts = firing.iter().filter_map(|hash| self.due_since(*hash, group_interval));
-        let Some(oldest) = debts.min() else { return };
+        let Some(due_at) = self.due_since(firing.iter().copied(), group_interval) else { return };
 
         self.extend_streak(Streak {
-            since: oldest.max(failure.since),
+            since: due_at.max(failure.since),
             firing,
             nodes: BTreeSet::new(),
             is_refused: false,

@@ -90,16 +90,16 @@ impl Ledger {
         self.update(hash, moment, Row::owe);
     }
 
-    /// Roughly since when an owed firing could have been sent. An alert that has missed the message
-    /// of its flush waits for the next flush.
+    /// Roughly since when the oldest owed firing among these alerts could have been sent. An alert
+    /// that has missed the message of its flush waits for the next flush.
     #[must_use]
     pub fn due_since(
         &self,
-        hash: AlertHash,
-        group_interval: std::time::Duration,
+        alerts: impl IntoIterator<Item = AlertHash>,
+        group_interval: Duration,
     ) -> Option<Timestamp> {
-        let row = self.rows.get(&hash).filter(|row| row.is_owed())?;
-        let owed_at = row.touched.time();
+        let rows = alerts.into_iter().filter_map(|hash| self.rows.get(&hash));
+        let owed_at = rows.filter(|row| row.is_owed()).map(|row| row.touched.time()).min()?;
 
         let next_flush = self.sent.as_ref().map(|sent| time::add(sent.tick, group_interval));
         let due_at = next_flush.map_or(owed_at, |next| next.max(owed_at));

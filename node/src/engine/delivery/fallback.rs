@@ -152,8 +152,8 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
 
     // A peer may have delivered what was due when the stall began.
     let stalled_at = time::sub(state.now, waited);
-    let debts = firing.iter().filter_map(|hash| view.ledger.due_since(*hash, route.group_interval));
-    let due_at = debts.min().or_else(|| view.ledger.repeat_tick(&policy));
+    let owed_since = view.ledger.due_since(firing.iter().copied(), route.group_interval);
+    let due_at = owed_since.or_else(|| view.ledger.repeat_tick(&policy));
     let since = due_at.map_or(stalled_at, |due_at| due_at.clamp(stalled_at, state.now));
 
     view.ledger.extend_streak(Streak {

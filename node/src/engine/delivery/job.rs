@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tocsin_core::group::Occasion;
 use tocsin_core::ledger::Ledger;
 use tocsin_core::notification::Content;
 use tocsin_core::route::RouteIndex;
@@ -47,7 +46,7 @@ impl Job {
         Self {
             noted_from: time::sub(flush.batch.tick, flush.route.group_interval / 2),
             _pending: flush.integrations()[index].queue.deliveries.token(),
-            is_resumed: flush.batch.occasion != Occasion::Tick,
+            is_resumed: flush.is_resumed(),
             flush,
             index,
             progress: Progress::new(now),

@@ -8,7 +8,7 @@ use tocsin_core::route::RouteIndex;
 use tokio::time::Instant;
 
 use super::DeliveryId;
-use super::order::Order;
+use super::order::{Order, Place};
 use super::overdue::ResponseTimes;
 
 /// Attempts per integration that may be under way: a crash repeats no more than these.
@@ -58,37 +58,32 @@ impl RequestLane {
         self.running_by_route.values().flatten().any(|slot| *slot.group_key == *group_key)
     }
 
-    /// Gives a slot to the next delivery. If all slots are taken, a route gets an extra slot while
-    /// it has no attempt under way, or only overdue ones, unless the service forbids that.
-    pub(super) fn start_next<'a>(
-        &mut self,
-        group_key_of: impl FnOnce(DeliveryId) -> Option<&'a Arc<str>>,
-    ) -> Option<(DeliveryId, Arc<Slot>)> {
+    /// Takes the next delivery that may start. If all slots are taken, a route gets an extra slot
+    /// while it has no attempt under way, or only overdue ones, unless the service forbids that.
+    pub(super) fn pop_next(&mut self) -> Option<(Place, DeliveryId)> {
         if self.service_max.is_some_and(|max| self.running >= max) {
             return None;
         }
 
-        let has_room = self.running < REQUESTS_MAX;
+        let has_room = self.has_room();
         let are_overdue = |slots: &Vec<Arc<Slot>>| {
             self.running < REQUESTS_WITH_OVERDUE_MAX && slots.iter().all(|slot| slot.is_overdue())
         };
         let admits = |route| has_room || self.running_by_route.get(&route).is_none_or(are_overdue);
-        let (place, id) = self.queue.pop(admits)?;
+        self.queue.pop(admits)
+    }
 
+    /// Gives a slot to the delivery that [`Self::pop_next`] has returned.
+    pub(super) fn start(&mut self, id: DeliveryId, route: RouteIndex, key: Arc<str>) -> Arc<Slot> {
         // Beside overdue requests, this one will probably hang too, and must not delay a fallback.
-        let slots = self.running_by_route.entry(place.route).or_default();
-        if has_room || slots.is_empty() {
+        if self.has_room() || !self.running_by_route.contains_key(&route) {
             self.held_up.remove(&id);
         }
 
-        let slot = Arc::new(Slot {
-            route: place.route,
-            group_key: group_key_of(id).cloned().unwrap_or_default(),
-            is_overdue: AtomicBool::new(false),
-        });
-        slots.push(Arc::clone(&slot));
+        let slot = Arc::new(Slot { route, group_key: key, is_overdue: AtomicBool::new(false) });
+        self.running_by_route.entry(route).or_default().push(Arc::clone(&slot));
         self.running += 1;
-        Some((id, slot))
+        slot
     }
 
     pub(super) fn finish(&mut self, id: DeliveryId, slot: &Arc<Slot>) {
@@ -101,6 +96,10 @@ impl RequestLane {
             self.running_by_route.remove(&slot.route);
         }
     }
+
+    fn has_room(&self) -> bool {
+        self.running < REQUESTS_MAX
+    }
 }
 
 #[cfg(test)]
@@ -108,7 +107,7 @@ mod tests {
     use tocsin_core::group::GroupId;
     use tocsin_core::notification::Urgency;
 
-    use super::super::order::{Class, Place};
+    use super::super::order::Class;
     use super::*;
 
     #[test]
@@ -121,8 +120,8 @@ mod tests {
                 lane.queue.insert(place, (GroupId(number), 0));
             }
 
-            while let Some((_, slot)) = lane.start_next(|_| None) {
-                slot.mark_overdue();
+            while let Some((place, id)) = lane.pop_next() {
+                lane.start(id, place.route, "group".into()).mark_overdue();
             }
             assert_eq!(lane.running, expected);
         }

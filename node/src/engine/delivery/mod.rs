@@ -515,12 +515,9 @@ impl Deliveries {
 
     fn fill_slots(&mut self, key: u64) {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
-        while let Some((id, slot)) = lane.start_next(|id| Some(self.rows.get(&id)?.job.group_key()))
-        {
-            let Some(delivery) = self.rows.get_mut(&id) else {
-                lane.finish(id, &slot);
-                continue;
-            };
+        while let Some((place, id)) = lane.pop_next() {
+            let Some(delivery) = self.rows.get_mut(&id) else { continue };
+            let slot = lane.start(id, place.route, Arc::clone(delivery.job.group_key()));
 
             delivery.stage = Stage::Running;
             let attempt = delivery.job.attempt(Arc::clone(&lane.response_times), Arc::clone(&slot));

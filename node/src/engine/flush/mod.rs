@@ -116,8 +116,7 @@ impl Flush {
     fn activity(&self, members: &[MemberState], ledgers: &[Ledger]) -> Activity {
         // Resuming is no flush for alerts that have not become owed.
         let is_flushed = |member: &MemberState| {
-            self.batch.occasion == Occasion::Tick
-                || ledgers.iter().any(|ledger| ledger.needs(member.hash))
+            !self.is_resumed() || ledgers.iter().any(|ledger| ledger.needs(member.hash))
         };
         if members.iter().any(|member| member.is_active() && is_flushed(member)) {
             return Activity::Active;
@@ -208,9 +207,14 @@ impl Flush {
             members,
             tick: self.batch.tick,
             now: self.shared.clock.now(),
-            is_resumed: self.batch.occasion != Occasion::Tick,
+            is_resumed: self.is_resumed(),
             differs_since: differing.map(|config| Moment(config.loaded_hlc)),
         }
+    }
+
+    /// Whether the flush only resumes deliveries, after a start or a reload.
+    pub(super) fn is_resumed(&self) -> bool {
+        self.batch.occasion != Occasion::Tick
     }
 
     pub(super) fn labels(&self) -> Arc<Labels> {

@@ -134,8 +134,9 @@ impl Census<'_> {
         route: &Route,
     ) {
         let owed = members.iter().map(|member| member.hash).filter(|hash| view.ledger.owes(*hash));
-        let due = owed.clone().filter_map(|hash| view.ledger.due_since(hash, route.group_interval));
-        let Some(due_since) = due.min() else { return };
+        let Some(due_since) = view.ledger.due_since(owed.clone(), route.group_interval) else {
+            return;
+        };
 
         let addressee = &integration.addressee;
         let history = &self.shared.tables.history;
