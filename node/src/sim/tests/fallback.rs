@@ -73,6 +73,20 @@ fn messages_that_queue_behind_hanging_requests_fall_back() {
     assert_eq!(requests.filter(|request| seconds(52, 54).contains(&request.at)).count(), 100);
 }
 
+/// In a debug build, the engine asserts that a lane has forgotten the deliveries that have ended.
+#[test]
+fn messages_that_are_silenced_in_the_queue_start_no_fallback() {
+    let mut scenario = firing(1, 100, 10 * SECOND);
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(0, 120)));
+
+    let during = seconds(25, 900);
+    let silence =
+        |alert| Silence { target: Target::Alert(alert), during: during.clone(), change: None };
+    scenario.silences.extend((0..100).map(silence));
+
+    check(scenario, &[]);
+}
+
 #[test]
 fn a_failed_resolution_starts_no_fallback() {
     let mut scenario = firing(1, 2, 10 * SECOND);
