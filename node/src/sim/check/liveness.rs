@@ -334,11 +334,13 @@ impl Stream<'_> {
         let deadline_from = |at| self.delivery.deadline(at, witness, &self.oversized);
         let deadline = deadline_from(due);
 
-        // If the full message fails, a failing node has another turn before the live alerts.
+        // If a message with resolved alerts fails, a failing node has another turn before the
+        // message with only the live alerts.
         let failure = self.requests.iter().find(|request| {
             (due..deadline).contains(&request.at)
                 && !request.is_accepted()
                 && !request.firing.is_empty()
+                && !(request.resolved.is_empty() && request.catch_up.is_empty())
                 && self.delivery.content_faults.contains(request.at)
                 && self.delivery.partial.contains(request.at)
         });
