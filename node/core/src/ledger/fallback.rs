@@ -215,11 +215,14 @@ impl Ledger {
 
     /// An overdue request has succeeded. Ends the streak of its copies, although they began later.
     pub fn end_delivered_streak(&mut self, moment: Moment) {
-        if let Some(streak) = &self.streak
-            && !streak.firing.iter().any(|hash| self.owes(*hash))
-        {
-            self.end_streak(moment);
+        let is_owed = |hash: &AlertHash| self.owes(*hash);
+        if self.streak.as_ref().is_none_or(|streak| streak.firing.iter().any(is_owed)) {
+            return;
         }
+
+        // A peer's request with an owed alert is no copy, so its failure must outrank the end.
+        let further = self.pending_attempt().filter(|attempt| attempt.firing.iter().any(is_owed));
+        self.end_streak(further.map_or(moment, |attempt| attempt.moment));
     }
 
     /// A request has succeeded. Ends a streak of messages that have only waited for a response,

@@ -264,6 +264,31 @@ fn a_late_response_does_not_hide_the_hanging_request_of_a_peer() {
     assert_eq!(first_fallback(scenario), Some(127));
 }
 
+/// Alert 0 fails until a request takes 50 s, and the peer's copy of that request fails too. Alert 1
+/// is due at second 142, and the peer's request with both alerts hangs.
+#[test]
+fn a_late_success_does_not_hide_the_hanging_request_of_a_peer_with_a_further_alert() {
+    let mut scenario = plain(2, 2, &[], false);
+    scenario.length = 5 * MINUTE;
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].group_interval = 2 * MINUTE;
+    scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
+    scenario.config.add_fallback(MINUTE);
+
+    scenario.posts.push(post(20, 0..1, seconds(20, 900)));
+    scenario.posts.push(post(141, 1..2, seconds(141, 900)));
+    scenario.faults.extend([
+        receiver(Behaviour::Unavailable, seconds(0, 100)),
+        receiver(Behaviour::Slow(50 * SECOND), seconds(100, 112)),
+        receiver(Behaviour::Unavailable, seconds(112, 141)),
+        receiver(Behaviour::Hang, seconds(141, 280)),
+    ]);
+
+    let mut requests = delivered(scenario).into_iter();
+    let first = requests.find(|request| request.endpoint == 1 && request.firing.contains(&1));
+    assert_eq!(first.map(|request| request.at / SECOND), Some(202));
+}
+
 #[test]
 fn repeats_that_a_peer_delivers_beside_a_hanging_request_start_no_fallback() {
     let mut scenario = firing(3, 1, 10 * SECOND);
