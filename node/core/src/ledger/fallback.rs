@@ -11,6 +11,9 @@ use crate::nflog::Reason;
 use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status};
 use crate::time;
 
+/// A shorter wait for a response starts no fallback, however short `--notify.fallback-after` is.
+pub const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
+
 /// The failed attempts to deliver firing since the last success. Of two, the greater one stands.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Streak {
@@ -55,6 +58,9 @@ impl Streak {
         mut nodes: impl Iterator<Item = &'a str>,
         last_success: Option<Timestamp>,
     ) -> Timestamp {
+        let awaits_response = self.is_untried() && !self.is_rate_limited;
+        let after = if awaits_response { after.max(SLOW_REQUEST_MIN) } else { after };
+
         let deadline = time::add(self.since, after);
         if self.is_refused {
             let have_all_tried = nodes.all(|node| self.nodes.contains(node));
@@ -92,6 +98,22 @@ impl Ledger {
         let content = self.message(group, policy, Scope::Everything);
         let content = content.filter(|content| self.notifies_firing(content, group, policy));
         content.map(|content| content.firing).unwrap_or_default()
+    }
+
+    /// Roughly since when the message with these [pending](Self::pending_firing) alerts is due.
+    #[must_use]
+    pub fn pending_since(
+        &self,
+        firing: &[AlertHash],
+        group: &GroupState<'_>,
+        policy: &Policy,
+    ) -> Option<Timestamp> {
+        let Some(owed_at) = self.owed_since(firing.iter().copied()) else {
+            return self.repeat_tick(policy);
+        };
+
+        // A first notification and a reload do not wait for the tick after the last message.
+        Some(self.due_at(owed_at, policy.group_interval).min(group.tick.max(owed_at)))
     }
 
     /// Whether a confirmed message from that time or later has listed the alert as firing.
@@ -159,7 +181,7 @@ impl Ledger {
 
     /// A request about past episodes has failed. Records a stall of the alerts that wait behind it.
     pub fn stall_owed(&mut self, failure: Streak, group_interval: Duration) {
-        let firing = BTreeSet::from_iter(self.rows.keys().copied().filter(|hash| self.owes(*hash)));
+        let firing = BTreeSet::from_iter(self.owed());
         let Some(due_at) = self.due_since(firing.iter().copied(), group_interval) else { return };
 
         self.extend_streak(Streak {
@@ -215,23 +237,19 @@ impl Ledger {
 
     /// An overdue request has succeeded. Ends the streak of its copies, although they began later.
     pub fn end_delivered_streak(&mut self, moment: Moment) {
-        let is_owed = |hash: &AlertHash| self.owes(*hash);
-        if self.streak.as_ref().is_none_or(|streak| streak.firing.iter().any(is_owed)) {
-            return;
+        if let Some(streak) = &self.streak
+            && !streak.firing.iter().any(|hash| self.owes(*hash))
+        {
+            self.end_streak(moment, &self.owed());
         }
-
-        // A peer's request with an owed alert is no copy, so its failure must outrank the end.
-        let further = self.pending_attempt().filter(|attempt| attempt.firing.iter().any(is_owed));
-        self.end_streak(further.map_or(moment, |attempt| attempt.moment));
     }
 
-    /// A request has succeeded. Ends a streak of messages that have only waited for a response,
-    /// unless a peer is sending them: an empty streak would override that attempt's failure.
+    /// A request has succeeded. Ends a streak of messages that have only waited for a response.
     pub fn end_untried_streak(&mut self, moment: Moment) {
         let has_waited = |streak: &Streak| streak.is_untried() && !streak.firing.is_empty();
 
-        if self.streak.as_ref().is_some_and(has_waited) && self.pending_attempt().is_none() {
-            self.end_streak(moment);
+        if self.streak.as_ref().is_some_and(has_waited) {
+            self.end_streak(moment, &self.owed());
         }
     }
 
@@ -243,16 +261,29 @@ impl Ledger {
         policy: &Policy,
         moment: Moment,
     ) {
-        if let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty())
-            && !self.pending_firing(group, policy).iter().any(|hash| streak.firing.contains(hash))
-        {
-            self.end_streak(moment);
+        let Some(streak) = self.streak.as_ref().filter(|streak| !streak.firing.is_empty()) else {
+            return;
+        };
+
+        let due = self.pending_firing(group, policy);
+        if !due.iter().any(|hash| streak.firing.contains(hash)) {
+            self.end_streak(moment, &due);
         }
     }
 
-    /// Unlike `None`, an empty streak overrides the copies that peers still have.
-    fn end_streak(&mut self, moment: Moment) {
+    /// Unlike `None`, an empty streak overrides the copies that peers still have. If a request
+    /// under way lists one of the alerts that are still `due`, its failure must outrank the end.
+    fn end_streak(&mut self, moment: Moment, due: &[AlertHash]) {
+        let attempt = self
+            .pending_attempt()
+            .filter(|attempt| due.iter().any(|hash| attempt.firing.binary_search(hash).is_ok()));
+        let moment = attempt.map_or(moment, |attempt| attempt.moment);
+
         self.merge_streak(Some(Streak { moment, ..Streak::default() }));
+    }
+
+    fn owed(&self) -> Vec<AlertHash> {
+        self.rows.keys().copied().filter(|hash| self.owes(*hash)).collect()
     }
 
     /// Keeps the later streak, unless a message has been confirmed since.

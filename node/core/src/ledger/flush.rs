@@ -98,12 +98,21 @@ impl Ledger {
         alerts: impl IntoIterator<Item = AlertHash>,
         group_interval: Duration,
     ) -> Option<Timestamp> {
-        let rows = alerts.into_iter().filter_map(|hash| self.rows.get(&hash));
-        let owed_at = rows.filter(|row| row.is_owed()).map(|row| row.touched.time()).min()?;
+        Some(self.due_at(self.owed_since(alerts)?, group_interval))
+    }
 
+    pub(super) fn owed_since(
+        &self,
+        alerts: impl IntoIterator<Item = AlertHash>,
+    ) -> Option<Timestamp> {
+        let rows = alerts.into_iter().filter_map(|hash| self.rows.get(&hash));
+        rows.filter(|row| row.is_owed()).map(|row| row.touched.time()).min()
+    }
+
+    pub(super) fn due_at(&self, owed_at: Timestamp, group_interval: Duration) -> Timestamp {
         let next_flush = self.sent.as_ref().map(|sent| time::add(sent.tick, group_interval));
         let due_at = next_flush.map_or(owed_at, |next| next.max(owed_at));
-        Some(self.attempt.as_ref().map_or(due_at, |attempt| attempt.at.max(owed_at).min(due_at)))
+        self.attempt.as_ref().map_or(due_at, |attempt| attempt.at.max(owed_at).min(due_at))
     }
 
     /// The alert has expired and fired anew. That is news if a flush was due in between, although

@@ -4,6 +4,7 @@ mod catch_up;
 mod closing;
 mod debts;
 mod floor;
+mod streaks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

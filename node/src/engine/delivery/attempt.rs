@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tocsin_cluster::Release;
 use tocsin_core::label::Labels;
-use tocsin_core::ledger::Ledger;
+use tocsin_core::ledger::{Ledger, SLOW_REQUEST_MIN};
 use tocsin_core::nflog::Reason;
 use tocsin_core::notification::{Content, GroupState, Policy, Scope, Urgency};
 use tocsin_service::host;
@@ -31,8 +31,6 @@ use crate::trace::{Kind, Span};
 
 /// Time for a request under way when the node stops.
 const STOP_GRACE: Duration = Duration::from_secs(10);
-/// A request that takes less starts no fallback, however short `--notify.fallback-after` is.
-pub(super) const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
 /// A request that fails after this time or later has hung.
 const HUNG_AFTER: Duration = Duration::from_secs(3);
 

@@ -1,7 +1,8 @@
 //! Hands the alerts of a failing integration to the fallback of its receiver.
 //!
 //! While one of a group's integrations has firing due, the deliveries of the fallback stand by on
-//! every node. They decide by the replicated ledgers alone, so no restart or failover delays them.
+//! every node. They decide by the replicated ledgers alone, so a recorded failure keeps counting
+//! across a restart or a failover.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -152,8 +153,7 @@ pub(super) fn record_stall(flush: &Flush, integration: &ActiveIntegration, stall
 
     // A peer may have delivered what was due when the stall began.
     let stalled_at = time::sub(state.now, waited);
-    let owed_since = view.ledger.due_since(firing.iter().copied(), route.group_interval);
-    let due_at = owed_since.or_else(|| view.ledger.repeat_tick(&policy));
+    let due_at = view.ledger.pending_since(&firing, &state, &policy);
     let since = due_at.map_or(stalled_at, |due_at| due_at.clamp(stalled_at, state.now));
 
     view.ledger.extend_streak(Streak {

@@ -40,7 +40,8 @@ pub(super) struct RequestLane {
     pub(super) service_max: Option<usize>,
     /// Since when requests have been under way without any response.
     pub(super) silent_since: Option<Instant>,
-    /// Deliveries with a fallback whose latest message waits for a slot or for an earlier request.
+    /// Deliveries with a fallback whose latest message has had to wait for a slot or for an earlier
+    /// request, until their own request ends.
     pub(super) held_up: BTreeSet<DeliveryId>,
     pub(super) response_times: Arc<ResponseTimes>,
     running: usize,
@@ -65,7 +66,7 @@ impl RequestLane {
             return None;
         }
 
-        let has_room = self.has_room();
+        let has_room = self.running < REQUESTS_MAX;
         let are_overdue = |slots: &Vec<Arc<Slot>>| {
             self.running < REQUESTS_WITH_OVERDUE_MAX && slots.iter().all(|slot| slot.is_overdue())
         };
@@ -74,13 +75,8 @@ impl RequestLane {
     }
 
     /// Gives a slot to the delivery that [`Self::pop_next`] has returned.
-    pub(super) fn start(&mut self, id: DeliveryId, route: RouteIndex, key: Arc<str>) -> Arc<Slot> {
-        // Beside overdue requests, this one will probably hang too, and must not delay a fallback.
-        if self.has_room() || !self.running_by_route.contains_key(&route) {
-            self.held_up.remove(&id);
-        }
-
-        let slot = Arc::new(Slot { route, group_key: key, is_overdue: AtomicBool::new(false) });
+    pub(super) fn start(&mut self, route: RouteIndex, group_key: Arc<str>) -> Arc<Slot> {
+        let slot = Arc::new(Slot { route, group_key, is_overdue: AtomicBool::new(false) });
         self.running_by_route.entry(route).or_default().push(Arc::clone(&slot));
         self.running += 1;
         slot
@@ -95,10 +91,6 @@ impl RequestLane {
         if slots.is_empty() {
             self.running_by_route.remove(&slot.route);
         }
-    }
-
-    fn has_room(&self) -> bool {
-        self.running < REQUESTS_MAX
     }
 }
 
@@ -120,8 +112,8 @@ mod tests {
                 lane.queue.insert(place, (GroupId(number), 0));
             }
 
-            while let Some((place, id)) = lane.pop_next() {
-                lane.start(id, place.route, "group".into()).mark_overdue();
+            while let Some((place, _)) = lane.pop_next() {
+                lane.start(place.route, "group".into()).mark_overdue();
             }
             assert_eq!(lane.running, expected);
         }

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tocsin_core::group::GroupId;
+use tocsin_core::ledger::SLOW_REQUEST_MIN;
 use tocsin_core::notification::Urgency;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -34,7 +35,7 @@ pub(super) use claim::group_key_of;
 use super::active::ActiveConfig;
 use super::flush::{Flush, GroupContent};
 use crate::engine::state::losses::LossKind;
-use attempt::{AttemptReport, SLOW_REQUEST_MIN};
+use attempt::AttemptReport;
 use gates::{GateKey, Gates, Ticket};
 use job::Job;
 use lane::{RequestLane, Slot};
@@ -497,8 +498,15 @@ impl Deliveries {
         let lane = self.lanes.entry(key).or_default();
         lane.service_max = job.requests_max();
         lane.queue.insert(place, id);
-        lane.held_up.extend(job.has_fallback().then_some(id));
         self.fill_slots(key);
+
+        // A request that starts at once records its own failure.
+        if let Some(delivery) = self.rows.get(&id)
+            && matches!(delivery.stage, Stage::Queued(_))
+            && delivery.job.has_fallback()
+        {
+            self.lanes.entry(key).or_default().held_up.insert(id);
+        }
     }
 
     /// Shortens the wait of a delivery, if it waits.
@@ -517,7 +525,7 @@ impl Deliveries {
         let Some(lane) = self.lanes.get_mut(&key) else { return };
         while let Some((place, id)) = lane.pop_next() {
             let Some(delivery) = self.rows.get_mut(&id) else { continue };
-            let slot = lane.start(id, place.route, Arc::clone(delivery.job.group_key()));
+            let slot = lane.start(place.route, Arc::clone(delivery.job.group_key()));
 
             delivery.stage = Stage::Running;
             let attempt = delivery.job.attempt(Arc::clone(&lane.response_times), Arc::clone(&slot));

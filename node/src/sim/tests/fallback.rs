@@ -67,10 +67,41 @@ fn queueing_starts_no_fallback() {
 fn messages_that_queue_behind_hanging_requests_fall_back() {
     let mut scenario = firing(1, 100, 5 * MINUTE);
     scenario.faults.push(receiver(Behaviour::Hang, seconds(0, 120)));
+
+    check_storm(scenario, 100, 52);
+}
+
+/// Requires that the fallback gets one firing message for each of `groups` within two seconds.
+#[track_caller]
+fn check_storm(mut scenario: Scenario, groups: usize, second: i64) {
     scenario.config.add_fallback(30 * SECOND);
 
     let requests = delivered(scenario).into_iter().filter(|request| request.endpoint == 1);
-    assert_eq!(requests.filter(|request| seconds(52, 54).contains(&request.at)).count(), 100);
+    let on_time = requests.filter(|request| seconds(second, second + 2).contains(&request.at));
+    assert_eq!(on_time.count(), groups);
+}
+
+/// The groups resolve at second 102, and are due again at second 112, long before the next tick.
+#[test]
+fn first_notifications_that_queue_soon_after_a_resolution_fall_back_on_time() {
+    let mut scenario = firing(1, 100, 80 * SECOND);
+    scenario.length = 4 * MINUTE;
+
+    scenario.posts.push(post(30, 0..100, seconds(20, 30)));
+    scenario.posts.push(post(110, 0..100, seconds(110, 900)));
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(105, 200)));
+
+    check_storm(scenario, 100, 142);
+}
+
+/// The queued messages get their slots at second 42, when the first requests time out.
+#[test]
+fn the_wait_in_the_queue_counts_if_requests_time_out_before_the_fallback() {
+    let mut scenario = firing(1, 200, 5 * MINUTE);
+    scenario.config.endpoints[0].timeout = Some(20 * SECOND);
+    scenario.faults.push(receiver(Behaviour::Hang, seconds(0, 120)));
+
+    check_storm(scenario, 200, 52);
 }
 
 /// In a debug build, the engine asserts that a lane has forgotten the deliveries that have ended.
@@ -217,6 +248,14 @@ fn the_wait_behind_a_hanging_resolution_counts_from_the_flush_of_the_new_alert()
 }
 
 #[test]
+fn the_wait_behind_a_hanging_resolution_lasts_at_least_ten_seconds() {
+    let mut scenario = behind_a_hanging_resolution();
+    scenario.config.fallback_after = Some(SECOND);
+
+    assert_eq!(first_fallback(scenario), Some(92));
+}
+
+#[test]
 fn a_reload_does_not_restart_the_wait_behind_a_hanging_resolution() {
     let mut scenario = behind_a_hanging_resolution();
     scenario.config.fallback_after = Some(MINUTE);
@@ -262,6 +301,24 @@ fn a_late_response_does_not_hide_the_hanging_request_of_a_peer() {
     scenario.faults.push(receiver(Behaviour::Hang, seconds(85, 200)));
 
     assert_eq!(first_fallback(scenario), Some(127));
+}
+
+/// A resolution runs from second 82 to second 132, and the peer's copy hangs. The alert is due
+/// again at second 110, and its request runs until second 147.
+#[test]
+fn a_late_response_ends_the_wait_beside_the_hanging_copy_of_a_peer() {
+    let mut scenario = firing(2, 1, MINUTE);
+    scenario.length = 5 * MINUTE;
+    scenario.config.endpoints[0].timeout = Some(2 * MINUTE);
+
+    scenario.posts.extend([post(70, 0..1, seconds(20, 70)), post(108, 0..1, seconds(108, 900))]);
+    scenario.faults.extend([
+        receiver(Behaviour::Slow(50 * SECOND), seconds(80, 85)),
+        receiver(Behaviour::Hang, seconds(85, 130)),
+        receiver(Behaviour::Slow(14 * SECOND), seconds(130, 280)),
+    ]);
+
+    check(scenario, &[]);
 }
 
 /// Alert 0 fails until a request takes 50 s, and the peer's copy of that request fails too. Alert 1
