@@ -337,10 +337,12 @@ impl Stream<'_> {
         // If a message with resolved alerts fails, a failing node has another turn before the
         // message with only the live alerts.
         let failure = self.requests.iter().find(|request| {
+            let lists_resolved = !request.resolved.is_empty() || !request.catch_up.is_empty();
+
             (due..deadline).contains(&request.at)
                 && !request.is_accepted()
                 && !request.firing.is_empty()
-                && !(request.resolved.is_empty() && request.catch_up.is_empty())
+                && lists_resolved
                 && self.delivery.content_faults.contains(request.at)
                 && self.delivery.partial.contains(request.at)
         });
