@@ -112,8 +112,12 @@ impl Ledger {
             return self.repeat_tick(policy);
         };
 
-        // A first notification and a reload do not wait for the tick after the last message.
-        Some(self.due_at(owed_at, policy.group_interval).min(group.tick.max(owed_at)))
+        // A new debt may not have waited for the next tick: a first notification and a reload do
+        // not. A debt that the last message has left out was muted then.
+        let due_at = self.due_at(owed_at, policy.group_interval);
+        let is_new = self.sent.as_ref().is_none_or(|sent| sent.at < owed_at);
+
+        Some(if is_new { due_at.min(group.tick.max(owed_at)) } else { due_at })
     }
 
     /// Whether a confirmed message from that time or later has listed the alert as firing.
@@ -266,9 +270,13 @@ impl Ledger {
         };
 
         let due = self.pending_firing(group, policy);
-        if !due.iter().any(|hash| streak.firing.contains(hash)) {
-            self.end_streak(moment, &due);
+        if due.iter().any(|hash| streak.firing.contains(hash)) {
+            return;
         }
+
+        // A request that the streak already covers ends with the streak.
+        let is_covered = self.pending_attempt().is_some_and(|last| last.moment <= streak.moment);
+        self.end_streak(moment, if is_covered { &[] } else { &due });
     }
 
     /// Unlike `None`, an empty streak overrides the copies that peers still have. If a request

@@ -40,7 +40,7 @@ pub(super) struct RequestLane {
     pub(super) service_max: Option<usize>,
     /// Since when requests have been under way without any response.
     pub(super) silent_since: Option<Instant>,
-    /// Deliveries with a fallback whose latest message has had to wait for a slot or for an earlier
+    /// Deliveries with a fallback whose latest message has met a full lane or waits for an earlier
     /// request, until their own request ends.
     pub(super) held_up: BTreeSet<DeliveryId>,
     pub(super) response_times: Arc<ResponseTimes>,
@@ -52,6 +52,11 @@ pub(super) struct RequestLane {
 impl RequestLane {
     pub(super) fn is_idle(&self) -> bool {
         self.running == 0
+    }
+
+    /// Whether a delivery has to wait, or needs an extra slot.
+    pub(super) fn is_full(&self) -> bool {
+        self.running >= self.service_max.map_or(REQUESTS_MAX, |max| max.min(REQUESTS_MAX))
     }
 
     /// An attempt can outlast its group or a reload, and then blocks the group's successor.
@@ -66,7 +71,7 @@ impl RequestLane {
             return None;
         }
 
-        let has_room = self.running < REQUESTS_MAX;
+        let has_room = !self.is_full();
         let are_overdue = |slots: &Vec<Arc<Slot>>| {
             self.running < REQUESTS_WITH_OVERDUE_MAX && slots.iter().all(|slot| slot.is_overdue())
         };

@@ -498,15 +498,11 @@ impl Deliveries {
         let lane = self.lanes.entry(key).or_default();
         lane.service_max = job.requests_max();
         lane.queue.insert(place, id);
-        self.fill_slots(key);
-
-        // A request that starts at once records its own failure.
-        if let Some(delivery) = self.rows.get(&id)
-            && matches!(delivery.stage, Stage::Queued(_))
-            && delivery.job.has_fallback()
-        {
-            self.lanes.entry(key).or_default().held_up.insert(id);
+        if lane.is_full() && job.has_fallback() {
+            lane.held_up.insert(id);
         }
+
+        self.fill_slots(key);
     }
 
     /// Shortens the wait of a delivery, if it waits.

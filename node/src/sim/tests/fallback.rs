@@ -104,6 +104,20 @@ fn the_wait_in_the_queue_counts_if_requests_time_out_before_the_fallback() {
     check_storm(scenario, 200, 52);
 }
 
+/// All 64 requests are overdue when the last group becomes due, at second 60.
+#[test]
+fn a_restart_does_not_delay_the_fallback_of_a_request_in_an_extra_slot() {
+    let mut scenario = plain(1, 65, &[], false);
+    scenario.config.routes[0].group_interval = 5 * MINUTE;
+
+    scenario.posts.extend([post(20, 0..64, seconds(20, 900)), post(58, 64..65, seconds(58, 900))]);
+    scenario
+        .faults
+        .extend([receiver(Behaviour::Hang, seconds(0, 120)), down(0, seconds(75, 76), 0)]);
+
+    check_storm(scenario, 1, 90);
+}
+
 /// In a debug build, the engine asserts that a lane has forgotten the deliveries that have ended.
 #[test]
 fn messages_that_are_silenced_in_the_queue_start_no_fallback() {

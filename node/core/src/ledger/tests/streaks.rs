@@ -1,4 +1,4 @@
-//! Which failures still count after a flush has ended a streak.
+//! When a streak begins, and which failures still count after a flush has ended it.
 
 use super::*;
 
@@ -35,4 +35,35 @@ fn firing(alert: usize) -> MemberState {
 fn a_request_under_way_counts_only_if_it_lists_an_alert_that_is_still_due() {
     assert!(streak_after_timeout(&[firing(0)]).is_empty());
     assert!(streak_after_timeout(&[firing(0), firing(1)]).contains(&hash(1)));
+}
+
+#[test]
+fn a_flush_ends_a_streak_that_has_the_moment_of_the_request_under_way() {
+    let policy = policy(true, true, false);
+    let mut ledger = Ledger::default();
+
+    flush(&mut ledger, 0, &[firing(1)], &policy, Delivery::Fails);
+    let content = ledger.due(&group(0, &[firing(1)]), &policy).unwrap();
+    ledger.begin(&content, "node", at(0), moment(0, 2));
+    ledger.extend_streak(failure(moment(0, 2), &[hash(0)]));
+
+    ledger.flush(&group(1, &[firing(1)]), &policy, moment(1, 0));
+    assert!(ledger.streak.unwrap().firing.is_empty());
+}
+
+/// A message at flush 1 lists only alert 1. A reload soon afterwards finds alert 0 due.
+#[test]
+fn only_a_debt_from_after_the_last_message_is_due_before_the_next_tick() {
+    let policy = policy(true, true, false);
+    let silenced = MemberState { mute: Some(MuteCause::Silenced), ..firing(0) };
+    let reloaded_at = time::add(at(1), Duration::from_secs(60));
+
+    for (owed_at, expected) in [(at(0), at(2)), (reloaded_at, reloaded_at)] {
+        let mut ledger = Ledger::default();
+        ledger.owe(hash(0), Moment::at(owed_at));
+        flush(&mut ledger, 1, &[silenced, firing(1)], &policy, Delivery::Arrives);
+
+        let since = ledger.pending_since(&[hash(0)], &group(1, &[firing(0), firing(1)]), &policy);
+        assert_eq!(since, Some(expected));
+    }
 }
