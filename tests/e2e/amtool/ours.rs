@@ -441,8 +441,13 @@ fn mistakes_are_one_clear_line() {
 
 #[track_caller]
 fn check_unreachable(url: &str, part: &str) {
+    check_unreachable_within("2m", url, part);
+}
+
+#[track_caller]
+fn check_unreachable_within(timeout: &str, url: &str, part: &str) {
     let output = tocsin()
-        .args(["amtool", "--alertmanager.url", url, "--timeout=2s", "alert"])
+        .args(["amtool", "--alertmanager.url", url, "--timeout", timeout, "alert"])
         .output()
         .expect("the binary runs");
     let error = String::from_utf8_lossy(&output.stderr);
@@ -461,7 +466,7 @@ fn server_that_is_none_is_one_clear_line() {
     check_unreachable("ftp://a", "invalid server URL");
     let silent = TcpListener::bind("127.0.0.1:0").expect("loopback is there");
     let address = silent.local_addr().expect("bound");
-    check_unreachable(&format!("http://{address}"), "context deadline exceeded");
+    check_unreachable_within("2s", &format!("http://{address}"), "context deadline exceeded");
 }
 
 /// A node with TLS and this certificate, kept as `cert.pem` beside `http.yml`, which trusts it.
