@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-pub use fallback::{PendingAlert, SLOW_REQUEST_MIN, Streak};
+pub use fallback::{PendingAlert, Streak, slow_request_limit};
 pub use flush::{DropCause, Dropped};
 pub use moment::Moment;
 

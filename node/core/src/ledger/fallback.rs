@@ -11,8 +11,14 @@ use crate::nflog::Reason;
 use crate::notification::{Content, GroupState, MemberState, Policy, Scope, Status};
 use crate::time;
 
-/// A shorter wait for a response starts no fallback, however short `--notify.fallback-after` is.
-pub const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
+const SLOW_REQUEST_MIN: Duration = Duration::from_secs(10);
+
+/// How long a message waits for a response before its fallback takes over. A short
+/// `--notify.fallback-after` must not turn an ordinary request into a failure.
+#[must_use]
+pub fn slow_request_limit(fallback_after: Duration) -> Duration {
+    fallback_after.max(SLOW_REQUEST_MIN)
+}
 
 /// The failed attempts to deliver firing since the last success. Of two, the greater one stands.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,7 +65,7 @@ impl Streak {
         last_success: Option<Timestamp>,
     ) -> Timestamp {
         let awaits_response = self.is_untried() && !self.is_rate_limited;
-        let after = if awaits_response { after.max(SLOW_REQUEST_MIN) } else { after };
+        let after = if awaits_response { slow_request_limit(after) } else { after };
 
         let deadline = time::add(self.since, after);
         if self.is_refused {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tocsin_cluster::Release;
 use tocsin_core::label::Labels;
-use tocsin_core::ledger::{Ledger, SLOW_REQUEST_MIN};
+use tocsin_core::ledger::{Ledger, slow_request_limit};
 use tocsin_core::nflog::Reason;
 use tocsin_core::notification::{Content, GroupState, Policy, Scope, Urgency};
 use tocsin_service::host;
@@ -383,7 +383,7 @@ impl AttemptTask {
         };
 
         let stopped = async {
-            let patience = shared.options.notify_fallback_after.max(SLOW_REQUEST_MIN);
+            let patience = slow_request_limit(shared.options.notify_fallback_after);
             if tokio::time::timeout(patience, shared.stop.cancelled()).await.is_err() {
                 self.record_slow_request(attempt, &timed_out());
             }

@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tocsin_core::group::GroupId;
-use tocsin_core::ledger::SLOW_REQUEST_MIN;
+use tocsin_core::ledger::slow_request_limit;
 use tocsin_core::notification::Urgency;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -250,7 +250,7 @@ impl Deliveries {
 
     /// Lets the fallbacks know of messages that wait for an integration which does not respond.
     pub(super) fn record_stalls(&mut self, fallback_after: Duration) {
-        let patience = fallback_after.max(SLOW_REQUEST_MIN);
+        let patience = slow_request_limit(fallback_after);
         for lane in self.lanes.values_mut() {
             debug_assert!(lane.held_up.iter().all(|id| self.rows.contains_key(id)));
 
