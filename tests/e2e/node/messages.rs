@@ -122,6 +122,28 @@ fn a_line_waits_for_notifications_and_is_dropped_once_it_is_untrue() {
 }
 
 #[test]
+fn a_withdrawal_is_announced_although_its_alert_is_owed_again() {
+    let slack = Server::start([Reply::text(200, "ok")]);
+    let config = format!("route: {{receiver: chat, {ROUTE}}}\nreceivers:\n");
+    let node = start(&(config + &chat("chat", &slack, "channel: c")), &READABLE);
+
+    post(&node, &[("Checkout", "east")], 600);
+    until(from_ref(&node), "it is notified", |node| {
+        node.get("/api/v2/history/alerts").contains("notified chat")
+    });
+    assert_eq!(node.amtool("alert ack --author=ann Checkout").0, Some(0));
+    message_with(&slack, "ann is on it");
+
+    slack.reply_from_now(Reply::text(503, ""));
+    let attempts = slack.seen().len();
+    assert_eq!(node.amtool("alert unack Checkout").0, Some(0));
+    eventually("the node retries", LIMIT, || (slack.seen().len() >= attempts + 3).then_some(()));
+
+    slack.reply_from_now(Reply::text(200, "ok"));
+    message_with(&slack, "No longer acknowledged by ann");
+}
+
+#[test]
 fn a_resolution_tells_what_still_fires() {
     for (flags, notice) in [
         (&[][..], "own\n1 acknowledged alert of this group is still firing (ann)"),

@@ -63,6 +63,17 @@ impl Ledger {
         })
     }
 
+    /// Whether a confirmed message has listed the alert as firing, and none has resolved it since.
+    /// The alert may be owed again, as after the end of an acknowledgement.
+    #[must_use]
+    pub fn is_shown_firing(&self, hash: AlertHash) -> bool {
+        let is_in_earlier_message = |row: &Row| {
+            row.is_open() && row.told > Moment::NEVER && row.opened <= self.confirmed_at()
+        };
+
+        self.is_in_incident(hash) || self.rows.get(&hash).is_some_and(is_in_earlier_message)
+    }
+
     /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move.
     pub(super) fn mark_incident(&mut self, firing: &[AlertHash], moment: Moment) {
         let confirmed_at = self.confirmed_at();

@@ -186,8 +186,7 @@ impl Line {
         integration: &ActiveIntegration,
     ) -> Option<Self> {
         let ledger = LedgerView::read(&shared.tables, active, key, integration).ledger;
-        let is_notified =
-            |hash| ledger.is_open(hash) && ledger.has_notified(hash, Timestamp::UNIX_EPOCH);
+        let is_notified = |hash| ledger.is_shown_firing(hash);
         let notified = Vec::from_iter(covered.alerts.iter().filter(|one| is_notified(one.1)));
         if notified.is_empty() {
             return None;

@@ -134,3 +134,30 @@ fn an_alert_that_fires_anew_is_notified_once_if_a_flush_was_due_in_its_gap() {
         assert_eq!(counts, [usize::from(is_news), 0], "{from}..{to}");
     }
 }
+
+#[test]
+fn an_alert_is_shown_firing_from_its_confirmed_message_until_its_resolution() {
+    use Delivery::{Arrives, Fails, FailsUnconfirmed};
+
+    let acknowledged = muted(firing(0), MuteCause::Acknowledged);
+    // The members at each flush, what becomes of its message, and whether alert 0 is shown then.
+    let flushes = [
+        (vec![firing(0)], FailsUnconfirmed, false),
+        (vec![acknowledged, firing(1)], Arrives, false),
+        (vec![firing(0), firing(1)], Arrives, true),
+        (vec![acknowledged, firing(1)], Arrives, true),
+        (vec![firing(0), firing(1)], FailsUnconfirmed, true),
+        (vec![firing(0), firing(1)], Arrives, true),
+        (vec![acknowledged, firing(1), firing(2)], Arrives, true),
+        (vec![firing(0), firing(1), firing(2)], Fails, true),
+        (vec![firing(0), firing(1), firing(2)], Arrives, true),
+        (vec![resolved(0), firing(1), firing(2)], Arrives, false),
+        (vec![firing(0), firing(1), firing(2)], FailsUnconfirmed, false),
+    ];
+
+    let mut ledger = Ledger::default();
+    for (look, (members, delivery, is_shown)) in flushes.into_iter().enumerate() {
+        flush(&mut ledger, look, &members, &pager(), delivery);
+        assert_eq!(ledger.is_shown_firing(hash(0)), is_shown, "flush {look}");
+    }
+}
