@@ -76,6 +76,6 @@ impl Strace {
     /// Detaches, once the output is written.
     pub(crate) fn finish(mut self) {
         self.0.signal("TERM");
-        self.0.wait_end(Duration::from_secs(10));
+        self.0.wait_end(Duration::from_secs(60));
     }
 }
