@@ -44,7 +44,7 @@ pub struct Ledger {
     pub sent: Option<Confirmed>,
     /// The last attempt that may have delivered a message whose firing alerts were all catch-ups.
     pub catch_up_at: Moment,
-    /// When an overdue request last ended that a different message had overtaken.
+    /// When a request last ended that a different message had overtaken.
     pub stale_at: Moment,
     /// Of an integration with a [`Pace`](crate::notification::Pace): when the last request ended.
     pub ended_at: Option<Timestamp>,

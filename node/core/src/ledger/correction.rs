@@ -1,4 +1,5 @@
-//! Corrects an overdue request that may have reached the receiver after a later message.
+//! Corrects a request that may have reached the receiver after a later message. A peer sends such a
+//! message if the request is overdue, or if the peer cannot reach the request's sender.
 
 use hashbrown::HashSet;
 
@@ -6,8 +7,8 @@ use super::{Ledger, Moment};
 use crate::notification::{Content, Policy};
 
 impl Ledger {
-    /// The overdue attempt of the moment `began` has ended `now`, and may have arrived. If a later
-    /// attempt has listed other firing alerts, the current state is owed once more.
+    /// The attempt of the moment `began` has ended `now`, and may have arrived. If a later attempt
+    /// has listed other firing alerts, the current state is owed once more.
     pub fn note_late_request(
         &mut self,
         content: &Content,
@@ -38,8 +39,6 @@ impl Ledger {
     /// Whether the last confirmed message or the attempt under way began later, and has other
     /// firing alerts. The alerts of a failed attempt are still owed, and need no correction.
     fn is_overtaken(&self, content: &Content, began: Moment) -> bool {
-        let listed = HashSet::<_>::from_iter(&content.firing);
-
         let confirmed = self.rows.keys().filter(|hash| {
             // Without `send_resolved`, a flush takes resolved alerts out of the incident.
             self.is_in_incident(**hash) || self.opened_at(**hash) == self.confirmed_at()
@@ -49,6 +48,7 @@ impl Ledger {
         let running = self.pending_attempt().filter(|attempt| attempt.moment > began);
         let running = running.map(|attempt| HashSet::from_iter(&attempt.firing));
 
-        confirmed.into_iter().chain(running).any(|later| later != listed)
+        let differs = |later: HashSet<_>| later != HashSet::from_iter(&content.firing);
+        confirmed.into_iter().chain(running).any(differs)
     }
 }

@@ -215,13 +215,12 @@ impl AttemptTask {
     /// The engine's loop starts a correction when it next runs, which is after the ledger's write.
     fn note_possible_arrival(&self, ledger: &mut Ledger, attempt: &RecordedAttempt) {
         let Flush { shared, batch, .. } = &*self.flush;
-        if !attempt.is_overdue {
-            return;
-        }
-
         let policy = self.flush.policy(self.integration());
+
         ledger.note_late_request(&attempt.content, attempt.moment, &policy, shared.next_moment());
-        shared.tables.ledgers.announce(Arc::clone(&batch.key));
+        if ledger.stale_at > attempt.moment {
+            shared.tables.ledgers.announce(Arc::clone(&batch.key));
+        }
     }
 
     /// Counts a request that is still under way as failed, but only for the fallback.
