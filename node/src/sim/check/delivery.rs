@@ -56,13 +56,14 @@ pub(super) struct DeliveryFaults {
 }
 
 impl DeliveryFaults {
-    /// `groups`: how many groups the route has.
+    /// `groups`: how many groups the route has. `may_be_vacant`: no member certainly fires.
     pub(super) fn new(
         scenario: &Scenario,
         cluster: &ClusterFaults,
         route: &Route,
         groups: usize,
         endpoint: usize,
+        may_be_vacant: &Spans,
     ) -> Self {
         let configured = scenario.config.endpoints[endpoint].timeout;
         // A message may wait for a request in flight, for a catch-up, and for its own route's
@@ -88,7 +89,12 @@ impl DeliveryFaults {
                     if faulty == endpoint =>
                 {
                     faults.add_connection_effects(during, behaviour);
-                    let span = during.start..during.end + recovery(behaviour, route, timeout);
+                    let mut span = during.start..during.end + recovery(behaviour, route, timeout);
+                    if is_refusal(behaviour) {
+                        span.end = postponed_flush(during.end..span.end, route, may_be_vacant);
+                        span.end += turns_of_new_nodes(scenario, route, during.end..span.end);
+                    }
+
                     let Some(node) = only_node else {
                         faults.add(during, span, behaviour, rounds);
                         continue;
@@ -133,10 +139,7 @@ impl DeliveryFaults {
         let affected = Spans::from(span.clone());
         self.refusals = self.refusals.without(&affected);
         self.throttled = self.throttled.without(&affected);
-        if let Behaviour::Reject
-        | Behaviour::LimitSize { status: 400, .. }
-        | Behaviour::RejectResolved { status: 400 } = behaviour
-        {
+        if is_refusal(behaviour) {
             self.may_refuse = self.may_refuse.or(&affected);
         }
 
@@ -253,15 +256,42 @@ fn request_timeout(scenario: &Scenario, endpoint: usize) -> Ms {
 fn recovery(behaviour: Behaviour, route: &Route, timeout: Ms) -> Ms {
     match behaviour {
         Behaviour::Slow(_) => 0,
-        Behaviour::Reject
-        | Behaviour::LimitSize { status: 400, .. }
-        | Behaviour::RejectResolved { status: 400 } => route.group_interval.max(route.group_wait),
+        _ if is_refusal(behaviour) => route.group_interval.max(route.group_wait),
         Behaviour::Hang | Behaviour::Stuck | Behaviour::Late(_) => timeout + RESUME,
         Behaviour::DropPackets => CONNECT_TIMEOUT + RESUME,
         Behaviour::RateLimit(wait) => wait + RESUME,
         Behaviour::Maintenance => 30 * SECOND + RESUME,
         _ => RESUME,
     }
+}
+
+/// Whether the next attempt waits for a flush.
+fn is_refusal(behaviour: Behaviour) -> bool {
+    matches!(
+        behaviour,
+        Behaviour::Reject
+            | Behaviour::LimitSize { status: 400, .. }
+            | Behaviour::RejectResolved { status: 400 }
+    )
+}
+
+/// The latest time of a flush that is due `within` that time. A new alert in a group of resolved
+/// alerts moves the flush to the end of its `group_wait`.
+fn postponed_flush(within: Range<Ms>, route: &Route, may_be_vacant: &Spans) -> Ms {
+    let new_alerts = may_be_vacant.iter().map(|span| span.end).filter(|at| within.contains(at));
+    new_alerts.map(|at| at + route.group_wait).fold(within.end, Ms::max)
+}
+
+/// The time that the peers wait in vain at a flush `within` that time. A node that has started
+/// since the previous flush knows of no refusal, and misses its turn.
+fn turns_of_new_nodes(scenario: &Scenario, route: &Route, within: Range<Ms>) -> Ms {
+    let since_previous_flush = within.start - route.group_interval..within.end;
+    let starts = scenario.faults.iter().filter(|Fault { during, kind }| {
+        matches!(kind, FaultKind::Down { .. } | FaultKind::Join { .. })
+            && since_previous_flush.contains(&during.end)
+    });
+
+    starts.map(|_| TURN).sum()
 }
 
 /// The times at which no running node reaches an endpoint, given when single nodes do not.

@@ -116,7 +116,9 @@ impl<'a> Run<'a> {
         let in_all = |state: fn(&AlertFacts) -> Spans| {
             alerts.values().fold(Spans::default().not(), |all, facts| all.and(&state(facts)))
         };
-        let delivery = DeliveryFaults::new(scenario, cluster, &route, groups, id.endpoint);
+        let may_be_vacant = in_all(|facts| facts.firing.not().or(&facts.may_be_moved));
+        let delivery =
+            DeliveryFaults::new(scenario, cluster, &route, groups, id.endpoint, &may_be_vacant);
         let may_be_live = alerts.values().map(|facts| facts.resolved.or(&facts.muted).not());
 
         Stream {
@@ -129,7 +131,7 @@ impl<'a> Run<'a> {
             escalates,
             max_delay: config.max_delay.unwrap_or(60 * MINUTE),
             all_ended: in_all(|facts| facts.resolved.without(&facts.may_be_acknowledged)),
-            may_be_vacant: in_all(|facts| facts.firing.not().or(&facts.may_be_moved)),
+            may_be_vacant,
             removed,
             oversized: delivery.oversized(may_be_live, &route),
             requests,

@@ -62,6 +62,24 @@ fn live_alerts_follow_a_refusal_after_one_more_turn_of_a_failing_node() {
     check_all(vec![scenario(41_641_057)]);
 }
 
+/// One end of a cut link waits for its connection, while the other end resolves the alert.
+#[test]
+fn a_late_arrival_is_corrected_although_its_request_was_not_overdue() {
+    check_all(vec![scenario(41_642_373)]);
+}
+
+/// A group holds only a refused catch-up when the receiver recovers and a new alert fires.
+#[test]
+fn a_refused_catch_up_waits_for_the_flush_of_a_new_alert() {
+    check_all(vec![scenario(41_643_862)]);
+}
+
+/// A node restarts between the last refusal and the next flush.
+#[test]
+fn a_restarted_node_delays_a_refused_message_by_one_turn() {
+    check_all(vec![scenario(41_642_952)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
