@@ -218,6 +218,16 @@ pub struct Batch {
     pub moved: BTreeSet<Fingerprint>,
 }
 
+/// What identifies a group's timer across a reload.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct TimerKey {
+    key: Arc<str>,
+    /// `None` if only one of the two configurations has the receiver, as after a renaming.
+    receiver: Option<Box<str>>,
+    /// How many groups of earlier routes have the same `key` and `receiver`.
+    position: usize,
+}
+
 /// All groups.
 #[derive(Debug)]
 pub struct Groups {
@@ -232,8 +242,8 @@ pub struct Groups {
     due: BTreeSet<(Nanos, GroupId)>,
     /// Each with the member that was received first.
     unarmed: BTreeMap<GroupId, Member>,
-    /// The timers from before a reload, by key, receiver and [`Groups::twin_position`].
-    former: HashMap<(Arc<str>, Box<str>, usize), Timer>,
+    /// The routes and timers from before a reload.
+    former: Option<(Arc<Routes>, HashMap<TimerKey, Timer>)>,
     /// For each alert that a reload has moved, the keys of the groups that it has left.
     left: HashMap<Fingerprint, Vec<Arc<str>>>,
     last_id: u64,
@@ -251,7 +261,7 @@ impl Groups {
             by_key: ByKey::new(),
             due: BTreeSet::new(),
             unarmed: BTreeMap::new(),
-            former: HashMap::new(),
+            former: None,
             left: HashMap::new(),
             last_id: 0,
         }
@@ -261,20 +271,20 @@ impl Groups {
     /// Insert every alert anew, then arm [`Groups::unarmed`].
     #[must_use]
     pub fn reloaded(&self, routes: Arc<Routes>) -> Self {
-        let timers = self.groups.values().filter(|group| group.timer.is_armed());
-        let former = timers.filter_map(|group| {
-            let receiver = self.routes.get(group.route)?.receiver.clone();
-            Some(((group.key.clone(), receiver, self.twin_position(group)), group.timer))
-        });
-        let mut next = Self { last_id: self.last_id, ..Self::new(routes, Arc::clone(&self.keys)) };
-        next.former.reserve(self.len());
-        next.former.extend(former);
-        next
+        let armed = self.groups.values().filter(|group| group.timer.is_armed());
+        let mut timers = HashMap::with_capacity(self.len());
+        timers.extend(armed.map(|group| (self.timer_key(group, &routes), group.timer)));
+
+        Self {
+            former: Some((Arc::clone(&self.routes), timers)),
+            last_id: self.last_id,
+            ..Self::new(routes, Arc::clone(&self.keys))
+        }
     }
 
     /// Drops the timers from before the reload.
     pub fn settle(&mut self) {
-        self.former = HashMap::new();
+        self.former = None;
     }
 
     /// The routing tree that the groups follow.
@@ -408,10 +418,7 @@ impl Groups {
         let first = self.unarmed.remove(&id)?;
         let group = self.get(id)?;
         let route = Arc::clone(self.routes.get(group.route)?);
-        let former_at =
-            |position| self.former.get(&(group.key.clone(), route.receiver.clone(), position));
-        // A twin that the reload has added continues the timer of the first twin.
-        let former = former_at(self.twin_position(group)).or_else(|| former_at(0)).copied();
+        let former = self.former_timer(group, last_tick.is_some());
         let last_tick = last_tick.map(|tick| tick.min(now));
 
         self.retime(id, |timer, route| match (former, last_tick) {
@@ -604,10 +611,32 @@ impl Groups {
         Inserted::Made(id)
     }
 
-    /// How many twins of the group belong to earlier routes.
-    fn twin_position(&self, group: &Group) -> usize {
-        let receiver = self.routes.get(group.route).map_or("", |route| &route.receiver);
-        self.twins(&group.key, receiver).filter(|twin| twin.route < group.route).count()
+    /// `other`: the routes on the other side of the reload.
+    fn timer_key(&self, group: &Group, other: &Routes) -> TimerKey {
+        let receiver_of = |group: &Group| {
+            let route = self.routes.get(group.route)?;
+            other.leads_to(&route.receiver).then_some(&*route.receiver)
+        };
+        let receiver = receiver_of(group);
+        let earlier = self.with_key(&group.key).filter(|sibling| sibling.route < group.route);
+
+        TimerKey {
+            key: Arc::clone(&group.key),
+            receiver: receiver.map(Box::from),
+            position: earlier.filter(|sibling| receiver_of(sibling) == receiver).count(),
+        }
+    }
+
+    /// The group's timer from before the reload. A new receiver that `has_ledger` was only renamed.
+    fn former_timer(&self, group: &Group, has_ledger: bool) -> Option<Timer> {
+        let (routes, timers) = self.former.as_ref()?;
+        let key = self.timer_key(group, routes);
+        if key.receiver.is_none() && !has_ledger {
+            return None;
+        }
+
+        // A twin that the reload has added continues the timer of the first twin.
+        timers.get(&key).or_else(|| timers.get(&TimerKey { position: 0, ..key })).copied()
     }
 
     /// Whether alerts still come to the group by its route.
@@ -1063,6 +1092,26 @@ mod tests {
             };
             world.0.revive(batch.id, &member, at(second));
             world.due(450);
+        }
+    }
+
+    #[test]
+    fn a_renamed_receiver_keeps_its_timer_and_a_new_receiver_gets_its_own() {
+        let mut world = World::new();
+        world.post("g=1", 100);
+        let batch = world.take(130);
+        world.finish(&batch, &[]);
+        world.0.set_activity(batch.id, Activity::Ended);
+
+        let member =
+            Member { fingerprint: Fingerprint(1), starts_at: at(200), received_at: at(200) };
+        world.0.revive(batch.id, &member, at(200));
+
+        for (last_tick, expected) in [(notified(130), 230), (None, 210)] {
+            let root = RouteSpec { receiver: Some("other".into()), ..root() };
+            let mut after = World(world.0.reloaded(Arc::new(Routes::new(root).unwrap())));
+            after.load("g=1", (100, 100), last_tick, 210);
+            after.due(expected);
         }
     }
 
