@@ -77,8 +77,14 @@ impl Stream<'_> {
 
         // Without a connection, no request is seen, and a delivery may still be backing off.
         let latest = flush.max(failing.start) + self.delivery.longest_pause;
+
+        // Every node has to try a refused message. If the alert joins a group at the moment of a
+        // flush, the same flush of a peer may not include the alert.
+        let may_miss_flush = |sent_at: Ms| sent_at < from && !self.may_be_vacant.contains(since);
+
         match requests.next() {
             Some(request) if request.at < failing.start => None,
+            Some(request) if request.status == 400 && may_miss_flush(request.at) => Some(latest),
             Some(request) => Some(request.at.max(from).min(latest)),
             None => Some(latest),
         }

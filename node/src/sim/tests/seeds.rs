@@ -80,6 +80,18 @@ fn a_restarted_node_delays_a_refused_message_by_one_turn() {
     check_all(vec![scenario(41_642_952)]);
 }
 
+/// An alert fires again in a group that a debt has kept, and a reload renames the receiver.
+#[test]
+fn a_renamed_receiver_keeps_the_group_wait_of_a_new_alert() {
+    check_all(vec![scenario(41_644_864)]);
+}
+
+/// An alert arrives in the millisecond of a flush, so only one node tries before the next flush.
+#[test]
+fn the_fallback_waits_for_the_nodes_whose_flush_has_missed_the_alert() {
+    check_all(vec![scenario(41_644_929)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
