@@ -35,6 +35,8 @@ pub(super) struct RecordedAttempt {
     pub(super) at: Timestamp,
     /// The peers were free to send while the request ran.
     pub(super) is_overdue: bool,
+    /// A late request had made the receiver's view stale when the attempt began.
+    is_correction: bool,
     /// The message is more than a resolution.
     notifies_firing: bool,
     /// Empty without a fallback.
@@ -92,6 +94,7 @@ impl AttemptTask {
         }
         let key_suffix = view.ledger.key_suffix().into();
         let confirmed_at = view.ledger.confirmed_at();
+        let is_correction = view.ledger.needs_correction();
 
         view.ledger.owe_unlisted(&content, &state, &policy, moment);
         let orphan = view.ledger.begin(&content, shared.cluster.name(), at, moment);
@@ -118,6 +121,7 @@ impl AttemptTask {
             key_suffix,
             at,
             is_overdue: false,
+            is_correction,
             notifies_firing,
             pending,
             moment,
@@ -215,8 +219,13 @@ impl AttemptTask {
     /// The engine's loop starts a correction when it next runs, which is after the ledger's write.
     fn note_possible_arrival(&self, ledger: &mut Ledger, attempt: &RecordedAttempt) {
         let Flush { shared, batch, .. } = &*self.flush;
-        let policy = self.flush.policy(self.integration());
 
+        // Two nodes without claims between them would keep correcting each other.
+        if attempt.is_correction && !attempt.is_overdue {
+            return;
+        }
+
+        let policy = self.flush.policy(self.integration());
         ledger.note_late_request(&attempt.content, attempt.moment, &policy, shared.next_moment());
         if ledger.stale_at > attempt.moment {
             shared.tables.ledgers.announce(Arc::clone(&batch.key));

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::scripts::{delivered, down, firing, post};
-use super::seconds;
+use super::scripts::{delivered, down, firing, post, receiver};
+use super::{plain, seconds};
 use crate::sim::check::{Breach, check};
 use crate::sim::run::run;
 use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, Post, SECOND, Scenario};
@@ -190,4 +190,27 @@ fn a_stuck_request_starts_no_fallback_for_a_later_alert_that_a_peer_delivers() {
     let requests = delivered(scenario);
     assert!(story(&requests).contains(&(62, true)), "{:?}", story(&requests));
     assert!(requests.iter().all(|request| !request.key.is_fallback));
+}
+
+/// Both ends of a cut link send, and a new alert makes each message differ from the previous one.
+#[test]
+fn a_correction_that_is_not_overdue_causes_no_further_correction() {
+    let mut scenario = plain(3, 60, &[], false);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].group_interval = 5 * MINUTE;
+    scenario.posts = Vec::from_iter((20..80).zip(0..).map(|(second, alert)| Post {
+        node: Some(2),
+        ..post(second, alert..alert + 1, seconds(second, 3_600))
+    }));
+
+    let always = seconds(0, 120);
+    scenario.faults.push(receiver(Behaviour::Slow(4 * SECOND), always.clone()));
+    scenario.faults.extend(towards(2..3, Behaviour::Unavailable, &always));
+    scenario
+        .faults
+        .push(Fault { during: seconds(10, 120), kind: FaultKind::CutLink { ends: [0, 1] } });
+
+    let mut accepted = run(&scenario).requests;
+    accepted.retain(Request::is_accepted);
+    assert!((3..=4).contains(&accepted.len()), "a message and a correction each: {accepted:?}");
 }
