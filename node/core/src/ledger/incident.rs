@@ -1,6 +1,8 @@
 //! What the receiver's incident holds. A ledger knows alerts, but a receiver has one incident for
 //! the whole group, and each message replaces the content of that incident.
 
+use jiff::Timestamp;
+
 use super::{Failure, Ledger, Moment, Row};
 use crate::label::AlertHash;
 use crate::nflog::Reason;
@@ -67,11 +69,13 @@ impl Ledger {
     /// The alert may be owed again, as after the end of an acknowledgement.
     #[must_use]
     pub fn is_shown_firing(&self, hash: AlertHash) -> bool {
-        let is_in_earlier_message = |row: &Row| {
-            row.is_open() && row.told > Moment::NEVER && row.opened <= self.confirmed_at()
-        };
+        let Some(row) = self.rows.get(&hash).filter(|row| row.is_open()) else { return false };
+        let is_told_since_close = row.told > Moment::NEVER && row.told >= row.closed;
 
-        self.is_in_incident(hash) || self.rows.get(&hash).is_some_and(is_in_earlier_message)
+        // A pin moves `closed` too, and then only the other two conditions can hold.
+        is_told_since_close
+            || self.is_in_incident(hash)
+            || self.has_notified(hash, Timestamp::UNIX_EPOCH)
     }
 
     /// Keeps [`Ledger::is_in_incident`] true for alerts whose `opened` an attempt is about to move.

@@ -145,14 +145,15 @@ fn an_alert_is_shown_firing_from_its_confirmed_message_until_its_resolution() {
         (vec![firing(0)], FailsUnconfirmed, false),
         (vec![acknowledged, firing(1)], Arrives, false),
         (vec![firing(0), firing(1)], Arrives, true),
-        (vec![acknowledged, firing(1)], Arrives, true),
-        (vec![firing(0), firing(1)], FailsUnconfirmed, true),
-        (vec![firing(0), firing(1)], Arrives, true),
+        (vec![acknowledged, firing(1), firing(2)], Arrives, true),
+        (vec![firing(0), firing(1), firing(2)], FailsUnconfirmed, true),
+        (vec![firing(0), firing(1), firing(2)], Arrives, true),
         (vec![acknowledged, firing(1), firing(2)], Arrives, true),
         (vec![firing(0), firing(1), firing(2)], Fails, true),
         (vec![firing(0), firing(1), firing(2)], Arrives, true),
         (vec![resolved(0), firing(1), firing(2)], Arrives, false),
         (vec![firing(0), firing(1), firing(2)], FailsUnconfirmed, false),
+        (vec![acknowledged, firing(1), firing(2), firing(3)], Arrives, false),
     ];
 
     let mut ledger = Ledger::default();
