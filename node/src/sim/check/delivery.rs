@@ -91,7 +91,8 @@ impl DeliveryFaults {
                     faults.add_connection_effects(during, behaviour);
                     let mut span = during.start..during.end + recovery(behaviour, route, timeout);
                     if is_refusal(behaviour) {
-                        span.end = postponed_flush(during.end..span.end, route, may_be_vacant);
+                        let flush = postponed_flush(during.end, route, may_be_vacant);
+                        span.end = flush.map_or(span.end, |at| at.max(span.end));
                         span.end += turns_of_new_nodes(scenario, route, during.end..span.end);
                     }
 
@@ -275,23 +276,30 @@ fn is_refusal(behaviour: Behaviour) -> bool {
     )
 }
 
-/// The latest time of a flush that is due `within` that time. A new alert in a group of resolved
-/// alerts moves the flush to the end of its `group_wait`.
-fn postponed_flush(within: Range<Ms>, route: &Route, may_be_vacant: &Spans) -> Ms {
-    let new_alerts = may_be_vacant.iter().map(|span| span.end).filter(|at| within.contains(at));
-    new_alerts.map(|at| at + route.group_wait).fold(within.end, Ms::max)
+/// When the first flush after a refusal that ends `at` that time is due at the latest. A new alert
+/// in a group of resolved alerts moves the flush to the end of its `group_wait`.
+fn postponed_flush(at: Ms, route: &Route, may_be_vacant: &Spans) -> Option<Ms> {
+    let new_alerts = may_be_vacant.iter().map(|span| span.end);
+    let mut before_flush = new_alerts.filter(|new| (at..at + route.group_interval).contains(new));
+
+    before_flush.next().map(|new| new + route.group_wait)
 }
 
 /// The time that the peers wait in vain at a flush `within` that time. A node that has started
 /// since the previous flush knows of no refusal, and misses its turn.
 fn turns_of_new_nodes(scenario: &Scenario, route: &Route, within: Range<Ms>) -> Ms {
     let since_previous_flush = within.start - route.group_interval..within.end;
-    let starts = scenario.faults.iter().filter(|Fault { during, kind }| {
-        matches!(kind, FaultKind::Down { .. } | FaultKind::Join { .. })
-            && since_previous_flush.contains(&during.end)
-    });
+    let starts = |node: &usize| {
+        scenario.faults.iter().any(|Fault { during, kind }| match kind {
+            FaultKind::Down { node: of, .. } | FaultKind::Join { node: of } => {
+                of == node && since_previous_flush.contains(&during.end)
+            }
+            _ => false,
+        })
+    };
 
-    starts.map(|_| TURN).sum()
+    let peers = scenario.nodes().len() - 1;
+    scenario.nodes().filter(starts).take(peers).map(|_| TURN).sum()
 }
 
 /// The times at which no running node reaches an endpoint, given when single nodes do not.
