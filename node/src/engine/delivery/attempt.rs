@@ -164,11 +164,9 @@ pub(super) fn due(
     let policy = flush.policy(integration);
     let content = due_by(&policy)?;
 
-    // A fallback gets repeats only while the receiver that it stands in for fails.
-    let is_needless = integration.is_fallback()
-        && content.reason == Reason::Repeat
-        && !Watch::read(flush, integration, group).has_failed();
-    if is_needless {
+    // A fallback gets repeats only while the receiver that it stands in for fails. The reason does
+    // not identify a repeat: it is "new alerts" if one of the alerts has fired anew.
+    if integration.is_fallback() && !Watch::read(flush, integration, group).has_failed() {
         return due_by(&Policy { repeat_interval: Duration::MAX, ..policy });
     }
     Some(content)
