@@ -7,7 +7,7 @@ use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
 /// for its turn.
 const AFTERMATH_MIN: Ms = 90 * SECOND;
 /// `--cluster.peer-timeout`.
-const PEER_TIMEOUT: Ms = 15 * SECOND;
+pub(super) const PEER_TIMEOUT: Ms = 15 * SECOND;
 /// The ends of a cut link get each other's records at this interval.
 const SPLIT_SYNC: Ms = 2 * SECOND;
 /// More duplicates in one stream are a loop, even under a fault that lasts for the whole run.
@@ -153,6 +153,11 @@ impl Stream<'_> {
                 }
                 FaultKind::Partition { is_one_way: true, .. } if is_affected => interval,
                 FaultKind::CutLink { .. } if is_affected => SPLIT_SYNC,
+                FaultKind::Join { .. } | FaultKind::Down { .. }
+                    if is_repeat && first_repeat.contains(&finding.at) =>
+                {
+                    self.route.group_wait.min(interval / 2)
+                }
                 _ => 0,
             }
         };

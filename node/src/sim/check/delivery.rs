@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::breach::PEER_TIMEOUT;
 use super::faults::{ClusterFaults, REJOIN, Witness, at_least};
 use super::overdue::OVERDUE_MAX;
 use super::spans::Spans;
@@ -107,6 +108,12 @@ impl DeliveryFaults {
                         _ => 0,
                     };
                     faults.delays.push((span.clone(), until_failure + missed_turns));
+
+                    // While the failing node's requests queue, its peers wait by their ranks.
+                    let reloads = cluster.any_reload.and(&span.clone().into());
+                    for reload in reloads.iter().filter(|_| groups > REQUESTS_MAX) {
+                        faults.delays.push((reload, until_failure.min(PEER_TIMEOUT)));
+                    }
                     partial.push((node, span));
                 }
                 _ => {}

@@ -123,8 +123,18 @@ impl Stream<'_> {
 
         originals.iter().any(|original| {
             let failures = original.delivery.may_fall_back(after, whole).into_iter();
+            let failures = failures.map(|failing| original.until_retry_after_downtime(failing));
             failures.chain(original.restorations_with_streak()).any(is_explained_by)
         })
+    }
+
+    /// If all nodes were down when a failure ended, it counts until the first flush after the start.
+    fn until_retry_after_downtime(&self, failing: Range<Ms>) -> Range<Ms> {
+        if !self.cluster.cold.contains(failing.end - self.delivery.usual - 1) {
+            return failing;
+        }
+
+        failing.start..self.flushed_by(failing.end, self.any_wait(), &self.cluster.witnesses[0])
     }
 
     /// The reloads that restore an integration which was failing when it was removed.

@@ -92,6 +92,24 @@ fn the_fallback_waits_for_the_nodes_whose_flush_has_missed_the_alert() {
     check_all(vec![scenario(41_644_929)]);
 }
 
+/// Long after the receiver's recovery, one of the fallback's alerts fires anew at a flush.
+#[test]
+fn a_fallback_gets_no_repeat_when_one_of_its_alerts_fires_anew() {
+    check_all(vec![scenario(41_646_759)]);
+}
+
+/// The only node is down when the receiver recovers, and holds the alert after its start.
+#[test]
+fn a_failure_counts_until_the_first_attempt_after_a_downtime() {
+    check_all(vec![scenario(41_646_052)]);
+}
+
+/// A joining node sends a due resolution, and then flushes for a new alert after `group_wait`.
+#[test]
+fn a_joining_node_delays_a_repeat_by_group_wait_at_most() {
+    check_all(vec![scenario(41_646_320)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
