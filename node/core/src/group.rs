@@ -627,16 +627,19 @@ impl Groups {
         }
     }
 
-    /// The group's timer from before the reload. A new receiver that `has_ledger` was only renamed.
+    /// The group's timer from before the reload.
     fn former_timer(&self, group: &Group, has_ledger: bool) -> Option<Timer> {
         let (routes, timers) = self.former.as_ref()?;
         let key = self.timer_key(group, routes);
-        if key.receiver.is_none() && !has_ledger {
-            return None;
-        }
+        let is_new_receiver = key.receiver.is_none();
 
         // A twin that the reload has added continues the timer of the first twin.
-        timers.get(&key).or_else(|| timers.get(&TimerKey { position: 0, ..key })).copied()
+        let timer = timers.get(&key).or_else(|| timers.get(&TimerKey { position: 0, ..key }))?;
+
+        // A new receiver with a ledger was renamed. The timer may be a sibling's, so the ledger
+        // gives the pace, and only a running `group_wait` is taken over.
+        let continues_wait = has_ledger && timer.last_tick().is_none();
+        (!is_new_receiver || continues_wait).then_some(*timer)
     }
 
     /// Whether alerts still come to the group by its route.
@@ -1096,23 +1099,27 @@ mod tests {
     }
 
     #[test]
-    fn a_renamed_receiver_keeps_its_timer_and_a_new_receiver_gets_its_own() {
+    fn a_renamed_receiver_keeps_a_running_group_wait_and_otherwise_follows_its_ledger() {
         let mut world = World::new();
         world.post("g=1", 100);
         let batch = world.take(130);
         world.finish(&batch, &[]);
-        world.0.set_activity(batch.id, Activity::Ended);
 
-        let member =
-            Member { fingerprint: Fingerprint(1), starts_at: at(200), received_at: at(200) };
-        world.0.revive(batch.id, &member, at(200));
-
-        for (last_tick, expected) in [(notified(130), 230), (None, 210)] {
+        let after_reload = |world: &World, last_tick| {
             let root = RouteSpec { receiver: Some("other".into()), ..root() };
             let mut after = World(world.0.reloaded(Arc::new(Routes::new(root).unwrap())));
             after.load("g=1", (100, 100), last_tick, 210);
-            after.due(expected);
-        }
+            after
+        };
+        after_reload(&world, notified(110)).due(410);
+
+        let member =
+            Member { fingerprint: Fingerprint(1), starts_at: at(200), received_at: at(200) };
+        world.0.set_activity(batch.id, Activity::Ended);
+        world.0.revive(batch.id, &member, at(200));
+
+        after_reload(&world, notified(130)).due(230);
+        after_reload(&world, None).due(210);
     }
 
     #[test]
