@@ -220,8 +220,9 @@ impl AttemptTask {
     fn note_possible_arrival(&self, ledger: &mut Ledger, attempt: &RecordedAttempt) {
         let Flush { shared, batch, .. } = &*self.flush;
 
-        // Two nodes without claims between them would keep correcting each other.
-        if attempt.is_correction && !attempt.is_overdue {
+        // Two nodes without claims between them would keep correcting each other. They cannot do so
+        // once the incident is closed.
+        if attempt.is_correction && !attempt.is_overdue && ledger.may_have_incident() {
             return;
         }
 

@@ -214,3 +214,32 @@ fn a_correction_that_is_not_overdue_causes_no_further_correction() {
     accepted.retain(Request::is_accepted);
     assert!((3..=4).contains(&accepted.len()), "a message and a correction each: {accepted:?}");
 }
+
+/// Node 0's first message arrives late. Its correction arrives after node 1's resolution.
+#[test]
+fn a_late_correction_does_not_leave_the_incident_open() {
+    let mut scenario = plain(3, 2, &[], false);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.config.routes[0].group_interval = 10 * SECOND;
+    scenario.posts = vec![
+        post(20, 0..1, seconds(20, 3_600)),
+        post(23, 1..2, seconds(23, 3_600)),
+        post(38, 0..2, seconds(20, 38)),
+    ];
+    scenario.posts.iter_mut().for_each(|post| post.node = Some(2));
+
+    let always = seconds(0, 120);
+    scenario.faults.extend(towards(0..1, Behaviour::Late(14 * SECOND), &always));
+    scenario.faults.extend(towards(2..3, Behaviour::Unavailable, &always));
+    scenario
+        .faults
+        .push(Fault { during: seconds(10, 120), kind: FaultKind::CutLink { ends: [0, 1] } });
+
+    let mut accepted = run(&scenario).requests;
+    accepted.retain(Request::is_accepted);
+    accepted.sort_by_key(|request| request.closed_at);
+
+    let is_open = Vec::from_iter(accepted.iter().map(|request| !request.firing.is_empty()));
+    assert!(is_open.windows(2).any(|pair| pair == [false, true]), "none is late: {accepted:?}");
+    assert_eq!(is_open.last(), Some(&false), "{accepted:?}");
+}
