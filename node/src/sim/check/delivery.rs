@@ -114,6 +114,10 @@ impl DeliveryFaults {
                     for reload in reloads.iter().filter(|_| groups > REQUESTS_MAX) {
                         faults.delays.push((reload, until_failure.min(PEER_TIMEOUT)));
                     }
+
+                    // No turn holds the failing node back while its peers wait after a rate limit.
+                    let pauses = rate_limits(scenario, endpoint).and(&span.clone().into());
+                    faults.delays.extend(pauses.iter().map(|pause| (pause, until_failure)));
                     partial.push((node, span));
                 }
                 _ => {}
@@ -253,6 +257,19 @@ pub(super) fn troubles(scenario: &Scenario, of: usize) -> Spans {
         (endpoint == of).then_some(during.start..during.end + after)
     };
     scenario.faults.iter().filter_map(trouble).collect()
+}
+
+/// When the endpoint asks all nodes to wait, or such a wait still runs.
+fn rate_limits(scenario: &Scenario, of: usize) -> Spans {
+    let pause = |Fault { during, kind }: &Fault| match *kind {
+        FaultKind::Receiver {
+            endpoint,
+            only_node: None,
+            behaviour: Behaviour::RateLimit(wait),
+        } => (endpoint == of).then_some(during.start..during.end + wait),
+        _ => None,
+    };
+    scenario.faults.iter().filter_map(pause).collect()
 }
 
 fn request_timeout(scenario: &Scenario, endpoint: usize) -> Ms {

@@ -110,6 +110,12 @@ fn a_joining_node_delays_a_repeat_by_group_wait_at_most() {
     check_all(vec![scenario(41_646_320)]);
 }
 
+/// One node's packets are dropped, while its peers work off their queues after a rate limit.
+#[test]
+fn a_failing_node_gets_one_more_turn_after_a_rate_limit() {
+    check_all(vec![scenario(41_649_314)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
