@@ -112,11 +112,16 @@ fn gaps(resolved: &Spans) -> impl Iterator<Item = Range<Ms>> {
     resolved.iter().filter(|span| span.start + FIRING_PERIOD_GAP <= span.end)
 }
 
-/// When the firing period ends that is under way `at` that time.
-fn firing_period_end(resolved: &Spans, at: Ms) -> Ms {
-    gaps(resolved)
-        .find(|gap| at < gap.end)
-        .map_or(NEVER, |gap| gap.start.max(0) + FIRING_PERIOD_GAP)
+/// When the firing period ends that is under way `at` that time. Among the `reports`, a second
+/// Prometheus replica may resolve the alert with a later end.
+fn firing_period_end(resolved: &Spans, reports: &[Report], at: Ms) -> Ms {
+    let Some(gap) = gaps(resolved).find(|gap| at < gap.end) else { return NEVER };
+    let start = gap.start.max(0);
+
+    let in_gap =
+        |report: &&Report| (start..start + FIRING_PERIOD_GAP).contains(&report.exchange.at);
+    reports.iter().filter(in_gap).map(|report| report.ends_at).fold(start, Ms::max)
+        + FIRING_PERIOD_GAP
 }
 
 pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) -> Vec<AlertFacts> {
@@ -258,8 +263,10 @@ fn add_silences(
         // To a clock that is behind, a very short silence ends before it has begun.
         let began_at = created.confirmed_at.filter(|at| at + faults.margin < earliest_end);
         if silence.target == Target::Acknowledge(alert) {
-            latest_end = latest_end.min(firing_period_end(&facts.resolved, created.at));
-            earliest_end = earliest_end.min(firing_period_end(&facts.firing.not(), created.at));
+            latest_end =
+                latest_end.min(firing_period_end(&facts.resolved, &facts.reports, created.at));
+            earliest_end =
+                earliest_end.min(firing_period_end(&facts.firing.not(), &[], created.at));
             facts.acknowledged_at.extend(began_at.map(|_| created.at));
         }
 

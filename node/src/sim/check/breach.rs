@@ -9,7 +9,7 @@ const AFTERMATH_MIN: Ms = 90 * SECOND;
 /// `--cluster.peer-timeout`.
 pub(super) const PEER_TIMEOUT: Ms = 15 * SECOND;
 /// The ends of a cut link get each other's records at this interval.
-const SPLIT_SYNC: Ms = 2 * SECOND;
+pub(super) const SPLIT_SYNC: Ms = 2 * SECOND;
 /// More duplicates in one stream are a loop, even under a fault that lasts for the whole run.
 const DUPLICATES_MAX: usize = 5;
 

@@ -109,10 +109,14 @@ impl DeliveryFaults {
                     };
                     faults.delays.push((span.clone(), until_failure + missed_turns));
 
-                    // While the failing node's requests queue, its peers wait by their ranks.
-                    let reloads = cluster.any_reload.and(&span.clone().into());
-                    for reload in reloads.iter().filter(|_| groups > REQUESTS_MAX) {
-                        faults.delays.push((reload, until_failure.min(PEER_TIMEOUT)));
+                    // While the failing node's requests queue, its peers wait by their ranks. Each
+                    // reload restarts that wait.
+                    if groups > REQUESTS_MAX {
+                        let reloads = cluster.any_reload.and(&span.clone().into());
+                        let waits = std::iter::once(span.clone()).chain(reloads.iter());
+                        faults
+                            .delays
+                            .extend(waits.map(|wait| (wait, until_failure.min(PEER_TIMEOUT))));
                     }
 
                     // No turn holds the failing node back while its peers wait after a rate limit.

@@ -2,9 +2,9 @@
 
 use super::Stream;
 use super::alerts::Report;
-use super::breach::{Breach, Finding};
+use super::breach::{Breach, Finding, SPLIT_SYNC};
 use super::spans::{NEVER, Spans};
-use crate::sim::scenario::{Ms, SECOND};
+use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
 use crate::sim::trace::Request;
 
 impl Stream<'_> {
@@ -44,7 +44,7 @@ impl Stream<'_> {
             }
             for &alert in request.resolved.iter().chain(&request.catch_up) {
                 let is_unwanted = !self.endpoint.send_resolved && request.resolved.contains(&alert);
-                let fires = self.was_throughout(&self.alerts[&alert].firing, request);
+                let fires = self.sender_sees_firing(alert, request);
                 flag(is_unwanted || (fires && !closes_catch_up), Breach::FalseResolution, alert);
             }
 
@@ -72,6 +72,17 @@ impl Stream<'_> {
     /// Whether something held from when a request may have been rendered until it arrived.
     fn was_throughout(&self, state: &Spans, request: &Request) -> bool {
         state.covers(self.delivery.rendered_from(request.at), request.at)
+    }
+
+    /// An end of a cut link gets the other end's posts only with its next sync.
+    fn sender_sees_firing(&self, alert: usize, request: &Request) -> bool {
+        let cuts_sender = |Fault { during, kind }: &Fault| {
+            matches!(kind, FaultKind::CutLink { ends } if ends.contains(&request.node))
+                && during.contains(&request.at)
+        };
+        let lag = if self.scenario.faults.iter().any(cuts_sender) { SPLIT_SYNC } else { 0 };
+
+        self.alerts[&alert].firing.covers(self.delivery.rendered_from(request.at) - lag, request.at)
     }
 
     /// Whether the first message of an episode comes before `group_wait` has passed.
@@ -235,7 +246,7 @@ impl Stream<'_> {
     fn omits_live_alert(&self, request: &Request, alert: usize) -> bool {
         let facts = &self.alerts[&alert];
         !self.id.key.is_fallback
-            && self.was_throughout(&facts.firing, request)
+            && self.sender_sees_firing(alert, request)
             && self.was_throughout(&facts.unmuted, request)
             && !self.cluster.divergent.touches(self.delivery.rendered_from(request.at), request.at)
     }

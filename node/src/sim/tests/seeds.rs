@@ -116,6 +116,18 @@ fn a_failing_node_gets_one_more_turn_after_a_rate_limit() {
     check_all(vec![scenario(41_649_314)]);
 }
 
+/// One end of a cut link resolves an alert that has fired anew at the other end 255 ms before.
+#[test]
+fn a_resolution_from_the_end_of_a_cut_link_is_corrected_at_the_next_flush() {
+    check_all(vec![scenario(41_651_811)]);
+}
+
+/// A second Prometheus replica resolves an acknowledged alert with a later end.
+#[test]
+fn a_firing_period_counts_from_the_latest_end_of_its_alert() {
+    check_all(vec![scenario(41_650_237)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
