@@ -224,7 +224,11 @@ impl Stage {
 
     /// Notes how many requests each server got, for all servers.
     pub(crate) fn note_counts(&self) {
-        let counts: Vec<_> = self.servers.iter().map(|s| s.seen().len().to_string()).collect();
+        // Another test may still send to a closed port whose number a server has been given since.
+        let is_own = |request: &&Seen| request.values("host") == ["t"];
+        let count = |server: &Fake| server.seen().iter().filter(is_own).count().to_string();
+
+        let counts = Vec::from_iter(self.servers.iter().map(count));
         self.fact(format!("requests at the servers: {}", counts.join(" ")));
     }
 
