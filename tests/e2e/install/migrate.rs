@@ -132,6 +132,10 @@ fn debian_installation_is_taken_over_and_given_back() {
     let config = host.path("etc/prometheus/alertmanager.yml");
     let (mut old, port) = serve(Command::new("prometheus-alertmanager"), &config, &storage);
     let id = silence(port, "from the old one");
+
+    // Alertmanager serves before it handles signals, and reloads only afterwards. An earlier signal
+    // would end it without a snapshot.
+    assert_eq!(http::status(port, "POST", "/-/reload", &[]), 200);
     old.signal("TERM");
     old.wait_end(Duration::from_secs(30));
 
