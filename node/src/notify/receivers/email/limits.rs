@@ -1,7 +1,7 @@
 //! Learns how many connections a mail server takes at once, and queues the other mails.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -12,7 +12,7 @@ use crate::notify::{Context, SendError};
 /// The limit until a server refuses a connection.
 const CONNECTIONS_MAX: usize = 1024;
 /// A lowered limit grows by one after this many mails without a refusal.
-const GROW_AFTER_MAILS: usize = 20;
+const GROW_AFTER_MAILS: u64 = 20;
 /// Well below the timeout of an attempt, which must not end in the middle of a mail.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -30,7 +30,11 @@ impl SmtpLimits {
 
         let limit = Arc::new(ConnectionLimit {
             free: Semaphore::new(CONNECTIONS_MAX),
-            state: Mutex::new(LimitState { permits: CONNECTIONS_MAX, accepted: 0 }),
+            state: Mutex::new(LimitState {
+                permits: CONNECTIONS_MAX,
+                mails: 0,
+                mails_at_change: 0,
+            }),
         });
         limits.retain(|_, limit| limit.strong_count() > 0);
         limits.insert(account, Arc::downgrade(&limit));
@@ -49,8 +53,18 @@ pub(super) struct ConnectionLimit {
 struct LimitState {
     /// Free or in use; at least one.
     permits: usize,
-    /// Mails since the limit last changed.
-    accepted: usize,
+    /// All mails that the server has accepted.
+    mails: u64,
+    /// The value of `mails` when the limit last changed.
+    mails_at_change: u64,
+}
+
+/// Allows one connection until the permit is dropped.
+#[derive(Debug)]
+pub(super) struct ConnectionPermit<'a> {
+    permit: SemaphorePermit<'a>,
+    /// The mails that the server had accepted when the permit was granted.
+    mails_before: u64,
 }
 
 impl ConnectionLimit {
@@ -61,40 +75,49 @@ impl ConnectionLimit {
         &self,
         queued_at: Instant,
         context: &Context,
-    ) -> Result<SemaphorePermit<'_>, SendError> {
+    ) -> Result<ConnectionPermit<'_>, SendError> {
         let deadline = queued_at + QUEUE_TIMEOUT;
         context.set_queued_until(deadline);
         let permit = tokio::time::timeout_at(deadline, self.free.acquire()).await;
         context.set_queued_until(Instant::now());
 
         match permit {
-            Ok(Ok(permit)) => Ok(permit),
+            Ok(Ok(permit)) => Ok(ConnectionPermit { permit, mails_before: self.state().mails }),
             _ => Err(SendError::Waiting(Duration::from_secs(1))),
         }
     }
 
-    /// Lowers the limit to the connections that are open besides the refused one. Returns whether
-    /// there are any; if not, queueing cannot help.
-    pub(super) fn lower(&self, refused: SemaphorePermit<'_>) -> bool {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.accepted = 0;
+    /// Lowers the limit to the connections that are open besides the refused one, but not below
+    /// one. Returns whether another connection can explain the refusal, so that queueing helps.
+    pub(super) fn lower(&self, refused: ConnectionPermit<'_>) -> bool {
+        let mut state = self.state();
+        state.mails_at_change = state.mails;
         state.permits -= self.free.forget_permits(CONNECTIONS_MAX);
+
+        // The other connections may have delivered their mails and closed since the refusal.
         if state.permits == 1 {
-            return false;
+            return state.mails > refused.mails_before;
         }
 
         state.permits -= 1;
-        refused.forget();
+        refused.permit.forget();
         true
     }
 
     pub(super) fn note_accepted(&self) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.accepted += 1;
-        if state.accepted >= GROW_AFTER_MAILS && state.permits < CONNECTIONS_MAX {
-            *state = LimitState { permits: state.permits + 1, accepted: 0 };
+        let mut state = self.state();
+        state.mails += 1;
+
+        let may_grow = state.mails - state.mails_at_change >= GROW_AFTER_MAILS;
+        if may_grow && state.permits < CONNECTIONS_MAX {
+            state.permits += 1;
+            state.mails_at_change = state.mails;
             self.free.add_permits(1);
         }
+    }
+
+    fn state(&self) -> MutexGuard<'_, LimitState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -124,6 +147,21 @@ mod tests {
 
         drop(limit);
         assert_eq!(free("a"), CONNECTIONS_MAX);
+    }
+
+    #[tokio::test]
+    async fn a_refused_mail_is_queued_although_the_other_connection_has_just_closed() {
+        let limit = SmtpLimits::default().of("account".into());
+        let context = Context::default();
+        let connect = async || limit.acquire(Instant::now(), &context).await.unwrap();
+
+        let other = connect().await;
+        let refused = connect().await;
+        limit.note_accepted();
+        drop(other);
+
+        assert!(limit.lower(refused));
+        assert!(!limit.lower(connect().await), "no other connection explains the second refusal");
     }
 
     #[tokio::test(start_paused = true)]
