@@ -112,16 +112,20 @@ fn gaps(resolved: &Spans) -> impl Iterator<Item = Range<Ms>> {
     resolved.iter().filter(|span| span.start + FIRING_PERIOD_GAP <= span.end)
 }
 
-/// When the firing period ends that is under way `at` that time. Among the `reports`, a second
-/// Prometheus replica may resolve the alert with a later end.
-fn firing_period_end(resolved: &Spans, reports: &[Report], at: Ms) -> Ms {
-    let Some(gap) = gaps(resolved).find(|gap| at < gap.end) else { return NEVER };
-    let start = gap.start.max(0);
+/// When the firing period ends that is under way `at` that time.
+fn firing_period_end(resolved: &Spans, at: Ms) -> Ms {
+    let gap = gaps(resolved).find(|gap| at < gap.end);
+    gap.map_or(NEVER, |gap| gap.start.max(0) + FIRING_PERIOD_GAP)
+}
 
-    let in_gap =
-        |report: &&Report| (start..start + FIRING_PERIOD_GAP).contains(&report.exchange.at);
-    reports.iter().filter(in_gap).map(|report| report.ends_at).fold(start, Ms::max)
-        + FIRING_PERIOD_GAP
+/// The latest end of that firing period. Until the period has ended, a second Prometheus replica
+/// may resolve the alert with a later `endsAt`.
+fn latest_firing_period_end(facts: &AlertFacts, at: Ms) -> Ms {
+    let end = firing_period_end(&facts.resolved, at);
+    let gap = end - FIRING_PERIOD_GAP..end;
+
+    let in_gap = facts.reports.iter().filter(|report| gap.contains(&report.exchange.at));
+    in_gap.map(|report| report.ends_at + FIRING_PERIOD_GAP).fold(end, Ms::max)
 }
 
 pub(super) fn facts(scenario: &Scenario, trace: &Trace, faults: &ClusterFaults) -> Vec<AlertFacts> {
@@ -263,10 +267,8 @@ fn add_silences(
         // To a clock that is behind, a very short silence ends before it has begun.
         let began_at = created.confirmed_at.filter(|at| at + faults.margin < earliest_end);
         if silence.target == Target::Acknowledge(alert) {
-            latest_end =
-                latest_end.min(firing_period_end(&facts.resolved, &facts.reports, created.at));
-            earliest_end =
-                earliest_end.min(firing_period_end(&facts.firing.not(), &[], created.at));
+            latest_end = latest_end.min(latest_firing_period_end(facts, created.at));
+            earliest_end = earliest_end.min(firing_period_end(&facts.firing.not(), created.at));
             facts.acknowledged_at.extend(began_at.map(|_| created.at));
         }
 

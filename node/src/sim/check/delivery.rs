@@ -79,7 +79,6 @@ impl DeliveryFaults {
         };
 
         let timeout = request_timeout(scenario, endpoint);
-        let missed_turns = Ms::try_from(scenario.nodes().len() - 1).unwrap() * TURN;
         let mut partial = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             match *kind {
@@ -94,35 +93,19 @@ impl DeliveryFaults {
                     if is_refusal(behaviour) {
                         let flush = postponed_flush(during.end, route, may_be_vacant);
                         span.end = flush.map_or(span.end, |at| at.max(span.end));
-                        span.end += turns_of_new_nodes(scenario, route, during.end..span.end);
+                        span.end +=
+                            turns_of_new_nodes(scenario, cluster, route, during.end..span.end);
                     }
 
-                    let Some(node) = only_node else {
+                    if let Some(node) = only_node {
+                        let is_storm = groups > REQUESTS_MAX;
+                        faults.add_failing_node(
+                            scenario, cluster, endpoint, &span, behaviour, is_storm,
+                        );
+                        partial.push((node, span));
+                    } else {
                         faults.add(during, span, behaviour, rounds);
-                        continue;
-                    };
-
-                    let until_failure = match behaviour {
-                        _ if behaviour.may_be_overdue() => OVERDUE_MAX.min(timeout),
-                        Behaviour::DropPackets => CONNECT_TIMEOUT,
-                        _ => 0,
-                    };
-                    faults.delays.push((span.clone(), until_failure + missed_turns));
-
-                    // While the failing node's requests queue, its peers wait by their ranks. Each
-                    // reload restarts that wait.
-                    if groups > REQUESTS_MAX {
-                        let reloads = cluster.any_reload.and(&span.clone().into());
-                        let waits = std::iter::once(span.clone()).chain(reloads.iter());
-                        faults
-                            .delays
-                            .extend(waits.map(|wait| (wait, until_failure.min(PEER_TIMEOUT))));
                     }
-
-                    // No turn holds the failing node back while its peers wait after a rate limit.
-                    let pauses = rate_limits(scenario, endpoint).and(&span.clone().into());
-                    faults.delays.extend(pauses.iter().map(|pause| (pause, until_failure)));
-                    partial.push((node, span));
                 }
                 _ => {}
             }
@@ -146,6 +129,38 @@ impl DeliveryFaults {
             let late = during.end..during.end + CONNECT_TIMEOUT;
             self.slow_connects = self.slow_connects.or(&late.into());
         }
+    }
+
+    /// Adds the time for which the peers wait for one failing node. `span` includes the recovery.
+    fn add_failing_node(
+        &mut self,
+        scenario: &Scenario,
+        cluster: &ClusterFaults,
+        endpoint: usize,
+        span: &Range<Ms>,
+        behaviour: Behaviour,
+        is_storm: bool,
+    ) {
+        let affected = Spans::from(span.clone());
+        let missed_turns = Ms::try_from(scenario.nodes().len() - 1).unwrap() * TURN;
+        let until_failure = match behaviour {
+            _ if behaviour.may_be_overdue() => OVERDUE_MAX.min(request_timeout(scenario, endpoint)),
+            Behaviour::DropPackets => CONNECT_TIMEOUT,
+            _ => 0,
+        };
+        self.delays.push((span.clone(), until_failure + missed_turns));
+
+        // While the failing node's requests queue, its peers wait by their ranks. Each reload
+        // restarts that wait.
+        if is_storm {
+            let reloads = cluster.any_reload.and(&affected);
+            let waits = affected.iter().chain(reloads.iter());
+            self.delays.extend(waits.map(|wait| (wait, until_failure.min(PEER_TIMEOUT))));
+        }
+
+        // No turn holds the failing node back while its peers wait after a rate limit.
+        let pauses = rate_limits(scenario, endpoint).and(&affected);
+        self.delays.extend(pauses.iter().map(|pause| (pause, until_failure)));
     }
 
     /// Adds a fault towards all nodes, which overrides earlier faults. `span` includes the
@@ -315,19 +330,16 @@ fn postponed_flush(at: Ms, route: &Route, may_be_vacant: &Spans) -> Option<Ms> {
 
 /// The time that the peers wait in vain at a flush `within` that time. A node that has started
 /// since the previous flush knows of no refusal, and misses its turn.
-fn turns_of_new_nodes(scenario: &Scenario, route: &Route, within: Range<Ms>) -> Ms {
+fn turns_of_new_nodes(
+    scenario: &Scenario,
+    cluster: &ClusterFaults,
+    route: &Route,
+    within: Range<Ms>,
+) -> Ms {
     let since_previous_flush = within.start - route.group_interval..within.end;
-    let starts = |node: &usize| {
-        scenario.faults.iter().any(|Fault { during, kind }| match kind {
-            FaultKind::Down { node: of, .. } | FaultKind::Join { node: of } => {
-                of == node && since_previous_flush.contains(&during.end)
-            }
-            _ => false,
-        })
-    };
-
     let peers = scenario.nodes().len() - 1;
-    scenario.nodes().filter(starts).take(peers).map(|_| TURN).sum()
+
+    Ms::try_from(cluster.new_nodes(&since_previous_flush).min(peers)).unwrap() * TURN
 }
 
 /// The times at which no running node reaches an endpoint, given when single nodes do not.

@@ -128,9 +128,12 @@ impl Stream<'_> {
         })
     }
 
-    /// If all nodes were down when a failure ended, it counts until the first flush after the start.
+    /// A failure that ends while all nodes are down counts until the first flush after the start.
     fn until_retry_after_downtime(&self, failing: Range<Ms>) -> Range<Ms> {
-        if !self.cluster.cold.contains(failing.end - self.delivery.usual - 1) {
+        // `failing` includes the time for a delivery after the nodes have returned.
+        let returned_at = failing.end - self.delivery.usual;
+        let was_cold_until_then = self.cluster.cold.contains(returned_at - 1);
+        if !was_cold_until_then {
             return failing;
         }
 

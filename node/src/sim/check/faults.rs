@@ -47,6 +47,10 @@ pub(super) struct ClusterFaults {
     pub(super) witnesses: Vec<Witness>,
     /// When each node is down or has just returned.
     down: Vec<Spans>,
+    /// The moments at which each node starts after a stop, or joins.
+    starts: Vec<Spans>,
+    /// When each node is an end of a cut link.
+    cut_links: Vec<Spans>,
     partitions: Vec<Partition>,
 }
 
@@ -84,14 +88,19 @@ impl ClusterFaults {
     pub(super) fn new(scenario: &Scenario, troubles: &Spans) -> Self {
         let mut down = vec![Spans::default(); scenario.nodes().len()];
         let mut exits = down.clone();
+        let mut starts = down.clone();
+        let mut cut_links = down.clone();
         let mut failovers = Spans::default();
         let mut partitions = Vec::new();
         let mut has_wrong_clock = false;
         let mut arrivals = Vec::new();
-        let mut cut_links = Vec::new();
         for Fault { during, kind } in &scenario.faults {
             if !matches!(kind, FaultKind::FullDisk { .. } | FaultKind::Receiver { .. }) {
                 arrivals.push(during.end..during.end + REJOIN);
+            }
+
+            if let &(FaultKind::Down { node, .. } | FaultKind::Join { node }) = kind {
+                starts[node] = starts[node].or(&(during.end..during.end + 1).into());
             }
 
             match kind {
@@ -111,7 +120,9 @@ impl ClusterFaults {
                     });
                 }
                 FaultKind::CutLink { ends } => {
-                    cut_links.push(during.start..during.end + REJOIN);
+                    for &node in ends {
+                        cut_links[node] = cut_links[node].or(&during.clone().into());
+                    }
                     partitions.extend(times_apart(*ends, during, troubles));
                 }
                 FaultKind::Join { .. }
@@ -155,7 +166,7 @@ impl ClusterFaults {
         Self {
             skew,
             margin,
-            incomplete: incomplete.or(&cut_links.into_iter().collect()),
+            incomplete: incomplete.or(&union(&cut_links).extended(REJOIN)),
             arrivals: arrivals.into_iter().collect(),
             divergent,
             cold: blackouts.or(&any_down.and(&split)),
@@ -168,6 +179,8 @@ impl ClusterFaults {
             reloads,
             witnesses,
             down,
+            starts,
+            cut_links,
             partitions,
         }
     }
@@ -200,6 +213,15 @@ impl ClusterFaults {
             && self.divergent.contains(at);
 
         was_down || self.partitions.iter().any(is_apart)
+    }
+
+    pub(super) fn is_end_of_cut_link(&self, node: usize, at: Ms) -> bool {
+        self.cut_links[node].contains(at)
+    }
+
+    /// How many nodes start or join within that time.
+    pub(super) fn new_nodes(&self, within: &Range<Ms>) -> usize {
+        self.starts.iter().filter(|starts| starts.touches(within.start, within.end - 1)).count()
     }
 
     pub(super) fn touches_partition(&self, span: &Range<Ms>) -> bool {

@@ -4,7 +4,7 @@ use super::Stream;
 use super::alerts::Report;
 use super::breach::{Breach, Finding, SPLIT_SYNC};
 use super::spans::{NEVER, Spans};
-use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
+use crate::sim::scenario::{Ms, SECOND};
 use crate::sim::trace::Request;
 
 impl Stream<'_> {
@@ -76,11 +76,8 @@ impl Stream<'_> {
 
     /// An end of a cut link gets the other end's posts only with its next sync.
     fn sender_sees_firing(&self, alert: usize, request: &Request) -> bool {
-        let cuts_sender = |Fault { during, kind }: &Fault| {
-            matches!(kind, FaultKind::CutLink { ends } if ends.contains(&request.node))
-                && during.contains(&request.at)
-        };
-        let lag = if self.scenario.faults.iter().any(cuts_sender) { SPLIT_SYNC } else { 0 };
+        let is_cut = self.cluster.is_end_of_cut_link(request.node, request.at);
+        let lag = if is_cut { SPLIT_SYNC } else { 0 };
 
         self.alerts[&alert].firing.covers(self.delivery.rendered_from(request.at) - lag, request.at)
     }

@@ -192,26 +192,33 @@ fn a_stuck_request_starts_no_fallback_for_a_later_alert_that_a_peer_delivers() {
     assert!(requests.iter().all(|request| !request.key.is_fallback));
 }
 
+/// The accepted requests in the order of their arrival, if both ends of a cut link have to send.
+/// The third node gets all posts, but cannot deliver.
+fn accepted_across_cut_link(mut scenario: Scenario) -> Vec<Request> {
+    scenario.posts.iter_mut().for_each(|post| post.node = Some(2));
+    scenario.faults.extend(towards(2..3, Behaviour::Unavailable, &seconds(0, 120)));
+    scenario.faults.extend(cut_link().faults);
+
+    let mut accepted = run(&scenario).requests;
+    accepted.retain(Request::is_accepted);
+    accepted.sort_by_key(|request| request.closed_at);
+    accepted
+}
+
 /// Both ends of a cut link send, and a new alert makes each message differ from the previous one.
 #[test]
 fn a_correction_that_is_not_overdue_causes_no_further_correction() {
     let mut scenario = plain(3, 60, &[], false);
     scenario.config.routes[0].groups_by_name = true;
     scenario.config.routes[0].group_interval = 5 * MINUTE;
-    scenario.posts = Vec::from_iter((20..80).zip(0..).map(|(second, alert)| Post {
-        node: Some(2),
-        ..post(second, alert..alert + 1, seconds(second, 3_600))
-    }));
+    scenario.posts = Vec::from_iter(
+        (20..80)
+            .zip(0..)
+            .map(|(second, alert)| post(second, alert..alert + 1, seconds(second, 3_600))),
+    );
+    scenario.faults.push(receiver(Behaviour::Slow(4 * SECOND), seconds(0, 120)));
 
-    let always = seconds(0, 120);
-    scenario.faults.push(receiver(Behaviour::Slow(4 * SECOND), always.clone()));
-    scenario.faults.extend(towards(2..3, Behaviour::Unavailable, &always));
-    scenario
-        .faults
-        .push(Fault { during: seconds(10, 120), kind: FaultKind::CutLink { ends: [0, 1] } });
-
-    let mut accepted = run(&scenario).requests;
-    accepted.retain(Request::is_accepted);
+    let accepted = accepted_across_cut_link(scenario);
     assert!((3..=4).contains(&accepted.len()), "a message and a correction each: {accepted:?}");
 }
 
@@ -226,19 +233,9 @@ fn a_late_correction_does_not_leave_the_incident_open() {
         post(23, 1..2, seconds(23, 3_600)),
         post(38, 0..2, seconds(20, 38)),
     ];
-    scenario.posts.iter_mut().for_each(|post| post.node = Some(2));
+    scenario.faults.extend(towards(0..1, Behaviour::Late(14 * SECOND), &seconds(0, 120)));
 
-    let always = seconds(0, 120);
-    scenario.faults.extend(towards(0..1, Behaviour::Late(14 * SECOND), &always));
-    scenario.faults.extend(towards(2..3, Behaviour::Unavailable, &always));
-    scenario
-        .faults
-        .push(Fault { during: seconds(10, 120), kind: FaultKind::CutLink { ends: [0, 1] } });
-
-    let mut accepted = run(&scenario).requests;
-    accepted.retain(Request::is_accepted);
-    accepted.sort_by_key(|request| request.closed_at);
-
+    let accepted = accepted_across_cut_link(scenario);
     let is_open = Vec::from_iter(accepted.iter().map(|request| !request.firing.is_empty()));
     assert!(is_open.windows(2).any(|pair| pair == [false, true]), "none is late: {accepted:?}");
     assert_eq!(is_open.last(), Some(&false), "{accepted:?}");
