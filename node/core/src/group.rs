@@ -418,8 +418,8 @@ impl Groups {
         let first = self.unarmed.remove(&id)?;
         let group = self.get(id)?;
         let route = Arc::clone(self.routes.get(group.route)?);
-        let former = self.former_timer(group, last_tick.is_some());
         let last_tick = last_tick.map(|tick| tick.min(now));
+        let former = self.former_timer(group, last_tick);
 
         self.retime(id, |timer, route| match (former, last_tick) {
             (Some(former), _) => timer.inherit(&former, route, now),
@@ -628,7 +628,7 @@ impl Groups {
     }
 
     /// The group's timer from before the reload.
-    fn former_timer(&self, group: &Group, has_ledger: bool) -> Option<Timer> {
+    fn former_timer(&self, group: &Group, ledger_tick: Option<Timestamp>) -> Option<Timer> {
         let (routes, timers) = self.former.as_ref()?;
         let key = self.timer_key(group, routes);
         let is_new_receiver = key.receiver.is_none();
@@ -637,8 +637,8 @@ impl Groups {
         let timer = timers.get(&key).or_else(|| timers.get(&TimerKey { position: 0, ..key }))?;
 
         // A new receiver with a ledger was renamed. The timer may be a sibling's, so the ledger
-        // gives the pace, and only a running `group_wait` is taken over.
-        let continues_wait = has_ledger && timer.last_tick().is_none();
+        // gives the pace, unless a `group_wait` has begun since the ledger's tick.
+        let continues_wait = ledger_tick.is_some_and(|tick| timer.began_waiting_after(tick));
         (!is_new_receiver || continues_wait).then_some(*timer)
     }
 
@@ -1120,6 +1120,19 @@ mod tests {
 
         after_reload(&world, notified(130)).due(230);
         after_reload(&world, None).due(210);
+    }
+
+    /// The ledger's tick is from the renamed receiver, and the running wait from its sibling.
+    #[test]
+    fn a_renamed_receiver_takes_over_no_wait_that_began_before_its_last_flush() {
+        let mut world = World::new();
+        world.post("g=1", 100);
+
+        let root = RouteSpec { receiver: Some("other".into()), ..root() };
+        let mut after = World(world.0.reloaded(Arc::new(Routes::new(root).unwrap())));
+        after.load("g=1", (100, 100), notified(100), 110);
+
+        after.due(400);
     }
 
     #[test]

@@ -79,6 +79,11 @@ impl Timer {
         self.has_ticked.then(|| self.since.get())
     }
 
+    /// Whether the group is in a `group_wait` that began after that time.
+    pub(super) fn began_waiting_after(&self, at: Timestamp) -> bool {
+        !self.has_ticked && self.since > at.into()
+    }
+
     /// Starts the timer of a new group, whose first member this is.
     pub(super) fn start(&mut self, first: &Member, route: &Route, now: Timestamp) {
         *self = Self {
