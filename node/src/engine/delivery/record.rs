@@ -220,9 +220,10 @@ impl AttemptTask {
     fn note_possible_arrival(&self, ledger: &mut Ledger, attempt: &RecordedAttempt) {
         let Flush { shared, batch, .. } = &*self.flush;
 
-        // Two nodes without claims between them would keep correcting each other. They cannot do so
-        // once the incident is closed.
-        if attempt.is_correction && !attempt.is_overdue && ledger.may_have_incident() {
+        // Two nodes without claims between them would keep correcting each other's lists of alerts.
+        // Only a correction that may have opened or closed the incident is worth that risk.
+        let keeps_incident_open = !attempt.content.firing.is_empty() && ledger.may_have_incident();
+        if attempt.is_correction && !attempt.is_overdue && keeps_incident_open {
             return;
         }
 

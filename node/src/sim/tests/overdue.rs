@@ -223,9 +223,8 @@ fn a_correction_that_is_not_overdue_causes_no_further_correction() {
 }
 
 /// Node 0's first message arrives late. Its correction arrives after node 1's resolution.
-#[test]
-fn a_late_correction_does_not_leave_the_incident_open() {
-    let mut scenario = plain(3, 2, &[], false);
+fn late_correction() -> Scenario {
+    let mut scenario = plain(3, 3, &[], false);
     scenario.config.routes[0].groups_by_name = true;
     scenario.config.routes[0].group_interval = 10 * SECOND;
     scenario.posts = vec![
@@ -234,9 +233,33 @@ fn a_late_correction_does_not_leave_the_incident_open() {
         post(38, 0..2, seconds(20, 38)),
     ];
     scenario.faults.extend(towards(0..1, Behaviour::Late(14 * SECOND), &seconds(0, 120)));
+    scenario
+}
 
-    let accepted = accepted_across_cut_link(scenario);
-    let is_open = Vec::from_iter(accepted.iter().map(|request| !request.firing.is_empty()));
+/// Whether the incident is open after each of these requests.
+fn incident_states(accepted: &[Request]) -> Vec<bool> {
+    accepted.iter().map(|request| !request.firing.is_empty()).collect()
+}
+
+#[test]
+fn a_late_correction_does_not_leave_the_incident_open() {
+    let accepted = accepted_across_cut_link(late_correction());
+
+    let is_open = incident_states(&accepted);
     assert!(is_open.windows(2).any(|pair| pair == [false, true]), "none is late: {accepted:?}");
     assert_eq!(is_open.last(), Some(&false), "{accepted:?}");
+}
+
+/// Node 0 closes the incident that it has reopened. Meanwhile, node 1 notifies a new alert.
+#[test]
+fn a_late_correction_does_not_leave_a_new_incident_closed() {
+    let mut scenario = late_correction();
+    scenario.posts.push(post(53, 2..3, seconds(53, 3_600)));
+
+    let mut accepted = accepted_across_cut_link(scenario);
+    accepted.retain(|request| request.closed_at > Some(53 * SECOND));
+
+    let is_open = incident_states(&accepted);
+    assert!(is_open.windows(2).any(|pair| pair == [true, false]), "none is late: {accepted:?}");
+    assert_eq!(is_open.last(), Some(&true), "{accepted:?}");
 }
