@@ -302,6 +302,13 @@ impl Context {
         queued_until.map_or(began, |until| until.max(began)).elapsed()
     }
 
+    /// Waits until the [request's age](Self::request_age) has reached `age`.
+    pub(crate) async fn wait_for_age(&self, began: Instant, age: Duration) {
+        while self.request_age(began) < age {
+            tokio::time::sleep(age.saturating_sub(self.request_age(began))).await;
+        }
+    }
+
     fn set_queued_until(&self, until: Instant) {
         *self.queued_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
     }

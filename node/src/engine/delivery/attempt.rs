@@ -318,10 +318,13 @@ impl AttemptTask {
             std::future::pending().await
         };
 
+        let patience = slow_request_limit(self.flush.shared.options.notify_fallback_after);
+        let slow = series.context.wait_for_age(began, patience);
+
         let result = tokio::select! {
             biased;
             result = request => result,
-            error = self.interruption(attempt) => Err(error.uncertain()),
+            error = self.interruption(attempt, slow) => Err(error.uncertain()),
             never = release_when_overdue => never,
         };
         attempt.is_overdue = self.slot.is_overdue();
@@ -372,8 +375,8 @@ impl AttemptTask {
         host::offload(send).boxed().await
     }
 
-    /// Waits until the request has to be given up.
-    async fn interruption(&self, attempt: &RecordedAttempt) -> SendError {
+    /// Waits until the request has to be given up. From `slow` on, it has failed for the fallback.
+    async fn interruption(&self, attempt: &RecordedAttempt, slow: impl Future) -> SendError {
         let shared = &self.flush.shared;
         let timeout = self.flush.policy(self.integration()).timeout;
         let timed_out = || {
@@ -381,8 +384,7 @@ impl AttemptTask {
         };
 
         let stopped = async {
-            let patience = slow_request_limit(shared.options.notify_fallback_after);
-            if tokio::time::timeout(patience, shared.stop.cancelled()).await.is_err() {
+            if shared.stop.run_until_cancelled(slow).await.is_some() {
                 self.record_slow_request(attempt, &timed_out());
             }
             shared.stop.cancelled().await;

@@ -183,4 +183,23 @@ mod tests {
         assert!(permit.is_ok());
         assert_eq!(age_after(3).await, 3);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_time_in_the_queue_does_not_make_a_mail_slow() {
+        let limit = SmtpLimits::default().of("account".into());
+        limit.free.forget_permits(CONNECTIONS_MAX);
+        let context = Context::default();
+        let began = Instant::now();
+
+        let free_a_connection = async {
+            tokio::time::sleep(Duration::from_secs(18)).await;
+            limit.free.add_permits(1);
+        };
+        let slow = context.wait_for_age(began, Duration::from_secs(10));
+        let (permit, (), ()) =
+            tokio::join!(limit.acquire(began, &context), free_a_connection, slow);
+
+        assert!(permit.is_ok());
+        assert_eq!(began.elapsed().as_secs(), 28);
+    }
 }
