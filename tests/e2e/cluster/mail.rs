@@ -1,10 +1,14 @@
-//! Mail from a cluster to a server that wants OAuth2 and greylists.
+//! Mail to servers that want OAuth2, greylist or limit connections.
+
+use std::time::Duration;
 
 use serde_json::json;
 use tocsin_testkit::{Reply, Server, Smtp};
 
-use crate::harness::http;
+use crate::harness::node::Node;
+use crate::harness::sink::Sink;
 use crate::harness::tocsin::{Topology, firing};
+use crate::harness::{eventually, http};
 
 #[test]
 fn a_greylisted_recipient_gets_the_same_mail_later_despite_a_reload() {
@@ -30,4 +34,35 @@ fn a_greylisted_recipient_gets_the_same_mail_later_despite_a_reload() {
     }
     let second = smtp.mail();
     assert_eq!((&second["to"], &second["mail"]), (&json!(["late@x.org"]), &first["mail"]));
+}
+
+/// The storm takes at least 30 s, which is longer than a mail may stay in the queue.
+#[test]
+fn a_queue_at_a_server_that_accepts_mail_starts_no_fallback() {
+    const MAILS: usize = 60;
+
+    let smtp = Smtp::start(&["--busy-at=greeting", "--data-delay=1"]);
+    let backup = Sink::start();
+    let config = format!(
+        "route: {{receiver: team, group_by: [alertname], group_wait: 0s}}
+global: {{smtp_smarthost: '127.0.0.1:{}', smtp_from: am@x.org, smtp_require_tls: false}}
+receivers:
+- {{name: team, email_configs: [to: ops@x.org]}}
+- {{name: backup, webhook_configs: [url: '{}']}}",
+        smtp.port,
+        backup.url()
+    );
+
+    let mut node = Node::solo(&[("alertmanager.yml", &config)]);
+    node.command.args(["--notify.fallback=team=backup", "--notify.fallback-after=15s"]);
+    node.start();
+    node.wait_ready();
+
+    let alerts = (0..MAILS).map(|number| firing(&format!("Down{number}")));
+    assert_eq!(node.post("/api/v2/alerts", &alerts.collect()).status, 200);
+
+    eventually("all mails arrive", Duration::from_secs(180), || {
+        (smtp.mails().len() == MAILS).then_some(())
+    });
+    assert_eq!(backup.count(), 0);
 }

@@ -28,6 +28,7 @@ parser.add_argument("--recipients-max", type=int, default=100, help="as many may
 parser.add_argument("--recipients-reply", default="452 too many recipients")
 parser.add_argument("--no-smtputf8", action="store_true")
 parser.add_argument("--busy-at", choices=["greeting", "rcpt", "data"], help="where a third connection is refused; no mail is accepted before that")
+parser.add_argument("--data-delay", type=float, default=0, help="seconds until a mail is accepted")
 parser.add_argument("--refuse-data", default="", help="answered to the final dot")
 parser.add_argument("--hang", choices=["", "greeting", "mail", "data"], default="")
 options = parser.parse_args()
@@ -111,6 +112,7 @@ class Handler:
             await asyncio.sleep(3600)
         if Limit.refuses(server, "data"):
             return "432 4.3.2 busy"
+        await asyncio.sleep(options.data_delay)
         if options.busy_at:
             await Limit.reached.wait()
             Limit.admitted.discard(server)

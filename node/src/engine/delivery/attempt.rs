@@ -327,6 +327,7 @@ impl AttemptTask {
             error = self.interruption(attempt, slow) => Err(error.uncertain()),
             never = release_when_overdue => never,
         };
+        attempt.queue_time = began.elapsed().saturating_sub(age());
         attempt.is_overdue = self.slot.is_overdue();
         if result.is_ok() {
             self.response_times.add(age());

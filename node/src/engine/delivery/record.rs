@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hashbrown::HashSet;
 use jiff::Timestamp;
@@ -11,6 +12,7 @@ use tocsin_core::label::AlertHash;
 use tocsin_core::ledger::{Confirmed, Failure, Ledger, Moment, PendingAlert, Streak, Unconfirmed};
 use tocsin_core::nflog::{Entry, Reason};
 use tocsin_core::notification::Content;
+use tocsin_core::time;
 use tracing::warn;
 
 use super::attempt::{AttemptOutcome, AttemptTask, due};
@@ -33,6 +35,8 @@ pub(super) struct RecordedAttempt {
     /// See [`Ledger::key_suffix`].
     pub(super) key_suffix: Box<str>,
     pub(super) at: Timestamp,
+    /// How long the request has waited for a connection to a mail server.
+    pub(super) queue_time: Duration,
     /// The peers were free to send while the request ran.
     pub(super) is_overdue: bool,
     /// A late request had made the receiver's view stale when the attempt began.
@@ -120,6 +124,7 @@ impl AttemptTask {
             fallback_cause,
             key_suffix,
             at,
+            queue_time: Duration::ZERO,
             is_overdue: false,
             is_correction,
             notifies_firing,
@@ -306,7 +311,7 @@ impl AttemptTask {
         text: String,
     ) -> history::Attempt {
         history::Attempt {
-            at: attempt.at,
+            at: time::add(attempt.at, attempt.queue_time),
             node: self.flush.shared.cluster.name().into(),
             reason: attempt.content.reason,
             outcome,
