@@ -12,7 +12,7 @@ use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scen
 /// Delivery resumes within this time once a receiver is back.
 pub(super) const RESUME: Ms = 10 * SECOND;
 /// A node that misses its turn after a failed attempt adds this time.
-const TURN: Ms = 2 * SECOND;
+pub(super) const TURN: Ms = 2 * SECOND;
 const CONNECT_TIMEOUT: Ms = 15 * SECOND;
 /// A message of live alerts follows a failed message with old debts within this time.
 const SHEDDING: Ms = 2 * SECOND;

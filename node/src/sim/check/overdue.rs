@@ -2,7 +2,7 @@
 
 use super::Stream;
 use super::breach::{Breach, Finding};
-use super::delivery::{REQUESTS_MAX, RESUME};
+use super::delivery::{REQUESTS_MAX, RESUME, TURN};
 use super::spans::Spans;
 use crate::sim::scenario::{FaultKind, MINUTE, Ms, SECOND};
 use crate::sim::trace::Request;
@@ -59,7 +59,7 @@ impl Stream<'_> {
                 && (overdue_at - BACKOFF_MAX..overdue_at).contains(&self.end_of(other))
         };
         let backoff = if self.requests.iter().any(has_failed) { RESUME } else { 0 };
-        let deadline = overdue_at + self.delivery.usual + backoff;
+        let deadline = overdue_at + self.delivery.usual + backoff + self.missed_turns(request);
 
         let is_progress = |other: &&Request| {
             let at = if other.at > request.at { other.at } else { self.end_of(other) };
@@ -79,6 +79,20 @@ impl Stream<'_> {
         let alert = request.alerts().next()?;
         (is_held_back && request.alerts().all(stays))
             .then(|| Finding::new(Breach::HeldBack, deadline, alert))
+    }
+
+    /// The time for which the peers of an overdue request wait for each other. A node that has
+    /// started since a peer's last failed attempt takes that peer for untried.
+    fn missed_turns(&self, overdue: &Request) -> Ms {
+        let earlier = self.requests.iter().rev().filter(|one| one.at < overdue.at);
+        let failures = earlier.take_while(|one| !self.is_confirmed(one));
+
+        let peers = self.scenario.nodes().filter(|node| *node != overdue.node);
+        let last_failures = peers.filter_map(|peer| failures.clone().find(|one| one.node == peer));
+        let Some(oldest) = last_failures.map(|one| one.at).min() else { return 0 };
+
+        let other_peers = self.scenario.nodes().len().saturating_sub(2);
+        Ms::try_from(self.cluster.new_nodes(&(oldest..overdue.at)).min(other_peers)).unwrap() * TURN
     }
 
     fn late_arrival_is_corrected(&self, late: &Request) -> Option<Finding> {
