@@ -1,6 +1,5 @@
 //! Backends: their servers, and which of them takes the next request. Time is milliseconds of uptime; sockets are not known here.
 
-pub(crate) mod backlog;
 pub(crate) mod balance;
 pub(crate) mod failure;
 pub(crate) mod health;
@@ -16,7 +15,6 @@ pub(crate) mod stats;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::backend::backlog::Backlog;
 use crate::backend::balance::{Candidate, RoundRobin, better_of_two, least_busy};
 use crate::backend::queue::Queue;
 use crate::backend::series::History;
@@ -75,8 +73,6 @@ pub(crate) struct Backend {
     pub counters: Arc<Counters>,
     /// Requests that wait for any of its servers.
     pub queue: Arc<Queue>,
-    /// Posts of alerts that no server has taken yet.
-    pub backlog: Arc<Backlog>,
     pub history: Arc<History>,
     turns: Mutex<RoundRobin>,
     draws: AtomicU64,
@@ -124,7 +120,6 @@ impl Backend {
             servers,
             counters: Arc::new(Counters::new(workers)),
             queue: Arc::default(),
-            backlog: Arc::default(),
             history: Arc::new(History::of_answers()),
             turns: Mutex::default(),
             draws: AtomicU64::new(0x9e37_79b9_7f4a_7c15),
@@ -146,7 +141,6 @@ impl Backend {
             servers,
             counters: self.counters.clone(),
             queue: self.queue.clone(),
-            backlog: self.backlog.clone(),
             history: self.history.clone(),
             turns: Mutex::default(),
             draws: AtomicU64::new(self.draw()),
@@ -206,6 +200,12 @@ impl Backend {
         Some(self.slot(position))
     }
 
+    /// Takes a slot on this server if it is below its limit, whatever its health.
+    pub(crate) fn free_slot_on(self: &Arc<Self>, server: &Server, now_ms: u64) -> Option<Slot> {
+        let _one_at_a_time = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        if server.is_full(now_ms) { None } else { self.slot_on(server) }
+    }
+
     /// Takes a slot on this server if it is up and below its limit.
     pub(crate) fn choose_server(self: &Arc<Self>, id: u32, now_ms: u64) -> ServerChoice {
         let _one_at_a_time = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
@@ -245,7 +245,7 @@ impl Backend {
 
     /// Servers that did not answer a post of alerts: used again once a check has passed, or when all others have failed.
     pub(crate) fn unresponsive(&self) -> Vec<u32> {
-        self.available().filter(|s| s.unresponsive.load(Relaxed)).map(|s| s.id).collect()
+        self.available().filter(|s| s.is_unresponsive()).map(|s| s.id).collect()
     }
 
     /// Servers that are up, backups among them.

@@ -82,8 +82,7 @@ pub(crate) struct Server {
     pub(super) shares_address: AtomicBool,
     /// Whether its checks tell what `/api/v2/status` would.
     pub introduces_itself: AtomicBool,
-    /// Whether it left a post of alerts without an answer and has passed no check and answered no post since.
-    pub(super) unresponsive: AtomicBool,
+    unresponsive: AtomicBool,
     pub(super) active: AtomicU32,
     /// Requests that wait for this server.
     pub queue: Queue,
@@ -417,7 +416,7 @@ impl Server {
         }
         // A check that only connects does not show that the server answers.
         if passed && !matches!(result.status, CheckStatus::L4Ok | CheckStatus::L6Ok) {
-            self.set_unresponsive(false);
+            self.note_response();
         }
         // A server that asked for no new load and then fails a check must not get it back.
         if passed {
@@ -428,10 +427,29 @@ impl Server {
         self.flipped(&mut state, flip, now_ms)
     }
 
-    /// Sets whether it leaves posts of alerts without an answer; true for a change.
-    pub(crate) fn set_unresponsive(&self, on: bool) -> bool {
+    /// Whether a post of alerts has timed out since the server's last response.
+    pub(crate) fn is_unresponsive(&self) -> bool {
+        self.unresponsive.load(Relaxed)
+    }
+
+    /// The server has responded to a post of alerts or to a health check.
+    pub(crate) fn note_response(&self) {
         // Read first: all threads call this, and it rarely changes.
-        self.unresponsive.load(Relaxed) != on && self.unresponsive.swap(on, Relaxed) != on
+        if self.is_unresponsive() {
+            self.unresponsive.store(false, Relaxed);
+        }
+    }
+
+    /// A post of alerts has timed out.
+    pub(crate) fn note_timeout(&self) {
+        if !self.unresponsive.swap(true, Relaxed) {
+            self.clear_cluster_size();
+            tracing::warn!(
+                backend = %self.name(),
+                "sending alerts to the server timed out; other servers are preferred until it \
+                 passes a health check"
+            );
+        }
     }
 
     pub(crate) fn set_kind(&self, kind: ServerKind) {

@@ -93,7 +93,7 @@ async fn check(
     let (result, seen) = match (connected, answer) {
         // An alert node has passed by now; it is asked for the state of its cluster alone.
         (Some(connected), Ok(answer)) => {
-            server.set_unresponsive(false);
+            server.note_response();
             (connected, cluster_seen(&answer))
         }
         (Some(connected), Err(_)) => (connected, None),

@@ -6,24 +6,24 @@ use std::time::Duration;
 use bytes::Bytes;
 use pingora_core::protocols::http::v1::client::HttpSession as ServerSide;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::Worker;
 use super::attempt::header_failure;
+use super::body::Reserved;
 use super::client::Keep;
 use super::policy::{Policy, UNABLE, connect_limit, pause};
 use super::request::{Request, Turn};
-use super::rounds::Arrival;
 use super::upstream::ServerLease;
 use crate::backend::failure::Failure;
-use crate::backend::{Backend, Server};
+use crate::backend::{Backend, Server, Slot};
 use crate::http::head::{Framing, Head};
 use crate::http::watch::{Phase, Watch};
 use crate::http::wire::Wire;
 use crate::state::clock::us;
 
-/// How long the others may take once one has accepted.
-pub(super) const AFTER_FIRST: Duration = Duration::from_secs(1);
+/// How long the other servers may take once one server has judged the alerts.
+const AFTER_FIRST: Duration = Duration::from_secs(1);
 /// Bytes of an answer that are kept.
 const ANSWER_MAX: usize = 1 << 20;
 
@@ -68,15 +68,62 @@ impl Copied {
     }
 }
 
+/// The open copies of a post. Dropping them resets their connections.
+#[derive(Default)]
+pub(super) struct Copies {
+    tasks: JoinSet<Copied>,
+    open: Vec<OpenCopy>,
+    /// When the copies time out, once a server has judged the alerts.
+    until: Option<Instant>,
+}
+
+struct OpenCopy {
+    server: Arc<Server>,
+    /// The sender waits for this copy even if another server has judged the alerts.
+    is_awaited: bool,
+}
+
+impl Copies {
+    pub(super) fn servers(&self) -> impl Iterator<Item = &Server> {
+        self.open.iter().map(|copy| &*copy.server)
+    }
+
+    /// A server has judged the alerts, so the open copies get [`AFTER_FIRST`].
+    pub(super) fn settle(&mut self) {
+        self.until.get_or_insert_with(|| Instant::now() + AFTER_FIRST);
+    }
+
+    /// Waits for the end of a copy; `None` if none is awaited any more. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Copied> {
+        let joined = match self.until {
+            None => Ok(self.tasks.join_next().await),
+            Some(_) if !self.open.iter().any(|copy| copy.is_awaited) => return None,
+            Some(until) => timeout_at(until, self.tasks.join_next()).await,
+        };
+
+        let Ok(joined) = joined else {
+            self.open.drain(..).for_each(|copy| copy.server.note_timeout());
+            self.tasks.abort_all();
+            return None;
+        };
+
+        let copied = joined?.ok()?;
+        self.open.retain(|copy| copy.server.key != copied.server.key);
+        Some(copied)
+    }
+}
+
 impl Request<'_> {
     /// Sends the post to every server that is up, and passes on the best answer. If none was connected to, a further turn may follow: they may
     /// have been started again a moment ago.
-    pub(super) async fn ask_all(&mut self, policy: Policy, arrival: Arrival) -> Turn {
+    pub(super) async fn ask_all(&mut self, policy: Policy, arrival: Instant) -> Turn {
         self.client.watch.enter(Phase::Free, Duration::ZERO);
         self.record.copies.clear();
         let backend = self.backend;
-        let mut copies = JoinSet::new();
-        let mut send = |server: &&Arc<Server>| self.send_copy(backend, server, &mut copies);
+        let mut copies = Copies::default();
+        let mut send = |server: &&Arc<Server>| {
+            backend.slot_on(server).map(|slot| self.send_copy(backend, slot, &mut copies)).is_some()
+        };
         let wanted = |s: &&Arc<Server>| s.weight() > 0 && !s.options.backup;
         let mut asked: Vec<_> = backend.usable().filter(wanted).filter(&mut send).collect();
         if asked.is_empty() {
@@ -88,8 +135,7 @@ impl Request<'_> {
             let shard = server.counters.shard(self.client.worker.id);
             shard.count_copy(answer.map(|(_, status, _)| *status));
         }
-        // What is still on its way is closed.
-        copies.abort_all();
+        self.detach(copies);
         let Some(best) = best else { return Turn::NO_SERVER };
         self.record.queue_us = Some(0);
 
@@ -105,7 +151,7 @@ impl Request<'_> {
         let pause = pause(backend);
         let again = !sent
             && self.record.retries < backend.options.retries
-            && pause < policy.time_left(backend, arrival.at.elapsed());
+            && pause < policy.time_left(backend, arrival.elapsed());
         self.record.retries += u32::from(again);
         Turn::Failed(failure, again.then_some(pause))
     }
@@ -121,15 +167,10 @@ impl Request<'_> {
         Ok(self.pass_on(&header, status, &body).await)
     }
 
-    /// Begins to send one copy, if the server has a place for it.
-    pub(super) fn send_copy(
-        &self,
-        backend: &Arc<Backend>,
-        server: &Arc<Server>,
-        copies: &mut JoinSet<Copied>,
-    ) -> bool {
-        let Some(slot) = backend.slot_on(server) else { return false };
-        let length = self.body.iter().map(|piece| piece.len() as u64).sum();
+    /// Begins to send one copy.
+    pub(super) fn send_copy(&self, backend: &Arc<Backend>, slot: Slot, copies: &mut Copies) {
+        let server = Arc::clone(&slot.server);
+        let length = self.body_bytes();
         let target = server.target();
         let mut head = Vec::with_capacity(1024);
         self.client.head.forward(&self.raw, &self.forward(&target.text, Some(length)), &mut head);
@@ -138,10 +179,37 @@ impl Request<'_> {
         for counters in [&*backend.counters, &server.counters] {
             counters.shard(worker.id).chosen.add(1);
         }
+
         let backend = backend.clone();
         let pieces = self.body.clone();
-        copies.spawn(async move { copy(&worker, &backend, &visit, &head, &pieces).await });
-        true
+        let is_awaited = !server.is_unresponsive();
+        copies.open.push(OpenCopy { server, is_awaited });
+        copies.tasks.spawn(async move {
+            // A pooled connection may need a second attempt, which must precede the response.
+            copy(&worker, &backend, &visit, &head, &pieces, is_awaited).await
+        });
+    }
+
+    /// Gives the copies that are not awaited the rest of their time. They count as a waiting post,
+    /// and are reset at once if there is no room for one.
+    pub(super) fn detach(&self, mut copies: Copies) {
+        if copies.open.is_empty() || copies.until.is_none() {
+            return;
+        }
+
+        let lb = Arc::clone(&self.client.worker.lb);
+        let waiting_max = self.waiting_max();
+        let memory_max = self.backend.options.alerts.memory;
+        let bytes = self.body_bytes();
+        copies.open.iter_mut().for_each(|copy| copy.is_awaited = true);
+
+        tokio::spawn(async move {
+            let mut room = Reserved::new(&lb.alerts.waiting, waiting_max);
+            let mut memory = Reserved::new(&lb.alerts.kept_bytes, memory_max);
+            if room.take(1) && memory.take(bytes) {
+                while copies.next().await.is_some() {}
+            }
+        });
     }
 
     /// Passes an answer on to the client.
@@ -181,23 +249,14 @@ struct Gathered {
     is_final: bool,
 }
 
-/// Waits for all responses, or for those that come within a second of the first success.
-async fn gather(copies: &mut JoinSet<Copied>, log: &mut Vec<(String, u16, u64)>) -> Gathered {
+/// Waits for the responses to all awaited copies.
+async fn gather(copies: &mut Copies, log: &mut Vec<(String, u16, u64)>) -> Gathered {
     let mut all = Gathered::default();
-    let mut until = None;
-    loop {
-        let next = async {
-            match until {
-                Some(until) => tokio::time::timeout_at(until, copies.join_next()).await.ok(),
-                None => Some(copies.join_next().await),
-            }
-        };
-        let Some(Some(copied)) = next.await else { return all };
-        let Ok(copied) = copied else { continue };
+    while let Some(copied) = copies.next().await {
         let took_us = copied.connect_us + copied.response_us;
         log.push((copied.server.name().to_owned(), copied.status(), took_us));
-        if copied.is_accepted() && until.is_none() {
-            until = Some(Instant::now() + AFTER_FIRST);
+        if copied.is_accepted() || copied.status() == 400 {
+            copies.settle();
         }
         all.is_final |= copied.is_final();
         all.sent |= !matches!(&copied.answer, Err(failure) if failure.is_connect());
@@ -205,6 +264,7 @@ async fn gather(copies: &mut JoinSet<Copied>, log: &mut Vec<(String, u16, u64)>)
             all.best = Some(copied);
         }
     }
+    all
 }
 
 /// Sends one copy and reads the whole answer.
@@ -214,6 +274,7 @@ async fn copy(
     visit: &ServerLease,
     head: &[u8],
     pieces: &[Bytes],
+    may_reuse: bool,
 ) -> Copied {
     let server = visit.server().clone();
     let registered = worker.lb.threads.registers[worker.id].add();
@@ -226,7 +287,7 @@ async fn copy(
         answer: Err(Failure::Empty),
     };
     let began = Instant::now();
-    for reuse in [true, false] {
+    for reuse in [may_reuse, false] {
         copied.answer = exchange(worker, backend, watch, reuse, head, pieces, &mut copied).await;
         // A pooled connection may have been closed in this instant: that is no failure of the server. One that is closed
         // later has been used, and the sender may have gone: a body repeated then could undo a newer resolve.
@@ -237,6 +298,12 @@ async fn copy(
     }
     let answer = copied.answer.as_ref().map(|(status, ..)| *status).map_err(|failure| *failure);
     worker.observe_answer(backend, &copied.server, answer, copied.reused);
+    match answer {
+        Ok(_) => copied.server.note_response(),
+        Err(Failure::Timeout | Failure::ConnectTimeout) => copied.server.note_timeout(),
+        Err(_) => {}
+    }
+
     let rows = [&*backend.counters, &copied.server.counters];
     if let Err(failure) = &copied.answer {
         for shard in rows.map(|c| c.shard(worker.id)) {

@@ -14,7 +14,6 @@ use super::body::{Pieces, Reserved, Rest};
 use super::client::{Arrived, Client, Keep};
 use super::policy::{Kind, Policy, UNABLE, pause};
 use super::record::Record;
-use super::rounds::Arrival;
 use super::slow::{LateResponse, SERVER_ERRORS, SlowAttempt, SlowAttempts};
 use super::upstream::{ServerLease, Upstream};
 use crate::backend::failure::{self, Failure};
@@ -76,7 +75,8 @@ impl Turn {
 
 /// What the turns so far leave for the next.
 struct Tries {
-    arrival: Arrival,
+    /// When the balancer had the whole request.
+    arrival: Instant,
     /// Servers that were asked.
     servers: Vec<u32>,
     /// The only server that may be asked.
@@ -206,28 +206,16 @@ impl<'c> Request<'c> {
             return self.fail(false, Failure::Client).await;
         }
 
-        let arrival = self.arrival();
-        let backlog = &self.backend.backlog;
-        let keep = match read {
-            Ok(true) => self.ask(Policy::alerts(self.backend), arrival).await,
-            // Memory is short. This post cannot wait, and must not overtake the posts that do.
-            Ok(false) if backlog.has_posts() => self.refuse(false, 503, *b"SC").await,
-            Ok(false) => self.ask(Policy::stream(false), arrival).await,
+        match read {
+            Ok(true) => self.ask(Policy::alerts(self.backend)).await,
+            // Memory is short, so this post cannot wait or be sent again.
+            Ok(false) => self.ask(Policy::stream(false)).await,
             Err(failure) => {
                 let shard = self.backend.counters.shard(self.client.worker.id);
                 shard.client_aborts.add(1);
                 self.fail(false, failure).await
             }
-        };
-
-        if (200..300).contains(&self.record.status) {
-            backlog.note_accepted(arrival.uptime_ms);
         }
-        keep
-    }
-
-    fn arrival(&self) -> Arrival {
-        Arrival { at: Instant::now(), uptime_ms: self.client.worker.lb.clock.about_now_ms() }
     }
 
     /// Serves any other request. Its body is kept only where the configuration asks for repeats that need it.
@@ -244,7 +232,7 @@ impl<'c> Request<'c> {
                 Err(failure) => return self.fail(false, failure).await,
             };
         }
-        self.ask(Policy::stream(replayable), self.arrival()).await
+        self.ask(Policy::stream(replayable)).await
     }
 
     /// Reads the body as long as `reserve` finds room for it. Says whether that is all.
@@ -283,15 +271,14 @@ impl<'c> Request<'c> {
     }
 
     /// Asks servers by these rules until one has answered.
-    async fn ask(&mut self, policy: Policy, arrival: Arrival) -> Keep {
+    async fn ask(&mut self, policy: Policy) -> Keep {
+        let arrival = Instant::now();
         let reuse = policy.may_reuse(self.client.head.method(&self.raw));
         let mut tries = Tries { arrival, servers: Vec::new(), bound: None, reuse, slow: None };
         let mut slow = SlowAttempts::default();
-        let is_behind = policy.kind != Kind::Stream && self.backend.backlog.has_posts();
 
         loop {
             let mut turn = match policy.kind {
-                _ if is_behind => Turn::NO_SERVER,
                 Kind::Copies => self.ask_all(policy, arrival).await,
                 Kind::Stream | Kind::Alerts => self.race(policy, &mut tries, &mut slow).await,
             };
@@ -299,7 +286,7 @@ impl<'c> Request<'c> {
                 slow.add(attempt, self.client.worker.clone(), self.backend.clone());
             }
 
-            if is_behind || (turn.lacks_server() && self.may_wait(policy, arrival)) {
+            if turn.lacks_server() && self.may_wait(policy, arrival) {
                 let failure = match turn {
                     Turn::Failed(Failure::RetryStatus, _) => Turn::NO_SERVER,
                     Turn::Failed(failure, _) => Turn::Failed(failure, None),
@@ -328,7 +315,7 @@ impl<'c> Request<'c> {
                 return self.fail(whole, failure).await;
             };
             if !pause.is_zero() {
-                let left = policy.time_left(self.backend, tries.arrival.at.elapsed());
+                let left = policy.time_left(self.backend, tries.arrival.elapsed());
                 tokio::time::sleep(pause.min(left)).await;
                 if self.is_client_gone(failure) {
                     return self.fail(true, Failure::Client).await;
@@ -366,7 +353,7 @@ impl<'c> Request<'c> {
             Err((status, term)) => return Turn::Unplaced(status, term),
         };
         let limit = || {
-            let left = policy.time_left(backend, tries.arrival.at.elapsed());
+            let left = policy.time_left(backend, tries.arrival.elapsed());
             policy.connect_limit(backend, others, avoided.len(), left)
         };
         let upstream = self.connect(&visit, tries.reuse, limit).await;
@@ -374,7 +361,7 @@ impl<'c> Request<'c> {
         let connected = Instant::now();
         let attempted = match &upstream {
             Ok(upstream) => {
-                let left = policy.time_left(backend, connected - tries.arrival.at);
+                let left = policy.time_left(backend, connected - tries.arrival);
                 let limit = policy.answer_limit(backend, others, avoided.len(), left);
                 let is_hurried = policy.kind == Kind::Alerts && others && self.is_stopping();
                 let limit = if is_hurried { limit.min(TRY_WHILE_STOPPING) } else { limit };
@@ -395,28 +382,24 @@ impl<'c> Request<'c> {
         let failure = match attempted {
             Ok(keep) => {
                 if is_alerts {
-                    server.set_unresponsive(false);
+                    server.note_response();
                 }
                 return Turn::Answered(keep);
             }
             Err(failure) => failure,
         };
         let is_late = matches!(failure, Failure::Timeout | Failure::ConnectTimeout);
-        if is_alerts && is_late && server.set_unresponsive(true) {
-            server.clear_cluster_size();
-            let server = server.name();
-            tracing::warn!(backend = %server, "sending alerts to the server timed out; other \
-                                               servers are preferred until it passes a health \
-                                               check");
+        if is_alerts && is_late {
+            server.note_timeout();
         }
-        let left = policy.time_left(backend, tries.arrival.at.elapsed());
+        let left = policy.time_left(backend, tries.arrival.elapsed());
         let method = self.client.head.method(&self.raw);
         let may = policy.may_repeat(backend, method, failure, reused, left);
         let pause = self.again(&visit, failure, may);
         if is_alerts && pause.is_some() && !failure.is_connect() {
             let shard = server.counters.shard(self.client.worker.id);
             shard.replays.add(1);
-            shard.replayed_bytes.add(self.body.iter().map(|piece| piece.len() as u64).sum());
+            shard.replayed_bytes.add(self.body_bytes());
         }
         if failure == Failure::Empty && reused {
             // The server may have closed the idle connection in this instant: it gets a new one.
@@ -432,6 +415,10 @@ impl<'c> Request<'c> {
             tries.slow = Some(SlowAttempt { visit, wire, began: connected, limit });
         }
         Turn::Failed(failure, pause)
+    }
+
+    pub(super) fn body_bytes(&self) -> u64 {
+        self.body.iter().map(|piece| piece.len() as u64).sum()
     }
 
     pub(super) fn is_stopping(&self) -> bool {

@@ -1,19 +1,16 @@
-//! A post of alerts that no server has taken waits until its deadline. When it has its turn in the
-//! backlog, it is offered once a second to every server in service, whatever the server's health.
+//! A post of alerts that no server has taken waits until its deadline. Once a second, the post is
+//! offered to every server in service, whatever the server's health. No post waits for another.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::body::Reserved;
-use super::copies::{AFTER_FIRST, Copied};
+use super::copies::{Copied, Copies};
 use super::policy::{Kind, Policy};
 use super::request::{Request, TRY_WHILE_STOPPING, Turn};
-use super::slow::SlowAttempts;
-use crate::backend::backlog::Ticket;
+use super::slow::{LateResponse, SlowAttempts};
 use crate::backend::failure::Failure;
 use crate::backend::{Backend, Server};
 use crate::http::watch::Phase;
@@ -22,43 +19,31 @@ use crate::state::clock::us;
 const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// How often a post looks for room on a server that is at its `maxconn`.
 const ROOM_POLL_EVERY: Duration = Duration::from_millis(10);
-const LAST_ROUND_BEFORE: Duration = Duration::from_millis(100);
-/// How long beyond the deadline a response is awaited. A post's turn may come only at the deadline
-/// of the post before it.
+/// The time for a response to the last round, which is at the deadline.
 const GRACE: Duration = Duration::from_millis(500);
 const WAITING_MAX: u32 = 1_024;
-/// tokio rounds a shorter sleep up, which would limit the backlog to 1,000 posts a second.
-const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
-
-/// When the balancer had the whole request.
-#[derive(Clone, Copy)]
-pub(super) struct Arrival {
-    pub at: Instant,
-    pub uptime_ms: u64,
-}
 
 /// The attempts of a waiting post.
 #[derive(Default)]
 struct Attempts {
-    open: JoinSet<Copied>,
-    /// The servers with an open attempt.
-    servers: Vec<Arc<Server>>,
+    open: Copies,
     /// The keys of the servers whose attempts have ended in this round.
     ended: Vec<u64>,
-    last_sent_at: Option<Instant>,
     best: Option<Copied>,
 }
 
 impl Attempts {
-    /// Waits for the end of an attempt; false if none is open. Cancel safe.
+    /// Waits for the end of an attempt; false if none is awaited. Cancel safe.
     async fn collect(&mut self) -> bool {
-        let Some(joined) = self.open.join_next().await else { return false };
-        let Ok(copied) = joined else { return true };
-        self.servers.retain(|server| server.key != copied.server.key);
+        let Some(copied) = self.open.next().await else { return false };
         self.ended.push(copied.server.key);
 
         // A server that fails its checks may be misconfigured, so its refusal decides nothing.
         let counts = copied.is_accepted() || (copied.has_response() && copied.server.usable());
+        if counts && copied.status() < 500 {
+            self.open.settle();
+        }
+
         let rank = |copied: &Copied| (copied.is_final(), copied.rank());
         if counts && self.best.as_ref().is_none_or(|best| rank(&copied) >= rank(best)) {
             self.best = Some(copied);
@@ -67,11 +52,11 @@ impl Attempts {
     }
 
     fn has_asked(&self, server: &Server) -> bool {
-        self.ended.contains(&server.key) || self.servers.iter().any(|open| open.key == server.key)
+        self.ended.contains(&server.key) || self.open.servers().any(|open| open.key == server.key)
     }
 
     fn awaits_healthy_server(&self) -> bool {
-        self.servers.iter().any(|server| server.usable())
+        self.open.servers().any(Server::usable)
     }
 
     fn is_accepted(&self) -> bool {
@@ -79,26 +64,17 @@ impl Attempts {
     }
 }
 
-/// Why a post's rounds have ended.
-enum End {
-    /// The open attempts may still finish until then.
-    Until(Instant),
-    /// One of the first attempts has succeeded.
-    Late(Turn),
-}
-
 impl Request<'_> {
     /// Whether rounds may follow the first attempts.
-    pub(super) fn may_wait(&self, policy: Policy, arrival: Arrival) -> bool {
+    pub(super) fn may_wait(&self, policy: Policy, arrival: Instant) -> bool {
         policy.kind != Kind::Stream
-            && !policy.time_left(self.backend, arrival.at.elapsed()).is_zero()
+            && !policy.time_left(self.backend, arrival.elapsed()).is_zero()
             && self.client.worker.lb.alerts.waiting.load(Relaxed) < self.waiting_max()
-            && !self.backend.backlog.is_overtaken(arrival.uptime_ms)
             && !self.is_stopping()
     }
 
     /// Half of the connections remain for other requests.
-    fn waiting_max(&self) -> u64 {
+    pub(super) fn waiting_max(&self) -> u64 {
         let maxconn = self.client.worker.lb.admission.maxconn.load(Relaxed);
         (maxconn.min(self.frontend.maxconn()) / 2).min(WAITING_MAX).into()
     }
@@ -106,7 +82,7 @@ impl Request<'_> {
     /// `None` if no server has responded, or if too many posts wait already.
     pub(super) async fn wait_for_server(
         &mut self,
-        arrival: Arrival,
+        arrival: Instant,
         slow: &mut SlowAttempts,
     ) -> Option<Turn> {
         let lb = self.client.worker.lb.clone();
@@ -125,33 +101,30 @@ impl Request<'_> {
         };
 
         let mut attempts = Attempts::default();
-        let wait = async {
-            let ticket = self.backend.backlog.join(arrival.at);
-            let end = self.rounds(arrival, &ticket, &mut attempts, slow).await;
-            drop((ticket, room));
-
-            match end {
-                End::Late(turn) => Some(turn),
-                End::Until(end) => {
-                    finish(&mut attempts, end).await;
-                    None
+        tokio::select! {
+            late = self.rounds(arrival, &mut attempts, slow) => {
+                if let Some(late) = late {
+                    return Some(Turn::Overtaken(late));
                 }
             }
-        };
-        let late = tokio::select! {
-            late = wait => late,
+            // A stop waits for no server to return. It waits for healthy servers as for any request.
             () = stop => {
-                self.finish_at_stop(arrival, &mut attempts, slow).await;
-                None
+                while !attempts.is_accepted()
+                    && attempts.awaits_healthy_server()
+                    && attempts.collect().await
+                {}
             }
-        };
-
-        attempts.open.abort_all();
-        if late.is_some() {
-            return late;
         }
 
-        let best = attempts.best?;
+        drop(room);
+        let Attempts { open, best, .. } = attempts;
+        if needs_copies(self.backend) {
+            self.detach(open);
+        } else {
+            drop(open);
+        }
+
+        let best = best?;
         if best.status() >= 500
             && let Some(late) = slow.first_response().await
         {
@@ -160,102 +133,58 @@ impl Request<'_> {
         self.pass_on_copy(best).await.ok().map(Turn::Answered)
     }
 
-    /// A stop waits for no server to return. It waits for healthy servers as for any request.
-    async fn finish_at_stop(
-        &mut self,
-        arrival: Arrival,
-        attempts: &mut Attempts,
-        slow: &SlowAttempts,
-    ) {
-        if attempts.last_sent_at.is_none() && self.may_send(arrival) {
-            self.send_round(attempts, slow);
-        }
-
-        while !attempts.is_accepted()
-            && attempts.awaits_healthy_server()
-            && attempts.collect().await
-        {}
-    }
-
+    /// Sends rounds until a server's response is final, the sender leaves or the deadline passes.
+    /// Returns early if one of the first attempts succeeds.
     async fn rounds(
         &mut self,
-        arrival: Arrival,
-        ticket: &Ticket<'_>,
+        arrival: Instant,
         attempts: &mut Attempts,
         slow: &mut SlowAttempts,
-    ) -> End {
-        let options = &self.backend.options.alerts;
-        let deadline = arrival.at + options.deadline;
+    ) -> Option<LateResponse> {
+        let deadline = arrival + self.backend.options.alerts.deadline;
         let end = deadline + GRACE;
         let mut round_at = Instant::now();
-        let mut release_at = None;
-        let mut leaves_at = end;
-        let mut lacks_room = false;
+        let mut send_at = round_at;
 
-        loop {
-            let round = async {
-                reach(if lacks_room { Instant::now() + ROOM_POLL_EVERY } else { round_at }).await;
-                ticket.turn().await;
-            };
-
+        while !attempts.best.as_ref().is_some_and(Copied::is_final) {
             tokio::select! {
                 biased;
-                Some(late) = slow.first_response() => return End::Late(Turn::Overtaken(late)),
-                true = attempts.collect() => {}
-                () = reach(release_at.unwrap_or(end)), if release_at.is_some() => {
-                    release_at = None;
-                    ticket.leave();
-                }
-                () = round => {
-                    let now = Instant::now();
-                    if now >= end || !self.may_send(arrival) {
-                        return End::Until(end);
-                    }
-
-                    if !lacks_room || now >= round_at {
-                        attempts.ended.clear();
-                        round_at = next_round(now, deadline);
-                    }
-                    self.record.queue_us = Some(us(now - arrival.at));
-                    lacks_room = self.send_round(attempts, slow);
-                    leaves_at = deadline;
-
-                    if !lacks_room && release_at.is_none() {
-                        release_at = ticket.plan_release(now, options.deadline);
-                    }
-                }
-                () = reach(leaves_at) => return End::Until(end),
+                Some(late) = slow.first_response() => return Some(late),
+                true = attempts.collect() => continue,
+                () = sleep_until(send_at) => {}
             }
 
-            // If all servers are only slow, newer posts must not wait for this one.
-            let sent_at = attempts.last_sent_at.unwrap_or(arrival.at);
-            let is_slow = attempts.ended.is_empty()
-                && attempts.awaits_healthy_server()
-                && sent_at.elapsed() >= options.try_timeout;
-            if attempts.is_accepted() || is_slow {
-                ticket.pass(sent_at);
+            let now = Instant::now();
+            if now >= end || !self.may_send(arrival) {
+                break;
+            }
+            if now >= round_at {
+                attempts.ended.clear();
+                round_at = deadline.min(now + ROUND_EVERY);
             }
 
-            if attempts.best.as_ref().is_some_and(Copied::is_final) {
-                let is_done = attempts.is_accepted() && !needs_copies(self.backend);
-                return End::Until(if is_done { Instant::now() } else { end });
+            self.record.queue_us = Some(us(now - arrival));
+            let lacks_room = self.send_round(attempts, slow);
+            if now >= deadline {
+                break;
             }
-            if attempts.open.is_empty() && !lacks_room {
-                release_at = None;
-                ticket.stall();
-            }
+            send_at = if lacks_room { now + ROOM_POLL_EVERY } else { round_at };
         }
+
+        while (needs_copies(self.backend) || !attempts.is_accepted())
+            && timeout_at(end, attempts.collect()).await == Ok(true)
+        {}
+        None
     }
 
     /// A sender that has left may have posted newer alerts elsewhere. But a sender may also close
     /// only its own side, so a fresh post that was never sent gets one round.
-    fn may_send(&mut self, arrival: Arrival) -> bool {
+    fn may_send(&mut self, arrival: Instant) -> bool {
         let is_fresh = self.record.queue_us.is_none()
             && self.client.watch.fired().is_none()
-            && arrival.at.elapsed() < ROUND_EVERY;
+            && arrival.elapsed() < ROUND_EVERY;
 
-        !self.backend.backlog.is_overtaken(arrival.uptime_ms)
-            && (is_fresh || !self.is_client_gone(Failure::Empty))
+        is_fresh || !self.is_client_gone(Failure::Empty)
     }
 
     /// Returns whether only `maxconn` keeps the post from a server.
@@ -270,11 +199,14 @@ impl Request<'_> {
                 continue;
             }
 
-            if !ignores_maxconn && server.is_full(lb.clock.about_now_ms()) {
-                is_any_full = true;
-            } else if self.send_copy(&backend, server, &mut attempts.open) {
-                attempts.servers.push(Arc::clone(server));
-                attempts.last_sent_at = Some(Instant::now());
+            let slot = if ignores_maxconn {
+                backend.slot_on(server)
+            } else {
+                backend.free_slot_on(server, lb.clock.about_now_ms())
+            };
+            match slot {
+                Some(slot) => self.send_copy(&backend, slot, &mut attempts.open),
+                None => is_any_full = true,
             }
         }
         is_any_full && !attempts.awaits_healthy_server()
@@ -283,30 +215,4 @@ impl Request<'_> {
 
 fn needs_copies(backend: &Backend) -> bool {
     Policy::alerts(backend).kind == Kind::Copies
-}
-
-/// The last round is shortly before the deadline, so that its response precedes the next post.
-fn next_round(now: Instant, deadline: Instant) -> Instant {
-    let last = deadline - LAST_ROUND_BEFORE;
-    let regular = now + ROUND_EVERY;
-
-    if now + LAST_ROUND_BEFORE < last { regular.min(last) } else { regular }
-}
-
-/// Lets the open attempts finish. They get only a moment once a server has judged the alerts.
-async fn finish(attempts: &mut Attempts, mut end: Instant) {
-    loop {
-        if attempts.best.as_ref().is_some_and(|best| best.status() < 500) {
-            end = end.min(Instant::now() + AFTER_FIRST);
-        }
-        if timeout_at(end, attempts.collect()).await != Ok(true) {
-            return;
-        }
-    }
-}
-
-async fn reach(time: Instant) {
-    if time > Instant::now() + TIMER_RESOLUTION {
-        sleep_until(time).await;
-    }
 }

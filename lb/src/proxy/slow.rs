@@ -92,7 +92,7 @@ impl Request<'_> {
         self.client.watch.served_by(0);
         self.client.watch.reset();
 
-        response.server.set_unresponsive(false);
+        response.server.note_response();
         self.record.server = Some(response.server);
         self.record.response_us = Some(us(response.took));
         self.pass_on(&response.header, response.status, &response.body).await

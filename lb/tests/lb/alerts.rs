@@ -214,12 +214,12 @@ fn foreign_nodes_all_get_every_post_and_the_best_answer_is_told() {
         let reply =
             talk.ask("POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: 2\r\n\r\n[]");
         assert_eq!((reply.status, reply.body.as_str()), (202, "fine"));
-        // The others have a second more.
+        // The others have a second more, which only the first post waits for.
         let took = began.elapsed();
-        assert!(Duration::from_millis(900) < took && took < SOON, "{took:?}");
+        assert!((n > 1 || Duration::from_millis(900) < took) && took < SOON, "{took:?}");
         assert_eq!(fakes[1].seen()[n - 1].values("x-forwarded-for"), ["127.0.0.1"]);
     }
-    assert_eq!(fakes.each_ref().map(|f| f.seen().len()), [2, 2, 2, 2]);
+    eventually("all have both posts", || fakes.iter().all(|f| f.seen().len() == 2).then_some(()));
     assert!(lb.log(2)[0].contains("alertmanager_backend/n2 "), "{:?}", lb.log(2));
     let metrics = lb.page("/metrics").body;
     for (server, result) in [("n1", "failed"), ("n2", "accepted"), ("n3", "late"), ("n4", "failed")]

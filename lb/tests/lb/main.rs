@@ -14,6 +14,7 @@ mod alerts;
 mod auth;
 mod beside;
 mod clients;
+mod copies;
 mod faults;
 mod frozen;
 mod h2;

@@ -2,7 +2,8 @@
 
 use std::io::{ErrorKind, Read as _};
 use std::net::TcpListener;
-use std::sync::atomic::Ordering::SeqCst;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
 use tocsin_lb::config::{AlertMode, Config};
@@ -13,7 +14,7 @@ const MODES: [AlertMode; 2] = [AlertMode::Balance, AlertMode::Fanout];
 const NEVER: Duration = Duration::from_secs(3_600);
 
 /// Only the first check runs, and no deadline passes.
-fn patient(fakes: &[&Fake]) -> Config {
+pub(crate) fn patient(fakes: &[&Fake]) -> Config {
     let mut config = config(&Vec::from_iter(fakes.iter().map(|fake| fake.address)));
     config.backends[0].alerts.deadline = NEVER;
     config.backends[0].check.interval = NEVER;
@@ -67,7 +68,7 @@ fn a_server_that_is_down_gets_alerts_but_no_other_requests() {
 }
 
 #[test]
-fn posts_outlive_a_restart_in_the_order_of_their_arrival() {
+fn posts_outlive_a_restart() {
     for (mode, retries) in MODES.into_iter().flat_map(|mode| [(mode, 0), (mode, 3)]) {
         let fake = dead();
         let mut config = patient(&[&fake]);
@@ -81,8 +82,46 @@ fn posts_outlive_a_restart_in_the_order_of_their_arrival() {
         assert_eq!(lb.post("/api/v2/alerts", "4").status, 200);
 
         assert_eq!(older.map(|mut client| client.reply(false).status), [200; 3]);
-        assert_eq!(bodies(&fake), ["1", "2", "3", "4"], "{mode:?}, {retries} retries");
+
+        let mut bodies = bodies(&fake);
+        bodies.sort();
+        assert_eq!(bodies, ["1", "2", "3", "4"], "{mode:?}, {retries} retries");
     }
+}
+
+#[test]
+fn a_refused_post_holds_up_no_other_post_and_outlives_it() {
+    for mode in MODES {
+        let is_refusing = Arc::new(AtomicBool::new(true));
+        let refuses = Arc::clone(&is_refusing);
+        let fake = Fake::new(move |seen| {
+            answer(if seen.body == b"old" && refuses.load(SeqCst) { 503 } else { 200 }, "")
+        });
+        let mut config = patient(&[&fake]);
+        config.backends[0].alerts.mode = mode;
+        config.backends[0].retries = 0;
+        let lb = Lb::start(config);
+
+        let mut old = begin_post(&lb, "old");
+        eventually("the rounds go on", || (fake.seen().len() > 2).then_some(()));
+        assert_eq!(lb.post("/api/v2/alerts", "new").status, 200);
+
+        is_refusing.store(false, SeqCst);
+        assert_eq!(old.reply(false).status, 200, "{mode:?}");
+    }
+}
+
+#[test]
+fn a_fresh_post_gets_one_round_although_its_sender_has_left() {
+    let fake = Fake::new(|_| answer(503, ""));
+    fake.healthy.store(false, SeqCst);
+    let lb = Lb::start(patient(&[&fake]));
+    until_down(&lb);
+
+    lb.connect().send("POST /api/v2/alerts HTTP/1.1\r\nHost: t\r\nContent-Length: 4\r\n\r\nleft");
+    lb.log(1);
+
+    assert_eq!(bodies(&fake), ["left"]);
 }
 
 #[test]
@@ -178,7 +217,7 @@ fn a_stop_awaits_the_attempt_of_a_waiting_post() {
 }
 
 #[test]
-fn a_backlog_drains_through_a_server_with_one_connection() {
+fn waiting_posts_drain_through_a_server_with_one_connection() {
     let fake = dead();
     let mut config = patient(&[&fake]);
     config.backends[0].servers[0].check = false;
@@ -188,12 +227,18 @@ fn a_backlog_drains_through_a_server_with_one_connection() {
     let lb = Lb::start(config);
 
     let posts = [(); 80].map(|()| begin_post(&lb, "[]"));
-    fake.revive(|_| {
+    let open = count();
+    let most_open = Arc::new(AtomicUsize::new(0));
+    let most = Arc::clone(&most_open);
+    fake.revive(move |_| {
+        most.fetch_max(open.fetch_add(1, SeqCst) + 1, SeqCst);
         tocsin_testkit::pause(Duration::from_millis(100));
+        open.fetch_sub(1, SeqCst);
         ok("")
     });
 
     assert_eq!(posts.map(|mut post| post.reply(false).status), [200; 80]);
+    assert_eq!(most_open.load(SeqCst), 1);
 }
 
 #[test]
@@ -227,19 +272,4 @@ fn a_post_that_hangs_at_every_server_does_not_block_the_next() {
     fake.revive(|seen| if seen.body == b"hang" { Act::Hang } else { ok("") });
 
     assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
-}
-
-#[test]
-fn an_old_post_whose_sender_has_left_gets_no_first_round() {
-    let refusals = count();
-    let fake =
-        Fake::new(move |_| answer(if refusals.fetch_add(1, SeqCst) < 9 { 503 } else { 200 }, ""));
-    let lb = Lb::start(patient(&[&fake]));
-
-    let _first = begin_post(&lb, "first");
-    eventually("the rounds begin", || (fake.seen().len() > 4).then_some(()));
-    drop(begin_post(&lb, "left"));
-
-    assert_eq!(lb.post("/api/v2/alerts", "last").status, 200);
-    assert!(!bodies(&fake).contains(&"left".to_owned()));
 }
