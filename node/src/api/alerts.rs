@@ -113,10 +113,12 @@ pub(super) async fn take_outdated(app: &App, inputs: &mut Vec<AlertInput>) -> Re
     let Some(stall) = engine.cluster().last_stall().and_then(recent) else { return Ok(()) };
     // What other nodes received meanwhile must be known here.
     engine.cluster().wait_caught_up().await;
+    let has_synced = engine.cluster().has_synced_since_stall();
+
     let before = inputs.len();
     inputs.retain(|input| {
         let known = || engine.alert_times(input.labels.clone().without_empty().fingerprint());
-        !input.ends_at.is_some_and(|end| stall.overtook(end, known))
+        !input.ends_at.is_some_and(|end| stall.overtook(end, has_synced, known))
     });
     let dropped = before - inputs.len();
     if dropped == 0 {

@@ -6,6 +6,8 @@
 //! - posts whose connection is closed: nobody waits for the answer;
 //! - alerts that end during the stall, or earlier than other nodes have received since. Behind a balancer the connection
 //!   stays open although the client has gone, and such an alert would end one that its source still repeats elsewhere.
+//!
+//! After a short stall, a node that has its peers' records can tell whether a resolution is outdated.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -19,6 +21,9 @@ const SUSPICION: Duration = Duration::from_secs(10);
 
 /// Within this time after a stall, most of what waited in the kernel has been read.
 const READ: Duration = Duration::from_secs(1);
+
+/// Prometheus waits this long for a response, so it has given up no post during a shorter stall.
+const SENDER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The last stall of this process.
 #[derive(Default)]
@@ -53,6 +58,7 @@ pub(crate) struct RecentStall {
     /// Until then, posts that waited are read.
     ended: Timestamp,
     now: Timestamp,
+    is_short: bool,
 }
 
 impl RecentStall {
@@ -62,16 +68,28 @@ impl RecentStall {
             began: time::sub(now, began),
             ended: time::add(time::sub(now, ended), READ),
             now,
+            is_short: began.saturating_sub(ended) < SENDER_TIMEOUT,
         })
     }
 
-    /// Whether an alert may be older than the known one: it ends during the stall, or earlier than a source has said since the
-    /// stall began.
-    pub(crate) fn overtook(&self, end: Timestamp, known: impl FnOnce() -> Option<Times>) -> bool {
-        if end <= self.now.max(self.ended) {
-            return self.began < end && end <= self.ended;
+    /// Whether a posted alert that ends at `end` may be older than the `known` one. `has_synced`:
+    /// this node has synced with all live peers since the stall.
+    pub(crate) fn overtook(
+        &self,
+        end: Timestamp,
+        has_synced: bool,
+        known: impl FnOnce() -> Option<Times>,
+    ) -> bool {
+        let update = || known().filter(|known| self.began < known.updated_at);
+        if end > self.now.max(self.ended) {
+            return update().is_some_and(|update| end < update.ends_at);
         }
-        known().is_some_and(|known| self.began < known.updated_at && end < known.ends_at)
+
+        // The same resolution from a second Prometheus contradicts nothing.
+        let has_fired_since = || update().is_some_and(|update| !update.explicit_end);
+        let ends_in_stall = self.began < end && end <= self.ended;
+
+        ends_in_stall && (!self.is_short || !has_synced || has_fired_since())
     }
 }
 
@@ -91,22 +109,49 @@ mod tests {
         assert!(stalls.is_suspicious(2, after(60)));
     }
 
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(1_700_000_000 + second).unwrap()
+    }
+
+    /// The stall as it is seen at second 100.
+    fn stall(began: u64, ended: u64) -> Option<RecentStall> {
+        let ago = |second: u64| Duration::from_secs(100 - second);
+        RecentStall::of((ago(began), ago(ended)), at(100))
+    }
+
+    fn stored(updated: i64, end: i64) -> Option<Times> {
+        Times::of_post(None, Some(at(end)), at(updated), Duration::ZERO).ok()
+    }
+
     #[test]
-    fn what_a_stall_overtook_is_old() {
-        let at = |second: i64| Timestamp::from_second(1_700_000_000 + second).unwrap();
-        let late = |began, ended| {
-            RecentStall::of((Duration::from_secs(began), Duration::from_secs(ended)), at(100))
-        };
-        let stall = late(33, 3).unwrap();
-        let old = |end| stall.overtook(at(end), || None);
+    fn what_a_long_stall_overtook_is_old() {
+        let long = stall(67, 97).unwrap();
+        let old = |end| long.overtook(at(end), true, || None);
         assert!(old(68) && old(98));
         assert!(!old(67) && !old(99) && !old(101));
-        let beside = |updated, known, end| {
-            let known = Times::of_post(None, Some(at(known)), at(updated), Duration::ZERO).unwrap();
-            stall.overtook(at(end), || Some(known))
-        };
+
+        let beside = |updated, known, end| long.overtook(at(end), true, || stored(updated, known));
         assert!(beside(80, 120, 110));
         assert!(!beside(60, 120, 110) && !beside(80, 110, 120) && !beside(80, 120, 99));
-        assert!(late(40, 10).is_none());
+        assert!(stall(60, 90).is_none());
+    }
+
+    #[test]
+    fn a_resolution_counts_after_a_short_stall_unless_it_may_be_outdated() {
+        // The stall's start, whether the node has synced, the stored alert, whether it is refused.
+        let cases = [
+            (90, true, None, false),
+            (90, true, stored(80, 300), false),
+            (90, true, stored(98, 95), false),
+            (90, true, stored(98, 300), true),
+            (90, false, stored(80, 300), true),
+            (88, true, stored(80, 300), false),
+            (87, true, stored(80, 300), true),
+        ];
+
+        for (index, (began, has_synced, known, is_refused)) in cases.into_iter().enumerate() {
+            let overtook = stall(began, 97).unwrap().overtook(at(95), has_synced, || known);
+            assert_eq!(overtook, is_refused, "case {index}");
+        }
     }
 }

@@ -11,6 +11,7 @@ mod names;
 mod node_death;
 pub(crate) mod on_call;
 mod outages;
+mod pause;
 mod promises;
 mod teams;
 mod told_once;

@@ -21,7 +21,7 @@ use crate::core::{Core, Replica};
 use crate::members::credentials::Credentials;
 use crate::members::metrics::ClusterFacts;
 use crate::members::owner::{self, Rank};
-use crate::members::view::{ConfigHash, Ready, View};
+use crate::members::view::{ConfigHash, MemberState, Ready, View};
 use crate::state::{Table, Writer};
 use crate::store::Lock;
 use crate::wire::network::Tcp;
@@ -188,6 +188,19 @@ impl Cluster {
     #[must_use]
     pub fn last_stall(&self) -> Option<(Duration, Duration)> {
         self.core.counts.last_stall(mono::now())
+    }
+
+    /// Whether this node has synced with every live peer since its last stall. Unlike
+    /// [`Cluster::is_caught_up`], this stays false if a sync has timed out.
+    #[must_use]
+    pub fn has_synced_since_stall(&self) -> bool {
+        let now = mono::now();
+        let Some((_, ended_ago)) = self.core.counts.last_stall(now) else { return true };
+        let since = now.saturating_sub(ended_ago);
+        let view = self.view();
+
+        let mut peers = view.members.iter().filter(|one| !one.me && one.state == MemberState::Live);
+        peers.all(|peer| self.core.net.rounds.finished_since(&peer.name, since))
     }
 
     /// Waits until all stalls so far have been detected and what follows from them is published.
