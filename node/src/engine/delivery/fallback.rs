@@ -76,7 +76,8 @@ impl Watch {
         group: &GroupState<'_>,
     ) {
         let ledger = flush.ledger(integration).ledger;
-        let pending = ledger.pending_firing(group, &flush.policy(integration));
+        let policy = flush.policy(integration);
+        let pending = ledger.pending_firing(group, &policy);
         if pending.is_empty() {
             return;
         }
@@ -90,8 +91,13 @@ impl Watch {
             return;
         }
 
-        let mut failed: HashSet<_> =
-            pending.into_iter().filter(|hash| streak.firing.contains(hash)).collect();
+        // Every message, even a resolution, also lists the alerts that still wait for their flush.
+        if !ledger.is_firing_due(&pending, group, &policy) {
+            return;
+        }
+        let due = pending.into_iter().filter(|hash| ledger.owes(*hash) || ledger.knows(*hash));
+
+        let mut failed = HashSet::from_iter(due.filter(|hash| streak.firing.contains(hash)));
         remove_notified(flush, fallback, &mut failed);
         if failed.is_empty() {
             return;

@@ -48,7 +48,9 @@ impl Stream<'_> {
         let usual = self.delivery.usual;
 
         refused.chain(failed).find_map(|(failing, patience)| {
+            // However long the failure has lasted, an alert waits for its flush.
             let first_failure = original.first_failure(alert, span.start, flush, &failing)?;
+            let first_failure = first_failure.max(flush - patience);
             let present_from = removed.gap_end(first_failure, patience + usual) - patience - usual;
             let due = whole.blocked.gap_end(present_from.min(self.end), patience);
             let deadline = self.firing_deadline(alert, due, whole)?;

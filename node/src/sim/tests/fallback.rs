@@ -44,6 +44,44 @@ fn a_refusal_falls_back_at_once_and_other_failures_after_the_configured_time() {
     }
 }
 
+/// The group is due at seconds 22, 112 and 202. An alert joins every 15 s from second 25 on.
+#[test]
+fn a_growing_group_falls_back_at_the_pace_of_its_flushes() {
+    for nodes in [1, 3] {
+        for behaviour in [Behaviour::Unavailable, Behaviour::RefuseConnections] {
+            let mut scenario = one_group(nodes, 12);
+            scenario.faults.push(receiver(behaviour, seconds(0, 240)));
+            for (alert, second) in (1..12).zip((25..).step_by(15)) {
+                scenario.posts.push(post(second, alert..alert + 1, seconds(second, 3_600)));
+            }
+
+            check(scenario, &["52 firing", "112 firing", "202 firing"]);
+        }
+    }
+}
+
+/// Every retry of the resolution that is due at second 112 lists alert 0, which the receiver knows,
+/// and alert 2, which is due at second 202.
+#[test]
+fn a_failing_resolution_falls_back_only_when_a_new_alert_is_due() {
+    let mut scenario = one_group(1, 3);
+    scenario.faults.push(receiver(Behaviour::RefuseConnections, seconds(100, 240)));
+    scenario.posts.push(post(20, 1..2, seconds(20, 3_600)));
+    scenario.posts.push(post(100, 1..2, seconds(20, 100)));
+    scenario.posts.push(post(120, 2..3, seconds(120, 3_600)));
+
+    check(scenario, &["202 firing"]);
+}
+
+/// The alerts share a group that is due at second 22 and then every 90 s. Only the first one fires.
+fn one_group(nodes: usize, alerts: usize) -> Scenario {
+    let mut scenario = firing(nodes, alerts, 90 * SECOND);
+    scenario.config.routes[0].groups_by_name = true;
+    scenario.length = 4 * MINUTE;
+    scenario.posts = vec![post(20, 0..1, seconds(20, 3_600))];
+    scenario
+}
+
 #[test]
 fn nothing_falls_back_while_one_node_gets_through() {
     for behaviour in [Behaviour::Reject, Behaviour::RefuseConnections] {
