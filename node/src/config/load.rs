@@ -160,7 +160,7 @@ pub(super) fn read_document(
 /// Reads all sections; `None` only after a mistake was reported.
 fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Option<Config> {
     rules.has_template_files.set(!root.list("templates").is_empty());
-    let (global, global_shown) = global::read(root.section_or_empty("global"), rules);
+    let (global, global_shown) = global::read(root, rules);
     let (receivers, receivers_shown) = receiver::read_all(root, &global, rules);
     let route = match root.section("route") {
         Some(section) => Some(route::read(section, rules, &receivers)),

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use tocsin_service::yaml::{Section, Value};
+use tocsin_service::yaml::{Kind, Node, Section, Value};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::http::{self, HttpConfig, TlsConfig};
 use super::source::{HostPort, Link, Source, rebase};
+use super::tree::Tree;
 use super::{Block, Form, Rules};
 
 /// Settings that receivers inherit; `…_shown` is how blocks are shown that they inherit as a whole.
@@ -34,6 +36,8 @@ pub(crate) struct Global {
     pub(crate) rocketchat_token: Source,
     pub(crate) rocketchat_token_id: Source,
     pub(crate) mattermost_webhook_url: Source,
+    /// Each key that is written, with a hash of its value.
+    pub(crate) written: Vec<(String, u64)>,
 }
 
 /// Settings that e-mail receivers inherit.
@@ -52,10 +56,20 @@ pub(crate) struct Smtp {
     pub(crate) force_implicit_tls: Option<bool>,
 }
 
-pub(crate) fn read(section: Section<'_>, rules: &Rules) -> (Global, Value) {
-    let mut block = Block::new(section, rules);
-    let global = keys(&mut block);
+/// Reads the section from the `root` of a file.
+pub(crate) fn read(root: &Section<'_>, rules: &Rules) -> (Global, Value) {
+    let mut block = Block::new(root.section_or_empty("global"), rules);
+    let mut global = keys(&mut block);
+
+    global.written = root.given("global").map(|field| hashes(field.node())).unwrap_or_default();
     (global, block.finish())
+}
+
+fn hashes(section: &Node) -> Vec<(String, u64)> {
+    let Kind::Map(entries) = section.kind() else { return Vec::new() };
+    let hash = |value| xxh3_64(Tree::of(value).show().to_string().as_bytes());
+
+    entries.iter().map(|entry| (entry.key.text().to_owned(), hash(&entry.value))).collect()
 }
 
 fn keys(block: &mut Block<'_>) -> Global {
@@ -116,6 +130,7 @@ fn keys(block: &mut Block<'_>) -> Global {
             Form::Link,
             none,
         ),
+        written: Vec::new(),
     };
     check_slack(block, &global);
     global

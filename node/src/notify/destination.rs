@@ -3,6 +3,7 @@
 use ring::digest::{Context, SHA256};
 use tocsin_service::yaml::{Kind, Node};
 
+use crate::config_reader::global::Global;
 use crate::config_reader::tree::Tree;
 
 /// The keys, of any kind of integration, that select a server, an account or a recipient. Each also
@@ -49,7 +50,7 @@ pub(super) fn of(kind: &str, integration: &Node) -> u64 {
     if let Kind::Map(entries) = integration.kind() {
         for entry in entries.iter() {
             let key = entry.key.text();
-            if KEYS.contains(&key.strip_suffix("_file").unwrap_or(key)) {
+            if KEYS.contains(&stem(key)) {
                 settings.push(format!("{key}={}", canonical(&Tree::of(&entry.value))));
             }
         }
@@ -60,6 +61,26 @@ pub(super) fn of(kind: &str, integration: &Node) -> u64 {
     digest.update(kind.as_bytes());
     digest.update(settings.join(",").as_bytes());
     digest.finish().as_ref().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// A hash of the destination with the keys that it inherits from `global`, such as
+/// `smtp_smarthost`. This hash is not stored.
+pub(super) fn with_inherited(kind: &str, integration: &Node, global: &Global) -> u64 {
+    let prefix = format!("{}_", if kind == "email" { "smtp" } else { kind });
+    let is_overridden = |key: &str| match integration.kind() {
+        Kind::Map(entries) => entries.iter().any(|entry| stem(entry.key.text()) == key),
+        _ => false,
+    };
+
+    let inherited = global.written.iter().filter(|(key, _)| {
+        let key = stem(key.strip_prefix(&prefix).unwrap_or(key));
+        KEYS.contains(&key) && !is_overridden(key)
+    });
+    inherited.fold(of(kind, integration), |sum, (_, hash)| sum.wrapping_add(*hash))
+}
+
+fn stem(key: &str) -> &str {
+    key.strip_suffix("_file").unwrap_or(key)
 }
 
 /// A text that depends neither on quotes nor on the order of keys.
@@ -88,6 +109,29 @@ mod tests {
 
     /// Each line has a kind, its hash, and all keys that the kind had when it was pinned.
     const PINNED: &str = include_str!("golden/destinations.txt");
+
+    #[test]
+    fn only_inherited_keys_of_global_change_an_endpoint() {
+        let endpoints = |smarthost: &str, slack_url: &str, hello: &str| {
+            let text = format!(
+                "global: {{smtp_from: a@b, smtp_smarthost: '{smarthost}:25', smtp_hello: {hello}, \
+                 slack_api_url: 'http://{slack_url}'}}\n\
+                 route: {{receiver: team}}\n\
+                 receivers:\n\
+                 - name: team\n  email_configs: [{{to: c@d}}, {{to: c@d, smarthost: 'own:25'}}]\n\
+                 \x20 slack_configs: [{{channel: ops}}]\n"
+            );
+            let config = crate::config::check(&text, "", Default::default()).unwrap();
+            Vec::from_iter(config.receivers[0].integrations.iter().map(|one| one.endpoint))
+        };
+        let before = endpoints("a", "a", "a");
+        let changed =
+            |after: Vec<u64>| Vec::from_iter((0..3).filter(|at| before[*at] != after[*at]));
+
+        assert_eq!(changed(endpoints("b", "a", "a")), [0]);
+        assert_eq!(changed(endpoints("a", "b", "a")), [2]);
+        assert!(changed(endpoints("a", "a", "b")).is_empty());
+    }
 
     #[test]
     fn the_stored_hash_of_each_kind_stays() {

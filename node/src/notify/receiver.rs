@@ -40,6 +40,8 @@ pub struct Integration {
     pub send_resolved: bool,
     /// A hash of where it delivers.
     pub destination: u64,
+    /// The same, including what it inherits from `global`.
+    pub(crate) endpoint: u64,
     /// Its settings.
     pub config: Settings,
     pub(crate) wording: Wording,
@@ -187,6 +189,7 @@ pub(crate) fn read_kind<'a, C>(
             index,
             send_resolved,
             destination,
+            endpoint: destination::with_inherited(kind.name, field.node(), global),
             config,
             wording,
             place: field.mark(),

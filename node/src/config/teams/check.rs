@@ -80,7 +80,7 @@ impl Main {
         let rules = Rules::silent(load::mode(features), directory.clone());
         let global = document.read(|root| {
             root.ignore_unknown();
-            global::read(root.section_or_empty("global"), &rules).0
+            global::read(root, &rules).0
         })?;
 
         let templates = Templates::load(&config.templates).map_err(|error| {

@@ -33,6 +33,8 @@ pub(in crate::engine) struct ActiveIntegration {
     pub(in crate::engine) send_resolved: bool,
     pub(in crate::engine) notifier: Arc<Notifier>,
     pub(in crate::engine) addressee: Arc<Addressee>,
+    /// See [`Integration::endpoint`].
+    pub(super) endpoint: u64,
     /// Names its request slots. It stays the same when integrations are reordered.
     pub(in crate::engine) lane: u64,
     pub(in crate::engine) queue: Arc<LineQueue>,
@@ -110,6 +112,7 @@ impl ActiveIntegration {
             kind: notifier.kind(),
             send_resolved: notifier.send_resolved(),
             addressee: Arc::new(addressee),
+            endpoint: integration.endpoint,
             lane,
             queue: Arc::default(),
             notifier: Arc::new(notifier),

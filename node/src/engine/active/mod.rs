@@ -182,6 +182,18 @@ impl ActiveConfig {
         self.receivers.contains_key(name)
     }
 
+    /// Whether the receiver of an earlier configuration's integration still delivers to the same
+    /// place. If no receiver has that name any more, any receiver counts.
+    pub(in crate::engine) fn keeps_destination(&self, earlier: &ActiveIntegration) -> bool {
+        let is_same = |one: &ActiveIntegration| one.endpoint == earlier.endpoint;
+
+        if self.has_receiver(&earlier.receiver) {
+            self.own_integrations(&earlier.receiver).iter().any(is_same)
+        } else {
+            self.all_integrations().any(is_same)
+        }
+    }
+
     /// The receivers of the routes that have a group.
     fn receivers_of(&self, group_key: &str) -> impl Iterator<Item = &str> {
         // Values in a route's key may hold the separator too.

@@ -304,7 +304,7 @@ impl AttemptTask {
         let began = Instant::now();
         let age = || series.context.request_age(began);
         let peer_timeout = self.flush.shared.options.cluster.peer_timeout;
-        let release_when_overdue = async {
+        let overdue = async {
             self.response_times.wait_overdue(age, peer_timeout).await;
             self.slot.mark_overdue();
             permission.mark_overdue();
@@ -315,7 +315,7 @@ impl AttemptTask {
                 %group_key,
                 "the receiver is slow to respond, so another node may send the same notification"
             );
-            std::future::pending().await
+            self.destination_removed().await
         };
 
         let patience = slow_request_limit(self.flush.shared.options.notify_fallback_after);
@@ -325,7 +325,7 @@ impl AttemptTask {
             biased;
             result = request => result,
             error = self.interruption(attempt, slow) => Err(error.uncertain()),
-            never = release_when_overdue => never,
+            error = overdue => Err(error.uncertain()),
         };
         attempt.queue_time = began.elapsed().saturating_sub(age());
         attempt.is_overdue = self.slot.is_overdue();
@@ -395,6 +395,22 @@ impl AttemptTask {
             Ok(()) => SendError::unavailable("the node stopped", FailureReason::ContextCanceled),
             Err(_) => timed_out(),
         }
+    }
+
+    /// Waits until a reload has removed the request's destination. The request would otherwise hold
+    /// back this node's message to the new destination.
+    async fn destination_removed(&self) -> SendError {
+        let shared = &self.flush.shared;
+
+        while !shared.stop.is_cancelled() {
+            let active = shared.active.load_full();
+            if !active.keeps_destination(self.integration()) {
+                let text = "no response, and a reload has removed the destination";
+                return SendError::unavailable(text, FailureReason::ContextCanceled);
+            }
+            active.stop.cancelled().await;
+        }
+        std::future::pending().await
     }
 
     async fn begin_series(&self, message: &notify::Batch, key_suffix: &str) -> Box<Series> {

@@ -33,7 +33,7 @@ pub(in crate::sim) enum Breach {
     NotFirst,
     /// A live alert has joined an incident that a catch-up opened.
     HiddenByCatchUp,
-    /// A live node closed a request before its timeout.
+    /// A live node closed a request before its timeout, and not for an overdue request's removed URL.
     RequestCutOff,
     /// A request was overdue, and no free node sent the message.
     HeldBack,

@@ -4,6 +4,7 @@ use super::Stream;
 use super::breach::{Breach, Finding};
 use super::delivery::{REQUESTS_MAX, RESUME, TURN};
 use super::spans::Spans;
+use crate::sim::config::{Edit, Reload};
 use crate::sim::scenario::{FaultKind, MINUTE, Ms, SECOND};
 use crate::sim::trace::Request;
 
@@ -51,6 +52,25 @@ impl Stream<'_> {
                 && earlier.iter().any(differs)
                 && !earlier.iter().any(has_corrected)
         })
+    }
+
+    /// Whether the request may have been overdue when it ended, after a reload had replaced or
+    /// removed its URL.
+    pub(super) fn may_be_abandoned(&self, request: &Request) -> bool {
+        let endpoint = self.id.endpoint;
+        let edits = [Edit::RotateToken { endpoint }, Edit::Remove { endpoint }];
+        let is_edited = |reload: &Reload| reload.edit.is_some_and(|edit| edits.contains(&edit));
+
+        // Each reload also undoes the edit of the previous reload.
+        let reloads = &self.scenario.reloads;
+        let changes_url =
+            |index: usize| reloads[index.saturating_sub(1)..=index].iter().any(is_edited);
+        let open = self.delivery.rendered_from(request.at)..self.end_of(request);
+
+        self.may_be_overdue(request)
+            && self.cluster.reloads.iter().enumerate().any(|(index, during)| {
+                changes_url(index) && during.start <= open.end && open.start <= during.end
+            })
     }
 
     fn peer_takes_over(&self, request: &Request, overdue_at: Ms) -> Option<Finding> {

@@ -122,6 +122,7 @@ impl Stream<'_> {
                 && at + SECOND < request.at + self.delivery.shortest_timeout
                 && !self.cluster.exits[request.node].contains(at)
                 && !self.delivery.resets.contains(at)
+                && !self.may_be_abandoned(request)
         })
     }
 

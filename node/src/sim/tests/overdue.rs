@@ -5,9 +5,10 @@ use std::ops::Range;
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::{plain, seconds};
 use crate::sim::check::{Breach, check};
+use crate::sim::config::{Edit, Reload};
 use crate::sim::run::run;
 use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, Post, SECOND, Scenario};
-use crate::sim::trace::Request;
+use crate::sim::trace::{Request, Trace};
 
 const GROUPS: usize = 12;
 
@@ -90,6 +91,61 @@ fn in_a_storm_copies_queue_behind_untried_messages() {
     let round = requests.iter().filter(|request| seconds(55, 60).contains(&request.at));
     let copies = round.filter(is_copy).count();
     assert!((12..=13).contains(&copies), "{copies}");
+}
+
+/// All requests until the reload get stuck. The first one begins at second 22, and is overdue 30 s
+/// later.
+fn stuck_until(nodes: usize, reload: Reload) -> Scenario {
+    let faults = towards(0..nodes, Behaviour::Stuck, &(0..reload.at));
+    Scenario { faults, reloads: vec![reload], length: 4 * MINUTE, ..firing(nodes, 1, 3 * MINUTE) }
+}
+
+fn new_url_at(second: Ms) -> Reload {
+    let edit = Some(Edit::RotateToken { endpoint: 0 });
+    Reload { at: second * SECOND, edit, ..Reload::default() }
+}
+
+#[test]
+fn a_new_url_waits_only_until_the_request_to_the_old_url_is_overdue() {
+    // The nodes, and the seconds of the reload and of the page.
+    for (nodes, reload, page) in [(1, 25, 52), (1, 70, 70), (3, 120, 120)] {
+        let story = story(&delivered(stuck_until(nodes, new_url_at(reload))));
+        assert_eq!(story, [(page, true)], "{nodes} nodes");
+    }
+}
+
+#[test]
+fn a_reload_that_keeps_the_url_ends_no_request() {
+    let reload = Reload { at: 70 * SECOND, is_renamed: true, ..Reload::default() };
+    let requests = run(&stuck_until(1, reload)).requests;
+
+    assert_eq!(requests[0].closed_at.map(|at| at / SECOND), Some(22 + 180));
+}
+
+/// The old URL accepts the page and never responds, and the alert resolves before the reload.
+#[test]
+fn an_abandoned_request_leaves_its_resolution_owed() {
+    let mut scenario = stuck_until(1, new_url_at(70));
+    scenario.faults = towards(0..1, Behaviour::Hang, &seconds(0, 70));
+    scenario.posts.push(post(60, 0..1, seconds(20, 60)));
+
+    assert_eq!(delivered(scenario).last().unwrap().resolved, [0]);
+}
+
+#[test]
+fn the_checker_objects_to_a_request_that_ends_before_it_is_overdue_or_without_a_new_url() {
+    let scenario = stuck_until(1, new_url_at(25));
+    let trace = run(&scenario);
+    let is_cut_off = |scenario: &Scenario, trace: &Trace| {
+        check(scenario, trace).iter().any(|one| one.breach == Breach::RequestCutOff)
+    };
+
+    let mut early = trace.clone();
+    early.requests[0].closed_at = Some(25 * SECOND);
+    assert!(is_cut_off(&scenario, &early));
+
+    let same_url = stuck_until(1, Reload { edit: None, ..new_url_at(25) });
+    assert!(is_cut_off(&same_url, &trace));
 }
 
 #[test]
