@@ -65,10 +65,9 @@ pub(super) fn text(found: &Found) -> String {
                 .to_owned(),
         );
         switch.push(
-            "If Prometheus can reach the nodes, list them as a second entry of `alertmanagers`, \
-             and set `timeout: 750ms` on both entries. This bypasses the balancer's passwords and \
-             TLS: see \"Choose the targets\" in \
-             /usr/share/doc/tocsin/manual/getting-started/install.md"
+            "Make the balancer Prometheus' only target, with the default timeout. Run the balancer \
+             on Prometheus' host, or run two with one address, and add a dead man's switch: see \
+             \"Choose the targets\" in /usr/share/doc/tocsin/manual/getting-started/install.md"
                 .to_owned(),
         );
         back.push(format!("Balancer: {}", swap("tocsin-lb", "haproxy")));

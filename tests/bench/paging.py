@@ -23,6 +23,7 @@ GROUP_WAIT = 30
 GROUP_INTERVAL = 60  # The default of five minutes would leave no time for a second flush.
 RESPONSE_TIME = 0.2
 LAG_MAX = 0.5
+RESTART_DELAY = 2  # RestartSec in tocsin-lb.service.
 
 CONFIG = """
 route: {receiver: pager, group_by: [alertname], group_wait: %ds, group_interval: %ds}

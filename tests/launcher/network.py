@@ -107,6 +107,12 @@ class Namespaces(Loopback):
         rules = f"table inet cut {{\nchain input {{\n{chain}\n}}\n}}\n"
         run(*self.inside(to), "nft", "-f", "-", text=rules)
 
+    def silence(self, index: int) -> None:
+        """Drops all packets to and from a node. Unlike after `pull`, ARP reports no error."""
+        chains = [f"chain {hook} {{ type filter hook {hook} priority 0; policy drop; }};"
+                  for hook in ("input", "output")]
+        run(*self.inside(index), "nft", f"table inet silence {{ {' '.join(chains)} }}")
+
     def part(self, side: Sequence[int], other: Sequence[int]) -> None:
         """Partitions two groups of nodes."""
         for node in side:

@@ -446,6 +446,19 @@ fn balancer_gets_a_file_that_loads() {
 }
 
 #[test]
+fn both_roles_recommend_the_balancer_as_the_only_target() {
+    for arguments in [&GUIDE[..], &["lb", "--peers", "203.0.113.10,203.0.113.11"]] {
+        let host = Host::debian();
+        std::fs::create_dir_all(host.path("root/etc/tocsin")).expect("writable");
+        let said = host.succeeds(arguments);
+
+        let targets = Vec::from_iter(said.lines().filter(|line| line.contains("targets: [")));
+        assert!(matches!(targets[..], [only] if !only.contains(',')), "{said}");
+        assert!(!said.contains("timeout:") && said.contains("dead man's switch"), "{said}");
+    }
+}
+
+#[test]
 fn a_balancer_is_verified_with_its_nodes() {
     let mut node = Node::solo(&[QUIET]);
     node.start();
