@@ -118,7 +118,7 @@ pub(super) async fn take_outdated(app: &App, inputs: &mut Vec<AlertInput>) -> Re
     let before = inputs.len();
     inputs.retain(|input| {
         let known = || engine.alert_times(input.labels.clone().without_empty().fingerprint());
-        !input.ends_at.is_some_and(|end| stall.overtook(end, has_synced, known))
+        !input.ends_at.is_some_and(|end| stall.overtook(input.starts_at, end, has_synced, known))
     });
     let dropped = before - inputs.len();
     if dropped == 0 {

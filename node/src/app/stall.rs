@@ -4,8 +4,8 @@
 //! firing alert would undo a newer resolved one. For some seconds after a stall, two kinds of posts are refused, and their
 //! senders repeat them:
 //! - posts whose connection is closed: nobody waits for the answer;
-//! - alerts that end during the stall, or earlier than other nodes have received since. Behind a balancer the connection
-//!   stays open although the client has gone, and such an alert would end one that its source still repeats elsewhere.
+//! - alerts that end during the stall, or that contradict what other nodes have received since.
+//!   Behind a balancer, the connection can stay open although the sender has moved on.
 //!
 //! After a short stall, a node that has its peers' records can tell whether a resolution is outdated.
 
@@ -72,17 +72,21 @@ impl RecentStall {
         })
     }
 
-    /// Whether a posted alert that ends at `end` may be older than the `known` one. `has_synced`:
+    /// Whether a posted alert with these times may be older than the `known` one. `has_synced`:
     /// this node has synced with all live peers since the stall.
     pub(crate) fn overtook(
         &self,
+        start: Option<Timestamp>,
         end: Timestamp,
         has_synced: bool,
         known: impl FnOnce() -> Option<Times>,
     ) -> bool {
         let update = || known().filter(|known| self.began < known.updated_at);
         if end > self.now.max(self.ended) {
-            return update().is_some_and(|update| end < update.ends_at);
+            let has_resolved = |update: &Times| {
+                update.explicit_end && start.is_some_and(|start| start < update.ends_at)
+            };
+            return update().is_some_and(|update| end < update.ends_at || has_resolved(&update));
         }
 
         // The same resolution from a second Prometheus contradicts nothing.
@@ -126,14 +130,25 @@ mod tests {
     #[test]
     fn what_a_long_stall_overtook_is_old() {
         let long = stall(67, 97).unwrap();
-        let old = |end| long.overtook(at(end), true, || None);
+        let old = |end| long.overtook(None, at(end), true, || None);
         assert!(old(68) && old(98));
         assert!(!old(67) && !old(99) && !old(101));
 
-        let beside = |updated, known, end| long.overtook(at(end), true, || stored(updated, known));
+        let beside =
+            |updated, known, end| long.overtook(None, at(end), true, || stored(updated, known));
         assert!(beside(80, 120, 110));
         assert!(!beside(60, 120, 110) && !beside(80, 110, 120) && !beside(80, 120, 99));
         assert!(stall(60, 90).is_none());
+    }
+
+    #[test]
+    fn a_firing_alert_is_old_if_it_began_before_a_resolution_from_the_stall() {
+        let short = stall(90, 97).unwrap();
+        let old =
+            |start, updated| short.overtook(Some(at(start)), at(300), true, || stored(updated, 85));
+
+        assert!(old(80, 95));
+        assert!(!old(96, 95) && !old(80, 85));
     }
 
     #[test]
@@ -150,7 +165,7 @@ mod tests {
         ];
 
         for (index, (began, has_synced, known, is_refused)) in cases.into_iter().enumerate() {
-            let overtook = stall(began, 97).unwrap().overtook(at(95), has_synced, || known);
+            let overtook = stall(began, 97).unwrap().overtook(None, at(95), has_synced, || known);
             assert_eq!(overtook, is_refused, "case {index}");
         }
     }
