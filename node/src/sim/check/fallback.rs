@@ -48,9 +48,8 @@ impl Stream<'_> {
         let usual = self.delivery.usual;
 
         refused.chain(failed).find_map(|(failing, patience)| {
-            // However long the failure has lasted, an alert waits for its flush.
-            let first_failure = original.first_failure(alert, span.start, flush, &failing)?;
-            let first_failure = first_failure.max(flush - patience);
+            let first_failure =
+                original.first_failure(alert, span.start, flush, patience, &failing)?;
             let present_from = removed.gap_end(first_failure, patience + usual) - patience - usual;
             let due = whole.blocked.gap_end(present_from.min(self.end), patience);
             let deadline = self.firing_deadline(alert, due, whole)?;
@@ -71,7 +70,14 @@ impl Stream<'_> {
 
     /// By when an attempt has failed for an alert that is active `from` then and owed since
     /// `flush`. `None` if the alert may have got through before the endpoint began `failing`.
-    fn first_failure(&self, alert: usize, from: Ms, flush: Ms, failing: &Range<Ms>) -> Option<Ms> {
+    fn first_failure(
+        &self,
+        alert: usize,
+        from: Ms,
+        flush: Ms,
+        patience: Ms,
+        failing: &Range<Ms>,
+    ) -> Option<Ms> {
         let since = from - 3 * self.cluster.margin;
         let requests =
             self.requests.iter().filter(|one| one.at >= since && one.firing.contains(&alert));
@@ -87,7 +93,9 @@ impl Stream<'_> {
         match requests.next() {
             Some(request) if request.at < failing.start => None,
             Some(request) if request.status == 400 && may_miss_flush(request.at) => Some(latest),
-            Some(request) => Some(request.at.max(from).min(latest)),
+            Some(request) if request.alerts().eq([alert]) => Some(request.at.max(from).min(latest)),
+            // A message about other alerts also lists an alert that still waits for its flush.
+            Some(request) => Some(request.at.max(from).max(flush - patience).min(latest)),
             None => Some(latest),
         }
     }
