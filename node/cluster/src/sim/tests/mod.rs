@@ -162,9 +162,12 @@ impl Sim {
     #[track_caller]
     fn fail(&self, what: &str) -> ! {
         let events = self.events.join("\n");
+        let seed = self.seed;
+        let thread = std::thread::current();
+        let test = thread.name().unwrap_or("sim::");
+
         panic!(
-            "seed {}: {what}\nTOCSIN_SEEDS={} cargo test -p tocsin-cluster sim::\n{events}",
-            self.seed, self.seed
+            "seed {seed}: {what}\nTOCSIN_SEEDS={seed} cargo test --workspace --lib {test}\n{events}"
         )
     }
 
