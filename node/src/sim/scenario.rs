@@ -48,19 +48,18 @@ impl Scenario {
         0..self.skews.len()
     }
 
-    /// Reloads, mutes and a failing Prometheus are no faults.
+    /// Lossy links count too. Reloads, mutes and a failing Prometheus are no faults.
     pub(super) fn has_faults(&self) -> bool {
-        self.has_faults_during(Ms::MIN..Ms::MAX)
+        self.spans_regions || self.has_faults_during(Ms::MIN..Ms::MAX)
     }
 
-    /// Wrong clocks, slow disks and lossy links last for the whole run.
+    /// Wrong clocks and slow disks last for the whole run.
     pub(super) fn has_faults_during(&self, span: Range<Ms>) -> bool {
         let overlaps =
             |fault: &Fault| fault.during.start <= span.end && span.start <= fault.during.end;
 
         self.skews.iter().any(|skew| *skew != 0)
             || self.disk_delay > 0
-            || self.spans_regions
             || self.faults.iter().any(overlaps)
     }
 

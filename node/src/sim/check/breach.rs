@@ -1,15 +1,11 @@
 //! The ways in which a promise can be broken, and the verdict on each.
 
 use super::Stream;
-use crate::sim::scenario::{Fault, FaultKind, Ms, SECOND};
+use crate::sim::scenario::{Ms, SECOND};
 
-/// The least time for which a fault explains a needless message: each of five nodes may have waited
-/// for its turn.
+/// The least time for which a fault explains a late or needless message, and the least delay that
+/// it explains: each of five nodes may have waited for its turn.
 const AFTERMATH_MIN: Ms = 90 * SECOND;
-/// `--cluster.peer-timeout`.
-pub(super) const PEER_TIMEOUT: Ms = 15 * SECOND;
-/// The ends of a cut link get each other's records at this interval.
-pub(super) const SPLIT_SYNC: Ms = 2 * SECOND;
 /// More duplicates in one stream are a loop, even under a fault that lasts for the whole run.
 const DUPLICATES_MAX: usize = 5;
 
@@ -35,8 +31,6 @@ pub(in crate::sim) enum Breach {
     HiddenByCatchUp,
     /// A live node closed a request before its timeout, and not for an overdue request's removed URL.
     RequestCutOff,
-    /// A request was overdue, and no free node sent the message.
-    HeldBack,
     /// An overdue request may have replaced a later message, and the current state did not follow.
     Uncorrected,
     FalseFiring,
@@ -53,6 +47,8 @@ pub(in crate::sim) enum Breach {
 
     Late,
     MissedRepeat,
+    /// A request was overdue, and no free node sent the message in time.
+    HeldBack,
     /// Under a rate limit, a new alert has waited for stale messages, or for nothing.
     OutOfOrder,
     /// A first notification before `group_wait` had passed.
@@ -73,7 +69,7 @@ pub(in crate::sim) enum Verdict {
     Harm,
     /// Wrong timing or a duplicate that no fault explains. Fails the run.
     Gross,
-    /// Wrong timing under faults, within the stated limits. Counts against a budget.
+    /// Wrong timing near a fault, within the stated bound. Counts against a budget.
     Timing,
     /// A duplicate under faults. Counts against a budget.
     Duplicate,
@@ -111,9 +107,11 @@ impl Stream<'_> {
     /// `all`: the findings of this stream, with at most one of each kind for a needless message.
     pub(super) fn verdict(&self, finding: &Finding, all: &[Finding]) -> Verdict {
         let under_faults = match finding.breach {
-            Breach::Late | Breach::MissedRepeat | Breach::OutOfOrder | Breach::Early => {
-                Verdict::Timing
-            }
+            Breach::Late
+            | Breach::MissedRepeat
+            | Breach::HeldBack
+            | Breach::OutOfOrder
+            | Breach::Early => Verdict::Timing,
             Breach::Duplicate
             | Breach::NeedlessCatchUp
             | Breach::NeedlessResolution
@@ -125,44 +123,16 @@ impl Stream<'_> {
         }
 
         let aftermath = AFTERMATH_MIN.max(3 * self.route.group_interval);
-        let recent = finding.at - aftermath..finding.at;
+        let is_repeat = finding.breach == Breach::MissedRepeat;
+        let reach = aftermath + if is_repeat { self.route.repeat_interval } else { 0 };
+        let is_near_fault = self.scenario.has_faults_during(finding.at - reach..finding.at);
         let is_gross = match finding.overdue {
-            Some(overdue) => overdue > self.stated_lateness(finding),
-            None => !self.scenario.has_faults_during(recent),
+            Some(overdue) => !is_near_fault || overdue > aftermath,
+            None => !is_near_fault && !self.scenario.spans_regions,
         };
 
         let messages = all.iter().filter(|other| other.breach == finding.breach).count();
         let is_loop = under_faults == Verdict::Duplicate && messages > DUPLICATES_MAX;
         if is_gross || is_loop { Verdict::Gross } else { under_faults }
-    }
-
-    /// How far beyond its deadline a message may be, by the guarantees and docs/dev/delivery.md.
-    fn stated_lateness(&self, finding: &Finding) -> Ms {
-        let is_repeat = finding.breach == Breach::MissedRepeat;
-        let interval = self.route.group_interval;
-        let turns = PEER_TIMEOUT * Ms::try_from(self.scenario.nodes().len()).unwrap();
-
-        let of_fault = |Fault { during, kind }: &Fault| {
-            let is_affected = (during.start..during.end + interval + turns).contains(&finding.at);
-            let first_repeat =
-                during.end..during.end + self.route.repeat_interval + interval + turns;
-
-            match kind {
-                FaultKind::Partition { .. } if is_repeat && first_repeat.contains(&finding.at) => {
-                    turns
-                }
-                FaultKind::Partition { is_one_way: true, .. } if is_affected => interval,
-                FaultKind::CutLink { .. } if is_affected => SPLIT_SYNC,
-                FaultKind::Join { .. } | FaultKind::Down { .. }
-                    if is_repeat && first_repeat.contains(&finding.at) =>
-                {
-                    self.route.group_wait.min(interval / 2)
-                }
-                _ => 0,
-            }
-        };
-
-        let of_clocks = if is_repeat && self.cluster.skew > 0 { interval } else { 0 };
-        self.scenario.faults.iter().map(of_fault).fold(of_clocks, Ms::max)
     }
 }

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use super::breach::PEER_TIMEOUT;
 use super::faults::{ClusterFaults, REJOIN, Witness, at_least};
 use super::overdue::OVERDUE_MAX;
 use super::spans::Spans;
@@ -13,6 +12,8 @@ use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, SECOND, Scen
 pub(super) const RESUME: Ms = 10 * SECOND;
 /// A node that misses its turn after a failed attempt adds this time.
 pub(super) const TURN: Ms = 2 * SECOND;
+/// `--cluster.peer-timeout`.
+const PEER_TIMEOUT: Ms = 15 * SECOND;
 const CONNECT_TIMEOUT: Ms = 15 * SECOND;
 /// A message of live alerts follows a failed message with old debts within this time.
 const SHEDDING: Ms = 2 * SECOND;

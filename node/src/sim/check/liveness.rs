@@ -95,8 +95,12 @@ impl Stream<'_> {
         lost: Breach,
     ) -> Option<Finding> {
         let is_of_later_episode = |request: &Request| {
+            let pauses = self.alerts[&alert].resolved.and(&(deadline..request.at).into());
+            let has_paused =
+                pauses.iter().any(|one| one.end - one.start > self.route.group_interval);
+
             !request.catch_up.contains(&alert)
-                && self.last_certain_resolution(alert, request.at) > from
+                && (has_paused || self.last_certain_resolution(alert, request.at) > from)
         };
 
         match self.accepted().find(|one| one.at >= from && one.firing.contains(&alert)) {

@@ -81,11 +81,12 @@ impl Stream<'_> {
         let backoff = if self.requests.iter().any(has_failed) { RESUME } else { 0 };
         let deadline = overdue_at + self.delivery.usual + backoff + self.missed_turns(request);
 
-        let is_progress = |other: &&Request| {
-            let at = if other.at > request.at { other.at } else { self.end_of(other) };
-            (other.at > request.at || other.has_response) && (request.at..=deadline).contains(&at)
-        };
-        let is_held_back = !self.requests.iter().any(is_progress)
+        let progress = self.requests.iter().filter(|one| one.at > request.at || one.has_response);
+        let progress_at = progress
+            .map(|other| if other.at > request.at { other.at } else { self.end_of(other) })
+            .filter(|at| *at >= request.at)
+            .min();
+        let is_held_back = progress_at.is_none_or(|at| at > deadline)
             && self.scenario.nodes().any(|node| self.is_free(node, overdue_at, deadline))
             && self.is_undisturbed(request.at, deadline)
             && !self.has_other_faults(request.at, deadline);
@@ -97,8 +98,9 @@ impl Stream<'_> {
             state.and(&facts.unmuted).covers(request.at, deadline)
         };
         let alert = request.alerts().next()?;
+        let until = progress_at.unwrap_or(self.end_of(request));
         (is_held_back && request.alerts().all(stays))
-            .then(|| Finding::new(Breach::HeldBack, deadline, alert))
+            .then(|| Finding::new(Breach::HeldBack, deadline, alert).overdue_until(until))
     }
 
     /// The time for which the peers of an overdue request wait for each other. A node that has

@@ -2,10 +2,13 @@
 
 use super::Stream;
 use super::alerts::Report;
-use super::breach::{Breach, Finding, SPLIT_SYNC};
+use super::breach::{Breach, Finding};
 use super::spans::{NEVER, Spans};
 use crate::sim::scenario::{Ms, SECOND};
 use crate::sim::trace::Request;
+
+/// The ends of a cut link get each other's records at this interval.
+const SPLIT_SYNC: Ms = 2 * SECOND;
 
 impl Stream<'_> {
     pub(super) fn safety(&self) -> Vec<Finding> {

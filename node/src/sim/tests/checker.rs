@@ -212,7 +212,7 @@ fn drops_without_a_report_and_reports_without_a_cause_are_found() {
 }
 
 #[test]
-fn a_past_fault_excuses_a_few_duplicates_but_no_delay() {
+fn a_recent_fault_excuses_a_few_duplicates_and_a_bounded_delay() {
     let verdicts = |has_fault: bool, tamper: &dyn Fn(&mut Trace)| {
         let mut scenario = Scenario { length: 5 * MINUTE, ..firing(1, 1, 2 * SECOND) };
         scenario.faults.extend(has_fault.then(|| receiver(Behaviour::Unavailable, seconds(0, 5))));
@@ -224,7 +224,9 @@ fn a_past_fault_excuses_a_few_duplicates_but_no_delay() {
     let repeat = |at: Ms| move |trace: &mut Trace| firing_again(trace, at * SECOND, 200);
 
     assert_eq!(verdicts(false, &delay(10)), [Verdict::Harm]);
-    assert_eq!(verdicts(true, &delay(10)), [Verdict::Gross]);
+    assert_eq!(verdicts(true, &delay(10)), [Verdict::Timing]);
+    assert_eq!(verdicts(true, &delay(90)), [Verdict::Timing]);
+    assert_eq!(verdicts(true, &delay(95)), [Verdict::Gross]);
 
     assert_eq!(verdicts(false, &repeat(30)), [Verdict::Harm]);
     assert_eq!(verdicts(true, &repeat(30)), [Verdict::Duplicate]);
@@ -237,9 +239,37 @@ fn a_past_fault_excuses_a_few_duplicates_but_no_delay() {
     assert_eq!(verdicts(true, &|trace| trace.requests.clear()), [Verdict::Harm]);
 }
 
+/// Makes the page of second 122 or its repeat of second 334 ten seconds late.
+fn verdict_on_delay(request: usize, change: impl FnOnce(&mut Scenario)) -> Verdict {
+    let mut scenario = Scenario { length: 6 * MINUTE, ..firing(2, 1, 2 * SECOND) };
+    scenario.config.routes[0].repeat_interval = 210 * SECOND;
+    scenario.posts = vec![post(120, 0..1, seconds(120, 3_600))];
+    change(&mut scenario);
+
+    let found = violations(scenario, |_, trace| trace.requests[request].at += 10 * SECOND);
+    found[0].verdict
+}
+
+#[test]
+fn a_delay_fails_the_run_unless_a_fault_is_near() {
+    let failure_until = |second: Ms| {
+        move |scenario: &mut Scenario| {
+            scenario.faults.push(receiver(Behaviour::Unavailable, seconds(0, second)));
+        }
+    };
+
+    assert_eq!(verdict_on_delay(0, failure_until(40)), Verdict::Timing);
+    assert_eq!(verdict_on_delay(0, failure_until(30)), Verdict::Gross);
+    assert_eq!(verdict_on_delay(1, failure_until(40)), Verdict::Timing);
+    assert_eq!(verdict_on_delay(1, failure_until(30)), Verdict::Gross);
+
+    assert_eq!(verdict_on_delay(0, |scenario| scenario.skews[1] = SECOND), Verdict::Timing);
+    assert_eq!(verdict_on_delay(0, |scenario| scenario.spans_regions = true), Verdict::Gross);
+}
+
 #[test]
 fn a_node_whose_connections_are_refused_excuses_only_missed_turns() {
-    for (delay, expected) in [(4, &[][..]), (7, &[Verdict::Gross])] {
+    for (delay, expected) in [(4, &[][..]), (7, &[Verdict::Timing])] {
         let mut scenario = firing(3, 1, MINUTE);
         let behaviour = Behaviour::RefuseConnections;
         let kind = FaultKind::Receiver { endpoint: 0, only_node: Some(0), behaviour };

@@ -10,6 +10,7 @@ mod power;
 mod rules;
 mod scripts;
 mod seeds;
+mod single_faults;
 
 use std::ops::Range;
 

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::scripts::{delivered, down, firing, post, receiver};
 use super::{plain, seconds};
-use crate::sim::check::{Breach, check};
+use crate::sim::check::{Breach, Verdict, check};
 use crate::sim::config::{Edit, Reload};
 use crate::sim::run::run;
 use crate::sim::scenario::{Behaviour, Fault, FaultKind, MINUTE, Ms, Post, SECOND, Scenario};
@@ -176,6 +176,22 @@ fn the_checker_misses_neither_a_takeover_nor_a_correction() {
         let mut trace = trace.clone();
         trace.requests.remove(removed);
         assert!(check(&scenario, &trace).iter().any(|one| one.breach == breach), "{breach:?}");
+    }
+}
+
+#[test]
+fn a_late_takeover_is_judged_like_any_other_delay() {
+    let faults = towards(0..3, Behaviour::Stuck, &seconds(22, 23));
+    let scenario = Scenario { faults, length: 4 * MINUTE, ..firing(3, 1, 10 * SECOND) };
+    let trace = run(&scenario);
+
+    for (delay, expected) in [(10, Verdict::Timing), (100, Verdict::Gross)] {
+        let mut trace = trace.clone();
+        trace.requests[1].at += delay * SECOND;
+
+        let held_back =
+            check(&scenario, &trace).into_iter().find(|one| one.breach == Breach::HeldBack);
+        assert_eq!(held_back.map(|one| one.verdict), Some(expected));
     }
 }
 

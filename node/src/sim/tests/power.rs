@@ -88,9 +88,13 @@ fn the_checker_objects_to_damaged_traces_at_the_recorded_rates() {
         let outcomes =
             Vec::from_iter(samples.filter(|one| !one.is_empty()).take(SCENARIOS).flatten());
 
-        let objected = outcomes.iter().filter(|has_objected| **has_objected).count();
+        let objected = outcomes.iter().flatten().count();
+        let failed = outcomes.iter().flatten().filter(|fails_run| **fails_run).count();
         let rate = 100 * objected / outcomes.len();
-        println!("{damage:?}, {faults:?}: {objected} of {}, {rate} %", outcomes.len());
+        println!(
+            "{damage:?}, {faults:?}: {objected} of {}, {rate} %; {failed} fail the run",
+            outcomes.len()
+        );
         shortfalls.extend((rate < record).then_some((damage, faults, rate)));
     }
     assert!(shortfalls.is_empty(), "{shortfalls:?}");
@@ -100,15 +104,24 @@ fn is_small(scenario: &Scenario) -> bool {
     scenario.alerts.len() < 12 && scenario.nodes().len() <= 3 && scenario.length < 12 * MINUTE
 }
 
-/// For each damaged place, whether the checker objects.
-fn objections(damage: Damage, faults: Faults, scenario: &Scenario, trace: &Trace) -> Vec<bool> {
-    let count =
-        |trace: &Trace| check(scenario, trace).iter().filter(|one| damage.is_shown_by(one)).count();
-    let undamaged = count(trace);
+/// For each damaged place: `None` if the checker does not object, else whether the run fails.
+fn objections(
+    damage: Damage,
+    faults: Faults,
+    scenario: &Scenario,
+    trace: &Trace,
+) -> Vec<Option<bool>> {
+    let shown = |trace: &Trace| {
+        Vec::from_iter(check(scenario, trace).into_iter().filter(|one| damage.is_shown_by(one)))
+    };
+    let undamaged = shown(trace).len();
 
     let edits = damage.edits(faults, scenario, trace);
     let step = edits.len().div_ceil(PLACES).max(1);
-    let objects = |edit: Edit| count(&edit.apply(scenario, trace)) > undamaged;
+    let objects = |edit: Edit| {
+        let shown = shown(&edit.apply(scenario, trace));
+        (shown.len() > undamaged).then(|| shown.iter().any(|one| one.verdict.fails_run()))
+    };
     edits.into_iter().step_by(step).map(objects).collect()
 }
 
