@@ -36,7 +36,8 @@ pub(crate) struct Global {
     pub(crate) rocketchat_token: Source,
     pub(crate) rocketchat_token_id: Source,
     pub(crate) mattermost_webhook_url: Source,
-    /// Each key that is written, with a hash of its value.
+    /// Each key that is written, with a hash of its value. A key for one kind of integration starts
+    /// with the kind's name, so `smtp_` has become `email_`.
     pub(crate) written: Vec<(String, u64)>,
 }
 
@@ -68,8 +69,9 @@ pub(crate) fn read(root: &Section<'_>, rules: &Rules) -> (Global, Value) {
 fn hashes(section: &Node) -> Vec<(String, u64)> {
     let Kind::Map(entries) = section.kind() else { return Vec::new() };
     let hash = |value| xxh3_64(Tree::of(value).show().to_string().as_bytes());
+    let name = |key: &str| key.replacen("smtp_", "email_", 1);
 
-    entries.iter().map(|entry| (entry.key.text().to_owned(), hash(&entry.value))).collect()
+    entries.iter().map(|entry| (name(entry.key.text()), hash(&entry.value))).collect()
 }
 
 fn keys(block: &mut Block<'_>) -> Global {

@@ -66,7 +66,7 @@ pub(super) fn of(kind: &str, integration: &Node) -> u64 {
 /// A hash of the destination with the keys that it inherits from `global`, such as
 /// `smtp_smarthost`. This hash is not stored.
 pub(super) fn with_inherited(kind: &str, integration: &Node, global: &Global) -> u64 {
-    let prefix = format!("{}_", if kind == "email" { "smtp" } else { kind });
+    let prefix = format!("{kind}_");
     let is_overridden = |key: &str| match integration.kind() {
         Kind::Map(entries) => entries.iter().any(|entry| stem(entry.key.text()) == key),
         _ => false,
