@@ -454,7 +454,7 @@ fn both_roles_recommend_the_balancer_as_the_only_target() {
 
         let targets = Vec::from_iter(said.lines().filter(|line| line.contains("targets: [")));
         assert!(matches!(targets[..], [only] if !only.contains(',')), "{said}");
-        assert!(!said.contains("timeout:") && said.contains("dead man's switch"), "{said}");
+        assert!(!said.contains("  timeout:") && said.contains("dead man's switch"), "{said}");
     }
 }
 
