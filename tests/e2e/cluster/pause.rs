@@ -20,6 +20,9 @@ fn a_resolution_from_a_short_pause_of_all_nodes_is_accepted() {
     topology.post(&json!([alert]));
     until(&topology.nodes, "the alert fires", |node| node.alert_names() == ["DiskFull"]);
 
+    // A node dates a stall from its last tick, so the update above must precede a tick.
+    pause(PAUSE);
+
     topology.nodes.iter_mut().for_each(|node| node.process().freeze());
     pause(PAUSE);
     alert["endsAt"] = json!(Timestamp::now().to_string());
