@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use crate::backend::Backend;
 use crate::backend::failure::{self, Attempt, Failure};
 use crate::config::AlertMode;
@@ -125,9 +123,9 @@ impl Policy {
     }
 
     /// The length of the body for a server: it is known where all of it is at hand.
-    pub(super) fn length(self, body: &[Bytes]) -> Option<u64> {
-        let is_known = self.kind != Kind::Stream || (self.replayable && !body.is_empty());
-        is_known.then(|| body.iter().map(|piece| piece.len() as u64).sum())
+    pub(super) fn length(self, kept_bytes: u64) -> Option<u64> {
+        let is_known = self.kind != Kind::Stream || (self.replayable && kept_bytes > 0);
+        is_known.then_some(kept_bytes)
     }
 
     /// Whether a further try may follow on a failed one, on a connection that was `reused` or not.

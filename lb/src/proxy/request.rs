@@ -372,7 +372,7 @@ impl<'c> Request<'c> {
                     [] if self.may_wait(policy, tries.arrival) => &UNABLE,
                     _ => repeated,
                 };
-                let length = policy.length(&self.body);
+                let length = policy.length(self.body_bytes());
                 let plan = Plan { began: connected, length, limit, repeated, progress };
                 self.attempt(&mut visit, upstream, plan).await
             }
