@@ -35,7 +35,7 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
     let [config_file, storage_path] = [&options.config_file, &options.storage_path]
         .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
     info!(config_file = %config_file.display(), storage_path = %storage_path.display(), "paths in use");
-    info!(budget = %options.memory, "memory is limited");
+    info!(budget = %options.memory, "memory budget in use");
     for feature in flags.feature_names() {
         warn!(feature, "feature enabled by flag");
     }
@@ -164,10 +164,9 @@ fn serve(options: Options) -> Result<(), String> {
     let end = runtime.block_on(async {
         let stop = CancellationToken::new();
         watch_signals(stop.clone()).map_err(|error| format!("cannot watch signals: {error}"))?;
-        tocsin_node::run(options, listeners, Arc::new(SystemClock), stop).await.map_err(|error| {
-            tell_mistakes(&error);
-            causes(&error)
-        })
+        tocsin_node::run(options, listeners, Arc::new(SystemClock), stop)
+            .await
+            .map_err(|error| exit_text(&error))
     });
 
     drop(spare_thread);
@@ -185,11 +184,12 @@ fn keep_blocking_thread(runtime: &tokio::runtime::Runtime) -> impl Sized + use<>
     keep
 }
 
-/// All mistakes of the configuration with the lines they are in; the log has the first and a count.
-fn tell_mistakes(error: &NodeError) {
-    if let NodeError::Config(ReloadError::Config(mistakes)) = error {
-        say(&format!("{mistakes}\n"));
-    }
+/// The error for the last log line. The mistakes of a configuration are printed before that line.
+fn exit_text(error: &NodeError) -> String {
+    let NodeError::Config(ReloadError::Config(mistakes)) = error else { return causes(error) };
+
+    say(&format!("{mistakes}\n"));
+    "error loading configuration file: see the mistakes above".to_owned()
 }
 
 /// As many open connections as the system allows at all; the soft limit is meant for older programs.

@@ -10,6 +10,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use tocsin_service::mistake::nearest;
 
 use crate::complete::{self, Shell};
 use crate::man;
@@ -38,6 +39,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Mode {
     /// An alert node: a drop-in for Prometheus Alertmanager that shares alerts with its peers
+    #[command(after_help = node::EXAMPLE)]
     Node(Box<NodeFlags>),
     /// The balancer in front of the nodes, with health checks, retries and a stats dashboard
     Lb(Box<tocsin_lb::Flags>),
@@ -122,6 +124,9 @@ pub(crate) fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Mode, R
     }
     if called == Called::Alertmanager || begins_with_node_flag(&words) {
         words.insert(1, "node".into());
+    }
+    if words.iter().skip(1).any(|word| word == "-h") {
+        command = command.mut_subcommand("node", node::with_short_help);
     }
 
     let matches = image::with_defaults(command, words.len() > 2).try_get_matches_from(words);
@@ -275,10 +280,15 @@ fn unknown_flag(error: &clap::Error, flag: &str) -> String {
 }
 
 fn unknown_command(error: &clap::Error, name: &str) -> String {
-    let nearest = match error.get(ContextKind::SuggestedSubcommand) {
-        Some(ContextValue::Strings(names)) => names.last(),
-        _ => None,
+    let suggested = match error.get(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(names)) => names.as_slice(),
+        _ => &[],
     };
+
+    // clap also suggests hidden commands, and names that share only a few letters.
+    let command = Cli::command();
+    let is_visible = |name: &&str| !command.find_subcommand(name).is_some_and(Command::is_hide_set);
+    let nearest = nearest(name, suggested.iter().map(String::as_str).filter(is_visible));
 
     let hint = nearest.map(|name| format!(" (did you mean {name}?)")).unwrap_or_default();
     format!("unknown command '{name}', try --help{hint}")
@@ -353,7 +363,10 @@ mod tests {
 
     #[test]
     fn an_unknown_command_points_to_the_help() {
-        check_refused("tocsin xyz", "tocsin: error: unknown command 'xyz', try --help");
+        for name in ["xyz", "status", "alert", "setp"] {
+            let expected = format!("tocsin: error: unknown command '{name}', try --help");
+            check_refused(&format!("tocsin {name}"), &expected);
+        }
         check_refused(
             "tocsin docter",
             "tocsin: error: unknown command 'docter', try --help (did you mean doctor?)",
@@ -368,6 +381,27 @@ mod tests {
         };
         for part in parts {
             assert!(page.contains(part), "no {part:?} in:\n{page}");
+        }
+    }
+
+    #[test]
+    fn the_short_help_of_a_node_fits_two_screens_and_the_long_one_has_every_flag() {
+        let help = |line| match parse(words(line)) {
+            Err(Refusal::Text(text)) => text,
+            other => panic!("{other:?}"),
+        };
+        let short = help("tocsin node -h");
+        let long = help("tocsin node --help");
+
+        assert!(short.lines().count() <= 50 && short.contains("Example"), "{short}");
+        for name in node::COMMON_FLAGS {
+            assert!(short.contains(&format!("      --{name}")), "{name}: {short}");
+        }
+
+        let command = Cli::command();
+        let flags = command.find_subcommand("node").unwrap().get_arguments();
+        for name in flags.filter(|flag| !flag.is_hide_set()).filter_map(clap::Arg::get_long) {
+            assert!(long.contains(&format!("      --{name}")), "{name}");
         }
     }
 

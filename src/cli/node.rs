@@ -6,6 +6,35 @@ use tocsin_node::options::{BadFeatures, Features, OWN_FLAGS, Options};
 use super::ignored::IgnoredFlags;
 use crate::logging::{Format, Threshold};
 
+/// The flags that `-h` shows, in order.
+pub(super) const COMMON_FLAGS: [&str; 12] = [
+    "config.file",
+    "config.check",
+    "storage.path",
+    "web.listen-address",
+    "web.external-url",
+    "web.config.file",
+    "cluster.listen-address",
+    "cluster.advertise-address",
+    "cluster.peer",
+    "cluster.secret-file",
+    "notify.style",
+    "log.level",
+];
+
+pub(super) const EXAMPLE: &str = "\
+Example, on each of three hosts; `tocsin secret new` prints the shared secret:
+  tocsin node --config.file=alertmanager.yml --web.external-url=http://alerts.example.com:9093 \\
+    --cluster.peer=node1,node2,node3 --cluster.secret-file=cluster.secret";
+
+/// Reduces the help of `tocsin node` to one list of the common flags.
+pub(super) fn with_short_help(node: Command) -> Command {
+    node.mut_args(|flag| match COMMON_FLAGS.iter().position(|name| flag.get_long() == Some(name)) {
+        Some(index) => flag.help_heading(None).display_order(index),
+        None => flag.hide_short_help(true),
+    })
+}
+
 /// All flags of `tocsin node`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NodeFlags {
