@@ -66,8 +66,6 @@ await test(async (t) => {
   assert.equal(answer.headers().refresh, '2');
   const tile = (title) => page.locator('.tile', { hasText: title }).locator('dd').first().textContent();
   assert.equal(await tile('Nodes up'), '2 of 2');
-  assert.match(await tile('Response time'), /ms · .*ms/);
-  assert.equal(await tile('Failed requests'), '0');
   assert.equal(await page.locator('main > *').first().textContent(), 'Healthy: no problems found.');
   assert.equal(await servers(page).textContent(), '2 of 2 nodes up, 0 failed requests in the last 5 minutes');
   for (const minutes of [5, 15, 60]) {

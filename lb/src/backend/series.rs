@@ -8,9 +8,6 @@ use crate::backend::stats::{BUCKETS, Counters, Time, Totals, quantile_us};
 /// Points that are kept: an hour.
 pub(crate) const POINTS_KEPT: usize = 360;
 pub(crate) const STEPS_A_MINUTE: usize = 6;
-const STEP_S: u64 = 10;
-/// One a minute, so that an hour lies between the first and the last.
-const READINGS_KEPT: usize = 61;
 
 /// One step of ten seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,36 +22,10 @@ pub(crate) struct Point {
     pub p99_us: u64,
 }
 
-/// Sums over the last minutes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Span {
-    /// Shorter than asked for soon after a start.
-    pub seconds: u64,
-    /// Streams that began.
-    pub requests: u64,
-    /// Failed connections and responses, 5xx among them.
-    pub errors: u64,
-    /// Median time to the response header.
-    pub p50_us: u64,
-    /// 99th percentile of the same.
-    pub p99_us: u64,
-}
-
-/// Sums since the start, as they were after `step` steps.
-#[derive(Clone, Debug)]
-struct Reading {
-    step: u64,
-    requests: u64,
-    errors: u64,
-    counts: [u64; BUCKETS],
-}
-
-/// Points and readings, oldest first.
+/// Points, oldest first.
 #[derive(Clone, Debug)]
 pub(crate) struct Series {
     points: VecDeque<Point>,
-    readings: VecDeque<Reading>,
-    steps: u64,
     /// Whether only 5xx are errors: so for a backend, which answers 5xx when its servers fail.
     answers_only: bool,
     last: Totals,
@@ -63,16 +34,12 @@ pub(crate) struct Series {
 
 impl Default for Series {
     fn default() -> Self {
-        let mut series = Series {
+        Series {
             points: VecDeque::new(),
-            readings: VecDeque::new(),
-            steps: 0,
             answers_only: false,
             last: Totals::default(),
             counts: [0; BUCKETS],
-        };
-        series.take_reading();
-        series
+        }
     }
 }
 
@@ -88,39 +55,11 @@ impl Series {
     pub(crate) fn reset(&mut self, totals: Totals, counts: [u64; BUCKETS]) {
         let answers_only = self.answers_only;
         *self = Series { last: totals, counts, answers_only, ..Series::default() };
-        self.readings.clear();
-        self.take_reading();
     }
 
-    fn take_reading(&mut self) {
-        if self.readings.len() == READINGS_KEPT {
-            self.readings.pop_front();
-        }
-        let (requests, errors) = (self.last.total, self.errors(&self.last));
-        self.readings.push_back(Reading {
-            step: self.steps,
-            requests,
-            errors,
-            counts: self.counts,
-        });
-    }
-
-    /// Sums over the last `minutes`, at most an hour.
-    pub(crate) fn span(&self, minutes: usize) -> Span {
-        let wanted = self.steps.saturating_sub((minutes * STEPS_A_MINUTE) as u64);
-        let Some(reading) =
-            self.readings.iter().find(|r| r.step >= wanted).or(self.readings.front())
-        else {
-            return Span::default();
-        };
-        let counts = since(&self.counts, &reading.counts);
-        Span {
-            seconds: (self.steps - reading.step) * STEP_S,
-            requests: self.last.total.saturating_sub(reading.requests),
-            errors: self.errors(&self.last).saturating_sub(reading.errors),
-            p50_us: quantile_us(&counts, 500),
-            p99_us: quantile_us(&counts, 990),
-        }
+    /// The errors of the last `minutes`, at most an hour.
+    pub(crate) fn recent_errors(&self, minutes: usize) -> u64 {
+        self.newest(minutes * STEPS_A_MINUTE).map(|point| point.errors).sum()
     }
 
     /// Adds a point from the sums since the start; to be called every ten seconds.
@@ -137,10 +76,6 @@ impl Series {
             p99_us: quantile_us(&fresh, 990),
         });
         (self.last, self.counts) = (totals, counts);
-        self.steps += 1;
-        if self.steps.is_multiple_of(STEPS_A_MINUTE as u64) {
-            self.take_reading();
-        }
     }
 
     /// The last `most` points, oldest first.
@@ -199,12 +134,7 @@ mod tests {
         let last = series.newest(POINTS_KEPT).last().unwrap();
         assert_eq!((last.requests, last.errors), (10, 1));
         assert!(last.p50_us > 0 && last.p50_us == last.p99_us);
-        assert_eq!(series.readings.len(), READINGS_KEPT);
-        let span = series.span(5);
-        // The reading at the begin of the five minutes may be up to a minute younger.
-        assert!((240..=300).contains(&span.seconds), "{span:?}");
-        assert_eq!((span.requests, span.errors), (span.seconds, span.seconds / 10));
-        assert!((3540..=3600).contains(&series.span(60).seconds), "{:?}", series.span(60));
+        assert_eq!(series.recent_errors(5), 30);
         series.step(series.last.clone(), counts);
         assert_eq!(*series.newest(POINTS_KEPT).last().unwrap(), Point::default());
     }
@@ -214,9 +144,7 @@ mod tests {
         let mut series = Series::default();
         let totals = |total| Totals { total, ..Totals::default() };
         series.reset(totals(5000), [7; BUCKETS]);
-        assert_eq!(series.span(5), Span::default());
         series.step(totals(5003), [7; BUCKETS]);
         assert_eq!(series.newest(9).map(|p| p.requests).collect::<Vec<_>>(), [3]);
-        assert_eq!((series.span(5).requests, series.span(5).seconds), (3, 10));
     }
 }

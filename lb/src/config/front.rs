@@ -103,6 +103,14 @@ impl BindOptions {
             metrics_only: false,
         }
     }
+
+    /// Whether only this host can connect.
+    pub(crate) fn is_loopback(&self) -> bool {
+        let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
+        let ip = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+
+        host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
+    }
 }
 
 /// Sizes a client may not exceed.

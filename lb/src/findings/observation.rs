@@ -10,7 +10,7 @@ use tocsin_service::health::refusals::RefusalStreak;
 
 use crate::backend::node::{NodeReport, NodeStatus};
 use crate::backend::{Backend, Server, ServerSnapshot};
-use crate::config::AdminMode;
+use crate::config::{AdminMode, BindOptions};
 use crate::state::Balancer;
 use crate::state::proxies::Topology;
 
@@ -77,7 +77,9 @@ impl Observation {
             now: lb.now(),
             started_at: lb.clock.started,
             reload_error: lb.process.reload_error.load_full(),
-            is_stats_open: topology.config.stats.iter().any(|stats| stats.admin == AdminMode::Any),
+            is_stats_open: topology.config.stats.iter().any(|stats| {
+                stats.admin == AdminMode::Any && !stats.bind.iter().all(BindOptions::is_loopback)
+            }),
             certificates: topology.certificate_expiries(),
             refusals: lb.alerts.refusals.recent(lb.now()),
             host: HostState::observe(),

@@ -296,10 +296,16 @@ async fn control_loop(
     Ok(())
 }
 
-/// Says where clients are served, and by how many.
+/// Logs the addresses for clients and of the stats dashboard.
 fn announce(topology: &Topology) {
     let servers: usize = topology.backends.iter().map(|b| b.servers.len()).sum();
     tracing::info!(listen = %addresses(topology), servers, "serving clients");
+
+    if let Some(stats) = &topology.config.stats {
+        let binds = stats.bind.iter().filter(|bind| !bind.metrics_only);
+        let listen = Vec::from_iter(binds.map(|bind| bind.address.as_str())).join(" ");
+        tracing::info!(%listen, path = %stats.uri, "serving the stats dashboard");
+    }
 }
 
 fn addresses(topology: &Topology) -> String {

@@ -53,8 +53,7 @@ fn stats_address(stats: &StatsOptions, host: &str, client: IpAddr) -> Option<Str
     let address = |bind: &BindOptions| {
         let (bound, port) = bind.address.rsplit_once(':')?;
         let ip = bound.trim_matches(['[', ']']).parse::<IpAddr>().ok();
-        let is_local = bound == "localhost" || ip.is_some_and(|ip| ip.is_loopback());
-        if bind.metrics_only || (is_local && !client.to_canonical().is_loopback()) {
+        if bind.metrics_only || (bind.is_loopback() && !client.to_canonical().is_loopback()) {
             return None;
         }
         let is_any = matches!(bound, "" | "*") || ip.is_some_and(|ip| ip.is_unspecified());

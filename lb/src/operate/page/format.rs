@@ -57,20 +57,6 @@ pub(super) fn rate(tenths: u64) -> String {
     }
 }
 
-pub(super) fn per_second(count: u64, seconds: u64) -> String {
-    rate((count * 10).checked_div(seconds).unwrap_or(0))
-}
-
-/// A share, with one decimal below 10 %.
-pub(super) fn percent(part: u64, whole: u64) -> String {
-    let thousandths = (part * 1000).checked_div(whole).unwrap_or(0);
-    match thousandths {
-        0 if part > 0 => "below 0.1 %".to_owned(),
-        0..100 => format!("{}.{} %", thousandths / 10, thousandths % 10),
-        _ => format!("{} %", thousandths / 10),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -89,10 +75,6 @@ mod tests {
     fn figures_are_short() {
         let shown = [0, 950, 9_999, 12_345, 61_000_000].map(milliseconds);
         assert_eq!(shown, ["0.0 ms", "0.9 ms", "9.9 ms", "12 ms", "61 s"]);
-        assert_eq!(per_second(5, 10), "0.5/s");
-        assert_eq!(per_second(123_456, 60), "2057/s");
-        assert_eq!(per_second(1, 0), "0.0/s");
-        let shares = [(0, 0), (1, 5000), (3, 400), (1, 2)].map(|(a, b)| percent(a, b));
-        assert_eq!(shares, ["0.0 %", "below 0.1 %", "0.7 %", "50 %"]);
+        assert_eq!([0, 5, 20_576].map(rate), ["0.0/s", "0.5/s", "2057/s"]);
     }
 }

@@ -3,10 +3,12 @@
 
 use std::fmt::Write;
 
-use tocsin_service::health::{Finding, Severity, arrivals};
+use tocsin_service::health::{Finding, Flow, Severity, arrivals};
 
 use super::form::{Forms, Rights};
 use super::format::grouped;
+use super::overview;
+use super::summary::Condition;
 use crate::backend::Server;
 use crate::findings::{ObservedBackend, flow, members};
 use crate::text::escape;
@@ -42,7 +44,7 @@ pub(super) fn findings(out: &mut String, findings: &[Finding]) {
             class(finding.severity),
             finding.severity.as_str(),
             escape(&finding.summary),
-            escape(&finding.cause),
+            with_code(&finding.cause),
             with_code(&finding.remedy),
             escape(&finding.code),
             escape(&source),
@@ -59,44 +61,46 @@ fn with_code(text: &str) -> String {
         .collect()
 }
 
-/// The last arrival of alerts, and how many are firing, pending and failing now.
-pub(super) fn alert_counts(out: &mut String, forms: &Forms<'_>, backend: &ObservedBackend) {
-    if !backend.may_have_nodes() {
-        return;
-    }
-
+/// The last arrival of alerts, and how many servers are up and alerts firing, pending and failing.
+pub(super) fn counts(
+    out: &mut String,
+    forms: &Forms<'_>,
+    backend: &ObservedBackend,
+    servers: &[Condition],
+) {
+    let has_nodes = backend.may_have_nodes();
     let reports = Vec::from_iter(backend.reports());
-    let flow = flow(&reports);
-    let members = members(&reports);
-    if let Some(text) = arrivals::sentence(&members, forms.lb.now()) {
+    if has_nodes && let Some(text) = arrivals::sentence(&members(&reports), forms.lb.now()) {
         let _ = write!(out, "<p>{}</p>", escape(&text));
     }
 
-    let muted = grouped(&flow.unwrap_or_default().muted.to_string());
-    let failing = flow.map(|flow| flow.failing);
-    let failing_class = if failing == Some(0) { "up" } else { "down" };
-
     out.push_str("<dl class=\"tiles counts\">");
-    tile(out, "Firing", flow.map(|flow| flow.firing), "off", &format!("{muted} of them muted"));
-    tile(out, "Pending", flow.map(|flow| flow.pending), "off", "alerts about to be notified");
-    tile(out, "Failing", failing, failing_class, "alerts held up by a receiver");
+    overview::servers_tile(out, servers);
+    if has_nodes {
+        alert_tiles(out, flow(&reports));
+    }
     out.push_str("</dl>");
 
-    if backend.is_hidden {
+    if has_nodes && backend.is_hidden {
         sign_in_link(out, forms);
     }
 }
 
+fn alert_tiles(out: &mut String, flow: Option<Flow>) {
+    let muted = grouped(&flow.unwrap_or_default().muted.to_string());
+    let failing = flow.map(|flow| flow.failing);
+    let failing_class = if failing == Some(0) { "up" } else { "down" };
+
+    tile(out, "Firing", flow.map(|flow| flow.firing), "off", &format!("{muted} of them muted"));
+    tile(out, "Pending", flow.map(|flow| flow.pending), "off", "alerts about to be notified");
+    tile(out, "Failing", failing, failing_class, "alerts held up by a receiver");
+}
+
 fn tile(out: &mut String, title: &str, count: Option<u64>, class: &str, note: &str) {
-    let (class, value, note) = match count {
-        Some(count) => (class, grouped(&count.to_string()), note),
-        None => ("off", "unknown".to_owned(), "no report"),
-    };
-    let _ = write!(
-        out,
-        "<div class=\"tile {class}\"><dt>{title}</dt><dd>{value}</dd>\
-         <dd class=\"note\">{note}</dd></div>"
-    );
+    match count {
+        Some(count) => overview::tile(out, class, title, &grouped(&count.to_string()), note),
+        None => overview::tile(out, "off", title, "unknown", "no report"),
+    }
 }
 
 fn sign_in_link(out: &mut String, forms: &Forms<'_>) {

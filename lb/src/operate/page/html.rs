@@ -19,7 +19,7 @@ use crate::text::escape;
 
 pub(super) const STYLE: &str = include_str!("style.css");
 /// Path of the style, to be changed with it: browsers keep it for a year.
-pub(super) const STYLE_PATH: &str = "/stats-0.1-8.css";
+pub(super) const STYLE_PATH: &str = "/stats-0.1-9.css";
 /// `Content-Security-Policy`: only the style may be loaded.
 pub(super) const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; form-action 'self'; frame-ancestors 'self'; base-uri 'none'";
 
@@ -179,13 +179,11 @@ fn navigation(out: &mut String, view: &View<'_>, shown_minutes: usize) {
     link(view.clone(), "Refresh now");
     if view.refreshes() {
         link(view.with(|v| v.is_paused = true), "Do not refresh");
-        link(view.with(|v| v.is_paused = true), "Filter by name");
     } else if !view.options.refresh.is_zero() {
         link(view.with(|v| (v.is_paused, v.has_form) = (false, false)), "Refresh automatically");
     }
-    match view.hides_down {
-        true => link(view.with(|v| v.hides_down = false), "Show nodes that are down"),
-        false => link(view.with(|v| v.hides_down = true), "Hide nodes that are down"),
+    if view.hides_down {
+        link(view.with(|v| v.hides_down = false), "Show nodes that are down");
     }
     if !view.scope.is_empty() {
         link(view.with(|v| v.scope.clear()), "Show all names");
@@ -212,7 +210,8 @@ fn backend(
     minutes: usize,
 ) {
     let _ = write!(out, "<h2>{}</h2>", escape(&backend.options.name));
-    health::alert_counts(out, forms, observed);
+    let servers: Vec<_> = backend.servers.iter().map(|s| Condition::of(&s.snapshot(0))).collect();
+    health::counts(out, forms, observed, &servers);
 
     out.push_str("<ul class=\"cards\">");
     for row in servers_of(rows, total) {
@@ -222,8 +221,7 @@ fn backend(
         }
     }
     out.push_str("</ul>");
-    let servers: Vec<_> = backend.servers.iter().map(|s| Condition::of(&s.snapshot(0))).collect();
-    overview::write(out, total, &servers, &backend.history.series(), minutes);
+    overview::charts(out, &backend.history.series(), minutes, "charts wide");
     let parts = STATUS_CLASSES.map(|class| (class, total.number(&format!("hrsp_{class}"))));
     out.push_str(&chart::bar("Answers", &parts));
 }

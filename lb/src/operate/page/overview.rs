@@ -1,12 +1,11 @@
-//! A backend as tiles with its main numbers, and charts of its last minutes.
+//! A backend's number of working servers, and charts of its last minutes.
 
 use std::fmt::Write;
 
 use super::chart::{self, Chart, ChartLine, FormatValue};
-use super::format::{milliseconds, per_second, percent, rate, spoken};
+use super::format::{milliseconds, rate};
 use super::summary::{Condition, together};
-use crate::backend::series::{STEPS_A_MINUTE, Series, Span};
-use crate::operate::figures::rows::Row;
+use crate::backend::series::{STEPS_A_MINUTE, Series};
 
 /// Minutes that the charts may show.
 pub(super) const RANGES: [usize; 3] = [60, 15, 5];
@@ -17,80 +16,26 @@ pub(super) fn default_range(uptime_ms: u64) -> usize {
     RANGES.into_iter().rev().find(whole).unwrap_or(RANGES[0])
 }
 
-struct Tile {
-    /// CSS class, by the state.
-    class: &'static str,
-    title: &'static str,
-    value: String,
-    note: String,
-}
-
-fn servers_tile(servers: &[Condition]) -> Tile {
+pub(super) fn servers_tile(out: &mut String, servers: &[Condition]) {
     let (class, up) = together(servers);
     let mut others: Vec<_> = servers.iter().filter(|c| **c != Condition::Up).collect();
     others.sort();
+
     let count = |same: &[&Condition]| format!("{} {}", same.len(), same[0].words());
     let note = match others.is_empty() {
         true => "all of them".to_owned(),
         false => others.chunk_by(|a, b| a == b).map(count).collect::<Vec<_>>().join(", "),
     };
-    Tile { class, title: "Nodes up", value: format!("{up} of {}", servers.len()), note }
+    tile(out, class, "Nodes up", &format!("{up} of {}", servers.len()), &note);
 }
 
-fn tiles(backend: &Row, servers: &[Condition], span: &Span) -> [Tile; 5] {
-    let over = match span.seconds {
-        0 => "since startup".to_owned(),
-        seconds => format!("over {}", spoken(seconds)),
-    };
-    let requests = backend.number("rate");
-    let errors = if span.errors == 0 { "up" } else { "warn" };
-    let queued = backend.number("qcur");
-    [
-        servers_tile(servers),
-        Tile {
-            class: "off",
-            title: "Requests",
-            value: format!("{requests}/s"),
-            note: format!("{} {over}", per_second(span.requests, span.seconds)),
-        },
-        Tile {
-            class: errors,
-            title: "Failed requests",
-            value: span.errors.to_string(),
-            note: format!("{} {over}", percent(span.errors, span.requests)),
-        },
-        Tile {
-            class: "off",
-            title: "Response time",
-            value: format!("{} \u{b7} {}", milliseconds(span.p50_us), milliseconds(span.p99_us)),
-            note: format!("p50 and p99 {over}"),
-        },
-        Tile {
-            class: if queued == 0 { "off" } else { "warn" },
-            title: "Requests in progress",
-            value: backend.get("scur").to_owned(),
-            note: format!("{queued} waiting for a node"),
-        },
-    ]
-}
-
-pub(super) fn write(
-    out: &mut String,
-    backend: &Row,
-    servers: &[Condition],
-    series: &Series,
-    minutes: usize,
-) {
-    out.push_str("<dl class=\"tiles\">");
-    for tile in tiles(backend, servers, &series.span(minutes)) {
-        let Tile { class, title, value, note } = tile;
-        let _ = write!(
-            out,
-            "<div class=\"tile {class}\"><dt>{title}</dt><dd>{value}</dd><dd class=\"note\">{note}</dd></div>"
-        );
-    }
-    out.push_str("</dl>");
-    charts(out, series, minutes, "charts wide");
+/// The texts are not escaped.
+pub(super) fn tile(out: &mut String, class: &str, title: &str, value: &str, note: &str) {
+    let _ = write!(
+        out,
+        "<div class=\"tile {class}\"><dt>{title}</dt><dd>{value}</dd>\
+         <dd class=\"note\">{note}</dd></div>"
+    );
 }
 
 /// Requests, errors and response times of the last minutes.

@@ -118,7 +118,7 @@ impl Summary {
         servers.sort_by_key(|(condition, ..)| *condition);
         let (class, up) = together(&servers.iter().map(|s| s.0).collect::<Vec<_>>());
         let all = servers.len();
-        let errors: u64 = backends.iter().map(|b| b.history.series().span(5).errors).sum();
+        let errors: u64 = backends.iter().map(|b| b.history.series().recent_errors(5)).sum();
         let dead = backends.iter().find(|b| !b.usable().any(|s| s.weight() > 0));
         let (class, head) = match dead {
             Some(_) if backends.len() == 1 => ("down", "No node accepts requests".to_owned()),
