@@ -1,9 +1,30 @@
-//! Findings about alerts and notifications that one node has lost.
+//! Findings about lost alerts, notifications and heartbeats.
 
+use jiff::Timestamp;
+use tocsin_core::heartbeat::{HeartbeatSource, HeartbeatState};
 use tocsin_core::time;
 use tocsin_service::health::{Code, Finding};
 
 use crate::engine::{Loss, LossKind};
+
+/// A note, because the cluster itself works and notifies about the loss.
+pub(super) fn lost_heartbeats(sources: &[HeartbeatSource], now: Timestamp) -> Option<Finding> {
+    let lost = sources.iter().filter(|source| source.pulse(now) == HeartbeatState::Lost);
+    let first = lost.clone().min_by(|one, other| one.labels.order(&other.labels))?;
+    let others = match lost.count() - 1 {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+
+    Some(Finding::new(
+        Code::HeartbeatLost,
+        "",
+        "A heartbeat is lost, so the alerts of its source may be missing.",
+        &format!("No longer received: {}{others}.", first.labels),
+        "Check that the source is running and can reach Tocsin. If the source was retired, forget \
+         its heartbeat on the Status page.",
+    ))
+}
 
 pub(super) fn finding(loss: &Loss) -> Finding {
     let Loss { subject, detail, .. } = loss;

@@ -114,11 +114,14 @@ impl Health {
         let backlog = self.backlog(failing.len());
         let nodes = self.nodes();
 
+        let mut findings = self.diagnose(&nodes, failing, &backlog);
+        findings.extend(self.lost_heartbeats());
+
         Report {
             node: Some(self.engine.cluster().name().to_owned()),
             members: nodes.iter().map(Node::public).collect(),
             flow: Some(backlog.flow),
-            ..Report::new(self.diagnose(&nodes, failing, &backlog))
+            ..Report::new(merge(findings))
         }
     }
 
@@ -170,6 +173,16 @@ impl Health {
         ];
         let derived = derived.into_iter().flatten().map(|finding| finding.by(&observer));
         merge(derived.chain(reports.flat_map(|one| &one.findings).cloned()).collect())
+    }
+
+    fn lost_heartbeats(&self) -> Option<Finding> {
+        if self.engine.options().alerts_heartbeats.is_empty() {
+            return None;
+        }
+
+        let view = self.engine.cluster().view();
+        let finding = losses::lost_heartbeats(&self.engine.heartbeats(), self.engine.now())?;
+        Some(finding.by(&called(&view, &view.name)))
     }
 
     fn nodes(&self) -> Vec<Node> {

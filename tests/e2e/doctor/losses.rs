@@ -118,6 +118,31 @@ fn a_refusal_with_status_200_and_a_configuration_without_integrations_are_findin
 }
 
 #[test]
+fn a_lost_heartbeat_is_a_note_until_it_returns() {
+    let pager = Sink::start();
+    let mut site = Site::new(1);
+    let flags = ["--alerts.heartbeat=alertname=Watchdog", "--cluster.expiry-hold=1s"];
+    let port = start(&mut site, &webhook(&pager.url()), &flags);
+    let beat = |seconds| {
+        let end = Timestamp::now() + SignedDuration::from_secs(seconds);
+        post(port, &json!({"labels": {"alertname": "Watchdog"}, "endsAt": end.to_string()}));
+    };
+
+    // The node must have seen the heartbeat while it was firing.
+    beat(3600);
+    shows(port, "/status", ">alive<");
+    beat(0);
+    site.wait_for(&[&url(port)], |report| has(report, "heartbeat_lost", "Watchdog"));
+
+    let doctor = site.command(&["doctor", &url(port)]).output().expect("it runs");
+    assert!(doctor.status.success());
+    assert!(String::from_utf8_lossy(&doctor.stdout).contains("A heartbeat is lost"));
+
+    beat(3600);
+    site.wait_for(&[&url(port)], |report| (report["findings"] == json!([])).then_some(()));
+}
+
+#[test]
 fn an_unreadable_directory_refuses_a_reload_and_is_reported_after_a_start() {
     let pager = Sink::start();
     let mut site = Site::new(1);

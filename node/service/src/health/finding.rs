@@ -87,6 +87,7 @@ codes! {
     ReceiverFailing = "receiver_failing", Error, "Notifications fail.";
     NotificationsLost = "notifications_lost", Error, "A notification did not reach its recipient.";
     NoIntegration = "no_integration", Note, "The configuration does not notify anybody.";
+    HeartbeatLost = "heartbeat_lost", Note, "A source's heartbeat no longer arrives.";
     AlertsExpired = "alerts_expired", Error, "Firing alerts have already expired when they arrive.";
     NotificationsLate = "notifications_late", Error, "Due notifications are not delivered yet.";
     LimitReached = "limit_reached", Error, "A limit refuses new alerts or heartbeats.";
