@@ -95,6 +95,18 @@ await test(async (t) => {
   assert.equal(await mute.locator('#lost').count(), 0);
   await t.close(mute, /ERR_FAILED/);
 
+  // Behind a proxy that buffers the events, a page still keeps up.
+  const buffered = await t.page();
+  await buffered.route(/\/events\?/, () => {});
+  await buffered.goto(`${base}/alerts`);
+  await post(base, fresh('BehindProxy'));
+  await onceShown(buffered, 'it is listed', () => buffered.locator('.alert:has-text("BehindProxy")').count());
+
+  // A label in the heading of an open group is a filter.
+  await buffered.locator('.group[open] [data-filter]').first().click();
+  await buffered.waitForURL(/filter=cluster/);
+  await t.close(buffered);
+
   // A half-filled form is left alone, whatever happens.
   const form = await t.page();
   await form.goto(`${base}/silences/new?filter=${encodeURIComponent('{alertname="DiskFull"}')}`);

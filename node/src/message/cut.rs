@@ -1,5 +1,7 @@
 //! Cuts texts to a service's limit. It knows no service.
 
+use std::collections::BTreeSet;
+
 use tocsin_service::terminal;
 
 /// The most that a service takes of a text, and how it counts.
@@ -99,6 +101,12 @@ pub(crate) fn listed<'a>(texts: impl ExactSizeIterator<Item = &'a str>, max: usi
     let more = texts.len().saturating_sub(max);
     let list = Vec::from_iter(texts.take(max).map(|text| short_line(text, 50))).join(", ");
     if more == 0 { list } else { format!("{list} and {more} more") }
+}
+
+/// The texts that are not blank, each once, in their order.
+pub(crate) fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = BTreeSet::new();
+    texts.filter(|text| !is_blank(text) && seen.insert(*text)).collect()
 }
 
 pub(crate) fn is_blank(text: &str) -> bool {

@@ -80,7 +80,7 @@ impl<'a> Relevance<'a> {
     }
 
     /// Unknown labels that may say what is failing, if nothing else does; the likeliest first.
-    pub(crate) fn guesses(&self) -> Vec<(&'a str, &'a str)> {
+    pub(super) fn guesses(&self) -> Vec<(&'a str, &'a str)> {
         if !self.needs_guess(&self.quoted) {
             return Vec::new();
         }
@@ -103,7 +103,16 @@ impl<'a> Relevance<'a> {
         self.quoted.iter().filter_map(|index| u32::try_from(*index).ok()).collect()
     }
 
-    pub(crate) fn is_quoted(&self, name: &str) -> bool {
+    /// The name of the subject's label.
+    pub(super) fn subject(&self) -> Option<&'a str> {
+        self.subject
+    }
+
+    pub(super) fn get(&self, name: &str) -> &'a str {
+        self.labels.get(name)
+    }
+
+    pub(super) fn is_quoted(&self, name: &str) -> bool {
         self.quote_rank(name).is_some()
     }
 
@@ -113,7 +122,7 @@ impl<'a> Relevance<'a> {
 
     /// What is failing and where: the quoted labels and the subject, in order. Labels of the
     /// exporter count only if there are no others.
-    pub(crate) fn leading(&self) -> Vec<(&'a str, &'a str)> {
+    pub(super) fn leading(&self) -> Vec<(&'a str, &'a str)> {
         let mut labels = self.labels.0.clone();
         labels.retain(|(name, _)| self.is_quoted(name) || self.subject == Some(name));
         labels.sort_by_key(|(name, _)| self.rank(name));

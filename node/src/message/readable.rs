@@ -10,17 +10,13 @@ use tocsin_core::matcher::Matcher;
 use tocsin_core::time;
 use url::form_urlencoded;
 
-use super::cut::{TextLimit, is_blank, listed, short_line};
-use super::labels::is_opaque;
+use super::cut::{TextLimit, distinct, is_blank, listed, short_line};
 use super::markup::fits_a_message;
+use super::naming::{TITLE_MAX_CHARS, suits_a_title};
 use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
-use super::{
-    Alert, Data, Kv, Markup, Relevance, is_internal, is_mild, is_web, severity_rank, without_port,
-};
+use super::title::Title;
+use super::{Alert, Data, Kv, Markup, Relevance, is_internal, is_mild, is_web, severity_rank};
 
-/// A title takes further labels up to the first length, and the leading labels up to the second.
-const TITLE_USUAL_CHARS: usize = 80;
-const TITLE_MAX_CHARS: usize = 130;
 /// Distinct descriptions in one message, and the characters that they share.
 const PROBLEMS_MAX: usize = 3;
 const PROBLEMS_MAX_CHARS: usize = 600;
@@ -35,18 +31,6 @@ const LINK_MAX_BYTES: usize = 500;
 const PLAIN_SOURCE_MAX_BYTES: usize = 250;
 const EMAIL_SOURCE_MAX_BYTES: usize = 8000;
 
-/// Labels that a title has anyway, or that describe only the monitoring.
-const NOT_IN_TITLE: [&str; 8] = [
-    "alertname",
-    "severity",
-    "prometheus",
-    "endpoint",
-    "metrics_path",
-    "uid",
-    "datasource_uid",
-    "ref_id",
-];
-
 /// The annotations that say what is wrong, in detail and in short. The first one that is set
 /// counts. In `Error`, Grafana says why a rule's query has failed.
 const DESCRIPTION_NAMES: [&str; 5] = ["Error", "description", "summary", "message", "title"];
@@ -55,6 +39,7 @@ pub(crate) const SUMMARY_NAMES: [&str; 5] = ["summary", "message", "title", "des
 /// The parts of a message, as plain text.
 pub(crate) struct Readable {
     pub(crate) title: String,
+    title_parts: Title,
     is_live: bool,
     is_mild: bool,
     /// The alerts that a follow-up adds.
@@ -87,10 +72,12 @@ impl Readable {
             in_order(&data.alerts).partition(|alert| alert.status == data.status);
         let shared = shared_labels(&alerts);
         let acknowledge_link = data.acknowledge_link();
+        let title_parts = Title::new(data, &alerts, &shared);
 
         let labels = shared.iter().map(|(name, value)| format!("{name}={value}"));
         Self {
-            title: title(data, &alerts, &shared),
+            title: title_parts.within(TextLimit::chars(TITLE_MAX_CHARS)),
+            title_parts,
             is_live: data.is_live(),
             is_mild: is_mild(&data.alerts),
             news: news(data, &alerts, &shared),
@@ -105,6 +92,11 @@ impl Readable {
             labels: short_line(&Vec::from_iter(labels).join(", "), LABELS_MAX_CHARS),
             notice: notice_line(data.notices()),
         }
+    }
+
+    /// The title for a service that takes less than [`Readable::title`].
+    pub(crate) fn title_within(&self, limit: TextLimit) -> String {
+        self.title_parts.within(limit)
     }
 
     /// The title and what is wrong, for services that show one line.
@@ -184,86 +176,8 @@ fn shared_labels(alerts: &[&Alert]) -> Kv {
     first.labels.iter().filter(|(name, _)| !is_internal(name)).filter(is_shared).collect()
 }
 
-/// Such as `[CRITICAL] DiskFull (3 alerts): /var, prod`.
-fn title(data: &Data, alerts: &[&Alert], shared: &Kv) -> String {
-    let severity = alerts.first().map_or("", |alert| alert.labels.get("severity"));
-    let severity = short_line(severity, 12);
-    let (state, mut values) = match (data.fires(), severity.is_empty()) {
-        (true, false) => (severity.to_uppercase(), Vec::new()),
-        (true, true) => ("FIRING".to_owned(), Vec::new()),
-        (false, _) => ("RESOLVED".to_owned(), vec![(severity, TITLE_MAX_CHARS)]),
-    };
-
-    let names = distinct(alerts.iter().map(|alert| alert.labels.get("alertname")));
-    let mut title = format!("[{state}] {}", listed(names.into_iter(), 2)).trim_end().to_owned();
-    if alerts.len() > 1 {
-        title += &format!(" ({} alerts)", alerts.len());
-    }
-
-    if let Some(first) = alerts.first() {
-        values.extend(title_values(data, &relevance(first), shared));
-    }
-
-    let mut added: Vec<String> = Vec::new();
-    for (value, max_chars) in values.into_iter().filter(|(value, _)| !value.is_empty()) {
-        // `worker-07:9100` adds nothing to `worker-07`.
-        let is_known = added.iter().any(|known| {
-            *known == value || without_port(&value) == known || without_port(known) == value
-        });
-        let fits = title.chars().count() + 2 + value.chars().count() <= max_chars;
-
-        if !is_known && (fits || added.is_empty()) {
-            title = format!("{title}{} {value}", if added.is_empty() { ':' } else { ',' });
-            added.push(value);
-        }
-    }
-    title + data.catch_up_mark()
-}
-
-/// Values of shared labels in order, each with the length up to which a title takes the value.
-fn title_values(data: &Data, relevance: &Relevance<'_>, shared: &Kv) -> Vec<(String, usize)> {
-    let rank = |(name, _): &(&str, &str)| match relevance.rank(name) {
-        (3 | 4, _) if data.group_labels.has(name) => (2, 0),
-        rank => rank,
-    };
-
-    let mut labels = Vec::from_iter(shared.iter());
-    labels.retain(|(name, _)| suits_a_title(relevance, name) && !relevance.is_minor(name));
-    labels.sort_by_key(rank);
-
-    let mut guesses = relevance.guesses();
-    guesses.retain(|guess| labels.contains(guess) && rank(guess).0 == 4);
-    guesses.truncate(VALUES_MAX);
-
-    let known = labels.iter().filter(|label| rank(label).0 < 4).count();
-    let others = labels.split_off(known).into_iter();
-    let others =
-        others.filter(|label| !guesses.contains(label) && (known == 0 || !is_opaque(label.1)));
-    labels.extend(&guesses);
-    labels.extend(others.take(2_usize.saturating_sub(labels.len())));
-
-    let mut important = relevance.leading();
-    important.extend(guesses.first());
-
-    let with_limit = |label: (&str, &str)| match important.contains(&label) {
-        true => (short_line(label.1, 60), TITLE_MAX_CHARS),
-        false => (short_line(label.1, 40), TITLE_USUAL_CHARS),
-    };
-    labels.into_iter().map(with_limit).collect()
-}
-
-fn suits_a_title(relevance: &Relevance<'_>, name: &str) -> bool {
-    !NOT_IN_TITLE.contains(&name) || relevance.is_quoted(name)
-}
-
 fn relevance(alert: &Alert) -> Relevance<'_> {
     Relevance::of(alert.labels.iter()).with_texts(alert.annotations.iter())
-}
-
-/// The texts that are not blank, each once, in their order.
-fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let mut seen = BTreeSet::new();
-    texts.filter(|text| !is_blank(text) && seen.insert(*text)).collect()
 }
 
 /// Such as `New: ReplicaBroken (pg-2)`.

@@ -201,7 +201,7 @@ impl<'a> AlertLabels<'a> {
         !self.get(name).is_empty()
     }
 
-    fn get(&self, name: &str) -> &'a str {
+    pub(super) fn get(&self, name: &str) -> &'a str {
         self.0.iter().find(|(own, _)| *own == name).map_or("", |(_, value)| value)
     }
 }

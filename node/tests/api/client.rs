@@ -63,7 +63,11 @@ impl Ask {
     }
 
     /// Asks until an answer is the awaited one.
-    pub(crate) async fn until(&self, server: SocketAddr, is_it: fn(&Answer) -> bool) -> Answer {
+    pub(crate) async fn until(
+        &self,
+        server: SocketAddr,
+        is_it: impl Fn(&Answer) -> bool,
+    ) -> Answer {
         let end = tokio::time::Instant::now() + Duration::from_secs(30);
         loop {
             let answer = self.to(server).await;

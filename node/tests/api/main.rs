@@ -13,6 +13,7 @@ mod beside;
 mod bytes;
 mod client;
 mod metrics;
+mod naming;
 mod node;
 mod silence_form;
 mod surface;

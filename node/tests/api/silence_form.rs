@@ -33,7 +33,7 @@ async fn the_form_of_a_large_message_spares_other_alerts() {
 
     let form = get(format!("/silences/new?message={message}"));
     let page = form.until(node.address, |page| page.body.contains("Affected alerts: 150<")).await;
-    assert!(page.body.contains("Any pod with these labels"), "{page:?}");
+    assert!(page.body.contains("Any pod in mail<"), "{page:?}");
     node.stop().await;
 }
 
@@ -77,14 +77,13 @@ async fn submit(node: &Node, path: &str, fields: &str) -> String {
     format!("/{}", response.header("location").trim_start_matches("../"))
 }
 
-async fn active(node: &Node) -> Vec<Value> {
+async fn in_state(node: &Node, state: &str) -> Vec<Value> {
     let all = get("/api/v2/silences").to(node.address).await.json();
-    all.as_array()
-        .unwrap()
-        .iter()
-        .filter(|one| one["status"]["state"] == "active")
-        .cloned()
-        .collect()
+    all.as_array().unwrap().iter().filter(|one| one["status"]["state"] == state).cloned().collect()
+}
+
+async fn active(node: &Node) -> Vec<Value> {
+    in_state(node, "active").await
 }
 
 async fn silence_host(node: &Node) -> Vec<Value> {
@@ -162,5 +161,107 @@ async fn a_refused_part_leaves_no_other_in_effect() {
 
     assert_eq!(form.body(HOST_FORM).to(node.address).await.status, 400);
     assert_eq!(active(&node).await.len(), 0);
+    node.stop().await;
+}
+
+fn edit_path(part: &Value) -> String {
+    format!("/silences/{}/edit", id(part))
+}
+
+#[tokio::test]
+async fn an_edit_moves_all_parts() {
+    let node = Node::plain().await;
+    let parts = silence_host(&node).await;
+
+    let page = get(format!("/silences/{}", id(&parts[0]))).to(node.address).await.body;
+    assert_eq!(page.matches("/edit").count(), 1, "{page}");
+    let form = get(edit_path(&parts[0])).to(node.address).await.body;
+    assert!(form.contains(r#"value="host" checked"#), "{form}");
+
+    let tomorrow = HOST_FORM.replace("1h", "tomorrow+14:00+to+16:00");
+    let page = submit(&node, &edit_path(&parts[0]), &tomorrow).await;
+    assert_eq!((active(&node).await.len(), in_state(&node, "pending").await.len()), (0, 4));
+    assert!(get(page).to(node.address).await.body.contains("Everything on w7</h1>"));
+
+    let again = ask("POST", edit_path(&parts[0])).body(HOST_FORM);
+    let again = again.header("Content-Type", "application/x-www-form-urlencoded");
+    assert_eq!(again.to(node.address).await.status, 400);
+    assert_eq!(active(&node).await.len(), 0);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_edit_of_the_end_keeps_the_ids_of_all_parts() {
+    let node = Node::plain().await;
+    let before = silence_host(&node).await;
+
+    let starts = before[0]["startsAt"].as_str().unwrap();
+    let shorter = HOST_FORM.replace("1h", &format!("15m&starts={starts}"));
+    submit(&node, &edit_path(&before[0]), &shorter).await;
+
+    let after = active(&node).await;
+    assert_eq!(after.len(), 4);
+    for part in &after {
+        let old = before.iter().find(|old| id(old) == id(part)).unwrap();
+        assert!(part["endsAt"].as_str() < old["endsAt"].as_str(), "{part}");
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_successors_of_parts_start_when_the_parts_end() {
+    let node = Node::plain().await;
+    let parts = silence_host(&node).await;
+
+    let changed = format!("{HOST_FORM}&name=env&op=%3D&value=test");
+    let page = submit(&node, &edit_path(&parts[0]), &changed).await;
+    assert!(get(page).to(node.address).await.body.contains("Everything on w7 (test)</h1>"));
+
+    let old = in_state(&node, "expired").await;
+    let new = active(&node).await;
+    assert_eq!((old.len(), new.len()), (4, 4));
+    assert!(old.iter().all(|old| new.iter().all(|new| new["startsAt"] == old["endsAt"])));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_edit_revives_no_expired_part() {
+    let node = Node::plain().await;
+    let parts = silence_host(&node).await;
+    ask("DELETE", format!("/api/v2/silence/{}", id(&parts[0]))).to(node.address).await;
+
+    submit(&node, &edit_path(&parts[1]), &HOST_FORM.replace("1h", "4h")).await;
+    let left = active(&node).await;
+    assert_eq!(left.len(), 3);
+    assert!(left.iter().all(|part| part["matchers"] != parts[0]["matchers"]));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_refused_edit_changes_no_part() {
+    let node = Node::start(CONFIG, |options, _| options.silences_max = 6).await;
+    let parts = silence_host(&node).await;
+
+    let form = ask("POST", edit_path(&parts[0])).body(HOST_FORM.replace("w7", "w8"));
+    let form = form.header("Content-Type", "application/x-www-form-urlencoded");
+    assert_eq!(form.to(node.address).await.status, 400);
+    assert_eq!(active(&node).await, parts);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_label_of_a_host_finds_its_silence() {
+    let node = Node::plain().await;
+    silence_host(&node).await;
+
+    for (filter, is_found) in [
+        ("node%3Dw7", true),
+        ("instance%3Dw7:9100", true),
+        ("node%3Dw70", false),
+        ("pod%3Dw7", false),
+    ] {
+        let list = get(format!("/silences?filter={filter}")).to(node.address).await.body;
+        assert_eq!(list.contains(">Everything on w7<"), is_found, "{filter}");
+    }
     node.stop().await;
 }

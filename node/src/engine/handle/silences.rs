@@ -55,6 +55,17 @@ impl Handle {
         Ok(set)
     }
 
+    /// Stores all `inputs` or none, and in the same write expires the `old` silences that no input
+    /// edits. An input that edits an expired silence is left out. Returns the first stored silence.
+    pub(crate) async fn replace_silences_as(
+        &self,
+        actor: &Actor,
+        old: &[&str],
+        inputs: Vec<SilenceInput>,
+    ) -> Result<SilenceSet, SilenceError> {
+        silence_edits::replace(&self.shared, actor, old, inputs).await
+    }
+
     /// Extends those of the silences that have not expired, and returns their number.
     pub(crate) async fn extend_silences_as(
         &self,

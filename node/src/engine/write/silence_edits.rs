@@ -84,6 +84,49 @@ pub(in crate::engine) async fn set(
     Ok(SilenceSet { id: edit.silence().id.clone(), degraded })
 }
 
+/// See [`crate::engine::Handle::replace_silences_as`].
+pub(in crate::engine) async fn replace(
+    shared: &Shared,
+    actor: &Actor,
+    old: &[&str],
+    inputs: Vec<SilenceInput>,
+) -> Result<SilenceSet, SilenceError> {
+    if !old.is_empty() {
+        wait_ready(shared).await;
+    }
+    let mut audit = SilenceAudit::new(actor);
+
+    let write = |writer: &mut Writer<'_>| {
+        let now = shared.clock.now();
+        let stored = |id: &str| shared.tables.silences.get(id, shared.silences_since());
+        let is_expired = |id: &str| stored(id).is_some_and(|one| one.state(now) == State::Expired);
+
+        let dropped = old.iter().filter(|id| inputs.iter().all(|input| *input.id != ***id));
+        let dropped = Vec::from_iter(dropped.filter_map(|id| stored(id)));
+        dropped.iter().try_for_each(|silence| actor.check(silence))?;
+
+        let mut count = None;
+        let mut edits = Vec::new();
+        for input in inputs.into_iter().filter(|input| !is_expired(&input.id)) {
+            edits.push(check(shared, actor, input, now, &mut count)?);
+        }
+        let id = edits.first().ok_or(InvalidSilence::NotFound)?.silence().id.clone();
+
+        for edit in &edits {
+            put(shared, writer, &mut audit, edit);
+        }
+        let ended = dropped.iter().filter_map(|one| end(shared, writer, &mut audit, one, now));
+        Ok((id, edits, Vec::from_iter(ended)))
+    };
+    let (result, outcome): (Result<_, InvalidSilence>, _) =
+        shared.cluster.write(Durability::Silences, write).await;
+
+    let (id, edits, ended) = result?;
+    edits.iter().for_each(|edit| report_edit(shared, edit));
+    ended.iter().for_each(|ended| report_end(shared, ended));
+    Ok(SilenceSet { id, degraded: degraded(outcome)? })
+}
+
 /// See [`crate::engine::Handle::extend_silences_as`].
 pub(in crate::engine) async fn extend(
     shared: &Shared,
@@ -127,6 +170,18 @@ pub(super) fn store(
     now: Timestamp,
     count: &mut Option<usize>,
 ) -> Result<Edit, InvalidSilence> {
+    let edit = check(shared, audit.actor, input, now, count)?;
+    put(shared, writer, audit, &edit);
+    Ok(edit)
+}
+
+fn check(
+    shared: &Shared,
+    actor: &Actor,
+    input: SilenceInput,
+    now: Timestamp,
+    count: &mut Option<usize>,
+) -> Result<Edit, InvalidSilence> {
     let names = shared.matcher_mode().names();
     let limits = Limits {
         compiled_bytes: Some(shared.options.memory.regexes()),
@@ -144,7 +199,6 @@ pub(super) fn store(
         || uuid::Builder::from_random_bytes(host::random_id()).into_uuid().to_string().into();
     let mut edit = silence::edit(input, current.as_deref(), now, names, new_id)?;
 
-    let actor = audit.actor;
     current.iter().try_for_each(|stored| actor.check(stored))?;
     actor.check(edit.silence())?;
     edit.sign(&actor.login());
@@ -163,16 +217,38 @@ pub(super) fn store(
     let expires_at = edit.silence().expires_at(retention);
     limits.check_size(silences::size(edit.silence(), expires_at))?;
 
-    if let Edit::Create { ended: Some(ended), .. } = &edit {
-        writer.put(silences::draft(ended, ended.expires_at(retention), true));
-    }
-    writer.put(silences::draft(edit.silence(), expires_at, false));
     if let (Edit::Create { .. }, Some(count)) = (&edit, count) {
         *count += 1;
     }
-
-    audit.edited(&edit, current.as_deref());
     Ok(edit)
+}
+
+fn put(shared: &Shared, writer: &mut Writer<'_>, audit: &mut SilenceAudit<'_>, edit: &Edit) {
+    let retention = shared.options.data_retention;
+    let current = shared.tables.silences.get(&edit.silence().id, shared.silences_since());
+
+    // The successor comes first, so that no node sees its alerts unmuted.
+    writer.put(silences::draft(edit.silence(), edit.silence().expires_at(retention), false));
+    if let Edit::Create { ended: Some(ended), .. } = edit {
+        writer.put(silences::draft(ended, ended.expires_at(retention), true));
+    }
+    audit.edited(edit, current.as_deref());
+}
+
+/// Expires one silence; `None` if it has expired already.
+fn end(
+    shared: &Shared,
+    writer: &mut Writer<'_>,
+    audit: &mut SilenceAudit<'_>,
+    silence: &Silence,
+    now: Timestamp,
+) -> Option<Silence> {
+    let mut ended = silence.expired(now)?;
+    ended.logins.updated = audit.actor.login().into();
+
+    audit.expired(&ended);
+    writer.put(silences::draft(&ended, ended.expires_at(shared.options.data_retention), true));
+    Some(ended)
 }
 
 /// Ends silences. [`SilenceError::NotFound`] only if none of them is known.
@@ -189,7 +265,7 @@ pub(in crate::engine) async fn expire(
     for ids in ids.chunks(ENDED_TOGETHER) {
         let mut audit = SilenceAudit::new(actor);
         let now = shared.clock.now();
-        let (retention, since) = (shared.options.data_retention, shared.silences_since());
+        let since = shared.silences_since();
         let write = |writer: &mut Writer<'_>| {
             let expire = |id: &str| {
                 let current = shared.tables.silences.get(id, since)?;
@@ -199,11 +275,7 @@ pub(in crate::engine) async fn expire(
                     return None;
                 }
 
-                let mut ended = current.expired(now)?;
-                ended.logins.updated = actor.login().into();
-                audit.expired(&ended);
-                writer.put(silences::draft(&ended, ended.expires_at(retention), true));
-                Some(ended)
+                end(shared, writer, &mut audit, &current, now)
             };
             Vec::from_iter(ids.iter().map(AsRef::as_ref).filter_map(expire))
         };

@@ -192,6 +192,14 @@ impl<'a> Call<'a> {
 
     /// Cuts a title. It keeps the mark of a catch-up, and the names of the alerts.
     pub(crate) fn cut_title(&self, field: &str, text: &str, limit: TextLimit) -> String {
+        if let Some(message) = self.readable.get()
+            && !limit.fits(text)
+            && text.starts_with(&message.title)
+            && !limit.after("…").fits(&message.title)
+        {
+            return self.inert(message.title_within(limit));
+        }
+
         let mark = self.data.catch_up_mark();
         if limit.fits(text) || mark.is_empty() || !text.contains(mark) {
             return self.cut_with_names(field, text, limit);

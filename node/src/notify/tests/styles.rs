@@ -129,6 +129,29 @@ async fn facts_and_the_link_survive_a_cut() {
 }
 
 #[tokio::test]
+async fn a_short_title_keeps_the_subject_and_the_cluster() {
+    let pod = "orders-postgresql-primary-7c9f6d5b8-k2x9p";
+    let labels = [
+        ("alertname", "KubePodCrashLooping"),
+        ("cluster", "staging-eu1"),
+        ("container", "postgresql-metrics-sidecar-of-orders"),
+        ("namespace", "orders"),
+        ("pod", pod),
+    ];
+    let description = format!("orders/{pod} restarts postgresql-metrics-sidecar-of-orders.");
+    let crash = changed(firing(), |alert| Alert {
+        labels: labels.into_iter().collect(),
+        annotations: [("description", &*description)].into_iter().collect(),
+        ..alert
+    });
+    let crash = Batch { alerts: crash.alerts[..1].to_vec(), ..crash };
+
+    let message = received(&styled(Style::Readable), "sns", &[], &crash).await;
+    let expected = format!("[FIRING] KubePodCrashLooping: {pod}, orders, staging-eu1");
+    assert_eq!(message.json["Subject"], expected);
+}
+
+#[tokio::test]
 async fn a_json_message_gets_no_footer() {
     let keys = [("message", json!(r#"{"status": "{{ .Status }}"}"#))];
     let message = received(&styled(Style::Readable), "sns", &keys, &escalated(firing())).await;

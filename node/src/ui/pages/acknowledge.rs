@@ -159,6 +159,7 @@ impl<'a> AcknowledgePage<'a> {
         });
         labels::name_inhibitors(&app.engine, rows.iter_mut());
         let shared = labels::take_shared(&app.engine, &mut rows, alerts, &[]);
+        labels::tell_apart(&mut rows);
 
         let mut names = TextCounts::default();
         app.engine.each_wanted(&AlertQuery::default(), alerts, |view| {

@@ -16,7 +16,7 @@ use tocsin_service::web::Body;
 use super::acknowledge::{Undo, count_all, is_any_permitted};
 use crate::app::{App, HttpRequest};
 use crate::engine::AlertView;
-use crate::message::severity_rank;
+use crate::message::{ENVIRONMENTS, severity_rank};
 use crate::ui::parts::cover;
 use crate::ui::parts::frame::{Frame, page as answer};
 use crate::ui::parts::group_state::{NOT_NOTIFIED, ReceiverState, receiver_state};
@@ -142,12 +142,14 @@ struct Choice {
 struct ShownGroup {
     /// The name of its alerts; else its labels, or why it has none.
     title: String,
-    /// What else a collapsed group says: the first summary and its other labels, or the names of
-    /// its alerts and the first summary.
+    /// What else a collapsed group says: the first summary, after the names of its alerts unless
+    /// the title has the name.
     lead: String,
-    /// What its first alerts are about, without the labels of the title.
+    /// What its first alerts are about, without the group's labels; the environments first.
     place: Vec<Chip>,
+    /// The group's labels, except for the alerts' name.
     chips: Vec<Chip>,
+    /// The other labels that all its alerts have.
     shared: Vec<Chip>,
     /// The worst severity and its rank.
     severity: String,
@@ -181,6 +183,11 @@ impl ShownGroup {
     /// The next escalation among its rows.
     fn escalation(&self) -> Option<When> {
         self.rows.iter().filter_map(|row| Some(row.escalation.as_ref()?.1)).min()
+    }
+
+    /// The shared labels that are shown at once, and the folded ones.
+    fn shared_labels(&self) -> (Vec<&Chip>, Vec<&Chip>) {
+        labels::folded(&self.shared, self.rows.first().map_or(&[], |row| &row.place))
     }
 
     fn class(&self) -> &'static str {
@@ -379,8 +386,6 @@ fn shown_group(
     more: usize,
 ) -> ShownGroup {
     let chips = labels::chips(group.labels.iter().filter(|(name, _)| *name != "alertname"));
-    // A single alert has all its labels in its row.
-    let chips = if group.facts.len() > 1 { chips } else { Vec::new() };
     let all = Vec::from_iter(group.facts.iter().map(|fact| fact.alert));
     let shared = labels::take_shared(&app.engine, &mut rows, &all, &chips);
     let to = params.link_with(|params| {
@@ -411,7 +416,8 @@ fn shown_group(
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
     let place = group_place(group, &rows, &shared);
-    let (title, lead) = heading(params, group, &rows, &place);
+    labels::tell_apart(&mut rows);
+    let (title, lead) = heading(params, group, &rows);
     let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
     ShownGroup {
         title,
@@ -440,31 +446,26 @@ fn shown_group(
 
 fn group_place(group: &SurveyGroup, rows: &[AlertRow], shared: &[Chip]) -> Vec<Chip> {
     let samples = &rows[..rows.len().min(place::SAMPLES_MAX)];
-    let is_in_title = |name: &str| group.labels.has(name) && !group.labels.has("alertname");
-    let is_shared =
-        |name: &str| group.labels.has(name) || shared.iter().any(|chip| chip.name == name);
+    let is_shared = |name: &str| shared.iter().any(|chip| chip.name == name);
+    let has_more = |name: &str| group.facts.len() > samples.len() && !is_shared(name);
 
-    let chips = samples.iter().flat_map(|row| &row.place).filter(|chip| !is_in_title(&chip.name));
-    place::joined(chips, |name| group.facts.len() > samples.len() && !is_shared(name))
+    let chips = samples.iter().flat_map(|row| &row.place);
+    let mut place = place::joined(chips.filter(|chip| !group.labels.has(&chip.name)), has_more);
+
+    // A narrow page cuts the end.
+    place.sort_by_key(|chip| !ENVIRONMENTS.contains(&&*chip.name));
+    place
 }
 
 /// See [`ShownGroup::title`] and [`ShownGroup::lead`].
-fn heading(
-    params: &AlertsParams,
-    group: &SurveyGroup,
-    rows: &[AlertRow],
-    place: &[Chip],
-) -> (String, String) {
-    let is_shown = |name: &str| name == "alertname" || place.iter().any(|chip| chip.name == name);
-    let labels = group.labels.iter().filter(|(name, _)| !is_shown(name));
-    let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
+fn heading(params: &AlertsParams, group: &SurveyGroup, rows: &[AlertRow]) -> (String, String) {
     let summary = rows.first().map(|row| row.summary.clone()).filter(|text| !text.is_empty());
-
     let name = group.labels.get("alertname");
     if !name.is_empty() {
-        return (name.to_owned(), Vec::from_iter(summary.into_iter().chain(labels)).join(" · "));
+        return (name.to_owned(), summary.unwrap_or_default());
     }
 
+    let labels = Vec::from_iter(group.labels.iter().map(|(name, value)| format!("{name}={value}")));
     let title = match (labels.is_empty(), params.custom, &*params.group) {
         (false, ..) => labels.join(" "),
         (true, false, _) => "Not grouped".to_owned(),

@@ -22,6 +22,7 @@ use crate::ui::parts::command::{arguments, shell};
 use crate::ui::parts::frame::{Frame, error, page as answer, see_other};
 use crate::ui::parts::labels::{self, AlertRow};
 use crate::ui::parts::params::AlertsParams;
+use crate::ui::parts::scopes::names_host;
 use crate::ui::parts::submission::{ANNOTATION, Submission};
 use crate::ui::parts::when::{When, span};
 use crate::ui::parts::{link, place};
@@ -209,9 +210,10 @@ fn affected_counts(app: &App, rows: &[&Submission]) -> Vec<usize> {
     counts
 }
 
-/// Whether a silence has exactly these matchers among its own.
+/// Whether a silence has these matchers among its own. A host's label finds the host's silence.
 fn contains(silence: &Silence, wanted: &[Matcher]) -> bool {
-    wanted.iter().all(|wanted| silence.matcher_sets.iter().any(|set| set.0.contains(wanted)))
+    let own = || silence.matcher_sets.iter().flatten();
+    wanted.iter().all(|wanted| own().any(|own| own == wanted || names_host(own, wanted)))
 }
 
 fn holds_text(silence: &Silence, text: &str) -> bool {
@@ -400,6 +402,7 @@ fn affected(
         }
     });
     rows.sort_by(|a, b| a.name.cmp(&b.name).then_with(|| a.chips.cmp(&b.chips)));
+    labels::tell_apart(&mut rows);
     (rows, count)
 }
 

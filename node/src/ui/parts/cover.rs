@@ -15,13 +15,13 @@ use tocsin_go::regex::quote_meta;
 use super::labels::severity_class;
 use tocsin_core::rights::{Rights, Role};
 
-use super::link;
 use super::message::to_silence;
 use super::params::{Age, AlertsParams, holds};
 use super::survey::{Survey, SurveyGroup};
+use super::{link, place};
 use crate::app::{App, Query};
 use crate::engine::{AlertQuery, AlertView};
-use crate::message::{Relevance, severity_rank};
+use crate::message::{ENVIRONMENTS, Relevance, severity_rank};
 
 /// Values in a matcher that keeps other alerts out.
 const VALUES_MAX: usize = 50;
@@ -29,8 +29,6 @@ const VALUES_MAX: usize = 50;
 pub(crate) const LINES_MAX: usize = 20;
 /// Alerts that a link names one by one.
 const LINKED_MAX: usize = 100;
-/// Labels that tell installations apart, in which the names of hosts and namespaces may repeat.
-const ENVIRONMENTS: [&str; 3] = ["cluster", "env", "environment"];
 
 /// Link to the form for a group of the alerts page, or without a group for all that the page shows.
 pub(crate) fn link(params: &AlertsParams, group: &str) -> String {
@@ -308,15 +306,25 @@ pub(crate) struct CoveredKind {
     pub(crate) severity: String,
     pub(crate) class: &'static str,
     pub(crate) count: usize,
+    /// Their clusters and environments, in words; may be empty.
+    pub(crate) environments: String,
     pub(crate) receivers: String,
     /// Link to them.
     pub(crate) to: String,
 }
 
+/// What the alerts of one kind add up to.
+#[derive(Default)]
+struct KindTotals {
+    count: usize,
+    environments: BTreeSet<String>,
+    receivers: BTreeSet<String>,
+}
+
 impl Coverage {
     pub(crate) fn of(app: &App, silences: &[Matchers], chosen: Option<&ChosenAlerts>) -> Self {
         let routes = &app.engine.config().routes;
-        let mut kinds: BTreeMap<(u8, String, String), (usize, BTreeSet<String>)> = BTreeMap::new();
+        let mut kinds: BTreeMap<(u8, String, String), KindTotals> = BTreeMap::new();
         let mut others: BTreeMap<(String, String), usize> = BTreeMap::new();
         let mut found = Self::default();
         let firing = each_covered(app, silences, |view| {
@@ -324,8 +332,11 @@ impl Coverage {
             let kind = kinds
                 .entry((severity_rank(severity), name.to_owned(), severity.to_owned()))
                 .or_default();
-            (found.count, kind.0) = (found.count + 1, kind.0 + 1);
-            kind.1.extend(view.receivers.iter().map(|name| (*name).to_owned()));
+            found.count += 1;
+            kind.count += 1;
+            kind.environments.extend(place::environment_of(view.alert.labels()));
+            kind.receivers.extend(view.receivers.iter().map(|name| (*name).to_owned()));
+
             if chosen.is_some_and(|chosen| !chosen.fingerprints.contains(&view.alert.fingerprint()))
             {
                 found.unchosen += 1;
@@ -341,10 +352,7 @@ impl Coverage {
         let is_in_all = |matcher: &&Matcher| silences.iter().all(|one| one.0.contains(matcher));
         let first = silences.first().into_iter().flat_map(|first| first.iter());
         let matchers = Vec::from_iter(first.filter(is_in_all).cloned());
-        let kind = |((rank, name, severity), (count, receivers)): (
-            (u8, String, String),
-            (usize, BTreeSet<String>),
-        )| {
+        let kind = |((rank, name, severity), totals): ((u8, String, String), KindTotals)| {
             let mut params = AlertsParams {
                 age: Age::Any,
                 matchers: matchers.clone(),
@@ -354,11 +362,16 @@ impl Coverage {
                 Matcher::equal("alertname", &*name),
                 Matcher::equal("severity", &*severity),
             ]);
-            let (to, receivers) = (
-                params.link_with(AlertsParams::show_all_states),
-                Vec::from_iter(receivers).join(", "),
-            );
-            CoveredKind { name, severity, class: severity_class(rank), count, receivers, to }
+
+            CoveredKind {
+                name,
+                severity,
+                class: severity_class(rank),
+                count: totals.count,
+                environments: place::in_words(&totals.environments),
+                receivers: Vec::from_iter(totals.receivers).join(", "),
+                to: params.link_with(AlertsParams::show_all_states),
+            }
         };
         found.kinds = kinds.into_iter().take(LINES_MAX).map(kind).collect();
         found.others = others.into_iter().take(LINES_MAX).collect();

@@ -1,5 +1,6 @@
 //! Alerts as rows of a page: labels, severity, annotations, and what suppresses them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -114,10 +115,36 @@ pub(crate) fn folded<'a>(chips: &'a [Chip], place: &[Chip]) -> (Vec<&'a Chip>, V
         return (shown, Vec::new());
     }
 
-    let last = chips.iter().rposition(|chip| place.iter().any(|one| one.name == chip.name));
-    let mut others = shown.split_off(last.map_or(0, |index| index + 1).max(TELLING));
+    let mut others = Vec::from_iter(shown.extract_if(.., |chip| !place.contains(chip)));
+    shown.extend(others.drain(..TELLING.saturating_sub(shown.len())));
+
     others.sort_by_key(|chip| (is_internal(&chip.name), *chip));
     (shown, others)
+}
+
+/// Adds labels to the places of all rows, until the rows of different alerts differ.
+pub(crate) fn tell_apart(rows: &mut [AlertRow]) {
+    let mut names = BTreeSet::<String>::new();
+
+    for (index, row) in rows.iter().enumerate() {
+        let is_alike = |other: &&AlertRow| other.name == row.name && other.severity == row.severity;
+
+        for other in rows[..index].iter().filter(is_alike) {
+            let differs = |name: &str| row.value_of(name) != other.value_of(name);
+            if names.iter().any(|name| differs(name)) {
+                continue;
+            }
+
+            let mut chips = [&row.place, &row.chips, &other.chips].into_iter().flatten();
+            names.extend(chips.find(|chip| differs(&chip.name)).map(|chip| chip.name.clone()));
+        }
+    }
+
+    for row in rows {
+        let telling = row.chips.iter().filter(|chip| names.contains(&chip.name));
+        let missing = Vec::from_iter(telling.filter(|chip| !row.place.contains(chip)).cloned());
+        row.place.extend(missing);
+    }
 }
 
 /// A link of an alert: its runbook, another address among its annotations, its expression in Prometheus.
@@ -134,7 +161,7 @@ pub(crate) struct AlertRow {
     pub(crate) severity_class: &'static str,
     pub(crate) summary: String,
     pub(crate) chips: Vec<Chip>,
-    /// See [`place::chips`].
+    /// The labels that are never folded: see [`place::chips`] and [`tell_apart`].
     pub(crate) place: Vec<Chip>,
     /// Internal annotations come last.
     pub(crate) notes: Vec<Note>,
@@ -150,6 +177,15 @@ pub(crate) struct AlertRow {
 }
 
 impl AlertRow {
+    fn value_of(&self, name: &str) -> Option<&str> {
+        self.chips.iter().find(|chip| chip.name == name).map(|chip| &*chip.value)
+    }
+
+    /// The labels outside the place.
+    pub(crate) fn further_chips(&self) -> Vec<&Chip> {
+        self.chips.iter().filter(|chip| !self.place.contains(chip)).collect()
+    }
+
     /// `active`, `acknowledged`, or the state of the first suppression.
     pub(crate) fn state(&self) -> &'static str {
         let free = if self.acks.is_empty() { "active" } else { "acknowledged" };

@@ -22,7 +22,6 @@ const FOLDED_MIN: usize = 4;
 const FOLDED_GAP: Duration = Duration::from_secs(15 * 60);
 /// Bars in one lane; closer outages share a bar.
 const BARS_MAX: u32 = 200;
-const CHIPS_MAX: usize = 3;
 /// Alert names in the line of the background outages.
 const NAMES_MAX: usize = 8;
 
@@ -251,7 +250,7 @@ fn row_chips(engine: &Handle, run: &[&Outage], view: &OutageView) -> Vec<Chip> {
             && shown.iter().all(|chip| chip.name != *name)
     });
 
-    shown.extend(chips(grouped.into_iter().take(CHIPS_MAX.saturating_sub(shown.len()))));
+    shown.extend(chips(grouped.into_iter()));
     shown
 }
 

@@ -6,11 +6,12 @@ use tocsin_core::label::Fingerprint;
 
 use super::labels::Chip;
 use crate::engine::{AlertTimeline, AlertView, Handle};
-use crate::message::{Relevance, is_descriptive};
+use crate::message::cut::listed;
+use crate::message::{ENVIRONMENTS, Kv, Relevance, naming};
 
 /// Alerts whose places a row names.
 pub(crate) const SAMPLES_MAX: usize = 3;
-const CHIPS_MAX: usize = 4;
+const ENVIRONMENTS_MAX: usize = 3;
 
 pub(crate) fn of_firing<'a>(view: &'a AlertView<'_>) -> Relevance<'a> {
     Relevance::of(view.alert.labels()).with_texts(view.alert.annotations())
@@ -20,16 +21,25 @@ pub(crate) fn of_stored(stored: &AlertTimeline) -> Relevance<'_> {
     Relevance::of(&stored.labels).with_quoted(stored.timeline.quoted())
 }
 
-/// The leading labels of one alert, or else its most telling label.
+/// The labels that name one alert, as in the title of its notification.
 pub(crate) fn chips(relevance: &Relevance<'_>) -> Vec<Chip> {
-    let mut labels = relevance.leading();
-    if labels.is_empty() {
-        // An `instance` that is not the subject names an exporter.
-        let mut others = relevance.sorted().into_iter();
-        labels.extend(others.find(|(name, _)| is_descriptive(name) && *name != "instance"));
-    }
+    let labels = naming(relevance, &relevance.sorted(), &Kv::default());
+    super::labels::chips(labels.into_iter().map(|label| (label.name, label.value)))
+}
 
-    super::labels::chips(labels.into_iter())
+/// The cluster and environment of an alert, such as `eu1/prod`.
+pub(crate) fn environment_of<'a>(
+    labels: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Option<String> {
+    let labels = labels.into_iter().filter(|(name, _)| ENVIRONMENTS.contains(name));
+    let values = Vec::from_iter(labels.map(|(_, value)| value));
+
+    (!values.is_empty()).then(|| values.join("/"))
+}
+
+/// Lists results of [`environment_of`].
+pub(crate) fn in_words(environments: &BTreeSet<String>) -> String {
+    listed(environments.iter().map(String::as_str), ENVIRONMENTS_MAX)
 }
 
 /// One chip for each label among the [`chips`] of several alerts. `has_more` says whether further
@@ -50,12 +60,12 @@ pub(crate) fn joined<'a>(
         let values = values.into_iter().chain(has_more(name).then_some("…"));
         Chip::short(name, &Vec::from_iter(values).join(", "))
     };
-    labels.into_iter().take(CHIPS_MAX).map(chip).collect()
+    labels.into_iter().map(chip).collect()
 }
 
 /// Such as `DiskFull db-1:9100, /var`.
 fn title(name: &str, relevance: &Relevance<'_>) -> String {
-    let values = Vec::from_iter(relevance.leading().into_iter().map(|(_, value)| value));
+    let values = Vec::from_iter(chips(relevance).into_iter().map(|chip| chip.value));
     format!("{name} {}", values.join(", ")).trim().to_owned()
 }
 

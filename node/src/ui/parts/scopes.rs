@@ -9,7 +9,7 @@ use tocsin_go::regex::quote_meta;
 
 use super::cover::{environment, team};
 use crate::message::cut::listed;
-use crate::message::{HOSTS, pod_labels, subject, without_port};
+use crate::message::{ENVIRONMENTS, HOSTS, pod_labels, subject, without_port};
 
 /// Silences that one form creates.
 pub(crate) const SILENCES_MAX: usize = 16;
@@ -60,11 +60,40 @@ impl Scope {
         let names = if names.is_empty() { "Selected alerts" } else { &names };
 
         match self {
-            Self::Pod => format!("{names} on any pod with these labels"),
+            Self::Pod => format!("{names} on any pod{}", pods_in_words(silences)),
             // A recreated submission has a host's silences as its own.
             Self::Own | Self::Host => host_in_words(silences).unwrap_or_else(|| names.to_owned()),
         }
     }
+}
+
+/// What follows "any pod", such as ` in shop (postgres, prod)`.
+pub(crate) fn pods_in_words(silences: &[Matchers]) -> String {
+    // An exporter's own labels displace those of the pods that it reports on.
+    let values = |name: &str| {
+        let exported = format!("exported_{name}");
+        let value = |matchers: &Matchers| {
+            let named = |name: &str| matchers.iter().find(|one| one.name() == name);
+            named(&exported).or_else(|| named(name)).map(limit_in_words)
+        };
+
+        let values = BTreeSet::from_iter(silences.iter().filter_map(value));
+        Some(listed(values.iter().map(String::as_str), NAMES_MAX)).filter(|list| !list.is_empty())
+    };
+
+    let namespaces = values("namespace").or_else(|| values("kubernetes_namespace"));
+    let words = namespaces.map(|namespaces| format!(" in {namespaces}")).unwrap_or_default();
+    let limits = Vec::from_iter(["container"].into_iter().chain(ENVIRONMENTS).filter_map(values));
+
+    if limits.is_empty() { words } else { format!("{words} ({})", limits.join(", ")) }
+}
+
+/// Whether `own` is the matcher of a host's silence, and `label` names that host.
+pub(crate) fn names_host(own: &Matcher, label: &Matcher) -> bool {
+    let is_host = own.op() == MatchOp::Regex && own.value().ends_with(ANY_PORT);
+    let is_label = label.op() == MatchOp::Equal && label.name() == own.name();
+
+    is_host && is_label && own.matches(label.value())
 }
 
 fn host_in_words(silences: &[Matchers]) -> Option<String> {
@@ -242,6 +271,19 @@ mod tests {
         ] {
             let expected = Matchers::from_iter(equal(Vec::from_iter(&labels(kept))));
             assert_eq!(silences(Scope::Pod, &[&format!("{kept} {dropped}")]), [expected]);
+        }
+    }
+
+    #[test]
+    fn any_pod_says_how_wide_it_is() {
+        for (alert, expected) in [
+            ("pod=a namespace=shop", "A on any pod in shop"),
+            ("pod=a namespace=shop container=db cluster=eu", "A on any pod in shop (db, eu)"),
+            ("exported_pod=a exported_namespace=ml namespace=gpu", "A on any pod in ml"),
+            ("pod=a", "A on any pod"),
+        ] {
+            let found = silences(Scope::Pod, &[&format!("alertname=A {alert}")]);
+            assert_eq!(Scope::Pod.in_words(&found), expected);
         }
     }
 

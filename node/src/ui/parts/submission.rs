@@ -58,6 +58,11 @@ pub(crate) fn are_linked(one: &Silence, other: &Silence, now: Timestamp) -> bool
     key(one, now).is_some_and(|own| key(other, now) == Some(own))
 }
 
+/// Whether a form has created the silence together with others.
+pub(crate) fn is_part(silence: &Silence, now: Timestamp) -> bool {
+    key(silence, now).is_some()
+}
+
 /// A single silence, or linked silences of which the visitor may change all or none.
 pub(crate) struct Submission {
     /// Never empty; the latest end first.
@@ -122,6 +127,19 @@ impl Submission {
 
     pub(crate) fn matcher_sets(&self) -> impl Iterator<Item = &Matchers> {
         self.parts.iter().flat_map(|part| &part.matcher_sets)
+    }
+
+    pub(crate) fn part_with(&self, matchers: &Matchers) -> Option<&Silence> {
+        let wanted = digest(matchers);
+        let has_them = |part: &&Silence| part.matcher_sets.iter().any(|set| digest(set) == wanted);
+
+        self.parts.iter().map(|part| &**part).find(has_them)
+    }
+
+    /// Whether a part had these matchers, even if that part has since expired or been separated.
+    pub(crate) fn began_with(&self, matchers: &Matchers) -> bool {
+        let wanted = digest(matchers);
+        digests(self.first()).any(|listed| listed == wanted)
     }
 
     /// Such as `Everything on worker-07`; `None` for a single silence.

@@ -228,3 +228,39 @@ fn a_responder_of_two_teams_gets_a_silence_for_each() {
         assert!(page.contains(expected), "{expected}: {page}");
     }
 }
+
+#[test]
+fn an_edit_of_linked_silences_changes_only_the_parts_of_the_visitors_team() {
+    let site = Site::start(1);
+    let admin = site.bearer("admin");
+    let ann = site
+        .anonymous()
+        .with("X-Tocsin-Proxy-Secret", PROXY_SECRET)
+        .with("X-Forwarded-User", "ann")
+        .with("X-Forwarded-Groups", "dba");
+    let fields = |length, further: &[&'static str]| {
+        let own = [("name", "team"), ("op", "="), ("value", "db"), ("length", length)];
+        let rest = [("creator", "ann"), ("comment", "disks"), ("do", "save")];
+        Vec::from_iter(
+            own.into_iter().chain(rest).chain(further.iter().map(|text| ("also", *text))),
+        )
+    };
+    let with_state = |state: &str| {
+        let all = admin.get("/api/v2/silences").json();
+        let all = all.as_array().expect("a list").iter().cloned();
+        Vec::from_iter(all.filter(|one| one["status"]["state"] == state))
+    };
+    let is_web = |silence: &serde_json::Value| silence["matchers"][0]["value"] == "web";
+
+    expect(303, admin.form("/silences/new", &fields("1h", &["team=db,node=a", "team=web"])));
+    let own = with_state("active").into_iter().find(|one| !is_web(one)).expect("a part");
+    let path = format!("/silences/{}/edit", text(&own["id"]));
+    let tomorrow = "tomorrow 9:00 to 11:00";
+
+    expect(403, ann.form(&path, &fields(tomorrow, &["team=db,node=a", "team=web,node=b"])));
+    assert_eq!(with_state("active").len(), 3);
+
+    expect(303, ann.form(&path, &fields(tomorrow, &["team=db,node=a"])));
+    assert_eq!(Vec::from_iter(with_state("active").iter().map(is_web)), [true]);
+    assert_eq!(with_state("pending").len(), 2);
+}

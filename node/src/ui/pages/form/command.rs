@@ -11,8 +11,8 @@ use crate::ui::parts::command::{arguments, shell, word};
 use crate::ui::parts::link::query;
 
 /// The command of amtool that creates the same silence. A length stays a length, since the command may be run later. Invalid
-/// values stay as they are, for amtool to refuse. The silence `replaced` is expired first.
-pub(super) fn amtool(form: &SilenceForm, replaced: Option<&str>) -> String {
+/// values stay as they are, for amtool to refuse. The `replaced` silences are expired afterwards.
+pub(super) fn amtool(form: &SilenceForm, replaced: &[&str]) -> String {
     let mut line = "amtool silence add".to_owned();
     let mut flag = |name: &str, value: &str| line += &format!(" --{name}={}", shell(value));
     if !form.creator.is_empty() {
@@ -35,8 +35,9 @@ pub(super) fn amtool(form: &SilenceForm, replaced: Option<&str>) -> String {
         let text = || shell(&format!("{}{}{}", row.name, row.op, row.value));
         compile(row).as_ref().map_or_else(text, word)
     }));
-    if let Some(id) = replaced {
-        line += &format!(" && amtool silence expire{}", arguments([shell(id)]));
+    if !replaced.is_empty() {
+        let ids = arguments(replaced.iter().copied().map(shell));
+        line += &format!(" && amtool silence expire{ids}");
     }
     line
 }
@@ -62,6 +63,11 @@ pub(super) fn curl(app: &App, form: &SilenceForm, id: Option<&str>) -> String {
         shell(&body.to_string()),
         shell(&url)
     )
+}
+
+pub(super) fn curl_expire(app: &App, id: &str) -> String {
+    let url = format!("{}/api/v2/silence/{id}", app.engine.external_url());
+    format!("curl -X DELETE {}", shell(&url))
 }
 
 pub(super) fn link(form: &SilenceForm, now: Timestamp) -> String {

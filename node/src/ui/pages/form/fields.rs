@@ -11,6 +11,7 @@ use crate::app::{App, Query};
 use crate::message::HOSTS;
 use crate::ui::parts::params::TOO_COSTLY;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope, of_typed_host};
+use crate::ui::parts::submission::is_part;
 
 /// Matchers of one form.
 pub(super) const ROWS_MAX: usize = 64;
@@ -74,7 +75,7 @@ impl SilenceForm {
         form
     }
 
-    /// Offers the host scope of a new silence whose matchers were typed, or came with a link.
+    /// Offers the host scope if the matchers were typed, came with a link, or stand for linked parts.
     pub(super) fn offer_typed_host(&mut self) {
         if !self.chosen.is_empty() || !self.further.is_empty() {
             return;
@@ -206,7 +207,7 @@ pub(super) fn read(
         form.mistakes.push(("matchers", format!("Ignored: {TOO_COSTLY}")));
     }
 
-    if current.is_none() && form.mistakes.is_empty() {
+    if current.is_none_or(|one| is_part(one, now)) && form.mistakes.is_empty() {
         form.offer_typed_host();
     }
 

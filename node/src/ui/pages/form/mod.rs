@@ -16,13 +16,14 @@ use std::sync::Arc;
 use http::{Response, StatusCode};
 use hyper::body::Incoming;
 use tocsin_core::rights::Role;
-use tocsin_core::silence::{InvalidSilence, Silence};
+use tocsin_core::silence::{InvalidSilence, Silence, State};
 use tocsin_service::web::Body;
 
 use super::silences::form as read_form;
 use crate::app::{App, HttpRequest, Query};
 use crate::engine::SilenceError;
 use crate::ui::parts::frame::{error, forbidden, not_found, see_other};
+use crate::ui::parts::submission::{Submission, is_part};
 use fields::{field_of, read};
 use save::{input, store};
 use view::show;
@@ -81,12 +82,18 @@ pub(crate) async fn post(
     }
 
     let mut scoped = form.with_scope(app);
+    let now = request.now;
+    if current.is_some_and(|one| is_part(&one, now) && one.state(now) == State::Expired) {
+        let text = "This silence has expired or been replaced. Open it again from Silences";
+        scoped.mistakes.push(("matchers", text.to_owned()));
+    }
     let Some(input) = input(&mut scoped, id, request.now) else {
         form.mistakes = scoped.mistakes;
         return show(app, request, id, form, false, StatusCode::BAD_REQUEST).await;
     };
 
-    match store(app, request, &scoped, form.scope, input).await {
+    let edited = edited(app, request, id);
+    match store(app, request, &scoped, form.scope, edited.as_ref(), input).await {
         Ok(set) => {
             let up = if id.is_some() { "../../" } else { "../" };
             let done = if id.is_some() { "updated" } else { "created" };
@@ -104,6 +111,11 @@ pub(crate) async fn post(
             show(app, request, id, form, false, status).await
         }
     }
+}
+
+/// The silence that the form edits, with its linked parts.
+fn edited(app: &App, request: &HttpRequest<'_>, id: Option<&str>) -> Option<Submission> {
+    Submission::find(app, request, id?).map(|(own, _)| own)
 }
 
 /// The page in place of a form, for a visitor who may not write silences.

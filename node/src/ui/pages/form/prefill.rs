@@ -1,5 +1,6 @@
 //! The first values of the form: from a stored silence, or from the parameters of a link.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tocsin_core::label::Labels;
@@ -14,7 +15,7 @@ use crate::app::{App, HttpRequest};
 use crate::ui::parts::cover::ChosenAlerts;
 use crate::ui::parts::params::AlertsParams;
 use crate::ui::parts::scopes::{SILENCES_MAX, Scope, as_typed_host};
-use crate::ui::parts::submission::{ANNOTATION, Submission};
+use crate::ui::parts::submission::{ANNOTATION, Submission, is_part};
 
 const LENGTH: Duration = Duration::from_secs(2 * 3600);
 
@@ -40,7 +41,7 @@ pub(super) fn form(
         let annotations = known.annotations.iter().filter(|(name, _)| *name != ANNOTATION);
         form.annotations = annotations.map(|(name, value)| (name.into(), value.into())).collect();
 
-        if !is_edit && let Some((submission, _)) = Submission::find(app, request, &known.id) {
+        if let Some((submission, _)) = Submission::find(app, request, &known.id) {
             add_parts(&submission, &mut form);
         }
         if is_edit && known.state(request.now) != State::Expired {
@@ -53,7 +54,7 @@ pub(super) fn form(
     }
 
     add_team(&request.actor.rights, &mut form);
-    if !is_edit {
+    if !is_edit || known.is_some_and(|one| is_part(one, request.now)) {
         form.offer_typed_host();
     }
 
@@ -70,7 +71,10 @@ pub(super) fn form(
 
 /// A host's silences become one typed host, so that a change applies to all of them.
 fn add_parts(submission: &Submission, form: &mut SilenceForm) {
-    let silences = Vec::from_iter(submission.matcher_sets().take(SILENCES_MAX));
+    // Once expired, the parts that an edit has replaced are linked with their successors.
+    let mut seen = BTreeSet::new();
+    let silences = submission.matcher_sets().filter(|matchers| seen.insert(matchers.to_string()));
+    let silences = Vec::from_iter(silences.take(SILENCES_MAX));
 
     if let Some(typed) = as_typed_host(&silences) {
         form.rows = typed.iter().map(row_of).collect();

@@ -19,7 +19,8 @@ use crate::message::{CRITICAL_RANK_MAX, severity_rank};
 use crate::ui::parts::cover::{ChosenAlerts, Coverage, LINES_MAX};
 use crate::ui::parts::labels::severity_class;
 use crate::ui::parts::place;
-use crate::ui::parts::scopes::Scope;
+use crate::ui::parts::scopes::{Scope, pods_in_words};
+use crate::ui::parts::submission::is_part;
 
 /// Alerts from which completions are taken, the firing ones first.
 const SAMPLED_MAX: usize = 5000;
@@ -67,7 +68,6 @@ impl Preview {
 
         let chosen = ChosenAlerts::read(app, &request.actor.rights, &form.chosen);
         preview.left_out = chosen.as_ref().map_or(0, |chosen| chosen.left_out);
-        preview.change = typed.map_or("", |typed| change(app, edited, form, &typed, request.now));
 
         let alerts = chosen.as_ref().map_or(&[][..], |chosen| &chosen.alerts);
         preview.scopes[0].label = own_label(app, alerts, &preview.scopes[0].silences);
@@ -76,6 +76,8 @@ impl Preview {
         let chosen = chosen.filter(|_| form.scope == Scope::Own);
         let current = preview.scopes.iter().find(|one| one.scope == form.scope && one.is_valid());
         preview.covers = current.map(|one| Coverage::of(app, &one.silences, chosen.as_ref()));
+        preview.change =
+            current.map_or("", |one| change(app, edited, form, &one.silences, request.now));
         preview
     }
 
@@ -124,7 +126,7 @@ pub(super) struct ScopePreview {
 impl ScopePreview {
     fn new(scope: Scope, silences: Vec<Matchers>) -> Self {
         let label = match scope {
-            Scope::Pod => "Any pod with these labels".to_owned(),
+            Scope::Pod => format!("Any pod{}", pods_in_words(&silences)),
             Scope::Own | Scope::Host => scope.in_words(&silences),
         };
         Self { scope, label, silences, ..Self::default() }
@@ -200,7 +202,12 @@ fn own_label(app: &App, chosen: &[Labels], silences: &[Matchers]) -> String {
             let names = BTreeSet::from_iter(chosen.iter().filter_map(|one| one.find("alertname")));
             let label =
                 format!("Only these {} alerts: {}", chosen.len(), listed(names.into_iter(), 2));
-            label.trim_end_matches([':', ' ']).to_owned()
+            let label = label.trim_end_matches([':', ' ']);
+
+            match place::in_words(&chosen.iter().filter_map(place::environment_of).collect()) {
+                environments if environments.is_empty() => label.to_owned(),
+                environments => format!("{label} ({environments})"),
+            }
         }
     }
 }
@@ -223,10 +230,13 @@ fn change(
     app: &App,
     id: Option<&str>,
     form: &SilenceForm,
-    matchers: &Matchers,
+    silences: &[Matchers],
     now: Timestamp,
 ) -> &'static str {
     let Some(current) = id.and_then(|id| app.engine.silence(id)) else { return "" };
+    let same = silences.iter().find(|matchers| current.matcher_sets.contains(matchers));
+    let Some(matchers) = same.or(silences.first()) else { return "" };
+
     let input = SilenceInput {
         id: current.id.clone(),
         matcher_sets: vec![matchers.iter().map(|m| raw(&row_of(m))).collect()],
@@ -240,6 +250,7 @@ fn change(
         Ok(Edit::Create { ended: Some(_), .. }) => {
             "The old silence expires now and a new one with its own ID replaces it."
         }
+        Ok(Edit::Create { ended: None, .. }) if is_part(&current, now) => "",
         Ok(Edit::Create { ended: None, .. }) => {
             "The old silence has expired. This creates a new one."
         }

@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use tocsin_core::label::Labels;
+use tocsin_core::matcher::Matchers;
 use tocsin_core::silence::{SilenceInput, check_sets};
 
 use super::fields::{ROWS_MAX, SilenceForm, further, raw, row_of};
 use crate::app::{App, HttpRequest};
 use crate::engine::{SilenceError, SilenceSet};
 use crate::ui::parts::scopes::Scope;
-use crate::ui::parts::submission::{self, ANNOTATION};
+use crate::ui::parts::submission::{self, ANNOTATION, Submission};
 
 /// The silence to store; `None` with the mistakes noted in the form.
 pub(super) fn input(
@@ -63,49 +64,63 @@ pub(super) fn input(
     })
 }
 
-/// Stores the further silences and then the form's own. After a failure, none stays in effect.
+/// Stores the form's own silence and the further ones. They take the place of all `edited` parts.
 pub(super) async fn store(
     app: &App,
     request: &HttpRequest<'_>,
     form: &SilenceForm,
     scope: Scope,
-    mut input: SilenceInput,
+    edited: Option<&Submission>,
+    input: SilenceInput,
 ) -> Result<SilenceSet, SilenceError> {
-    if let Some(mark) = mark(app, form, scope, &input.id) {
-        let own = input.annotations.iter().filter(|(name, _)| *name != ANNOTATION);
-        input.annotations = own.chain([(ANNOTATION, &*mark)]).collect();
+    let has_parts = edited.is_some_and(|edited| submission::is_part(edited.first(), request.now));
+    let old_mark = edited.and_then(|edited| edited.first().annotations.find(ANNOTATION));
+    if !has_parts && form.further.is_empty() {
+        return app.engine.set_silence_as(request.actor, marked(input, old_mark)).await;
     }
 
-    let mut stored = Vec::new();
-    let store_all = async {
-        for text in &form.further {
-            let matchers = further(app, text).iter().map(|matcher| raw(&row_of(matcher))).collect();
-            let part =
-                SilenceInput { id: "".into(), matcher_sets: vec![matchers], ..input.clone() };
-            stored.push(app.engine.set_silence_as(request.actor, part).await?.id);
-        }
-        app.engine.set_silence_as(request.actor, input).await
+    let mut silences = check_sets(&input.matcher_sets, app.engine.matcher_mode().names())?;
+    silences.extend(form.further.iter().map(|text| further(app, text)));
+
+    // With the old mark, the parts of other teams still lead to the edited parts.
+    let is_unchanged =
+        edited.is_some_and(|edited| silences.iter().all(|one| edited.began_with(one)));
+    let input = match is_unchanged || silences.len() == 1 {
+        true => marked(input, old_mark),
+        false => marked(input, Some(&submission::mark(scope, &silences))),
     };
-    let result = store_all.await;
 
-    if result.is_err() && !stored.is_empty() {
-        let ids = Vec::from_iter(stored.iter().map(|id| &**id));
-        app.engine.expire_silences_as(request.actor, &ids).await?;
-    }
-    result
+    let part = |(id, matchers): (&str, &Matchers)| SilenceInput {
+        id: id.into(),
+        matcher_sets: vec![matchers.iter().map(|matcher| raw(&row_of(matcher))).collect()],
+        ..input.clone()
+    };
+    let inputs = with_ids(&silences, edited).into_iter().map(part).collect();
+
+    let old = edited.map(Submission::ids).unwrap_or_default();
+    app.engine.replace_silences_as(request.actor, &old, inputs).await
 }
 
-/// Links several new silences. An edited part keeps its mark, so the others still lead to it.
-fn mark(app: &App, form: &SilenceForm, scope: Scope, edited: &str) -> Option<String> {
-    if !edited.is_empty() {
-        return app.engine.silence(edited)?.annotations.find(ANNOTATION).map(str::to_owned);
-    }
-    if form.further.is_empty() {
-        return None;
-    }
+/// Each silence with the ID of the part that has its matchers, or else with an empty ID. Leaves out
+/// the parts that have expired or been separated while the form was open.
+fn with_ids<'a>(
+    silences: &'a [Matchers],
+    edited: Option<&'a Submission>,
+) -> Vec<(&'a str, &'a Matchers)> {
+    let mut taken = BTreeSet::new();
+    let with_id = |matchers| match edited.and_then(|edited| edited.part_with(matchers)) {
+        Some(part) => taken.insert(&part.id).then_some((&*part.id, matchers)),
+        None if edited.is_some_and(|edited| edited.began_with(matchers)) => None,
+        None => Some(("", matchers)),
+    };
 
-    let rows = Vec::from_iter(form.rows.iter().map(raw));
-    let mut silences = check_sets(&[rows], app.engine.matcher_mode().names()).ok()?;
-    silences.extend(form.further.iter().map(|text| further(app, text)));
-    Some(submission::mark(scope, &silences))
+    silences.iter().filter_map(with_id).collect()
+}
+
+fn marked(mut input: SilenceInput, mark: Option<&str>) -> SilenceInput {
+    if let Some(mark) = mark {
+        let own = input.annotations.iter().filter(|(name, _)| *name != ANNOTATION);
+        input.annotations = own.chain([(ANNOTATION, mark)]).collect();
+    }
+    input
 }

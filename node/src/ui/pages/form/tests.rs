@@ -77,9 +77,9 @@ fn amtool_gets_times_that_it_can_read() {
     ] {
         let form = sent(&format!("{fields}&comment=why&name=a&op=%3D&value=b"));
         let line = format!("amtool silence add --comment=why {expected} a=b");
-        assert_eq!(amtool(&form, None), line);
+        assert_eq!(amtool(&form, &[]), line);
         let both = format!("{line} && amtool silence expire old");
-        assert_eq!(amtool(&form, Some("old")), both);
+        assert_eq!(amtool(&form, &["old"]), both);
     }
 }
 

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use askama::Template;
 use http::{Response, StatusCode};
-use jiff::Timestamp;
 use tocsin_core::silence::State;
 use tocsin_core::time::natural;
 use tocsin_service::web::Body;
 
-use super::command::{amtool, curl, link};
+use super::command::{amtool, curl, curl_expire, link};
 use super::fields::{MatcherRow, SilenceForm, field_of};
 use super::preview::Preview;
 use crate::app::{App, HttpRequest};
 use crate::ui::parts::frame::{Frame, page_with};
 use crate::ui::parts::scopes::Scope;
+use crate::ui::parts::submission::Submission;
 
 /// Buttons for lengths: text and value.
 const QUICK: [(&str, &str); 6] = [
@@ -70,12 +70,19 @@ pub(super) async fn show(
         form.rows.push(MatcherRow { op: "=".to_owned(), ..MatcherRow::default() });
     }
 
-    let mut amtool_lines = vec![amtool(&scoped, id.filter(|id| is_running(app, id, request.now)))];
-    let mut curl_lines = vec![curl(app, &scoped, id)];
-    for further in scoped.further_forms(app) {
-        amtool_lines.push(amtool(&further, None));
-        curl_lines.push(curl(app, &further, None));
-    }
+    let edited = super::edited(app, request, id);
+    let old = edited.as_ref().map(Submission::ids).unwrap_or_default();
+    let is_running = |edited: &Submission| edited.first().state(request.now) != State::Expired;
+    let replaced = if edited.as_ref().is_some_and(is_running) { &old[..] } else { &[] };
+
+    let further = scoped.further_forms(app);
+    let mut amtool_lines = Vec::from_iter(further.iter().map(|form| amtool(form, &[])));
+    amtool_lines.push(amtool(&scoped, replaced));
+
+    // A post can edit only one silence.
+    let mut curl_lines = vec![curl(app, &scoped, id.filter(|_| old.len() == 1))];
+    curl_lines.extend(further.iter().map(|form| curl(app, form, None)));
+    curl_lines.extend(replaced.iter().filter(|_| old.len() > 1).map(|id| curl_expire(app, id)));
 
     let rules = app.engine.options().silence_rules();
     let is_allowed =
@@ -94,8 +101,4 @@ pub(super) async fn show(
         form,
     };
     page_with(request, status, &page)
-}
-
-fn is_running(app: &App, id: &str, now: Timestamp) -> bool {
-    app.engine.silence(id).is_some_and(|silence| silence.state(now) != State::Expired)
 }

@@ -268,13 +268,13 @@
   };
   const found = () => { since = undefined; $('#lost')?.remove(); };
   const alive = () => { heard = Date.now(); };
-  /** The stream is silent. A proxy may keep it back, so a request tells whether the node is gone. */
+  /** The stream is silent. Either the node is gone, or a proxy buffers the stream and the page must poll. */
   const probe = async () => {
     gap = true;
     try {
       const address = new URL(`${document.body.dataset.root}-/healthy`, document.baseURI);
       const { status } = await fetch(address, { signal: AbortSignal.timeout(1000), cache: 'no-store' });
-      if (status >= 500) lost(); else if (since) refresh();
+      if (status >= 500) lost(); else refresh();
     } catch { lost(); }
   };
   const listen = () => {
@@ -378,7 +378,14 @@
     document.addEventListener('click', (event) => {
       const link = event.target.closest?.('a');
       const chip = event.target.closest?.('button.chip');
-      if (chip && (event.altKey || event.shiftKey)) chip.value = chip.value.replace(/^("(?:[^"\\]|\\.)*"|[^=]*)=/, '$1!=');
+      const meant = (matcher) => (event.altKey || event.shiftKey ? matcher.replace(/^("(?:[^"\\]|\\.)*"|[^=]*)=/, '$1!=') : matcher);
+      if (chip) chip.value = meant(chip.value);
+      // A heading opens and closes its group, so its labels cannot be buttons.
+      const heading = event.target.closest?.('.group[open] [data-filter]');
+      if (heading) {
+        event.preventDefault();
+        visit(query($('#filters'), { name: 'filter', value: meant(heading.dataset.filter) }));
+      }
       const drop = event.target.closest?.('[data-drop]');
       if (drop) keep(views().filter((_, at) => at !== Number(drop.dataset.drop)));
       const lines = event.target.closest?.('[data-lines]');
