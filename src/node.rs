@@ -189,7 +189,8 @@ fn exit_text(error: &NodeError) -> String {
     let NodeError::Config(ReloadError::Config(mistakes)) = error else { return causes(error) };
 
     say(&format!("{mistakes}\n"));
-    "error loading configuration file: see the mistakes above".to_owned()
+    let file = mistakes.iter().next().map_or("", |first| &first.file);
+    format!("error loading configuration file {file}: see the mistakes above")
 }
 
 /// As many open connections as the system allows at all; the soft limit is meant for older programs.

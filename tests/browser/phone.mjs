@@ -55,7 +55,7 @@ async function checkHostSilence(page, script) {
 
   const scopes = page.locator('.scopes label');
   await scopes.first().waitFor();
-  assert.deepEqual(await scopes.allInnerTexts(), ['Only HostSlow worker-07', 'Everything on worker-07 (prod-eu-1)']);
+  assert.deepEqual(await scopes.allInnerTexts(), ['Only HostSlow worker-07, /var/lib/postgresql, shop, prod-eu-1', 'Everything on worker-07 (prod-eu-1)']);
   assert.ok(await page.locator('[name=scope][value=own]').isChecked());
   await assertAbove(page, '[value=save]', PHONE.height - await page.evaluate(() => scrollY));
 

@@ -37,7 +37,7 @@ async function openForm(page, alerts, pod) {
 
 async function checkScopes(page, alerts) {
   await openForm(page, alerts, nodeDown.pod);
-  assert.deepEqual(await texts(page, '.scopes label'), ['Only NodeStoppedReporting mx-03', 'Everything on mx-03 (prod-north)']);
+  assert.deepEqual(await texts(page, '.scopes label'), ['Only NodeStoppedReporting mx-03, monitoring, prod-north', 'Everything on mx-03 (prod-north)']);
   assert.ok(await page.locator('[value=own]').isChecked());
 
   const bottom = await page.locator('[value=save]').evaluate((button) => button.getBoundingClientRect().bottom + scrollY);
@@ -74,7 +74,7 @@ async function checkReplacedPod(page, alerts) {
 
   await fetch(`${base}/api/v2/silence/${page.url().match(/[0-9a-f-]{36}/)[0]}`, { method: 'DELETE' });
   await page.reload();
-  assert.match(await page.locator('#muted').innerText(), /Has muted 1 alert\s+PodRestartsOften relay-d\s+This list may be incomplete/);
+  assert.match(await page.locator('#muted').innerText(), /Has muted 1 alert\s+PodRestartsOften relay-d, mail, prod-north\s+This list may be incomplete/);
 }
 
 await test(async (t) => {

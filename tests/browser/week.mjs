@@ -124,7 +124,7 @@ await test(async (t) => {
     await checkNoisiest(page);
 
     await open(page, '/alerts');
-    assert.ok((await texts(page, '.gist .lead')).includes('A deployment lacks replicas. · namespace=shop'));
+    assert.match(await page.locator('summary:has-text("A deployment lacks replicas.") .named .chip').last().innerText(), /shop$/);
     assert.match(await page.locator('.group:has-text("KubeJobFailed") .place').innerText(), /backup-2938/);
     await t.close(page);
   }
