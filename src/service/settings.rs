@@ -1,6 +1,7 @@
 //! A service's final flags, the files that they name, and the addresses at which it listens.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::Path;
 
 use tocsin_lb::config::{BindOptions, Config};
@@ -34,6 +35,8 @@ pub(crate) struct Listener {
     /// `localhost` for a listener on all addresses. An IPv6 address has brackets.
     pub host: String,
     pub port: u16,
+    /// Whether only this host can connect.
+    pub is_loopback: bool,
     /// Without slashes at its ends.
     pub prefix: String,
     /// A guess if the caller may not read `web.yml`.
@@ -133,13 +136,24 @@ impl Listener {
     /// `None` unless the address ends with a port.
     pub(crate) fn at(purpose: Purpose, address: &str, has_tls: bool) -> Option<Self> {
         let (host, port) = address.rsplit_once(':')?;
-        let host = match host.trim_matches(['[', ']']) {
+        let host = host.trim_matches(['[', ']']);
+        let is_loopback =
+            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+
+        let host = match host {
             "" | "*" | "0.0.0.0" | "::" => "localhost".to_owned(),
             ipv6 if ipv6.contains(':') => format!("[{ipv6}]"),
             host => host.to_owned(),
         };
 
-        Some(Self { purpose, host, port: port.parse().ok()?, prefix: String::new(), has_tls })
+        Some(Self {
+            purpose,
+            host,
+            port: port.parse().ok()?,
+            is_loopback,
+            prefix: String::new(),
+            has_tls,
+        })
     }
 
     pub(crate) fn url(&self) -> String {

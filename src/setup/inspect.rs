@@ -46,7 +46,8 @@ impl Inspection {
 
     pub(super) fn ports(&self) -> Result<String> {
         let listeners = Settings::of(&self.service, self.overlay.as_deref())?.listeners()?;
-        Ok(listeners.iter().map(|listener| format!("{}\n", listener.port)).collect())
+        let reachable = listeners.iter().filter(|listener| !listener.is_loopback);
+        Ok(reachable.map(|listener| format!("{}\n", listener.port)).collect())
     }
 }
 

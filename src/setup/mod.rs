@@ -28,7 +28,7 @@ pub(crate) enum Command {
     Describe(Service),
     /// Print a service's flags, variables and web settings as JSON, secrets included
     Inspect(inspect::Inspection),
-    /// Print the ports on which a service listens, one on each line
+    /// Print the ports on which a service listens for other hosts, one on each line
     Ports(inspect::Inspection),
     /// Print lb.yml with its backends replaced by the JSON on standard input
     Backends {

@@ -256,6 +256,71 @@ fn a_restricted_service_is_not_opened_to_everybody() {
 }
 
 #[test]
+fn a_later_run_opens_no_port_unless_an_open_service_moves() {
+    const OPEN: &str = "9093/tcp\n9094/tcp\n";
+    const LOCAL: &str = "from 127.0.0.1 to any port 9093\n9094/tcp\n";
+
+    // The rules before the later run, its option, a line of its output, and the rules that it adds.
+    for (rules, option, expected, added) in [
+        ("", ["--node-id", "renamed"], "warning=port_stays_closed", ""),
+        (LOCAL, ["--node-id", "renamed"], "warning=port_stays_closed", ""),
+        ("", ["--listen-port", "9193"], "warning=port_stays_closed", ""),
+        (OPEN, ["--listen-port", "9193"], "firewall=9193,any", "9193/tcp\n"),
+        ("9093/tcp\n", ["--listen-port", "9193"], "error=firewall_blocks_port", ""),
+        ("9093/tcp\n", ["--cluster-port", "9194"], "warning=port_stays_closed", ""),
+    ] {
+        let host = Host::debian();
+        host.succeeds(&["--no-start", "--firewall", "none"]);
+        std::fs::write(host.path("ufw"), rules).expect("writable");
+
+        let output = host.run(&["--no-start", option[0], option[1]]);
+        let said = text(&output);
+        let is_refused = expected.starts_with("error");
+        assert!(said.lines().any(|line| line == expected), "{said}");
+        assert_eq!(output.status.success(), !is_refused, "{said}");
+        assert_eq!(host.read(FLAGS_FILE).contains(option[1]), !is_refused, "{said}");
+
+        let after = std::fs::read_to_string(host.path("ufw")).expect("rules");
+        assert_eq!(after, format!("{rules}{added}"), "{said}");
+        assert!(!added.is_empty() || said.contains("--allow-from NETWORK"), "{said}");
+    }
+}
+
+#[test]
+fn the_first_run_for_another_role_opens_its_ports() {
+    let host = Host::debian();
+    host.succeeds(&["--no-start", "--firewall", "none", "--listen-port", "9193"]);
+
+    let said = host.succeeds(&["lb", "--no-start", "--peers", "127.0.0.1:9193"]);
+    assert!(said.contains("firewall=9093,any\n"), "{said}");
+}
+
+#[test]
+fn a_remembered_network_still_admits_a_new_peer() {
+    let host = Host::debian();
+    host.succeeds(&["--no-start", "--allow-from", "198.51.100.0/24"]);
+
+    let said = host.succeeds(&["--no-start", "--cluster-peers", "203.0.113.11"]);
+    assert!(said.contains("firewall=9094,203.0.113.11\n") && !said.contains(",any\n"), "{said}");
+}
+
+#[test]
+fn a_zone_with_its_own_sources_is_named() {
+    let host = Host::new("ID=rocky\nVERSION_ID=\"9.4\"\n", "dnf", "firewall-cmd");
+    host.stub(
+        "firewall-cmd",
+        "#!/bin/sh\ncase $* in --state) echo running ;; --get-*) echo public ;;\n\
+         *--list-all-zones) printf 'internal\\n  sources: 203.0.113.0/24\\npublic\\n' ;;\n\
+         *) exit 1 ;; esac\n",
+    );
+
+    let said = host.succeeds(&["--dry-run"]);
+    assert!(said.contains("--zone=internal --add-port=9094/tcp"), "{said}");
+    assert!(said.contains("warning=firewall_restricts_port"), "{said}");
+    assert!(!said.contains("open to everybody"), "{said}");
+}
+
+#[test]
 fn a_flags_file_of_the_first_release_is_accepted() {
     let host = Host::debian();
     host.put(FLAGS_FILE, "export https_proxy=hunter2\nARGS=--cluster.peer=127.0.0.2:1,127.0.0.3\n");

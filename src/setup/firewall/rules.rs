@@ -1,53 +1,31 @@
-//! Decides which rules a TCP port needs. Without `--allow-from`, only a port that no rule of ufw
-//! or firewalld covers is opened.
+//! Reads the rules of ufw and firewalld that apply to a port.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::{Result, output, print, warn, warn_at_end};
+use super::Query;
+use crate::setup::Result;
 use crate::unit;
 
-const EVERYBODY: &str = "any";
+pub(super) const EVERYBODY: &str = "any";
 /// The source of a rule for one interface or destination, whose senders are not known.
 const UNKNOWN: &str = "unknown";
 /// Zones that other programs create for this host's own guests.
 const GUEST_ZONES: [&str; 4] = ["docker", "libvirt", "libvirt-routed", "nm-shared"];
-
-#[derive(Clone, Debug, clap::Args)]
-pub(crate) struct Query {
-    /// The active firewall
-    #[arg(value_parser = ["ufw", "firewalld", "none"])]
-    firewall: String,
-    /// The TCP port
-    port: u16,
-    /// The addresses that must reach the port
-    peers: Vec<String>,
-    /// firewalld's zone of the interface that leads to the peers
-    #[arg(long, default_value = "public")]
-    zone: String,
-    /// The networks to allow, separated by spaces
-    #[arg(long, value_name = "CIDRS", default_value = "")]
-    allow_from: String,
-    /// The ports of the service before this run. Unless all are open to everybody, no port is
-    /// opened to everybody
-    #[arg(long, value_name = "PORT", num_args = 0..)]
-    ports_before: Vec<u16>,
-    /// The ports of the service after this run
-    #[arg(long, value_name = "PORT", num_args = 0..)]
-    ports_after: Vec<u16>,
-}
+/// Zones whose sources are meant to be blocked.
+const BAN_ZONES: [&str; 2] = ["block", "drop"];
 
 /// A rule that applies to connections from other hosts to the port.
-struct Rule {
-    admits: bool,
+pub(super) struct Rule {
+    pub(super) admits: bool,
     source: String,
     /// The text of the rule, if the rule names no port.
-    portless: Option<String>,
+    pub(super) portless: Option<String>,
 }
 
 impl Rule {
     /// A denial without a port, such as a ban by fail2ban, is no decision about the service.
-    fn covers_port(&self) -> bool {
+    pub(super) fn covers_port(&self) -> bool {
         self.admits || self.portless.is_none()
     }
 }
@@ -56,154 +34,6 @@ impl Rule {
 type Ask<'a> = &'a dyn Fn(&[&str]) -> Result<String>;
 
 impl Query {
-    pub(super) fn answer(&self) -> Result<String> {
-        let rules = self.rules()?;
-        let would_open = self.allow_from.trim().is_empty() && !rules.iter().any(Rule::covers_port);
-        if would_open && self.was_restricted()? {
-            return self.keep_closed().map(|()| String::new());
-        }
-
-        let sources = self.sources(&rules);
-        self.warn_of_denials(&rules, &sources);
-        Ok(sources.iter().map(|source| format!("{source}\n")).collect())
-    }
-
-    fn rules(&self) -> Result<Vec<Rule>> {
-        match self.firewall.as_str() {
-            "ufw" => self.ufw_rules(&|words| output("ufw", words)),
-            "firewalld" => self.firewalld_rules(&|words| output("firewall-cmd", words)),
-            _ => Ok(Vec::new()),
-        }
-    }
-
-    fn was_restricted(&self) -> Result<bool> {
-        if self.firewall == "none" {
-            return Ok(false);
-        }
-
-        for &port in &self.ports_before {
-            if !admit(&Self { port, ..self.clone() }.rules()?, EVERYBODY) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Fails if the port replaces another one, because the clients would be shut out.
-    fn keep_closed(&self) -> Result<()> {
-        const HINT: &str = "add a firewall rule, or add --allow-from to tocsin_setup_options";
-
-        let port = self.port;
-        let loses_port = self.ports_before.iter().any(|old| !self.ports_after.contains(old));
-        if loses_port && !self.ports_before.contains(&port) {
-            print("error=firewall_blocks_port\n")?;
-            return Err(format!(
-                "the firewall is restricted, and blocks the new port {port}; {HINT}"
-            ));
-        }
-
-        let text = format!("port {port} stays closed; to open the port, {HINT}");
-        warn_at_end("port_stays_closed", &text);
-        Ok(())
-    }
-
-    fn sources(&self, rules: &[Rule]) -> Vec<&str> {
-        let port = self.port;
-        let is_open = admit(rules, EVERYBODY);
-        let mut sources = Vec::from_iter(self.allow_from.split_whitespace());
-
-        if !sources.is_empty() {
-            // The rule may be the operator's own, so it is not removed.
-            if is_open {
-                warn(&format!(
-                    "an existing firewall rule keeps port {port} open to everybody; remove it, \
-                     for example with: {}",
-                    self.command_to_close()
-                ));
-            }
-            sources.extend(self.peers.iter().map(String::as_str));
-            return sources;
-        }
-
-        let covering = Vec::from_iter(rules.iter().filter(|rule| rule.covers_port()));
-        let portless: Option<BTreeSet<&str>> =
-            covering.iter().map(|rule| rule.portless.as_deref()).collect();
-
-        if is_open || covering.is_empty() {
-            if is_open || obstacle(rules, EVERYBODY).is_none() {
-                warn(&format!(
-                    "port {port} is open to everybody; use --allow-from to restrict access"
-                ));
-            }
-        } else if let Some(texts) = portless {
-            let text = format!(
-                "port {port} accepts only the clients of `{}`; to admit others, such as \
-                 Prometheus or a balancer, run the setup with --allow-from NETWORK",
-                Vec::from_iter(texts).join("`, `")
-            );
-            warn_at_end("firewall_restricts_port", &text);
-        } else {
-            warn(&format!(
-                "port {port} already has firewall rules, which were left unchanged; use \
-                 --allow-from to allow more clients"
-            ));
-        }
-        if covering.is_empty() {
-            return vec![EVERYBODY];
-        }
-
-        for peer in self.peers.iter().filter(|peer| !admit(rules, peer)) {
-            let command = self.command_to_admit(peer);
-            warn(&format!(
-                "found no firewall rule that allows the peer {peer}; to allow it, run: {command}"
-            ));
-        }
-        Vec::new()
-    }
-
-    /// An existing denial takes precedence over a new rule.
-    fn warn_of_denials(&self, rules: &[Rule], sources: &[&str]) {
-        if sources.is_empty() {
-            return;
-        }
-
-        let clients = sources.iter().copied().chain(self.peers.iter().map(String::as_str));
-        let denials = clients.filter_map(|client| obstacle(rules, client));
-        for denial in BTreeSet::from_iter(denials.map(|rule| rule.portless.as_ref())) {
-            let rule = denial.map_or("an existing denial".to_owned(), |text| format!("`{text}`"));
-            let text = format!(
-                "{rule} precedes the new rule for port {}, and may block its clients; if so, \
-                 remove the denial or put an allowance before it",
-                self.port
-            );
-            warn_at_end("firewall_restricts_port", &text);
-        }
-    }
-
-    fn command_to_close(&self) -> String {
-        match self.firewall.as_str() {
-            "ufw" => format!("ufw delete allow {}/tcp", self.port),
-            _ => self.firewalld_command(&format!("--remove-port={}/tcp", self.port)),
-        }
-    }
-
-    fn command_to_admit(&self, peer: &str) -> String {
-        let port = self.port;
-        let family = if peer.contains(':') { "ipv6" } else { "ipv4" };
-
-        match self.firewall.as_str() {
-            "ufw" => format!("ufw allow from {peer} to any port {port} proto tcp"),
-            _ => self.firewalld_command(&format!(
-                "--add-rich-rule='rule family={family} source address={peer} \
-                 port port={port} protocol=tcp accept'"
-            )),
-        }
-    }
-
-    fn firewalld_command(&self, change: &str) -> String {
-        format!("firewall-cmd --permanent --zone={} {change} && firewall-cmd --reload", self.zone)
-    }
-
     /// Whether a list such as `22/tcp 80,9000:9100/tcp 1-5/udp 53` has the port.
     fn is_in(&self, list: &str) -> bool {
         let entries = list.split_whitespace().map(|it| it.split_once('/').unwrap_or((it, "tcp")));
@@ -217,7 +47,7 @@ impl Query {
     }
 
     /// Source: ufw(8), "Rule syntax".
-    fn ufw_rules(&self, ask: Ask<'_>) -> Result<Vec<Rule>> {
+    pub(super) fn ufw_rules(&self, ask: Ask<'_>) -> Result<Vec<Rule>> {
         let mut rules = Vec::new();
         for line in ask(&["show", "added"])?.lines().filter_map(|line| line.strip_prefix("ufw ")) {
             rules.extend(self.ufw_rule(line, ask)?);
@@ -284,15 +114,11 @@ impl Query {
     }
 
     /// The runtime and permanent rules of all zones in use.
-    fn firewalld_rules(&self, ask: Ask<'_>) -> Result<Vec<Rule>> {
-        let listings = ask(&["--list-all-zones"])? + &ask(&["--permanent", "--list-all-zones"])?;
-        let lines = Vec::from_iter(listings.lines().filter(|line| !line.trim().is_empty()));
-        let zones = lines.chunk_by(|_, next| next.starts_with([' ', '\t']));
-
+    pub(super) fn firewalld_rules(&self, ask: Ask<'_>) -> Result<Vec<Rule>> {
         // A zone's runtime listing comes first, and alone has NetworkManager's interfaces.
         let mut used = BTreeSet::from([self.zone.clone()]);
         let mut rules = Vec::new();
-        for listing in zones.map(|lines| lines.join("\n")) {
+        for listing in zones(ask)? {
             let name = listing.split_whitespace().next().unwrap_or_default();
             let remote =
                 |key| field(&listing, key).split_whitespace().filter(|it| !is_loopback(it));
@@ -311,6 +137,41 @@ impl Query {
         // firewalld applies denials first.
         rules.sort_by_key(|rule| rule.admits);
         Ok(rules)
+    }
+
+    /// Zones that take clients by their source address, and do not admit the port. Rules in the
+    /// interface's zone do not apply to those clients.
+    pub(super) fn closed_source_zones(&self, ask: Ask<'_>) -> Result<BTreeSet<String>> {
+        let mut closed = BTreeSet::new();
+
+        for listing in zones(ask)? {
+            let name = listing.split_whitespace().next().unwrap_or_default();
+            let mut sources = field(&listing, "sources").split_whitespace();
+            let has_clients = sources.any(|source| !is_loopback(source) && self.may_admit(source));
+            let is_exempt =
+                name == self.zone || BAN_ZONES.contains(&name) || GUEST_ZONES.contains(&name);
+
+            if has_clients
+                && !is_exempt
+                && !self.zone_rules(&listing, &[UNKNOWN], ask)?.iter().any(|rule| rule.admits)
+            {
+                closed.insert(name.to_owned());
+            }
+        }
+        Ok(closed)
+    }
+
+    /// Whether this run means to admit any host of a zone's source, which may also be an IP set.
+    fn may_admit(&self, source: &str) -> bool {
+        let overlaps = |client: &str| {
+            contains(source, address_of(client)) || contains(client, address_of(source))
+        };
+        let mut clients =
+            self.allow_from.split_whitespace().chain(self.peers.iter().map(|it| &**it));
+
+        self.allow_from.trim().is_empty()
+            || address_of(source).parse::<IpAddr>().is_err()
+            || clients.any(overlaps)
     }
 
     fn zone_rules(&self, listing: &str, sources: &[&str], ask: Ask<'_>) -> Result<Vec<Rule>> {
@@ -379,6 +240,19 @@ impl Query {
     }
 }
 
+/// The listings of all zones: the runtime ones, and then the permanent ones.
+fn zones(ask: Ask<'_>) -> Result<Vec<String>> {
+    let listings = ask(&["--list-all-zones"])? + &ask(&["--permanent", "--list-all-zones"])?;
+    let lines = Vec::from_iter(listings.lines().filter(|line| !line.trim().is_empty()));
+
+    let zones = lines.chunk_by(|_, next| next.starts_with([' ', '\t']));
+    Ok(zones.map(|lines| lines.join("\n")).collect())
+}
+
+fn address_of(network: &str) -> &str {
+    network.split('/').next().unwrap_or_default()
+}
+
 /// Whether a word of a ufw rule is no profile, whose name may also begin with a digit.
 fn is_port_list(word: &str) -> bool {
     let ports = word.split('/').next().unwrap_or_default();
@@ -393,17 +267,16 @@ fn field<'a>(listing: &'a str, name: &str) -> &'a str {
 
 /// Whether an interface, address or network is only this host's own.
 fn is_loopback(word: &str) -> bool {
-    let address = word.split('/').next().unwrap_or_default();
-    word == "lo" || address.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    word == "lo" || address_of(word).parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 /// The first rule that matches the address decides.
-fn admit(rules: &[Rule], address: &str) -> bool {
+pub(super) fn admit(rules: &[Rule], address: &str) -> bool {
     rules.iter().find(|rule| contains(&rule.source, address)).is_some_and(|rule| rule.admits)
 }
 
 /// A denial that matches the address first, or may do so.
-fn obstacle<'a>(rules: &'a [Rule], address: &str) -> Option<&'a Rule> {
+pub(super) fn obstacle<'a>(rules: &'a [Rule], address: &str) -> Option<&'a Rule> {
     let may_match =
         |rule: &&Rule| contains(&rule.source, address) || (!rule.admits && rule.source == UNKNOWN);
     rules.iter().find(may_match).filter(|rule| !rule.admits)
@@ -437,7 +310,7 @@ mod tests {
             peers: Vec::new(),
             zone: "public".into(),
             allow_from: String::new(),
-            ports_before: Vec::new(),
+            ports_before: None,
             ports_after: Vec::new(),
         }
     }
@@ -514,6 +387,28 @@ mod tests {
                 _ => Ok(String::new()),
             });
             assert_eq!(summary(&rules.unwrap()), expected, "{lines}");
+        }
+    }
+
+    #[test]
+    fn a_zone_with_sources_is_closed_unless_it_has_the_port_or_no_clients() {
+        for (zone, allow_from, is_closed) in [
+            ("internal\n  sources: 10.0.0.0/24", "", true),
+            ("internal\n  sources: 10.0.0.0/24", "10.0.0.0/8", true),
+            ("internal\n  sources: 10.0.0.0/24", "10.0.0.7", true),
+            ("internal\n  sources: ipset:servers", "10.0.0.7", true),
+            ("internal\n  sources: 10.0.0.0/24", "192.0.2.0/24", false),
+            ("internal\n  sources: 10.0.0.0/24\n  ports: 9094/tcp", "", false),
+            ("trusted\n  target: ACCEPT\n  sources: 10.0.0.0/24", "", false),
+            ("internal\n  interfaces: eth1\n  sources: ", "", false),
+            ("drop\n  sources: 10.0.0.0/24", "", false),
+            ("  sources: 10.0.0.0/24", "", false),
+        ] {
+            let query = Query { allow_from: allow_from.to_owned(), ..query() };
+            let closed = query.closed_source_zones(&|_| Ok(format!("public\n{zone}\n"))).unwrap();
+
+            assert_eq!(closed.contains("internal"), is_closed, "{zone}, {allow_from}");
+            assert_eq!(closed.len(), usize::from(is_closed), "{zone}, {allow_from}");
         }
     }
 }
