@@ -18,7 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::cli::NodeFlags;
+use crate::cli::{NodeFlags, has_unused_data_mount};
 use crate::{causes, fail, logging, say};
 
 /// Runs a node until it is told to stop.
@@ -35,6 +35,14 @@ pub(crate) fn run(flags: &NodeFlags) -> ExitCode {
     let [config_file, storage_path] = [&options.config_file, &options.storage_path]
         .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
     info!(config_file = %config_file.display(), storage_path = %storage_path.display(), "paths in use");
+    if has_unused_data_mount(&storage_path) {
+        warn!(
+            storage_path = %storage_path.display(),
+            "the mount at /data does not hold the node's data; to keep the data when the container \
+             is removed, make sure that the storage path is on a volume"
+        );
+    }
+
     info!(budget = %options.memory, "memory budget in use");
     for feature in flags.feature_names() {
         warn!(feature, "feature enabled by flag");

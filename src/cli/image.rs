@@ -4,21 +4,20 @@
 use std::path::Path;
 
 use clap::Command;
+use rustix::fs::Access;
 use tocsin_service::optional;
 
 /// Set by the image.
 const MARKER: &str = "TOCSIN_IN_IMAGE";
+const DATA: &str = "/data";
 
 /// Changes nothing outside the image. Flags and variables still override the defaults.
 pub(super) fn with_defaults(command: Command, has_flags: bool) -> Command {
-    if std::env::var_os(MARKER).is_none() {
-        return command;
-    }
-
-    let mounts = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
+    let Some(mounts) = mounts() else { return command };
     let container = Container {
         has_flags,
-        mounts: &String::from_utf8_lossy(&mounts),
+        mounts: &mounts,
+        is_data_writable: rustix::fs::access(DATA, Access::WRITE_OK).is_ok(),
         exists: &|path| optional::may_exist(Path::new(path)),
     };
 
@@ -31,12 +30,30 @@ pub(super) fn with_defaults(command: Command, has_flags: bool) -> Command {
     })
 }
 
+/// Whether this is the image, and has a mount at `/data` that does not hold the absolute `storage`.
+pub(crate) fn has_unused_data_mount(storage: &Path) -> bool {
+    !storage.starts_with(DATA) && mounts().is_some_and(|mounts| is_mounted(&mounts, DATA))
+}
+
+/// The text of `/proc/self/mountinfo`; `None` outside the image.
+fn mounts() -> Option<String> {
+    std::env::var_os(MARKER)?;
+
+    let mounts = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
+    Some(String::from_utf8_lossy(&mounts).into_owned())
+}
+
+/// A line's fifth field is the mount point.
+fn is_mounted(mounts: &str, path: &str) -> bool {
+    mounts.lines().any(|line| line.split(' ').nth(4) == Some(path))
+}
+
 struct Container<'a> {
     /// In Alertmanager's image, any flag replaces the default command and its two paths. The
     /// program's own relative defaults then apply.
     has_flags: bool,
-    /// `/proc/self/mountinfo`, whose fifth field is the mount point.
     mounts: &'a str,
+    is_data_writable: bool,
     exists: &'a dyn Fn(&str) -> bool,
 }
 
@@ -49,23 +66,25 @@ impl Container<'_> {
         let found = candidates.into_iter().flatten().find(|path| (self.exists)(path));
 
         // A restore must write the file where it outlives the container.
-        found.unwrap_or(if self.is_mounted("/etc/tocsin") { OWN } else { UPSTREAM })
+        found.unwrap_or(if is_mounted(self.mounts, "/etc/tocsin") { OWN } else { UPSTREAM })
     }
 
     /// Existing state wins, so that a node's first flag leaves nothing behind, and so that a backup
     /// need not know the node's flags.
     fn storage(&self) -> &'static str {
-        if self.is_mounted("/data") {
-            return "/data";
-        }
-
         let upstream = if self.has_flags { "data/" } else { "/alertmanager" };
-        let mut candidates = ["/data", upstream, "/alertmanager", "/alertmanager/data"].into_iter();
-        candidates.find(|path| (self.exists)(&format!("{path}/tocsin"))).unwrap_or(upstream)
-    }
+        let others = ["/alertmanager", "/alertmanager/data"];
+        let with = |first: [&'static str; 2], files: &[&str]| {
+            let has =
+                |path: &&str| files.iter().any(|file| (self.exists)(&format!("{path}/{file}")));
+            first.into_iter().chain(others).find(has)
+        };
 
-    fn is_mounted(&self, path: &str) -> bool {
-        self.mounts.lines().any(|line| line.split(' ').nth(4) == Some(path))
+        // Many services mount a volume at /data that Alertmanager has never used.
+        let is_data_usable = is_mounted(self.mounts, DATA) && self.is_data_writable;
+        with([DATA, upstream], &["tocsin"])
+            .or_else(|| with([upstream, DATA], &["silences", "nflog"]))
+            .unwrap_or(if is_data_usable { DATA } else { upstream })
     }
 }
 
@@ -77,7 +96,8 @@ mod tests {
     fn paths(has_flags: bool, mount: &str, files: &[&str]) -> (&'static str, &'static str) {
         let container = Container {
             has_flags,
-            mounts: &format!("7 1 8:1 /data {mount} rw - ext4 /dev/sda1 rw"),
+            mounts: &format!("7 1 8:1 /data {mount} - ext4 /dev/sda1 rw"),
+            is_data_writable: !mount.ends_with(" ro"),
             exists: &|path| files.contains(&path),
         };
         (container.config_file(), container.storage())
@@ -99,8 +119,22 @@ mod tests {
     }
 
     #[test]
-    fn a_mount_at_data_wins_even_if_it_is_empty() {
-        assert_eq!(paths(true, "/data", &["/alertmanager/tocsin"]).1, "/data");
+    fn state_wins_over_a_mount_at_data_and_own_state_over_alertmanagers() {
+        for (files, expected) in [
+            (&["/alertmanager/tocsin", "/data/tocsin"][..], "/data"),
+            (&["/alertmanager/tocsin", "/data/silences"], "/alertmanager"),
+            (&["data//silences", "/data/silences"], "data/"),
+            (&["/alertmanager/nflog"], "/alertmanager"),
+            (&["/data/silences"], "/data"),
+        ] {
+            assert_eq!(paths(true, "/data", files).1, expected, "{files:?}");
+        }
+    }
+
+    #[test]
+    fn without_state_a_writable_mount_at_data_decides() {
+        assert_eq!(paths(true, "/data", &[]).1, "/data");
+        assert_eq!(paths(true, "/data ro", &[]).1, "data/");
         assert_eq!(paths(true, "/alertmanager", &[]).1, "data/");
         assert_eq!(paths(false, "/alertmanager", &[]).1, "/alertmanager");
     }
