@@ -47,6 +47,15 @@ pub(crate) fn main_files_hash(options: &Options, config: &Config) -> u64 {
     hash_of(main_files(options, config)) ^ config.file_hash
 }
 
+/// See [`Config::contents_digest`].
+pub(crate) fn contents_digest(options: &Options, config: &Config) -> u64 {
+    let mut paths = [main_files(options, config), options.teams.all_files()].concat();
+    paths.extend(config.receiver_files.iter().map(|file| file.path.clone()));
+
+    // A team's version in effect may differ from its file.
+    hash_of(paths) ^ config.cfg_hash ^ config.secrets_digest
+}
+
 fn hash_of(mut paths: Vec<PathBuf>) -> u64 {
     paths.sort();
     paths.dedup();

@@ -220,6 +220,7 @@ fn parts(root: &Section<'_>, rules: &Rules, expanded: Option<&Expanded>) -> Opti
         cfg_hash: 0,
         secrets_digest: secrets_digest(rules),
         file_names_digest: files::names_digest(root),
+        contents_digest: 0,
         receiver_files,
         resolve_timeout: global.resolve_timeout,
         routes: Arc::new(routes),

@@ -37,8 +37,8 @@ use tocsin_service::yaml::Expanded;
 pub use cluster_tls::cluster_tls;
 pub use events::{BatchBounds, EventOutput, EventRecorder, Kafka, Webhook};
 pub(crate) use files::{
-    LOAD_DEADLINE, LOADING, ReceiverFile, files_hash, files_version, main_files_hash,
-    receiver_files_version,
+    LOAD_DEADLINE, LOADING, ReceiverFile, contents_digest, files_hash, files_version,
+    main_files_hash, receiver_files_version,
 };
 #[doc(hidden)]
 pub use load::secret_keys;
@@ -69,6 +69,8 @@ pub struct Config {
     pub(crate) secrets_digest: u64,
     /// Digest of the names in `*_file` keys, except those of TLS, which may differ between nodes.
     pub(crate) file_names_digest: u64,
+    /// Digest of all files as a node has loaded them, with templates and secrets. Never shown.
+    pub(crate) contents_digest: u64,
     /// The files that receivers read when they send.
     pub(crate) receiver_files: Vec<ReceiverFile>,
     /// Time after which alerts end that were posted without an end.

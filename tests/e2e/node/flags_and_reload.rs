@@ -112,6 +112,37 @@ fn check_changed(node: &mut Node, shown: &Value, hash: f64) {
 }
 
 #[test]
+fn a_reload_logs_whether_any_file_has_changed() {
+    let config = |url: &str| {
+        format!(
+            "route: {{receiver: r}}\ntemplates: ['*.tmpl']\nreceivers: [{{name: r, \
+             webhook_configs: [{{url: 'http://127.0.0.1:9/{url}'}}, {{url_file: url}}]}}]\n"
+        )
+    };
+    let node = start(&[]);
+    let mut expected = [0, 0];
+
+    for (file, text, is_changed) in [
+        ("url", "http://127.0.0.1:9/a", false),
+        ("alertmanager.yml", &*config("a"), true),
+        ("alertmanager.yml", &*config("a"), false),
+        ("alertmanager.yml", &*config("b"), true),
+        ("a.tmpl", "{{ define \"a\" }}a{{ end }}", true),
+        ("url", "http://127.0.0.1:9/b", true),
+        ("url", "http://127.0.0.1:9/b", false),
+    ] {
+        node.write(file, text);
+        assert_eq!(node.reload().status, 200);
+
+        expected[usize::from(is_changed)] += 1;
+        eventually(&format!("{file}: changed={is_changed}"), Duration::from_secs(30), || {
+            (["changed=false", "changed=true"].map(|text| node.logged(text)) == expected)
+                .then_some(())
+        });
+    }
+}
+
+#[test]
 fn bad_file_changes_nothing_and_a_good_one_all_by_signal() {
     let mut node = start(&[]);
     let (shown, hash) = (shown_config(&node), metric(&node, HASH));

@@ -155,6 +155,7 @@ fn load_after(
     if !config.teams.slow.is_empty() || matches!(earlier, Earlier::Retry { .. }) {
         config.teams.main_files_hash = Some(config::main_files_hash(options, &config));
     }
+    config.contents_digest = config::contents_digest(options, &config);
 
     let accounts = options.receivers_smtp_oauth2_file.as_deref().map(SmtpAccounts::load);
     let accounts = accounts.transpose().map_err(ReloadError::Config)?.unwrap_or_default();
@@ -198,13 +199,20 @@ pub(in crate::engine) async fn reload(
         reloader.problems.lock().note_load(Ok(&active.config));
     }
 
+    let old_digest = shared.active.load().config.contents_digest;
     match apply(shared, loaded).await {
         Ok(()) => {
+            let changed = shared.active.load().config.contents_digest != old_digest;
             shared.losses.clear();
             log_teams(&shared.active.load().config);
             keep_team_copies(shared).await;
             shared.tables.reloads.set_own(Vec::new());
-            info!(component = "configuration", file = %file, "Completed loading of configuration file");
+            info!(
+                component = "configuration",
+                file = %file,
+                changed,
+                "Completed loading of configuration file"
+            );
             Ok(())
         }
         Err(failure) => {
