@@ -261,8 +261,21 @@ fn check_by_libyaml(text: &str) -> Result<(), (Option<Place>, String)> {
         // The place is reported apart from the text.
         let message = text.split(" at line ").next().unwrap_or(&text);
         let message = message.strip_suffix(',').unwrap_or(message);
-        (place, format!("not valid YAML: {message}"))
+        let origin = origin(&text).filter(|(_, line)| place.is_none_or(|at| at.line != *line));
+        let origin =
+            origin.map(|(what, line)| format!(", while {what} that begins in line {line}"));
+
+        (place, format!("not valid YAML: {message}{}", origin.unwrap_or_default()))
     })
+}
+
+/// What libyaml was reading and its first line, from `…, while parsing a flow sequence at line 3
+/// column 13`. That text is libyaml's own, and quotes nothing.
+fn origin(error: &str) -> Option<(&str, u32)> {
+    let (_, context) = error.rsplit_once(", while ")?;
+    let (what, place) = context.split_once(" at line ")?;
+
+    Some((what, place.split(' ').next()?.parse().ok()?))
 }
 
 fn place_of(line: usize, column: usize) -> Place {
@@ -694,6 +707,24 @@ mod tests {
         check("a: &x [1, 2]\nb: *x", "{a:[1,2],b:[1,2]}");
         check_mistake("a: &x [1, *x]", "t.yml:1:11: an anchor cannot contain itself");
         check_mistake("a: *x", "t.yml:1:4: not valid YAML: unknown anchor");
+    }
+
+    #[test]
+    fn an_error_names_the_line_in_which_the_slip_began() {
+        for (slip, what) in [
+            ("wait:4h", "scanning a simple key"),
+            ("by: [secret, b", "parsing a flow sequence"),
+            ("by: {secret: b", "parsing a flow mapping"),
+            ("by: \"secret", "scanning a quoted scalar"),
+        ] {
+            let text = format!("a:\n  b: c\n  {slip}\n\n  # More.\n  d:\n  - e: f\n");
+
+            for read in [parse, parse_ours] {
+                let error = read(&text, "t.yml").unwrap_err().to_string();
+                assert!(error.ends_with(&format!("while {what} that begins in line 3")), "{error}");
+                assert!(!error.contains("secret") && !error.contains("4h"), "{error}");
+            }
+        }
     }
 
     #[test]

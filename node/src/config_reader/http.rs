@@ -7,7 +7,7 @@ use tocsin_core::matcher::Mode;
 use tocsin_service::mistake::Mistakes;
 use tocsin_service::secret::{HIDDEN, Secret};
 use tocsin_service::yaml::{self, Section, Value};
-use url::Url;
+use url::{Position, Url};
 
 pub use super::source::{HostPort, Link, Source};
 
@@ -374,12 +374,28 @@ fn json(tree: &Tree) -> serde_json::Value {
     }
 }
 
+const UNUSABLE_PROXY: &str = "has no usable scheme and host, so requests may miss the proxy";
+const UNUSABLE_PROXY_HINT: &str =
+    "write it as http://host:port, and percent-encode #, / and ? in a password";
+
+/// An `@` after the host is the end of a password that has swallowed the real host.
+fn is_usable_proxy(url: &Url) -> bool {
+    const SCHEMES: [&str; 6] = ["http", "https", "socks4", "socks4a", "socks5", "socks5h"];
+
+    SCHEMES.contains(&url.scheme()) && url.has_host() && !url[Position::BeforePath..].contains('@')
+}
+
 /// Reads the keys of the proxy.
 fn proxy(block: &mut Block<'_>) -> ProxyConfig {
     let url = block.given("proxy_url").and_then(|field| {
         let text = field.text()?;
         match loose_url(&text) {
-            Ok(url) => Some((text, url)),
+            Ok(url) => {
+                if !text.is_empty() && !url.as_ref().is_some_and(is_usable_proxy) {
+                    block.rules.advise(&field, UNUSABLE_PROXY, UNUSABLE_PROXY_HINT);
+                }
+                Some((text, url))
+            }
             Err(message) => {
                 field.mistake(message);
                 None
@@ -443,13 +459,14 @@ fn loose_url(text: &str) -> Result<Option<Url>, &'static str> {
     Ok(Url::parse(text).ok())
 }
 
-/// Replaces the password in a URL by `xxxxx`.
+/// Replaces the password in a URL by `xxxxx`. The URL need not parse, so the password may contain
+/// any character, and the scheme may be missing.
 fn without_password(text: &str) -> String {
-    let Some((scheme, rest)) = text.split_once("//") else { return text.to_owned() };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let Some(at) = rest[..end].rfind('@') else { return text.to_owned() };
-    match rest[..at].split_once(':') {
-        Some((user, _)) => format!("{scheme}//{user}:xxxxx{}", &rest[at..]),
+    let Some((login, place)) = text.rsplit_once('@') else { return text.to_owned() };
+    let has_scheme = login.split_once(':').is_some_and(|(_, rest)| rest.starts_with("//"));
+
+    match login.match_indices(':').nth(usize::from(has_scheme)) {
+        Some((colon, _)) => format!("{}:xxxxx@{place}", &login[..colon]),
         None => text.to_owned(),
     }
 }

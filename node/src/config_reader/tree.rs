@@ -2,6 +2,8 @@
 
 use tocsin_service::yaml::{Kind, Node, Resolved, Scalar, Value};
 
+use super::Block;
+
 /// A value of any type; maps keep their order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Tree {
@@ -65,6 +67,36 @@ impl Tree {
             other => other.show().to_string().trim_end().to_owned(),
         }
     }
+}
+
+impl Block<'_> {
+    /// For a key whose rendered texts are read as YAML.
+    pub(crate) fn advise_to_json(&self, key: &'static str) {
+        let Some(field) = self.section().given(key) else { return };
+
+        field.for_each_scalar(&mut |field, scalar| {
+            if inserts_bare_annotation(scalar.text()) {
+                self.rules.advise(
+                    field,
+                    "the result is read as YAML, so an annotation with \": \" becomes a mapping",
+                    "pass the whole text through `toJson`; `printf` joins several parts",
+                );
+            }
+        });
+    }
+}
+
+fn inserts_bare_annotation(template: &str) -> bool {
+    let actions = template.split("{{").skip(1).filter_map(|rest| Some(rest.split_once("}}")?.0));
+    let mut reading = actions.filter(|action| action.contains("Annotations"));
+
+    reading.any(|action| match action.trim_start_matches('-').split_whitespace().next() {
+        Some("if" | "else" | "len" | "/*") => false,
+        // A later action prints what these have read.
+        Some("with" | "range") => !template.contains("toJson"),
+        _ if action.contains(":=") => !template.contains("toJson"),
+        _ => !action.contains("toJson"),
+    })
 }
 
 fn scalar_tree(scalar: &Scalar) -> Tree {

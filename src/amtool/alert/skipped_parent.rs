@@ -1,4 +1,5 @@
-//! Explains why `continue: true` does not lead an alert back to the parent route's receiver.
+//! Explains why a parent route's receiver gets no alert that a child takes, even if the child has
+//! `continue: true` or no matchers.
 
 use std::collections::BTreeSet;
 
@@ -17,15 +18,17 @@ pub(super) fn lines(config: &Config, labels: &Labels) -> String {
         .filter(|receiver| skipped.contains(&*receiver.name) && !receiver.integrations.is_empty())
         .map(|receiver| {
             format!(
-                "  does not go to the parent route's receiver {name}: `continue` only tries the \
-                 following sibling routes; to notify {name} too, add a last sibling for it\n",
+                "  does not go to the parent route's receiver {name}: a child route has taken the \
+                 alert; to notify {name} too, give that child `continue: true` and add a last \
+                 sibling for {name}\n",
                 name = receiver.name
             )
         })
         .collect()
 }
 
-/// The receivers of routes whose last matching child continues, unless they get the alert anyway.
+/// The receivers of routes whose last matching child continues or takes every alert, unless they
+/// get the alert anyway.
 fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a str> {
     let mut matching = BTreeSet::from_iter(routes.matching(labels));
     let notified = matching.iter().filter_map(|&index| Some(&*routes.get(index)?.receiver));
@@ -40,7 +43,8 @@ fn skipped_receivers<'a>(routes: &'a Routes, labels: &Labels) -> BTreeSet<&'a st
 
         matching.insert(index);
         let is_generated = |child: &Route| index == routes.root() && is_of_team(child);
-        if routes.get(last).is_some_and(|child| child.continues && !is_generated(child)) {
+        let misleads = |child: &Route| child.continues || child.matchers.0.is_empty();
+        if routes.get(last).is_some_and(|child| misleads(child) && !is_generated(child)) {
             skipped.insert(&*route.receiver);
         }
     }
@@ -68,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_continue_that_leads_nowhere_is_explained() {
+    fn only_a_continue_that_leads_nowhere_or_a_catch_all_is_explained() {
         let leaf = |receiver, continues| route(receiver, continues, Vec::new());
         let for_db =
             |route| RouteSpec { matchers: Matchers(vec![Matcher::equal("team", "db")]), ..route };
@@ -77,10 +81,11 @@ mod tests {
 
         for (children, expected) in [
             (vec![leaf("pager", true)], &["chat"][..]),
-            (vec![leaf("pager", false)], &[]),
+            (vec![leaf("pager", false)], &["chat"]),
+            (vec![for_db(leaf("pager", false))], &[]),
             (vec![team], &["db/chat"]),
             (vec![leaf("pager-24/7", true)], &["chat"]),
-            (vec![leaf("pager", true), leaf("mail", false)], &[]),
+            (vec![leaf("pager", true), for_db(leaf("mail", false))], &[]),
             (vec![leaf("chat", true), leaf("pager", true)], &[]),
             (vec![route("team", true, vec![leaf("pager", true)])], &["chat", "team"]),
         ] {

@@ -356,6 +356,53 @@ fn check_advice(text: &str, is_expected: bool) {
 }
 
 #[test]
+fn an_unusable_proxy_gets_advice_and_shows_no_password() {
+    for (url, is_unusable, shown) in [
+        ("http://u:pa55@proxy:3128", false, "http://u:xxxxx@proxy:3128"),
+        ("http://u:pa55@x@proxy", false, "http://u:xxxxx@proxy"),
+        ("socks5://u@proxy:1080", false, "socks5://u@proxy:1080"),
+        ("", false, ""),
+        ("http://u:pa55#x@proxy:3128", true, "http://u:xxxxx@proxy:3128"),
+        ("http://u:1/pa55@proxy:3128", true, "http://u:xxxxx@proxy:3128"),
+        ("u:pa55//x@proxy:3128", true, "u:xxxxx@proxy:3128"),
+        ("proxy.example:3128", true, "proxy.example:3128"),
+        ("proxy", true, "proxy"),
+    ] {
+        let text = integration(
+            "webhook",
+            &format!("url: 'http://a', http_config: {{proxy_url: '{url}'}}"),
+        );
+        check_advice(&text, is_unusable);
+
+        let original = good(&text).original;
+        assert!(original.contains(shown) && !original.contains("pa55"), "{original}");
+    }
+}
+
+#[test]
+fn an_annotation_without_to_json_in_a_payload_gets_advice() {
+    for (template, is_bare) in [
+        ("{{ .CommonAnnotations.description }}", true),
+        ("{{ range .Alerts }}{{ .Annotations.summary }}{{ end }}", true),
+        ("{{- with .CommonAnnotations.summary }}{{ . }}{{ end }}", true),
+        ("{{ .Status | toJson }} {{ .CommonAnnotations.summary }}", true),
+        ("{{ .CommonAnnotations.description | toJson }}", false),
+        ("{{ $text := .CommonAnnotations.summary }}{{ toJson $text }}", false),
+        ("{{- if .CommonAnnotations.urgent }}8{{ else }}2{{ end }}", false),
+        ("Annotations of {{ .CommonLabels.alertname }}", false),
+    ] {
+        let payload = format!("url: 'http://a', payload: {{a: [{{b: '{template}'}}]}}");
+        check_advice(&integration("webhook", &payload), is_bare);
+
+        let issue = "api_url: 'http://a', project: P, issue_type: Bug";
+        check_advice(
+            &integration("jira", &format!("{issue}, fields: {{a: '{template}'}}")),
+            is_bare,
+        );
+    }
+}
+
+#[test]
 fn a_dash_that_splits_a_period_gets_advice() {
     for (periods, is_split) in [
         ("{weekdays: ['monday:friday']}, {TIMES}", true),

@@ -83,8 +83,13 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
         resolve_transition: block.text("resolve_transition", ""),
         wont_fix_resolution: block.text("wont_fix_resolution", ""),
         reopen_duration: block.duration("reopen_duration", Duration::ZERO),
-        fields: block.trees("fields"),
+        fields: fields(block),
     }
+}
+
+fn fields(block: &mut Block<'_>) -> Vec<(String, Tree)> {
+    block.advise_to_json("fields");
+    block.trees("fields")
 }
 
 /// Reads a text, or a mapping of `template` and `enable_update`.

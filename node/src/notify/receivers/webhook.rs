@@ -67,6 +67,7 @@ pub(crate) fn check(block: &mut Block<'_>, global: &Global) -> Config {
     let payload = block.given("payload").map(|field| Tree::of(field.node()));
     if let Some(payload) = &payload {
         block.show("payload", payload.show());
+        block.advise_to_json("payload");
     } else {
         warn_of_chat_service(block, &url);
     }
