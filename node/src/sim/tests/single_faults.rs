@@ -13,12 +13,21 @@ const GROUPS: usize = 12;
 /// the groups' first pages arrive.
 #[track_caller]
 fn check(faults: impl IntoIterator<Item = Fault>, expected: &[Ms]) {
-    let faults = Vec::from_iter(faults);
-    let requests = delivered(Scenario { faults, ..firing(3, GROUPS, MINUTE) });
+    assert_eq!(first_pages(faults), expected);
+}
 
-    let first_page = |alert| requests.iter().find(|one| one.firing == [alert]).unwrap().at / SECOND;
-    let pages = BTreeSet::from_iter((0..GROUPS).map(first_page));
-    assert_eq!(Vec::from_iter(pages), expected);
+fn first_pages(faults: impl IntoIterator<Item = Fault>) -> Vec<Ms> {
+    let faults = Vec::from_iter(faults);
+    pages_from(0, Scenario { faults, ..firing(3, GROUPS, MINUTE) })
+}
+
+/// The seconds in which each group's first page from second `start` on arrives.
+fn pages_from(start: Ms, scenario: Scenario) -> Vec<Ms> {
+    let mut requests = delivered(scenario);
+    requests.retain(|one| one.at >= start * SECOND);
+
+    let page = |alert| requests.iter().find(|one| one.firing == [alert]).unwrap().at / SECOND;
+    Vec::from_iter(BTreeSet::from_iter((0..GROUPS).map(page)))
 }
 
 fn of_first_node(behaviour: Behaviour, during: Range<Ms>) -> Fault {
@@ -48,7 +57,25 @@ fn a_host_that_disappears_delays_pages_by_less_than_five_seconds() {
 #[test]
 fn a_partition_or_a_cut_link_delays_no_page() {
     check([partition()], &[22]);
+    check([from_second_21(FaultKind::Partition { side: vec![0], is_one_way: true })], &[22]);
     check([from_second_21(FaultKind::CutLink { ends: [0, 1] })], &[22]);
+}
+
+#[test]
+fn the_first_repeat_after_a_join_a_restart_or_a_partition_is_on_time() {
+    let partition = |is_one_way| Fault {
+        during: seconds(30, 50),
+        kind: FaultKind::Partition { side: vec![0], is_one_way },
+    };
+    let join = Fault { during: seconds(40, 40), kind: FaultKind::Join { node: 2 } };
+
+    let repeats =
+        [join, down(0, seconds(30, 40), 0), partition(false), partition(true)].map(|fault| {
+            let mut scenario = Scenario { faults: vec![fault], ..firing(3, GROUPS, 10 * SECOND) };
+            scenario.config.routes[0].repeat_interval = 45 * SECOND;
+            pages_from(23, scenario)
+        });
+    assert_eq!(repeats, [[72], [72], [72], [72]]);
 }
 
 #[test]
@@ -64,7 +91,10 @@ fn pages_that_became_due_while_all_nodes_were_down_follow_the_start() {
 #[test]
 fn pages_follow_a_receivers_recovery_within_ten_seconds() {
     check([receiver(Behaviour::RefuseConnections, seconds(0, 40))], &[42]);
-    check([receiver(Behaviour::Unavailable, seconds(0, 40))], &[40, 41, 42, 43]);
+
+    // Each group has its own backoff, with jitter.
+    let pages = first_pages([receiver(Behaviour::Unavailable, seconds(0, 40))]);
+    assert!(pages.iter().all(|second| (40..50).contains(second)), "{pages:?}");
 }
 
 #[test]
