@@ -60,14 +60,36 @@ impl TextLimit {
         [self.after(&end).prefix(text), self.prefix(&end)].concat()
     }
 
+    /// The text if it fits, else its beginning, `…` and its end. Names often differ only at the end.
+    pub(crate) fn cut_middle(self, text: &str) -> String {
+        if self.fits(text) {
+            return text.to_owned();
+        }
+
+        let room = self.after("…");
+        let start = room.divided(2).prefix(text);
+        let reversed = String::from_iter(text.chars().rev());
+        let end = String::from_iter(room.after(start).prefix(&reversed).chars().rev());
+        [start, self.prefix("…"), &end].concat()
+    }
+
     /// Cuts the longest texts until all of them together fit. Returns whether any was cut.
-    pub(crate) fn share<'a>(mut self, texts: impl Iterator<Item = &'a mut String>) -> bool {
+    pub(crate) fn share<'a>(self, texts: impl Iterator<Item = &'a mut String>) -> bool {
+        self.share_by(texts, |limit, text| limit.cut(text, ""))
+    }
+
+    /// As [`TextLimit::share`], with another way to cut a text.
+    pub(crate) fn share_by<'a>(
+        mut self,
+        texts: impl Iterator<Item = &'a mut String>,
+        cut: impl Fn(Self, &str) -> String,
+    ) -> bool {
         let mut texts: Vec<_> = texts.collect();
         texts.sort_by_cached_key(|text| text.chars().map(self.width).sum::<usize>());
         let mut is_cut = false;
         for (left, text) in (1..=texts.len()).rev().zip(texts) {
             is_cut |= !self.divided(left).fits(text);
-            *text = self.divided(left).cut(text, "");
+            *text = cut(self.divided(left), text);
             self = self.after(text);
         }
         is_cut

@@ -1,7 +1,7 @@
 //! The labels that name an alert. Titles and all pages take their choice from here.
 
 use super::Kv;
-use super::cut::short_line;
+use super::cut::{TextLimit, one_line, short_line};
 use super::labels::{Relevance, is_opaque};
 use super::subject::{HOSTS, without_port};
 
@@ -10,7 +10,7 @@ pub(crate) const ENVIRONMENTS: [&str; 3] = ["cluster", "env", "environment"];
 
 /// A title takes further labels up to the first length, and the leading labels up to the second.
 const TITLE_USUAL_CHARS: usize = 80;
-pub(super) const TITLE_MAX_CHARS: usize = 130;
+const TITLE_LONG_CHARS: usize = 130;
 const GUESSES_MAX: usize = 3;
 
 /// Labels that a title has anyway, or that describe only the monitoring.
@@ -63,7 +63,7 @@ pub(crate) fn naming<'a>(
         let is_essential =
             is_subject(name) || is_environment(name) || [thing, guess].contains(&Some(label));
         let (short, max_chars) = match is_essential || leading.contains(&label) {
-            true => (short_line(value, 60), TITLE_MAX_CHARS),
+            true => (one_line(&TextLimit::chars(60).cut_middle(value)), TITLE_LONG_CHARS),
             false => (short_line(value, 40), TITLE_USUAL_CHARS),
         };
 

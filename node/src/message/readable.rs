@@ -12,11 +12,13 @@ use url::form_urlencoded;
 
 use super::cut::{TextLimit, distinct, is_blank, listed, short_line};
 use super::markup::fits_a_message;
-use super::naming::{TITLE_MAX_CHARS, suits_a_title};
+use super::naming::suits_a_title;
 use super::notice::{ACKNOWLEDGE_LABEL, notice_line};
 use super::title::Title;
 use super::{Alert, Data, Kv, Markup, Relevance, is_internal, is_mild, is_web, severity_rank};
 
+/// Only very long essential labels reach this length.
+const TITLE_MAX_CHARS: usize = 240;
 /// Distinct descriptions in one message, and the characters that they share.
 const PROBLEMS_MAX: usize = 3;
 const PROBLEMS_MAX_CHARS: usize = 600;
@@ -529,6 +531,27 @@ mod tests {
 
         let message = read(&Data::new(&Group::default(), vec![alert], ""));
         assert_eq!(message.title, "[FIRING] Unit: a:9100, failed, prod, backup");
+    }
+
+    #[test]
+    fn the_cluster_displaces_no_quoted_label() {
+        let host = "ip-10-120-212-134.eu-central-1.compute.internal:9100";
+        let labels = [
+            ("alertname", "NodeFilesystemAlmostOutOfSpace"),
+            ("cluster", "prod-eu1"),
+            ("device", "/dev/nvme1n1"),
+            ("instance", host),
+            ("mountpoint", "/var/lib/postgresql"),
+        ];
+        let description = format!("/dev/nvme1n1, mounted on /var/lib/postgresql, at {host}");
+        let alert = Alert {
+            labels: labels.into_iter().collect(),
+            annotations: [("description", &*description)].into_iter().collect(),
+            ..disk(1, false)
+        };
+
+        let title = read(&Data::new(&Group::default(), vec![alert], "")).title;
+        assert!(title.ends_with(":9100, /dev/nvme1n1, /var/lib/postgresql, prod-eu1"), "{title}");
     }
 
     #[test]

@@ -75,7 +75,8 @@ impl Title {
 
         if !limit.fits(&self.join(&names, &values)) {
             let frame = self.join("", &vec![String::new(); values.len()]);
-            limit.after(&frame).after(" ").share(values.iter_mut().chain([&mut names]));
+            let texts = values.iter_mut().chain([&mut names]);
+            limit.after(&frame).after(" ").share_by(texts, TextLimit::cut_middle);
         }
         self.join(&names, &values)
     }
@@ -148,8 +149,23 @@ mod tests {
         );
         assert_eq!(
             title(resolved.into_catch_up(), 86),
-            "[CRITICAL] KubePodCrashLooping: orders-postgresql-pr…, orders, prod [already resolved]"
+            "[CRITICAL] KubePodCrashLooping: orders-pos…-primary-0, orders, prod [already resolved]"
         );
+    }
+
+    #[test]
+    fn long_clusters_that_differ_at_either_end_give_different_titles() {
+        let long = "platform-".repeat(8);
+
+        for max_chars in [99, 130, 250] {
+            let titles = |cluster: fn(&str, &str) -> String| {
+                ["prod", "test"].map(|stage| title(crash(&cluster(&long, stage)), max_chars))
+            };
+            let ends = titles(|long, stage| format!("{long}{stage}"));
+            let starts = titles(|long, stage| format!("{stage}{long}"));
+
+            assert!(ends[0] != ends[1] && starts[0] != starts[1], "{ends:?} {starts:?}");
+        }
     }
 
     #[test]

@@ -16,6 +16,7 @@ route:
   receiver: chat
   group_by: [case, alertname, cluster, zzz]
   group_wait: 0s
+  group_interval: 1s
   routes:
   - {matchers: [by=all], group_by: ['...']}
   - {matchers: [by=name], group_by: [case, alertname]}
@@ -139,6 +140,25 @@ async fn every_page_that_names_an_alert_names_its_cluster() {
 
         let has_cluster = shown.iter().all(|text| text.contains("eu1"));
         assert!(!shown.is_empty() && has_cluster, "{}: {start}: {page}", request.path);
+    }
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn one_alert_of_production_shows_among_many_of_staging() {
+    let node = Node::start(CONFIG, |_, _| {}).await;
+    let pods = Vec::from_iter((0..60).map(|number| format!("db-{number}")));
+    let staging = pods.iter().map(|pod| crash([("by", "name"), ("pod", pod), ("cluster", "test")]));
+    let production = crash([("by", "name"), ("cluster", "prod"), ("severity", "warning")]);
+
+    fire(&node, &Vec::from_iter(staging.chain([production]))).await;
+    let list = listing(&node, "/alerts", 61).await;
+    let history = get("/history").until(node.address, |page| page.body.contains(">61</td>")).await;
+
+    let headings = texts(&list, r#"<div class="named">"#, &["</div>"]);
+    let rows = texts(&history.body, r#"<tr><th scope="row">"#, &["</th>"]);
+    for shown in [headings.concat(), rows.concat()] {
+        assert!(shown.contains("cluster=prod, test"), "{shown}");
     }
     node.stop().await;
 }

@@ -181,12 +181,29 @@ async fn an_edit_moves_all_parts() {
     let tomorrow = HOST_FORM.replace("1h", "tomorrow+14:00+to+16:00");
     let page = submit(&node, &edit_path(&parts[0]), &tomorrow).await;
     assert_eq!((active(&node).await.len(), in_state(&node, "pending").await.len()), (0, 4));
-    assert!(get(page).to(node.address).await.body.contains("Everything on w7</h1>"));
+    assert!(get(&page).to(node.address).await.body.contains("Everything on w7</h1>"));
 
     let again = ask("POST", edit_path(&parts[0])).body(HOST_FORM);
     let again = again.header("Content-Type", "application/x-www-form-urlencoded");
     assert_eq!(again.to(node.address).await.status, 400);
     assert_eq!(active(&node).await.len(), 0);
+
+    let page = submit(&node, &page, "do=expire").await;
+    assert!(get(page).to(node.address).await.body.contains("<summary>4 parts<"));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn the_host_scope_outlasts_an_empty_host() {
+    let node = Node::plain().await;
+    let parts = silence_host(&node).await;
+
+    let form =
+        ask("POST", edit_path(&parts[0])).body("name=host&op=%3D&value=&scope=host&length=1h");
+    let form = form.header("Content-Type", "application/x-www-form-urlencoded");
+    let page = form.to(node.address).await.body;
+
+    assert!(page.contains(r#"type="hidden" name="scope" value="host""#), "{page}");
     node.stop().await;
 }
 

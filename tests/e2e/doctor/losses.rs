@@ -132,14 +132,16 @@ fn a_lost_heartbeat_is_a_note_until_it_returns() {
     beat(3600);
     shows(port, "/status", ">alive<");
     beat(0);
-    site.wait_for(&[&url(port)], |report| has(report, "heartbeat_lost", "Watchdog"));
+    site.wait_for(&[&url(port)], |report| {
+        (report["findings"][0]["code"] == "heartbeat_lost").then_some(())
+    });
 
     let doctor = site.command(&["doctor", &url(port)]).output().expect("it runs");
     assert!(doctor.status.success());
     assert!(String::from_utf8_lossy(&doctor.stdout).contains("A heartbeat is lost"));
 
     beat(3600);
-    site.wait_for(&[&url(port)], |report| (report["findings"] == json!([])).then_some(()));
+    site.wait_for(&[&url(port)], is_healthy);
 }
 
 #[test]

@@ -32,6 +32,8 @@ pub struct FoundOutages {
     pub escalation_groups: HashSet<u64>,
     /// The receiver of each group.
     pub receivers: HashMap<u64, Box<str>>,
+    /// For each alert, a number that the alerts of one cluster and environment share.
+    pub environments: HashMap<Fingerprint, u64>,
     /// The alerts that the web UI does not fold away.
     pub notable: HashSet<Fingerprint>,
     /// The times in which notable alerts have dropped episodes, by alert name.
@@ -165,6 +167,7 @@ impl Shared {
             }
 
             self.add_end(&mut sketch);
+            found.environments.insert(sketch.alert, sketch.environment);
             let TimelineSketch { group, alert, name, rank, timeline, receiver, .. } = sketch;
             outages.add(&Member { group, alert, name: &name, rank, timeline: &timeline });
             found.receivers.insert(group, receiver);

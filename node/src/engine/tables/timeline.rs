@@ -15,7 +15,7 @@ use super::body;
 use super::joined::Joined;
 use super::pairs::{Iter, PairInterner};
 use super::timeline_body::{DayBody, TimelineBody, TimelineEventBody, TimelineStory};
-use crate::message::severity_rank;
+use crate::message::{ENVIRONMENTS, severity_rank};
 
 /// The key of a timeline's record: see [`kind::TIMELINE`].
 pub type TimelineKey = [u8; 16];
@@ -98,6 +98,8 @@ pub(in crate::engine) struct TimelineSketch {
     pub(in crate::engine) receiver: Box<str>,
     pub(in crate::engine) name: Box<str>,
     pub(in crate::engine) rank: u8,
+    /// A hash of the alert's [`ENVIRONMENTS`].
+    pub(in crate::engine) environment: u64,
     pub(in crate::engine) timeline: Timeline,
 }
 
@@ -184,6 +186,9 @@ impl TimelineTable {
                 receiver: receiver.into(),
                 name: labels.get("alertname").into(),
                 rank: severity_rank(labels.get("severity")),
+                environment: ENVIRONMENTS.iter().fold(0, |hash, name| {
+                    xxhash_rust::xxh3::xxh3_64_with_seed(labels.get(name).as_bytes(), hash)
+                }),
                 timeline,
             })
         };

@@ -149,6 +149,8 @@ struct ShownGroup {
     place: Vec<Chip>,
     /// The group's labels, except for the alerts' name.
     chips: Vec<Chip>,
+    /// The environments in which its alerts differ, including alerts without a row.
+    environments: Vec<Chip>,
     /// The other labels that all its alerts have.
     shared: Vec<Chip>,
     /// The worst severity and its rank.
@@ -415,7 +417,10 @@ fn shown_group(
     let rank = group.facts.iter().map(|fact| fact.rank).min().unwrap_or(4);
     let worst = rows.iter().find(|row| severity_rank(&row.severity) == rank);
     let severity = worst.map(|row| row.severity.clone()).unwrap_or_default();
-    let place = group_place(group, &rows, &shared);
+    let environments = place::mixed_environments(&app.engine, &all);
+    let mut place = group_place(group, &rows, &shared);
+    place.retain(|chip| environments.iter().all(|mixed| mixed.name != chip.name));
+
     labels::tell_apart(&mut rows);
     let (title, lead) = heading(params, group, &rows);
     let since = group.facts.iter().map(|fact| fact.starts_at).min().unwrap_or(request.now);
@@ -424,6 +429,7 @@ fn shown_group(
         lead,
         place,
         chips,
+        environments,
         shared,
         is_even: group.facts.iter().all(|fact| fact.rank == rank)
             && rows.iter().all(|row| row.severity == severity),

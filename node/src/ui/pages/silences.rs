@@ -371,7 +371,7 @@ pub(crate) fn one(app: &Arc<App>, request: &HttpRequest<'_>, id: &str) -> Respon
         &SilencePage {
             f,
             s: shown(&submission, request, count),
-            parts: parts.iter().map(|part| shown_part(part, request, 0)).collect(),
+            parts: submission.distinct_parts().map(|part| shown_part(part, request, 0)).collect(),
             separate: separate.iter().map(|one| shown(one, request, 0)).collect(),
             done: done(request.query),
             affected,

@@ -14,7 +14,7 @@ use super::story::{Story, stories};
 use super::when::{When, exact};
 use super::{link, place};
 use crate::engine::{FoundOutages, Handle, OutageView};
-use crate::message::is_descriptive;
+use crate::message::{ENVIRONMENTS, is_descriptive};
 
 const ROWS_MAX: usize = 50;
 /// This many outages of one name share a row, unless their starts are further apart than the gap.
@@ -174,7 +174,7 @@ fn row(
         starts: When::recent(view.starts_at, now),
         length: view.length_text(now),
         class: severity_class(lead.lead.0),
-        chips: row_chips(engine, run, &view),
+        chips: row_chips(engine, run, found, &view),
         to,
         attempts,
         view,
@@ -228,19 +228,32 @@ fn unfolded(name: Option<&str>, period: Period, options: &ListOptions) -> String
     format!("history{}", link::query(pairs.chain(kept)))
 }
 
-/// The places of a row's first alerts, and the labels of its group.
-fn row_chips(engine: &Handle, run: &[&Outage], view: &OutageView) -> Vec<Chip> {
+/// The places of a row's first alerts and of one alert in each further environment, and the labels
+/// of its group.
+fn row_chips(
+    engine: &Handle,
+    run: &[&Outage],
+    found: &FoundOutages,
+    view: &OutageView,
+) -> Vec<Chip> {
     let alerts =
         run.iter().flat_map(|outage| outage.alerts.iter().map(move |alert| (outage, *alert)));
-    let samples = alerts.take(place::SAMPLES_MAX);
-    let samples =
-        Vec::from_iter(samples.filter_map(|(outage, alert)| engine.timeline_in(outage, alert)));
+
+    let mut environments = BTreeSet::new();
+    let samples = alerts.enumerate().filter(|(index, (_, alert))| {
+        let is_new = environments.insert(found.environments.get(alert));
+        *index < place::SAMPLES_MAX || (is_new && environments.len() <= place::ENVIRONMENTS_MAX)
+    });
+    let samples = Vec::from_iter(
+        samples.filter_map(|(_, (outage, alert))| engine.timeline_in(outage, alert)),
+    );
     let Some(first) = samples.first() else { return Vec::new() };
 
     let places =
         Vec::from_iter(samples.iter().flat_map(|one| place::chips(&place::of_stored(one))));
-    let mut shown = place::joined(&places, |name| {
-        view.alerts > place::SAMPLES_MAX && !view.labels.contains_key(name)
+    let mut shown = place::joined(&places, |name| match ENVIRONMENTS.contains(&name) {
+        true => environments.len() > place::ENVIRONMENTS_MAX,
+        false => view.alerts > samples.len() && !view.labels.contains_key(name),
     });
 
     let mut grouped = place::of_stored(first).sorted();

@@ -5,13 +5,14 @@ use std::collections::{BTreeSet, HashMap};
 use tocsin_core::label::Fingerprint;
 
 use super::labels::Chip;
-use crate::engine::{AlertTimeline, AlertView, Handle};
+use crate::engine::{AlertQuery, AlertTimeline, AlertView, Handle};
 use crate::message::cut::listed;
 use crate::message::{ENVIRONMENTS, Kv, Relevance, naming};
 
 /// Alerts whose places a row names.
 pub(crate) const SAMPLES_MAX: usize = 3;
-const ENVIRONMENTS_MAX: usize = 3;
+/// Environments that a row names.
+pub(crate) const ENVIRONMENTS_MAX: usize = 6;
 
 pub(crate) fn of_firing<'a>(view: &'a AlertView<'_>) -> Relevance<'a> {
     Relevance::of(view.alert.labels()).with_texts(view.alert.annotations())
@@ -35,6 +36,28 @@ pub(crate) fn environment_of<'a>(
     let values = Vec::from_iter(labels.map(|(_, value)| value));
 
     (!values.is_empty()).then(|| values.join("/"))
+}
+
+/// A chip for each environment label in which the alerts differ, with the label's first values.
+pub(crate) fn mixed_environments(engine: &Handle, alerts: &[Fingerprint]) -> Vec<Chip> {
+    let mut values = ENVIRONMENTS.map(|_| BTreeSet::<String>::new());
+    for part in alerts.chunks(256) {
+        engine.each_wanted(&AlertQuery::default(), part, |view| {
+            for (name, values) in ENVIRONMENTS.iter().zip(&mut values) {
+                let value = view.alert.label(name);
+                if !values.contains(value) {
+                    values.insert(value.to_owned());
+                }
+            }
+        });
+    }
+
+    let mixed = ENVIRONMENTS.into_iter().zip(values).filter(|(_, values)| values.len() > 1);
+    let chip = |(name, mut values): (&str, BTreeSet<String>)| {
+        values.remove("");
+        Chip::short(name, &in_words(&values))
+    };
+    mixed.map(chip).collect()
 }
 
 /// Lists results of [`environment_of`].

@@ -62,30 +62,37 @@ impl Scope {
         match self {
             Self::Pod => format!("{names} on any pod{}", pods_in_words(silences)),
             // A recreated submission has a host's silences as its own.
-            Self::Own | Self::Host => host_in_words(silences).unwrap_or_else(|| names.to_owned()),
+            Self::Own | Self::Host => host_in_words(silences)
+                .unwrap_or_else(|| format!("{names}{}", in_parentheses(silences, &ENVIRONMENTS))),
         }
     }
 }
 
 /// What follows "any pod", such as ` in shop (postgres, prod)`.
 pub(crate) fn pods_in_words(silences: &[Matchers]) -> String {
-    // An exporter's own labels displace those of the pods that it reports on.
-    let values = |name: &str| {
-        let exported = format!("exported_{name}");
-        let value = |matchers: &Matchers| {
-            let named = |name: &str| matchers.iter().find(|one| one.name() == name);
-            named(&exported).or_else(|| named(name)).map(limit_in_words)
-        };
-
-        let values = BTreeSet::from_iter(silences.iter().filter_map(value));
-        Some(listed(values.iter().map(String::as_str), NAMES_MAX)).filter(|list| !list.is_empty())
-    };
-
+    let values = |name| values_in_words(silences, name);
     let namespaces = values("namespace").or_else(|| values("kubernetes_namespace"));
     let words = namespaces.map(|namespaces| format!(" in {namespaces}")).unwrap_or_default();
-    let limits = Vec::from_iter(["container"].into_iter().chain(ENVIRONMENTS).filter_map(values));
 
-    if limits.is_empty() { words } else { format!("{words} ({})", limits.join(", ")) }
+    words + &in_parentheses(silences, &[&["container"][..], &ENVIRONMENTS].concat())
+}
+
+/// Such as ` (postgres, prod)`; empty if no matcher has one of the `names`.
+fn in_parentheses(silences: &[Matchers], names: &[&str]) -> String {
+    let values = Vec::from_iter(names.iter().filter_map(|name| values_in_words(silences, name)));
+    if values.is_empty() { String::new() } else { format!(" ({})", values.join(", ")) }
+}
+
+fn values_in_words(silences: &[Matchers], name: &str) -> Option<String> {
+    // An exporter's own labels displace those of the pods that it reports on.
+    let exported = format!("exported_{name}");
+    let value = |matchers: &Matchers| {
+        let named = |name: &str| matchers.iter().find(|one| one.name() == name);
+        named(&exported).or_else(|| named(name)).map(limit_in_words)
+    };
+
+    let values = BTreeSet::from_iter(silences.iter().filter_map(value));
+    Some(listed(values.iter().map(String::as_str), NAMES_MAX)).filter(|list| !list.is_empty())
 }
 
 /// Whether `own` is the matcher of a host's silence, and `label` names that host.
@@ -285,6 +292,12 @@ mod tests {
             let found = silences(Scope::Pod, &[&format!("alertname=A {alert}")]);
             assert_eq!(Scope::Pod.in_words(&found), expected);
         }
+    }
+
+    #[test]
+    fn the_name_of_other_linked_silences_has_their_environment() {
+        let part = |name| equal(vec![("alertname", name), ("cluster", "prod")]).collect();
+        assert_eq!(Scope::Own.in_words(&[part("A"), part("B")]), "A, B (prod)");
     }
 
     #[test]

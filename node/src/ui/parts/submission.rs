@@ -121,12 +121,21 @@ impl Submission {
         &self.parts
     }
 
+    /// The latest part for each set of matchers. Once expired, the parts that an edit has replaced
+    /// are linked with their successors.
+    pub(crate) fn distinct_parts(&self) -> impl Iterator<Item = &Silence> {
+        let mut seen = BTreeSet::new();
+        let parts = self.parts.iter().map(|part| &**part);
+
+        parts.filter(move |part| seen.insert(Vec::from_iter(part.matcher_sets.iter().map(digest))))
+    }
+
     pub(crate) fn ids(&self) -> Vec<&str> {
         self.parts.iter().map(|part| &*part.id).collect()
     }
 
     pub(crate) fn matcher_sets(&self) -> impl Iterator<Item = &Matchers> {
-        self.parts.iter().flat_map(|part| &part.matcher_sets)
+        self.distinct_parts().flat_map(|part| &part.matcher_sets)
     }
 
     pub(crate) fn part_with(&self, matchers: &Matchers) -> Option<&Silence> {
@@ -144,7 +153,7 @@ impl Submission {
 
     /// Such as `Everything on worker-07`; `None` for a single silence.
     pub(crate) fn name(&self) -> Option<String> {
-        let count = Some(self.parts.len()).filter(|count| *count > 1)?;
+        let count = Some(self.distinct_parts().count()).filter(|count| *count > 1)?;
         let scope = Scope::named(mark_of(self.first()).split(':').next()?);
         let name = scope.in_words(&Vec::from_iter(self.matcher_sets().cloned()));
 

@@ -30,6 +30,8 @@ pub(super) struct SilenceForm {
     /// The silences of the wider scopes on offer, written as `further` is.
     pub(super) wider: Vec<(Scope, Vec<String>)>,
     pub(super) scope: Scope,
+    /// The host scope was chosen, and is not on offer while the host is being retyped.
+    pub(super) awaits_host: bool,
     /// Times as the fields have them; an empty start is now.
     pub(super) starts: String,
     pub(super) length: String,
@@ -213,6 +215,7 @@ pub(super) fn read(
 
     let mut offered = form.wider.iter().map(|(scope, _)| *scope);
     form.scope = offered.find(|scope| scope.name() == sent.last("scope")).unwrap_or_default();
+    form.awaits_host = form.wider.is_empty() && Scope::named(sent.last("scope")) == Scope::Host;
 
     let quick = text("quick");
     form.by = if form.ends != text("was_ends") { "ends" } else { "length" };

@@ -1,6 +1,5 @@
 //! The first values of the form: from a stored silence, or from the parameters of a link.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tocsin_core::label::Labels;
@@ -71,10 +70,7 @@ pub(super) fn form(
 
 /// A host's silences become one typed host, so that a change applies to all of them.
 fn add_parts(submission: &Submission, form: &mut SilenceForm) {
-    // Once expired, the parts that an edit has replaced are linked with their successors.
-    let mut seen = BTreeSet::new();
-    let silences = submission.matcher_sets().filter(|matchers| seen.insert(matchers.to_string()));
-    let silences = Vec::from_iter(silences.take(SILENCES_MAX));
+    let silences = Vec::from_iter(submission.matcher_sets().take(SILENCES_MAX));
 
     if let Some(typed) = as_typed_host(&silences) {
         form.rows = typed.iter().map(row_of).collect();
