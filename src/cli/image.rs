@@ -17,6 +17,7 @@ pub(super) fn with_defaults(command: Command, has_flags: bool) -> Command {
     let container = Container {
         has_flags,
         mounts: &mounts,
+        is_data_searchable: rustix::fs::access(DATA, Access::EXEC_OK).is_ok(),
         is_data_writable: rustix::fs::access(DATA, Access::WRITE_OK).is_ok(),
         exists: &|path| optional::may_exist(Path::new(path)),
     };
@@ -53,6 +54,7 @@ struct Container<'a> {
     /// program's own relative defaults then apply.
     has_flags: bool,
     mounts: &'a str,
+    is_data_searchable: bool,
     is_data_writable: bool,
     exists: &'a dyn Fn(&str) -> bool,
 }
@@ -77,14 +79,17 @@ impl Container<'_> {
         let with = |first: [&'static str; 2], files: &[&str]| {
             let has =
                 |path: &&str| files.iter().any(|file| (self.exists)(&format!("{path}/{file}")));
-            first.into_iter().chain(others).find(has)
+            let paths = first.into_iter().chain(others);
+            paths.filter(|path| *path != DATA || self.is_data_searchable).find(has)
         };
 
-        // Many services mount a volume at /data that Alertmanager has never used.
-        let is_data_usable = is_mounted(self.mounts, DATA) && self.is_data_writable;
+        // Many services mount a volume at /data that Alertmanager has never used. A volume that
+        // cannot be searched may hold the state, so the start must fail on it.
+        let prefers_data =
+            is_mounted(self.mounts, DATA) && (self.is_data_writable || !self.is_data_searchable);
         with([DATA, upstream], &["tocsin"])
             .or_else(|| with([upstream, DATA], &["silences", "nflog"]))
-            .unwrap_or(if is_data_usable { DATA } else { upstream })
+            .unwrap_or(if prefers_data { DATA } else { upstream })
     }
 }
 
@@ -97,7 +102,8 @@ mod tests {
         let container = Container {
             has_flags,
             mounts: &format!("7 1 8:1 /data {mount} - ext4 /dev/sda1 rw"),
-            is_data_writable: !mount.ends_with(" ro"),
+            is_data_searchable: !mount.ends_with(" private"),
+            is_data_writable: !mount.contains(' '),
             exists: &|path| files.contains(&path),
         };
         (container.config_file(), container.storage())
@@ -129,6 +135,12 @@ mod tests {
         ] {
             assert_eq!(paths(true, "/data", files).1, expected, "{files:?}");
         }
+    }
+
+    #[test]
+    fn a_mount_that_cannot_be_searched_decides_only_without_other_state() {
+        assert_eq!(paths(true, "/data private", &["/data/tocsin", "data//silences"]).1, "data/");
+        assert_eq!(paths(true, "/data private", &["/data/tocsin"]).1, "/data");
     }
 
     #[test]

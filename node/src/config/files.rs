@@ -51,6 +51,9 @@ pub(crate) fn main_files_hash(options: &Options, config: &Config) -> u64 {
 pub(crate) fn contents_digest(options: &Options, config: &Config) -> u64 {
     let mut paths = [main_files(options, config), options.teams.all_files()].concat();
     paths.extend(config.receiver_files.iter().map(|file| file.path.clone()));
+    if config.tracing.is_some() || config.event_recorder.is_some() {
+        paths.extend(named_by(options).unwrap_or_default());
+    }
 
     // A team's version in effect may differ from its file.
     hash_of(paths) ^ config.cfg_hash ^ config.secrets_digest

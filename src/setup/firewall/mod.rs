@@ -71,25 +71,32 @@ impl Query {
 
         let port = self.port;
         let Some(ports_before) = &self.ports_before else { return Ok(false) };
-        let is_reachable = |rules: &[Rule]| rules.iter().any(|rule| rule.admits);
-        if self.firewall == "none" || !self.allow_from.trim().is_empty() || is_reachable(rules) {
+        let has_own_allowance = rules.iter().any(|rule| rule.admits && rule.portless.is_none());
+        let is_asked = !self.allow_from.trim().is_empty();
+        if self.firewall == "none" || is_asked || has_own_allowance || admit(rules, EVERYBODY) {
             return Ok(false);
         }
 
-        let mut replaces_reachable_port = false;
-        let mut was_fully_open = true;
-        for &old in ports_before.iter().filter(|_| !ports_before.contains(&port)) {
-            let rules = Self { port: old, ..self.clone() }.rules()?;
-            replaces_reachable_port |= !self.ports_after.contains(&old) && is_reachable(&rules);
-            was_fully_open &= admit(&rules, EVERYBODY);
+        let is_reachable = |rules: &[Rule]| rules.iter().any(|rule| rule.admits);
+        let is_new = self.ports_after.contains(&port) && !ports_before.contains(&port);
+        let mut loses_clients = false;
+        let mut may_open = self.ports_after.len() <= ports_before.len();
+
+        for &old in ports_before.iter().filter(|_| is_new) {
+            let old_rules = Self { port: old, ..self.clone() }.rules()?;
+            let was_open = admit(&old_rules, EVERYBODY);
+            let had_more_clients = was_open || (is_reachable(&old_rules) && !is_reachable(rules));
+
+            loses_clients |= had_more_clients && !self.ports_after.contains(&old);
+            may_open &= was_open;
         }
 
-        let is_denied = rules.iter().any(Rule::covers_port);
-        if replaces_reachable_port && (is_denied || !was_fully_open) {
+        let is_covered = rules.iter().any(Rule::covers_port);
+        if loses_clients && (is_covered || !may_open) {
             print("error=firewall_blocks_port\n")?;
             return Err(format!("the firewall blocks the new port {port}; {HINT}"));
         }
-        if replaces_reachable_port || is_denied {
+        if loses_clients || is_covered {
             return Ok(false);
         }
 

@@ -258,6 +258,7 @@ fn a_restricted_service_is_not_opened_to_everybody() {
 #[test]
 fn a_later_run_opens_no_port_unless_an_open_service_moves() {
     const OPEN: &str = "9093/tcp\n9094/tcp\n";
+    const WITH_ADMIN: &str = "9093/tcp\n9094/tcp\nfrom 203.0.113.5\n";
     const LOCAL: &str = "from 127.0.0.1 to any port 9093\n9094/tcp\n";
 
     // The rules before the later run, its option, a line of its output, and the rules that it adds.
@@ -267,6 +268,7 @@ fn a_later_run_opens_no_port_unless_an_open_service_moves() {
         ("", ["--listen-port", "9193"], "warning=port_stays_closed", ""),
         (OPEN, ["--listen-port", "9193"], "firewall=9193,any", "9193/tcp\n"),
         ("9093/tcp\n", ["--listen-port", "9193"], "error=firewall_blocks_port", ""),
+        (WITH_ADMIN, ["--listen-port", "9193"], "error=firewall_blocks_port", ""),
         ("9093/tcp\n", ["--cluster-port", "9194"], "warning=port_stays_closed", ""),
     ] {
         let host = Host::debian();
@@ -284,6 +286,16 @@ fn a_later_run_opens_no_port_unless_an_open_service_moves() {
         assert_eq!(after, format!("{rules}{added}"), "{said}");
         assert!(!added.is_empty() || said.contains("--allow-from NETWORK"), "{said}");
     }
+}
+
+#[test]
+fn a_network_of_everybody_is_not_remembered() {
+    let host = Host::debian();
+    host.succeeds(&["--no-start", "--allow-from", "0.0.0.0/0"]);
+    std::fs::write(host.path("ufw"), "").expect("writable");
+
+    let said = host.succeeds(&["--no-start", "--node-id", "renamed"]);
+    assert!(said.contains("warning=port_stays_closed") && !said.contains("firewall="), "{said}");
 }
 
 #[test]
