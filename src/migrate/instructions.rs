@@ -67,7 +67,7 @@ pub(super) fn text(found: &Found) -> String {
         switch.push(
             "Make the balancer Prometheus' only target, with the default timeout. Run the balancer \
              on Prometheus' host, or run two with one address, and add a dead man's switch: see \
-             \"Choose the targets\" in /usr/share/doc/tocsin/manual/getting-started/install.md"
+             \"Choose the targets\" in /usr/share/doc/tocsin/manual/reference/cluster.md"
                 .to_owned(),
         );
         back.push(format!("Balancer: {}", swap("tocsin-lb", "haproxy")));

@@ -266,7 +266,9 @@ fn target(from: &str, link: &str) -> String {
 
 /// Whether packages install the file: developers' pages and what is outside the manual are left out.
 fn is_installed(path: &str) -> bool {
-    path.starts_with("docs/") && !path.starts_with("docs/dev/")
+    let for_developers = path.starts_with("docs/dev/") && path != "docs/dev/delivery.md";
+
+    path.starts_with("docs/") && !for_developers
 }
 
 #[test]

@@ -119,7 +119,7 @@ fn the_example_of_the_manual_loads_with_hashes_of_the_command() {
     assert_eq!(known, "sha256:9f9f5111f7b27a781f1f1ddde5ebc2dd2b796bfc7365c9c28b548e564176929f");
     assert_eq!(hash("short\n"), "");
 
-    let mut blocks = include_str!("../../../../docs/guides/security.md").split("```");
+    let mut blocks = include_str!("../../../../docs/reference/access.md").split("```");
     let example = blocks
         .find_map(|block| block.strip_prefix("yaml").filter(|yaml| yaml.contains("proxy:")))
         .expect("an example");
