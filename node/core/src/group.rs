@@ -144,6 +144,11 @@ impl Group {
         self.members.iter().filter(|(_, mark)| !mark.is_moved)
     }
 
+    /// The members that a reload has moved to other groups.
+    pub fn moved_members(&self) -> impl Iterator<Item = Fingerprint> {
+        self.members.iter().filter(|(_, mark)| mark.is_moved).map(|(alert, _)| alert)
+    }
+
     /// When new alerts are next due; `None` before it is armed, and while a due flush waits for the
     /// one that runs.
     #[must_use]
@@ -546,7 +551,6 @@ impl Groups {
     #[must_use]
     pub fn batch(&self, Due { id, tick, occasion, .. }: Due) -> Option<Batch> {
         let group = self.get(id)?;
-        let moved = group.members.iter().filter(|(_, mark)| mark.is_moved);
         Some(Batch {
             id,
             route: group.route,
@@ -556,7 +560,7 @@ impl Groups {
             occasion,
             number: group.timer.flushes.into(),
             members: group.members().collect(),
-            moved: moved.map(|(alert, _)| alert).collect(),
+            moved: group.moved_members().collect(),
         })
     }
 

@@ -149,13 +149,23 @@ impl Flush {
     /// The group as it is now. A delivery goes on when a twin route takes over.
     pub(in crate::engine) fn current(&self, with_texts: bool) -> GroupContent {
         let closed = self.out_of_hours().filter(|_| !self.has_open_twin());
-        self.evaluate(&self.shared.dispatch.members(self.batch.id), closed, with_texts).content
+
+        // The group may have adopted a moved alert since the flush.
+        let (members, moved) = self.shared.dispatch.read(|groups| {
+            let group = groups.get(self.batch.id);
+            group.map_or_else(Default::default, |group| {
+                (Vec::from_iter(group.members()), group.moved_members().collect())
+            })
+        });
+
+        self.evaluate(&members, &moved, closed, with_texts).content
     }
 
     /// Evaluates these members of the group, which `closed` mutes.
     pub(super) fn evaluate(
         &self,
         members: &[Fingerprint],
+        moved: &BTreeSet<Fingerprint>,
         closed: Option<OutOfHours>,
         with_texts: bool,
     ) -> Evaluation {
@@ -173,7 +183,7 @@ impl Flush {
                 ends_at: Some(alert.times().ends_at),
                 hash: state.hash,
             };
-            if batch.moved.contains(&member.alert) && !state.has_ended() {
+            if moved.contains(&member.alert) && !state.has_ended() {
                 // Other groups notify of it.
                 let mute = state.mute.filter(|mute| *mute != MuteCause::Waiting);
                 state.mute = mute.or(Some(MuteCause::Moved));
@@ -182,7 +192,7 @@ impl Flush {
                 evaluation.add(member, state, suppression);
                 let hash = state.hash;
                 let times = alert.times();
-                let is_own = !batch.moved.contains(&member.alert);
+                let is_own = !moved.contains(&member.alert);
                 if state.ends_at().is_some()
                     && is_own
                     && shared.was_active(active, route, &alert, batch.tick)
@@ -209,7 +219,7 @@ impl Flush {
                 evaluation.content.alerts.push(ListedAlert { hash: state.hash, text });
             }
         });
-        evaluation.add_expired(members, &batch.moved);
+        evaluation.add_expired(members, moved);
         (evaluation.events, evaluation.found.acknowledgements_over) = (mutes.events, mutes.over);
         (evaluation.found.at, evaluation.found.closed) = (shared.clock.now(), mutes.closed);
         evaluation

@@ -142,7 +142,7 @@ impl Flush {
             .with("alerting.alerts.count", batch.members.len());
         shared.store_expiries(Some(&batch.members));
         shared.settle_resolved(&batch.members, || self.ledgers_with_resolutions());
-        let evaluation = self.evaluate(&batch.members, self.out_of_hours(), false);
+        let evaluation = self.evaluate(&batch.members, &batch.moved, self.out_of_hours(), false);
 
         for reason in Suppression::ALL {
             let alerts = evaluation.seen.iter().filter(|(_, why)| *why == Some(reason));

@@ -128,6 +128,12 @@ fn a_firing_period_counts_from_the_latest_end_of_its_alert() {
     check_pinned(vec![scenario(41_650_237)]);
 }
 
+/// During a rolling reload, a peer owes an alert that the new configuration discards.
+#[test]
+fn a_retry_lists_no_moved_alert_that_its_group_has_adopted_since_the_flush() {
+    check_pinned(vec![scenario(52_000_276)]);
+}
+
 #[test]
 fn clusters_across_regions_keep_the_promises() {
     let clusters = seeds(12).map(scenario).filter(|scenario| scenario.nodes().len() > 1);
