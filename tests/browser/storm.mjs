@@ -99,7 +99,7 @@ async function silencesCoverWhatWasChosen(t, script) {
   const page = await t.page({ script, width: 360, height: 740, zone: 'Europe/Berlin' });
   await page.goto(`${base}/alerts?filter=HTTPErrorsHigh`);
   await page.locator('.group:has-text("shop-chat") >> text=Silence group').click();
-  assert.match(await page.locator('#preview').innerText(), /Affected alerts: 2\s+critical 2 × HTTPErrorsHigh for shop-chat/);
+  assert.match(await page.locator('#preview').innerText(), /Affected alerts: 2\s+critical 2 × HTTPErrorsHigh in eu-1\/staging for shop-chat/);
   assert.equal(await page.locator('#beyond').innerText(), '');
   await page.locator('#matchers > summary').click();
   await page.locator('.matcher:has([value=staging]) [aria-label="Remove env"]').click();
