@@ -85,7 +85,7 @@ impl Check {
             return Err(why.to_owned());
         }
 
-        if has_failed || lacks_files {
+        if lacks_files {
             warn(
                 "some files that the configuration needs are missing; install them, or \
                  notifications may fail",

@@ -83,6 +83,15 @@ fn missing_files_stop_only_a_run_that_starts_the_service() {
 }
 
 #[test]
+fn an_unknown_fallback_is_not_called_a_missing_file() {
+    let host = Host::debian();
+    host.put(CONFIG_FILE, &webhook("url: 'http://127.0.0.1:1/'"));
+
+    let said = host.succeeds(&["--dry-run", "--", "--notify.fallback=*=unknown"]);
+    assert!(said.contains("error=flag_receiver") && !said.contains("are missing"), "{said}");
+}
+
+#[test]
 fn a_missing_file_of_flags_stops_no_restore() {
     let host = Host::debian();
     let flags = host.put("given", "ARGS=@absent\n");
