@@ -73,9 +73,9 @@ impl Strace {
         Self::attach(id, &["--output=/dev/null", &format!("--trace={calls}"), &inject])
     }
 
-    /// Detaches, once the output is written.
+    /// Kills `strace`, which has written each call at once. An orderly detach stops one thread
+    /// after another, and can wait forever for a thread that is starting a traced program.
     pub(crate) fn finish(mut self) {
-        self.0.signal("TERM");
-        self.0.wait_end(Duration::from_secs(60));
+        self.0.kill();
     }
 }
