@@ -196,8 +196,13 @@ fn keep_blocking_thread(runtime: &tokio::runtime::Runtime) -> impl Sized + use<>
 fn exit_text(error: &NodeError) -> String {
     let NodeError::Config(ReloadError::Config(mistakes)) = error else { return causes(error) };
 
-    say(&format!("{mistakes}\n"));
+    // A file that cannot be opened has only that one mistake, which fits into the line.
     let file = mistakes.iter().next().map_or("", |first| &first.file);
+    if file.is_empty() {
+        return causes(error);
+    }
+
+    say(&format!("{mistakes}\n"));
     format!("error loading configuration file {file}: see the mistakes above")
 }
 

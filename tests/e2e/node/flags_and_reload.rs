@@ -282,6 +282,26 @@ fn check_reads_what_the_nodes_know_each_other_by() {
 }
 
 #[test]
+fn a_failed_start_prints_its_cause_once_and_logs_the_file() {
+    let directory = TempDir::new().expect("a directory");
+    write(&directory, "wrong.yml", "route: {reciever: a}");
+
+    for (file, cause) in [("absent.yml", "no such file"), ("wrong.yml", "unknown key")] {
+        let mut command = tocsin();
+        command.args(["node", "--web.listen-address=127.0.0.1:0", "--cluster.listen-address="]);
+        command.arg(format!("--config.file={file}")).current_dir(&directory);
+
+        let output = command.output().expect("runs");
+        let said = String::from_utf8_lossy(&output.stderr);
+        let last = said.lines().last().expect("a line");
+
+        assert_eq!(output.status.code(), Some(1), "{said}");
+        assert_eq!(said.matches(cause).count(), 1, "{said}");
+        assert!(last.contains("level=ERROR") && last.contains(file), "{said}");
+    }
+}
+
+#[test]
 fn missing_argument_file_is_one_clear_line() {
     let (code, text) = refused(&["node", "@/nonexistent/flags"]);
     assert_eq!(code, Some(1), "{text}");
