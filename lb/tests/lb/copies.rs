@@ -73,15 +73,17 @@ fn any_response_restores_the_waiting() {
     let lb = Lb::start(fanout(&fakes.each_ref()));
     post_quickly(&lb, 200);
 
-    is_hung.store(false, SeqCst);
-    eventually("a refusal is awaited", || {
-        assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
-        let metrics = lb.page("/metrics").body;
-        (!metrics.contains("server=\"n1\",result=\"failed\"} 0\n")).then_some(())
-    });
+    // The timeout of an earlier copy would end the waiting again.
+    let await_copies =
+        || eventually("all copies end", || (lb.field("n1", "scur") == "0").then_some(()));
 
-    is_hung.store(true, SeqCst);
     eventually("a post waits for the server again", || {
+        await_copies();
+        is_hung.store(false, SeqCst);
+        assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
+
+        await_copies();
+        is_hung.store(true, SeqCst);
         let began = Instant::now();
         assert_eq!(lb.post("/api/v2/alerts", "[]").status, 200);
         (began.elapsed() >= Duration::from_secs(1)).then_some(())
