@@ -36,7 +36,12 @@ fn twenty_rules_through_the_balancer_are_told_once_and_resolved_once() {
         (smtp.mails().len() >= RULES).then_some(())
     });
     throughout("nothing is told twice", Duration::from_secs(120), || {
-        sink.told().len() == RULES && smtp.mails().len() == RULES
+        let told = sink.told();
+        let surplus: Vec<_> =
+            told[RULES..].iter().map(|one| (one.status(), one.group_key())).collect();
+        assert!(surplus.is_empty(), "further webhook requests: {surplus:?}");
+
+        smtp.mails().len() == RULES
     });
     assert_eq!(count(&sink.told(), "firing").into_values().collect::<Vec<_>>(), vec![1; RULES]);
     check_mails(&smtp.mails());
