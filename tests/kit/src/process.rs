@@ -109,10 +109,16 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        let state = match self.child.try_wait() {
+            Ok(Some(status)) => format!("had ended with {status}"),
+            _ => "was running".to_owned(),
+        };
+
         let _ended_already = self.child.kill();
         let _reaped = self.child.wait();
+
         if std::thread::panicking() {
-            eprintln!("--- {} said:\n{}", self.name, self.output().join("\n"));
+            eprintln!("--- {} {state}, and said:\n{}", self.name, self.output().join("\n"));
         }
     }
 }
