@@ -76,6 +76,22 @@ fn a_claim_that_crosses_a_failure_takes_no_turn_from_the_third_node() {
     }
 }
 
+/// The stuck requests become overdue at second 52. By then, the peer asks for each claim only about
+/// every three seconds, and on a slow link some releases arrive while such a claim is refused.
+#[test]
+fn a_release_during_a_refused_claim_is_not_missed() {
+    const STORM: usize = 100;
+
+    for seed in 0..4 {
+        let faults = towards(0..1, Behaviour::Stuck, &seconds(0, 60));
+        let scenario = Scenario { seed, faults, length: MINUTE, ..firing(2, STORM, 5 * MINUTE) };
+
+        let requests = run(&scenario.across_regions()).requests;
+        let arrivals = requests.iter().filter(|one| one.is_accepted()).map(|one| one.at);
+        assert_eq!(arrivals.filter(|at| *at < 54 * SECOND).count(), STORM, "seed {seed}");
+    }
+}
+
 #[test]
 fn in_a_storm_copies_queue_behind_untried_messages() {
     let mut scenario = Scenario { length: 70 * SECOND, ..firing(2, 400, 5 * MINUTE) };
